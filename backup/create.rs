@@ -64,11 +64,8 @@ pub async fn create(
     let (backups, host) = (repository.backups().await?, &*repository.host);
     let base = base(repository, &backups, &nodes.cluster, &metadata.buckets).await?;
     let newest = backups.first().map_or("", |newest| &newest.id);
-    let number = number_of(newest)
-        .checked_add(1)
-        .ok_or_else(|| BackupError::LastNumber {
-            backup: newest.to_owned(),
-        })?;
+    let number =
+        number_of(newest).checked_add(1).ok_or_else(|| BackupError::LastNumber { backup: newest.to_owned() })?;
     let mut manifest = Manifest {
         id: new_id(number, host.now(), host.random()),
         cluster: nodes.cluster.clone(),
@@ -85,42 +82,27 @@ pub async fn create(
     }
     // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
     repository.save(&mut manifest, 0).await?;
-    let (totals, checkpoints) =
-        read_slices(&nodes, repository, &mut manifest, options.rate).await?;
+    let (totals, checkpoints) = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
     check_buckets(&nodes, &manifest.buckets).await?;
     repository.check_files(&manifest).await?;
     manifest.is_finished = true;
     repository.save(&mut manifest, checkpoints + 1).await?;
     if !is_best_effort && let Err(error) = target.client.ask(&BackupEnd {}).await {
-        repository.note(&format!("the backup is complete, but the cluster's metric of the last backup is not updated: {error}"));
+        repository.note(&format!(
+            "the backup is complete, but the cluster's metric of the last backup is not updated: {error}"
+        ));
     }
     Ok((manifest, totals))
 }
 
 /// Refuses a backup that has read a bucket while the nodes discarded its records.
 async fn check_buckets(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
-    let exports = join_all(
-        nodes
-            .up
-            .values()
-            .map(|client| client.ask(&MetadataExport {})),
-    )
-    .await;
+    let exports = join_all(nodes.up.values().map(|client| client.ask(&MetadataExport {}))).await;
     // A node may have failed during the backup, which then went on with the other owners.
-    let newest = exports
-        .into_iter()
-        .max_by_key(|export| export.as_ref().ok().map(|own| own.revision));
-    let current = newest
-        .transpose()?
-        .map(|own| own.buckets)
-        .unwrap_or_default();
-    match buckets
-        .iter()
-        .find(|bucket| current.iter().all(|own| own.id != bucket.id))
-    {
-        Some(gone) => Err(BackupError::BucketGone {
-            bucket: gone.name.clone(),
-        }),
+    let newest = exports.into_iter().max_by_key(|export| export.as_ref().ok().map(|own| own.revision));
+    let current = newest.transpose()?.map(|own| own.buckets).unwrap_or_default();
+    match buckets.iter().find(|bucket| current.iter().all(|own| own.id != bucket.id)) {
+        Some(gone) => Err(BackupError::BucketGone { bucket: gone.name.clone() }),
         None => Ok(()),
     }
 }
@@ -129,16 +111,9 @@ fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> 
     let down: Vec<_> = nodes.down.keys().copied().collect();
     for slice @ SliceId { partition, n } in nodes.slices(buckets) {
         let mut buckets = buckets.iter().filter(|bucket| bucket.n == n);
-        if let Some(w) =
-            buckets.find_map(|bucket| exposed_quorum(bucket, nodes.owners(slice), &down))
-        {
+        if let Some(w) = buckets.find_map(|bucket| exposed_quorum(bucket, nodes.owners(slice), &down)) {
             let (partition, down) = (partition.0, nodes.down_as_text());
-            return Err(BackupError::TooFewOwners {
-                partition,
-                n,
-                w,
-                down,
-            });
+            return Err(BackupError::TooFewOwners { partition, n, w, down });
         }
     }
     Ok(())
@@ -155,19 +130,15 @@ async fn base(
         match repository.manifest(backup).await {
             Ok(mut base) if base.cluster == cluster => {
                 // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
-                base.buckets
-                    .retain(|old| buckets.iter().all(|bucket| bucket.id != old.id));
-                base.slices
-                    .retain(|slice| base.buckets.iter().all(|deleted| deleted.n != slice.n));
+                base.buckets.retain(|old| buckets.iter().all(|bucket| bucket.id != old.id));
+                base.slices.retain(|slice| base.buckets.iter().all(|deleted| deleted.n != slice.n));
                 return Ok(base.slices);
             }
             Ok(Manifest { cluster, .. }) => {
                 let location = repository.name.clone();
                 return Err(BackupError::OtherCluster { location, cluster });
             }
-            Err(BackupError::Damaged { file, cause }) => {
-                repository.note(&format!("skipping {file}: {cause}"))
-            }
+            Err(BackupError::Damaged { file, cause }) => repository.note(&format!("skipping {file}: {cause}")),
             Err(error) => return Err(error),
         }
     }
@@ -181,10 +152,7 @@ async fn read_slices(
     manifest: &mut Manifest,
     rate: Option<NonZeroU64>,
 ) -> Result<(Totals, u32), BackupError> {
-    let (mut files, marked) = (
-        repository.segment_files().await?,
-        repository.marked().await?,
-    );
+    let (mut files, marked) = (repository.segment_files().await?, repository.marked().await?);
     files.retain(|file, _| !marked.contains(file));
     let slices = nodes.slices(&manifest.buckets);
     let reader = SliceReader {
@@ -197,33 +165,14 @@ async fn read_slices(
         reads: RefCell::default(),
     };
     // A forced layout change can lose a bucket, and with it all slices of its n.
-    manifest
-        .slices
-        .retain(|index| slices.binary_search(&index.slice()).is_ok());
-    let mut bases: BTreeMap<_, _> = manifest
-        .slices
-        .iter()
-        .map(|index| (index.slice(), index.clone()))
-        .collect();
-    let read = |slice| {
-        reader.read(
-            bases
-                .remove(&slice)
-                .unwrap_or_else(|| SliceIndex::empty(slice)),
-        )
-    };
-    let mut reads = stream::iter(slices)
-        .map(read)
-        .buffer_unordered(SLICES_AT_ONCE)
-        .fuse();
+    manifest.slices.retain(|index| slices.binary_search(&index.slice()).is_ok());
+    let mut bases: BTreeMap<_, _> = manifest.slices.iter().map(|index| (index.slice(), index.clone())).collect();
+    let read = |slice| reader.read(bases.remove(&slice).unwrap_or_else(|| SliceIndex::empty(slice)));
+    let mut reads = stream::iter(slices).map(read).buffer_unordered(SLICES_AT_ONCE).fuse();
     let (mut totals, mut saved, mut interval) = (Totals::default(), Instant::now(), SAVE_FIRST);
     // The reads go on while a checkpoint is saved, or their requests would time out behind a slow storage.
     let (mut checkpoint, mut done) = (0, VecDeque::new());
-    while let Some(read) = if done.is_empty() {
-        reads.next().await
-    } else {
-        done.pop_front()
-    } {
+    while let Some(read) = if done.is_empty() { reads.next().await } else { done.pop_front() } {
         if read.is_err() || saved.elapsed() >= interval {
             checkpoint += 1;
             let save = beside(repository.save(manifest, checkpoint), &mut reads, &mut done).await;

@@ -31,10 +31,7 @@ impl ItemValue {
 
     /// Leaves out an expiry of "never", unless the bucket has a time to live that would apply in its place.
     pub fn without_default_expiry(self, bucket_has_ttl: bool) -> Self {
-        Self {
-            expires_ms: self.expires_ms.filter(|at| *at > 0 || bucket_has_ttl),
-            ..self
-        }
+        Self { expires_ms: self.expires_ms.filter(|at| *at > 0 || bucket_has_ttl), ..self }
     }
 
     pub fn has_expired(&self, now_ms: u64) -> bool {
@@ -51,23 +48,13 @@ impl ItemValue {
 
     /// The put of this value, or its add to a set.
     pub fn put(self, bucket: &Bucket, key: &[u8], value_type: ValueType) -> Put {
-        let Self {
-            bytes,
-            attributes:
-                Attributes {
-                    content_type,
-                    metadata,
-                },
-            expires_ms,
-        } = self;
+        let Self { bytes, attributes: Attributes { content_type, metadata }, expires_ms } = self;
         let put = match value_type {
             ValueType::Bytes => bucket.put(key, bytes).content_type(content_type),
             ValueType::Set => bucket.set(key).add(bytes),
             ValueType::Counter => bucket.counter(key).merge(bytes),
         };
-        let put = metadata
-            .into_iter()
-            .fold(put, |put, (name, value)| put.metadata(name, value));
+        let put = metadata.into_iter().fold(put, |put, (name, value)| put.metadata(name, value));
         match expires_ms {
             None => put,
             Some(0) => put.no_expiry(),
@@ -77,29 +64,14 @@ impl ItemValue {
 }
 
 impl From<Value> for ItemValue {
-    fn from(
-        Value {
-            bytes,
-            attributes,
-            expires,
-        }: Value,
-    ) -> Self {
-        Self {
-            bytes,
-            attributes,
-            expires_ms: Some(expires.map_or(0, ms_of)),
-        }
+    fn from(Value { bytes, attributes, expires }: Value) -> Self {
+        Self { bytes, attributes, expires_ms: Some(expires.map_or(0, ms_of)) }
     }
 }
 
 /// The milliseconds since 1970.
 pub fn ms_of(time: SystemTime) -> u64 {
-    u64::try_from(
-        time.duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_millis(),
-    )
-    .unwrap_or(u64::MAX)
+    u64::try_from(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
 pub fn time_of(ms: u64) -> SystemTime {

@@ -59,8 +59,7 @@ impl Manifest {
     }
 
     pub fn uses_any(&self, files: &BTreeSet<String>) -> bool {
-        self.segments()
-            .any(|(_, segment)| files.contains(&segment.file))
+        self.segments().any(|(_, segment)| files.contains(&segment.file))
     }
 
     pub fn bytes(&self) -> u64 {
@@ -70,10 +69,7 @@ impl Manifest {
     /// Adds or replaces the index of a slice.
     pub fn set(&mut self, index: SliceIndex) {
         let is_empty = index == SliceIndex::empty(index.slice());
-        match self
-            .slices
-            .binary_search_by_key(&index.slice(), SliceIndex::slice)
-        {
+        match self.slices.binary_search_by_key(&index.slice(), SliceIndex::slice) {
             Ok(at) => self.slices[at] = index,
             Err(_) if is_empty => {}
             Err(at) => self.slices.insert(at, index),
@@ -114,8 +110,7 @@ impl Manifest {
         let manifest: Self = serde_json::from_str(body).map_err(|error| error.to_string())?;
         // A manifest must not lead a command to files outside its repository.
         let is_inside = |file: &str| file.starts_with("segments/") && !file.contains("..");
-        if manifest.partition_bits > 16 || !manifest.segments().all(|(_, own)| is_inside(&own.file))
-        {
+        if manifest.partition_bits > 16 || !manifest.segments().all(|(_, own)| is_inside(&own.file)) {
             return Err("a partition count or a path is out of range".to_owned());
         }
         Ok(manifest)
@@ -135,10 +130,7 @@ pub fn new_id(number: u64, now: OffsetDateTime, random: u16) -> String {
 
 /// The number by which backups are ordered.
 pub fn number_of(id: &str) -> u64 {
-    id.split('-')
-        .next()
-        .and_then(|number| number.parse().ok())
-        .unwrap_or(0)
+    id.split('-').next().and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -41,20 +41,9 @@ pub struct Meter<'a> {
 }
 
 impl<'a> Meter<'a> {
-    pub fn start(
-        host: &'a dyn Host,
-        action: &'static str,
-        steps: usize,
-        rate: Option<NonZeroU64>,
-    ) -> Self {
+    pub fn start(host: &'a dyn Host, action: &'static str, steps: usize, rate: Option<NonZeroU64>) -> Self {
         host.report(Event::Began { action, steps });
-        Self {
-            host,
-            rate,
-            free: Cell::new(Instant::now()),
-            steps: Cell::new(0),
-            moved: Cell::new(0),
-        }
+        Self { host, rate, free: Cell::new(Instant::now()), steps: Cell::new(0), moved: Cell::new(0) }
     }
 
     pub fn step(&self) {
@@ -68,17 +57,13 @@ impl<'a> Meter<'a> {
         self.report();
         if let Some(rate) = self.rate {
             let turn = self.free.get().max(Instant::now());
-            self.free
-                .set(turn + Duration::from_secs_f64(bytes as f64 / rate.get() as f64));
+            self.free.set(turn + Duration::from_secs_f64(bytes as f64 / rate.get() as f64));
             sleep_until(turn).await;
         }
     }
 
     fn report(&self) {
-        self.host.report(Event::Progress {
-            steps: self.steps.get(),
-            bytes: self.moved.get(),
-        });
+        self.host.report(Event::Progress { steps: self.steps.get(), bytes: self.moved.get() });
     }
 }
 
@@ -108,10 +93,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn concurrent_work_shares_the_rate() {
-        let (meter, began) = (
-            Meter::start(&(), "test", 0, NonZeroU64::new(1_000_000)),
-            Instant::now(),
-        );
+        let (meter, began) = (Meter::start(&(), "test", 0, NonZeroU64::new(1_000_000)), Instant::now());
         futures::future::join_all((0..5).map(|_| meter.pace(500_000))).await;
         assert_eq!(began.elapsed().as_millis(), 2000);
     }

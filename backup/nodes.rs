@@ -47,30 +47,17 @@ impl Nodes {
         let client = target.client;
         let (ring, mut members) = (client.ring().await?, client.cluster().await?);
         let (cluster, epoch) = (client.status().await?.cluster, members.view.epoch);
-        members
-            .members
-            .retain(|member| member.has_data && !member.is_gone());
+        members.members.retain(|member| member.has_data && !member.is_gone());
         let connected = members.members.iter().map(|member| {
             let owner = ring.members.iter().find(|own| own.node == member.node);
-            connect(
-                target,
-                member.node,
-                owner.map_or(&member.client, |owner| &owner.client),
-                &cluster,
-            )
+            connect(target, member.node, owner.map_or(&member.client, |owner| &owner.client), &cluster)
         });
         let connected = join_all(connected).await;
-        let is_newer = connected
-            .iter()
-            .flatten()
-            .any(|(_, status)| status.epoch > epoch);
+        let is_newer = connected.iter().flatten().any(|(_, status)| status.epoch > epoch);
         if members.view.phase != Phase::Stable || ring.epoch != epoch || is_newer {
             return Err(BackupError::LayoutChanging { epoch });
         }
-        let removed = ring
-            .members
-            .iter()
-            .map(|member| (member.node, "force-removed".to_owned()));
+        let removed = ring.members.iter().map(|member| (member.node, "force-removed".to_owned()));
         let (mut up, mut down) = (BTreeMap::new(), BTreeMap::from_iter(removed));
         for (member, connected) in members.members.iter().zip(connected) {
             match connected {
@@ -82,12 +69,7 @@ impl Nodes {
             }
         }
         down.retain(|node, _| !up.contains_key(node));
-        Ok(Self {
-            cluster,
-            ring,
-            up,
-            down,
-        })
+        Ok(Self { cluster, ring, up, down })
     }
 
     pub fn partition_bits(&self) -> u8 {
@@ -98,8 +80,7 @@ impl Nodes {
     pub fn slices(&self, buckets: &[Bucket]) -> Vec<SliceId> {
         let ns: BTreeSet<u8> = buckets.iter().map(|bucket| bucket.n).collect();
         let partitions = (0..=u16::MAX).take(self.ring.owners.len()).map(PartitionId);
-        let slices =
-            partitions.flat_map(|partition| ns.iter().map(move |&n| SliceId { partition, n }));
+        let slices = partitions.flat_map(|partition| ns.iter().map(move |&n| SliceId { partition, n }));
         slices.collect()
     }
 
@@ -110,31 +91,18 @@ impl Nodes {
 
     /// The owners of a slice that are up, in order of preference.
     pub fn owners_up(&self, slice: SliceId) -> impl Iterator<Item = (NodeId, &Client)> {
-        self.owners(slice)
-            .iter()
-            .filter_map(|node| Some((*node, self.up.get(node)?)))
+        self.owners(slice).iter().filter_map(|node| Some((*node, self.up.get(node)?)))
     }
 
     /// The newest metadata that a node has.
     pub async fn metadata(&self) -> Result<ExportedMetadata, BackupError> {
-        let exports = self
-            .up
-            .values()
-            .map(|client| client.ask(&MetadataExport {}));
-        let newest = try_join_all(exports)
-            .await?
-            .into_iter()
-            .max_by_key(|own| own.revision);
-        newest.ok_or_else(|| BackupError::MembersDown {
-            down: self.down_as_text(),
-        })
+        let exports = self.up.values().map(|client| client.ask(&MetadataExport {}));
+        let newest = try_join_all(exports).await?.into_iter().max_by_key(|own| own.revision);
+        newest.ok_or_else(|| BackupError::MembersDown { down: self.down_as_text() })
     }
 
     pub fn down_as_text(&self) -> String {
-        let down = self
-            .down
-            .iter()
-            .map(|(node, cause)| format!("{node}: {cause}"));
+        let down = self.down.iter().map(|(node, cause)| format!("{node}: {cause}"));
         down.collect::<Vec<_>>().join("; ")
     }
 }
@@ -145,23 +113,12 @@ async fn connect(
     address: &str,
     cluster: &str,
 ) -> Result<(Client, StatusDescription), String> {
-    let (patience, bulk) = (
-        target.timeout.min(PATIENCE),
-        target.timeout.max(BULK_TIMEOUT),
-    );
-    let builder = (target.builder)()
-        .endpoints([address])
-        .connect_timeout(patience)
-        .timeout(bulk)
-        .attempt_timeout(bulk);
+    let (patience, bulk) = (target.timeout.min(PATIENCE), target.timeout.max(BULK_TIMEOUT));
+    let builder = (target.builder)().endpoints([address]).connect_timeout(patience).timeout(bulk).attempt_timeout(bulk);
     let client = builder.build().await.map_err(|error| error.to_string())?;
-    let status = timeout(patience, client.status())
-        .await
-        .map_err(|_| format!("no reply within {patience:?}"))?;
+    let status = timeout(patience, client.status()).await.map_err(|_| format!("no reply within {patience:?}"))?;
     match status.map_err(|error| error.to_string())? {
-        status if status.cluster != cluster => {
-            Err("another cluster replies at its address".to_owned())
-        }
+        status if status.cluster != cluster => Err("another cluster replies at its address".to_owned()),
         status if status.node != node => Err(format!("{} replies at its address", status.node)),
         status if !status.is_serving => Err("it is stopping".to_owned()),
         status => Ok((client, status)),

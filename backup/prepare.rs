@@ -29,12 +29,7 @@ struct Preparation<'a> {
 
 /// Waits until each owner that is up has every write that any node that is up has now.
 pub async fn prepare(nodes: &Nodes, host: &dyn Host, timeout: Duration) -> Result<(), BackupError> {
-    let own = Preparation {
-        nodes,
-        host,
-        began: Instant::now(),
-        timeout,
-    };
+    let own = Preparation { nodes, host, began: Instant::now(), timeout };
     let up = || nodes.up.iter();
     // Anti-entropy does not see the records on fallbacks, so hints come first.
     try_join_all(up().map(|(node, client)| own.hand_off(*node, client))).await?;
@@ -51,27 +46,13 @@ impl Preparation<'_> {
         self.until(async || {
             let waited_ms = self.began.elapsed().as_millis();
             let is_due = |own: &&HintsForOwner| {
-                let is_old = own
-                    .oldest_ms
-                    .is_some_and(|age| u128::from(age) >= waited_ms);
+                let is_old = own.oldest_ms.is_some_and(|age| u128::from(age) >= waited_ms);
                 is_old && !self.nodes.down.contains_key(&own.owner)
             };
-            let Some(owner) = client
-                .hints()
-                .await?
-                .owners
-                .iter()
-                .find(is_due)
-                .map(|own| own.owner)
-            else {
+            let Some(owner) = client.hints().await?.owners.iter().find(is_due).map(|own| own.owner) else {
                 return Ok(None);
             };
-            if client
-                .cluster()
-                .await?
-                .paused_jobs
-                .contains(&JobKind::Hints)
-            {
+            if client.cluster().await?.paused_jobs.contains(&JobKind::Hints) {
                 return Err(BackupError::Paused { job: "hints" });
             }
             Ok(Some(format!("{node} to deliver its hints to {owner}")))
@@ -79,12 +60,7 @@ impl Preparation<'_> {
         .await
     }
 
-    async fn count_after(
-        &self,
-        since: Instant,
-        node: NodeId,
-        client: &Client,
-    ) -> Result<(), BackupError> {
+    async fn count_after(&self, since: Instant, node: NodeId, client: &Client) -> Result<(), BackupError> {
         self.until(async || {
             let waited = since.elapsed();
             let is_counted = is_within(client.hints().await?.counted_ms, waited);
@@ -95,20 +71,13 @@ impl Preparation<'_> {
 
     /// Waits until a node has completed a new exchange with each member that is up.
     async fn repair(&self, node: NodeId, client: &Client) -> Result<(), BackupError> {
-        let is_member = |node| {
-            self.nodes
-                .ring
-                .members
-                .iter()
-                .any(|member| member.node == node)
-        };
+        let is_member = |node| self.nodes.ring.members.iter().any(|member| member.node == node);
         let (since, mut started) = (Instant::now(), None::<Instant>);
         self.until(async || {
             let waited = since.elapsed();
             let repair = client.repair().await?;
             let is_due = |own: &&PeerRepair| {
-                let is_needed =
-                    is_member(node) && is_member(own.peer) && self.nodes.up.contains_key(&own.peer);
+                let is_needed = is_member(node) && is_member(own.peer) && self.nodes.up.contains_key(&own.peer);
                 is_needed && !is_within(own.complete_ms, waited)
             };
             let Some(PeerRepair { peer, error, .. }) = repair.peers.iter().find(is_due) else {
@@ -121,13 +90,8 @@ impl Preparation<'_> {
                 started = Some(Instant::now());
                 client.repair_now().await?;
             }
-            let error = error
-                .as_ref()
-                .map(|error| format!(" ({error})"))
-                .unwrap_or_default();
-            Ok(Some(format!(
-                "a repair exchange of {node} with {peer}{error}"
-            )))
+            let error = error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+            Ok(Some(format!("a repair exchange of {node} with {peer}{error}")))
         })
         .await
     }
@@ -144,8 +108,7 @@ impl Preparation<'_> {
                 return Err(BackupError::NotPrepared { waited, what });
             }
             if waited > NOTE_AFTER && told != what {
-                self.host
-                    .report(Event::Note(&format!("waiting for {what}")));
+                self.host.report(Event::Note(&format!("waiting for {what}")));
                 told = what;
             }
             tokio::time::sleep(POLL).await;

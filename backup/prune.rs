@@ -42,15 +42,10 @@ struct Sweep {
 /// failed a verification does not count. Removes nothing if another kept backup lacks a file.
 pub async fn prune(repository: &Repository, options: PruneOptions) -> Result<Pruned, BackupError> {
     let mut sweep = Sweep::begin(repository).await?;
-    let (now, backups, marked) = (
-        repository.host.now().unix_timestamp(),
-        repository.backups().await?,
-        repository.marked().await?,
-    );
+    let (now, backups, marked) =
+        (repository.host.now().unix_timestamp(), repository.backups().await?, repository.marked().await?);
     if backups.is_empty() {
-        return Err(BackupError::NoBackup {
-            location: repository.name.clone(),
-        });
+        return Err(BackupError::NoBackup { location: repository.name.clone() });
     }
     let (mut complete, mut newest, mut cluster) = (0, None, None);
     for backup in backups {
@@ -59,10 +54,7 @@ pub async fn prune(repository: &Repository, options: PruneOptions) -> Result<Pru
             manifest => Some(manifest?),
         };
         if let Some(manifest) = &manifest {
-            repository.check_same_cluster(
-                manifest,
-                cluster.get_or_insert_with(|| manifest.cluster.clone()),
-            )?;
+            repository.check_same_cluster(manifest, cluster.get_or_insert_with(|| manifest.cluster.clone()))?;
         }
         let is_kept = |own: &Manifest| {
             if own.is_finished {
@@ -77,24 +69,15 @@ pub async fn prune(repository: &Repository, options: PruneOptions) -> Result<Pru
         };
         sweep.keep(backup, &manifest);
         if manifest.uses_any(&marked) {
-            repository.note(&format!(
-                "the backup {} is damaged, and does not count",
-                manifest.id
-            ));
+            repository.note(&format!("the backup {} is damaged, and does not count", manifest.id));
         } else if manifest.is_finished {
             // An older backup may be the only one that can be restored.
-            repository
-                .check_files(&manifest)
-                .await
-                .map_err(|error| match error {
-                    BackupError::Missing { .. } | BackupError::Damaged { .. } => {
-                        BackupError::NotPruned {
-                            backup: manifest.id.clone(),
-                            cause: error.to_string(),
-                        }
-                    }
-                    error => error,
-                })?;
+            repository.check_files(&manifest).await.map_err(|error| match error {
+                BackupError::Missing { .. } | BackupError::Damaged { .. } => {
+                    BackupError::NotPruned { backup: manifest.id.clone(), cause: error.to_string() }
+                }
+                error => error,
+            })?;
             if !manifest.is_best_effort {
                 complete += 1;
                 newest.get_or_insert(manifest);
@@ -119,12 +102,7 @@ pub async fn delete(repository: &Repository, id: &str) -> Result<Pruned, BackupE
         Ok(_) | Err(BackupError::Damaged { .. }) => {}
         Err(error) => return Err(error),
     }
-    for backup in repository
-        .backups()
-        .await?
-        .into_iter()
-        .filter(|backup| backup.id != deleted.id)
-    {
+    for backup in repository.backups().await?.into_iter().filter(|backup| backup.id != deleted.id) {
         match repository.manifest(&backup).await {
             Ok(manifest) => sweep.keep(backup, &manifest),
             Err(error @ BackupError::Damaged { .. }) => {
@@ -145,17 +123,11 @@ impl Sweep {
     async fn begin(repository: &Repository) -> Result<Self, BackupError> {
         let mut garbage = repository.segment_files().await?;
         garbage.retain(|file, _| writer_of(file).is_some());
-        Ok(Self {
-            pruned: Pruned::default(),
-            manifests: Vec::new(),
-            garbage,
-        })
+        Ok(Self { pruned: Pruned::default(), manifests: Vec::new(), garbage })
     }
 
     fn keep(&mut self, Listed { id, mut files }: Listed, manifest: &Manifest) {
-        manifest
-            .segments()
-            .for_each(|(_, segment)| _ = self.garbage.remove(&segment.file));
+        manifest.segments().for_each(|(_, segment)| _ = self.garbage.remove(&segment.file));
         if manifest.is_finished {
             files.retain(|file| file.ends_with(".checkpoint"));
             self.manifests.extend(files);
@@ -171,10 +143,7 @@ impl Sweep {
     }
 
     fn totals(self) -> Pruned {
-        Pruned {
-            freed_bytes: self.garbage.values().sum(),
-            ..self.pruned
-        }
+        Pruned { freed_bytes: self.garbage.values().sum(), ..self.pruned }
     }
 
     async fn finish(self, repository: &Repository) -> Result<Pruned, BackupError> {
@@ -183,15 +152,8 @@ impl Sweep {
             repository.remove(file).await?;
         }
         let files = stream::iter(self.garbage.keys()).map(Ok);
-        files
-            .try_for_each_concurrent(REMOVALS_AT_ONCE, |file| repository.remove(file))
-            .await?;
-        for file in repository
-            .marked()
-            .await?
-            .iter()
-            .filter(|file| self.garbage.contains_key(*file))
-        {
+        files.try_for_each_concurrent(REMOVALS_AT_ONCE, |file| repository.remove(file)).await?;
+        for file in repository.marked().await?.iter().filter(|file| self.garbage.contains_key(*file)) {
             repository.mark(file, false).await?;
         }
         Ok(self.totals())

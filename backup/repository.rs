@@ -44,35 +44,19 @@ pub struct Listed {
 
 impl Repository {
     pub fn new(name: &str, storage: Rc<dyn Storage>, host: Rc<dyn Host>) -> Self {
-        Self {
-            name: name.trim_end_matches('/').to_owned(),
-            storage,
-            host,
-            written: RefCell::default(),
-        }
+        Self { name: name.trim_end_matches('/').to_owned(), storage, host, written: RefCell::default() }
     }
 
     /// All backups, the newest first.
     pub async fn backups(&self) -> Result<Vec<Listed>, BackupError> {
         let mut backups: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for file in self.list("manifests").await?.into_keys() {
-            let name = file
-                .strip_prefix("manifests/")
-                .and_then(|name| name.split_once('.'));
-            if let Some((id, _)) =
-                name.filter(|(id, ending)| is_plain_name(id) && is_of_manifest(ending))
-            {
-                backups
-                    .entry((number_of(id), id.to_owned()))
-                    .or_default()
-                    .push(file.clone());
+            let name = file.strip_prefix("manifests/").and_then(|name| name.split_once('.'));
+            if let Some((id, _)) = name.filter(|(id, ending)| is_plain_name(id) && is_of_manifest(ending)) {
+                backups.entry((number_of(id), id.to_owned())).or_default().push(file.clone());
             }
         }
-        Ok(backups
-            .into_iter()
-            .rev()
-            .map(|((_, id), files)| Listed { id, files })
-            .collect())
+        Ok(backups.into_iter().rev().map(|((_, id), files)| Listed { id, files }).collect())
     }
 
     /// The backup with this id, or the only one with this number.
@@ -80,19 +64,14 @@ impl Repository {
         let mut backups = self.backups().await?;
         backups.retain(|known| known.id == id || id.parse() == Ok(number_of(&known.id)));
         let found = <[Listed; 1]>::try_from(backups).map(|[found]| found);
-        found.map_err(|_| BackupError::UnknownBackup {
-            location: self.name.clone(),
-            id: id.to_owned(),
-        })
+        found.map_err(|_| BackupError::UnknownBackup { location: self.name.clone(), id: id.to_owned() })
     }
 
     /// The manifest of a backup, or else its last checkpoint.
     pub async fn manifest(&self, backup: &Listed) -> Result<Manifest, BackupError> {
         match self.read_manifest(backup).await {
             // A running backup replaces its checkpoints.
-            Err(BackupError::Missing { .. }) => {
-                self.read_manifest(&self.find(&backup.id).await?).await
-            }
+            Err(BackupError::Missing { .. }) => self.read_manifest(&self.find(&backup.id).await?).await,
             manifest => manifest,
         }
     }
@@ -101,9 +80,7 @@ impl Repository {
         let file = files.last().map_or("", String::as_str);
         let bytes = self.read(file).await?;
         if bytes.starts_with(ENCRYPTED) {
-            return Err(BackupError::Encrypted {
-                location: self.name.clone(),
-            });
+            return Err(BackupError::Encrypted { location: self.name.clone() });
         }
         let manifest = Manifest::decode(&bytes).map_err(|cause| self.damaged(file, cause))?;
         if manifest.id != *id {
@@ -127,26 +104,20 @@ impl Repository {
                 {
                     self.check_same_cluster(&manifest, &oldest.cluster)?;
                 }
-                backups[..newer].iter().for_each(|own| {
-                    self.note(&format!("skipping the unfinished backup {}", own.id))
-                });
+                backups[..newer]
+                    .iter()
+                    .for_each(|own| self.note(&format!("skipping the unfinished backup {}", own.id)));
                 return Ok(manifest);
             }
         }
         Err(match backups.into_iter().next() {
             Some(newest) => BackupError::Unfinished { backup: newest.id },
-            None => BackupError::NoBackup {
-                location: self.name.clone(),
-            },
+            None => BackupError::NoBackup { location: self.name.clone() },
         })
     }
 
     /// Refuses a manifest that was copied from the repository of another cluster.
-    pub(crate) fn check_same_cluster(
-        &self,
-        manifest: &Manifest,
-        other: &str,
-    ) -> Result<(), BackupError> {
+    pub(crate) fn check_same_cluster(&self, manifest: &Manifest, other: &str) -> Result<(), BackupError> {
         if manifest.cluster == other {
             return Ok(());
         }
@@ -157,22 +128,12 @@ impl Repository {
     }
 
     /// Saves a manifest that is not finished as the checkpoint with this number, and a finished one for good.
-    pub(crate) async fn save(
-        &self,
-        manifest: &mut Manifest,
-        number: u32,
-    ) -> Result<(), BackupError> {
+    pub(crate) async fn save(&self, manifest: &mut Manifest, number: u32) -> Result<(), BackupError> {
         manifest.saved = self.host.now().unix_timestamp();
         let (id, is_finished) = (&manifest.id, manifest.is_finished);
         let checkpoint = |number: u32| format!("manifests/{id}.{number:06}.checkpoint");
-        let file = if is_finished {
-            format!("manifests/{id}.manifest")
-        } else {
-            checkpoint(number)
-        };
-        let bytes = manifest
-            .encode()
-            .map_err(|cause| self.failed("encode", &file, cause.into()))?;
+        let file = if is_finished { format!("manifests/{id}.manifest") } else { checkpoint(number) };
+        let bytes = manifest.encode().map_err(|cause| self.failed("encode", &file, cause.into()))?;
         self.write(&file, bytes.into()).await?;
         // The first checkpoint stays until a prune, so that no listing misses a backup whose files change meanwhile.
         if number > 1 {
@@ -188,37 +149,22 @@ impl Repository {
 
     /// The segment files that have failed their last verification.
     pub async fn marked(&self) -> Result<BTreeSet<String>, BackupError> {
-        Ok(self
-            .list("damaged")
-            .await?
-            .into_keys()
-            .map(|mark| mark.replacen("damaged/", "segments/", 1))
-            .collect())
+        Ok(self.list("damaged").await?.into_keys().map(|mark| mark.replacen("damaged/", "segments/", 1)).collect())
     }
 
     pub(crate) async fn mark(&self, file: &str, is_damaged: bool) -> Result<(), BackupError> {
         let mark = file.replacen("segments/", "damaged/", 1);
-        if is_damaged {
-            self.write(&mark, Bytes::new()).await.map(drop)
-        } else {
-            self.remove(&mark).await
-        }
+        if is_damaged { self.write(&mark, Bytes::new()).await.map(drop) } else { self.remove(&mark).await }
     }
 
     /// Checks that every segment of a backup exists with its size.
     pub(crate) async fn check_files(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let files = self.segment_files().await?;
-        manifest
-            .segments()
-            .try_for_each(|(_, Segment { file, bytes, .. })| match files.get(file) {
-                None => Err(BackupError::Missing {
-                    file: self.path(file),
-                }),
-                Some(size) if size != bytes => {
-                    Err(self.damaged(file, format!("{size} bytes instead of {bytes}")))
-                }
-                Some(_) => Ok(()),
-            })
+        manifest.segments().try_for_each(|(_, Segment { file, bytes, .. })| match files.get(file) {
+            None => Err(BackupError::Missing { file: self.path(file) }),
+            Some(size) if size != bytes => Err(self.damaged(file, format!("{size} bytes instead of {bytes}"))),
+            Some(_) => Ok(()),
+        })
     }
 
     /// Reads a segment, and verifies its checksum.
@@ -246,13 +192,7 @@ impl Repository {
             None => self.write(&file, records).await?,
         };
         self.written.borrow_mut().insert(file.clone(), bytes);
-        Ok(Segment {
-            file,
-            bytes,
-            checksum,
-            leaves: current.count(),
-            current,
-        })
+        Ok(Segment { file, bytes, checksum, leaves: current.count(), current })
     }
 
     pub(crate) async fn remove(&self, file: &str) -> Result<(), BackupError> {
@@ -265,23 +205,15 @@ impl Repository {
     }
 
     pub(crate) fn damaged(&self, file: &str, cause: impl ToString) -> BackupError {
-        BackupError::Damaged {
-            file: self.path(file),
-            cause: cause.to_string(),
-        }
+        BackupError::Damaged { file: self.path(file), cause: cause.to_string() }
     }
 
     async fn read(&self, file: &str) -> Result<Bytes, BackupError> {
-        self.storage
-            .read(file)
-            .await
-            .map_err(|cause| match cause.kind() {
-                ErrorKind::NotFound => BackupError::Missing {
-                    file: self.path(file),
-                },
-                ErrorKind::InvalidData => self.damaged(file, cause),
-                _ => self.failed("read", file, cause),
-            })
+        self.storage.read(file).await.map_err(|cause| match cause.kind() {
+            ErrorKind::NotFound => BackupError::Missing { file: self.path(file) },
+            ErrorKind::InvalidData => self.damaged(file, cause),
+            _ => self.failed("read", file, cause),
+        })
     }
 
     async fn write(&self, file: &str, bytes: Bytes) -> Result<u64, BackupError> {
@@ -295,11 +227,7 @@ impl Repository {
     }
 
     fn failed(&self, action: &'static str, file: &str, cause: io::Error) -> BackupError {
-        BackupError::File {
-            action,
-            file: self.path(file),
-            cause: cause.to_string(),
-        }
+        BackupError::File { action, file: self.path(file), cause: cause.to_string() }
     }
 
     fn path(&self, file: &str) -> String {
@@ -314,8 +242,5 @@ pub fn writer_of(file: &str) -> Option<&str> {
 }
 
 fn is_of_manifest(ending: &str) -> bool {
-    ending == "manifest"
-        || ending
-            .strip_suffix(".checkpoint")
-            .is_some_and(|number| number.parse::<u32>().is_ok())
+    ending == "manifest" || ending.strip_suffix(".checkpoint").is_some_and(|number| number.parse::<u32>().is_ok())
 }

@@ -56,23 +56,14 @@ pub async fn restore(
     options: &RestoreOptions,
 ) -> Result<Restored, BackupError> {
     // The checks before the long verification refuse quickly; the cluster is checked again for a current answer.
-    let ExportedMetadata {
-        users: known,
-        restoring,
-        ..
-    } = checked_nodes(target, manifest, options)
-        .await?
-        .metadata()
-        .await?;
+    let ExportedMetadata { users: known, restoring, .. } =
+        checked_nodes(target, manifest, options).await?.metadata().await?;
     // The first attempt of a restore has added the users, or has left them out.
     let has_users = options.has_users && restoring.is_none();
     let is_new = |user: &&ExportedUser| has_users && known.iter().all(|own| own.name != user.name);
     let users: Vec<ExportedUser> = manifest.users.iter().filter(is_new).cloned().collect();
-    users
-        .iter()
-        .for_each(|user| repository.note(&announcement(user)));
-    let (mut manifest, gaps) =
-        intact_part(repository, manifest, options.rate, options.is_partial).await?;
+    users.iter().for_each(|user| repository.note(&announcement(user)));
+    let (mut manifest, gaps) = intact_part(repository, manifest, options.rate, options.is_partial).await?;
     manifest.users = users;
     let nodes = checked_nodes(target, &manifest, options).await?;
     begin(target, &nodes, &manifest).await?;
@@ -81,34 +72,16 @@ pub async fn restore(
         return Err(BackupError::LayoutChanged);
     }
     let totals = written?;
-    target
-        .client
-        .ask(&RestoreEnd {
-            backup: manifest.id,
-        })
-        .await?;
-    let describe = |ExportedUser {
-                        name,
-                        password,
-                        grants,
-                    }| UserDescription {
-        name,
-        has_password: password.is_some(),
-        grants,
-    };
-    Ok(Restored {
-        totals,
-        gaps,
-        users: manifest.users.into_iter().map(describe).collect(),
-    })
+    target.client.ask(&RestoreEnd { backup: manifest.id }).await?;
+    let describe =
+        |ExportedUser { name, password, grants }| UserDescription { name, has_password: password.is_some(), grants };
+    Ok(Restored { totals, gaps, users: manifest.users.into_iter().map(describe).collect() })
 }
 
 /// The original cluster may have deleted a user of the backup since.
 fn announcement(ExportedUser { name, grants, .. }: &ExportedUser) -> String {
-    let roles: Vec<String> = grants
-        .iter()
-        .map(|grant| format!("{} on {}", grant.role, grant.bucket.escape_debug()))
-        .collect();
+    let roles: Vec<String> =
+        grants.iter().map(|grant| format!("{} on {}", grant.role, grant.bucket.escape_debug())).collect();
     format!(
         "restoring the user {} with the roles [{}]; --without-users leaves users out",
         name.escape_debug(),
@@ -124,15 +97,11 @@ async fn checked_nodes(
 ) -> Result<Nodes, BackupError> {
     let (began, mut nodes) = (Instant::now(), Nodes::connect(target).await?);
     if nodes.cluster == manifest.cluster {
-        return Err(BackupError::Original {
-            cluster: nodes.cluster,
-        });
+        return Err(BackupError::Original { cluster: nodes.cluster });
     }
     while !nodes.down.is_empty() {
         if began.elapsed() > NODES_TIMEOUT {
-            return Err(BackupError::MembersDown {
-                down: nodes.down_as_text(),
-            });
+            return Err(BackupError::MembersDown { down: nodes.down_as_text() });
         }
         sleep(POLL).await;
         nodes = Nodes::connect(target).await?;
@@ -157,19 +126,13 @@ async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupErro
             false => Err(BackupError::NotEmpty { node, partition }),
         }
     });
-    stream::iter(checks)
-        .buffer_unordered(CHECKS_AT_ONCE)
-        .try_collect()
-        .await
+    stream::iter(checks).buffer_unordered(CHECKS_AT_ONCE).try_collect().await
 }
 
 /// Creates the buckets and users, and waits until every node knows of the restore.
 async fn begin(target: &Target<'_>, nodes: &Nodes, manifest: &Manifest) -> Result<(), BackupError> {
-    let begin = RestoreBegin {
-        backup: manifest.id.clone(),
-        buckets: manifest.buckets.clone(),
-        users: manifest.users.clone(),
-    };
+    let begin =
+        RestoreBegin { backup: manifest.id.clone(), buckets: manifest.buckets.clone(), users: manifest.users.clone() };
     target.client.ask(&begin).await?;
     let began = Instant::now();
     for (node, client) in &nodes.up {
@@ -191,37 +154,15 @@ async fn write_segments(
     manifest: &Manifest,
     rate: Option<NonZeroU64>,
 ) -> Result<Totals, BackupError> {
-    let meter = Meter::start(
-        &*repository.host,
-        "restore",
-        manifest.segments().count(),
-        rate,
-    );
-    let writer = SliceWriter {
-        nodes,
-        repository,
-        manifest,
-        meter,
-        expected: RefCell::default(),
-    };
-    let writes = manifest
-        .segments()
-        .map(|(index, segment)| writer.write(index.slice(), segment));
-    let (mut writes, mut totals) = (
-        stream::iter(writes).buffer_unordered(SEGMENTS_AT_ONCE),
-        Totals::default(),
-    );
+    let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), rate);
+    let writer = SliceWriter { nodes, repository, manifest, meter, expected: RefCell::default() };
+    let writes = manifest.segments().map(|(index, segment)| writer.write(index.slice(), segment));
+    let (mut writes, mut totals) = (stream::iter(writes).buffer_unordered(SEGMENTS_AT_ONCE), Totals::default());
     while let Some(own) = writes.try_next().await? {
         totals += own;
         writer.meter.step();
     }
-    let comparisons = nodes
-        .slices(&manifest.buckets)
-        .into_iter()
-        .map(|slice| writer.compare(slice));
-    stream::iter(comparisons)
-        .buffer_unordered(CHECKS_AT_ONCE)
-        .try_collect::<()>()
-        .await?;
+    let comparisons = nodes.slices(&manifest.buckets).into_iter().map(|slice| writer.compare(slice));
+    stream::iter(comparisons).buffer_unordered(CHECKS_AT_ONCE).try_collect::<()>().await?;
     Ok(totals)
 }

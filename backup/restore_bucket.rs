@@ -42,32 +42,17 @@ pub async fn restore_bucket(
     options: &RestoreOptions,
 ) -> Result<Restored, BackupError> {
     let original = bucket_in(manifest, name)?;
-    let client = (target.builder)()
-        .timeout(WRITE_TIMEOUT)
-        .retries(RETRIES)
-        .build()
-        .await?;
-    let policy = Bucket {
-        name: new_name.to_owned(),
-        ..original.clone()
-    };
+    let client = (target.builder)().timeout(WRITE_TIMEOUT).retries(RETRIES).build().await?;
+    let policy = Bucket { name: new_name.to_owned(), ..original.clone() };
     // The first check refuses before the long verification, and the second gives a current answer.
     check_target(target.client, &policy).await?;
-    let of_bucket = Manifest {
-        buckets: vec![original.clone()],
-        ..manifest.without(|index, _| index.n != original.n)
-    };
-    let (manifest, gaps) =
-        intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
+    let of_bucket = Manifest { buckets: vec![original.clone()], ..manifest.without(|index, _| index.n != original.n) };
+    let (manifest, gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
     if !check_target(target.client, &policy).await? {
         target.client.create_bucket(policy.clone()).await?;
     }
     let totals = write_keys(&client, repository, &manifest, (original, &policy), options).await?;
-    Ok(Restored {
-        totals,
-        gaps,
-        users: Vec::new(),
-    })
+    Ok(Restored { totals, gaps, users: Vec::new() })
 }
 
 async fn write_keys(
@@ -77,40 +62,20 @@ async fn write_keys(
     (original, policy): (&Bucket, &Bucket),
     options: &RestoreOptions,
 ) -> Result<Totals, BackupError> {
-    let meter = Meter::start(
-        &*repository.host,
-        "restore",
-        manifest.segments().count(),
-        options.rate,
-    );
+    let meter = Meter::start(&*repository.host, "restore", manifest.segments().count(), options.rate);
     let (mut totals, mut failed, bucket) = (Totals::default(), 0, policy.name.clone());
     for segment in manifest.segments() {
-        let keys = read(
-            repository,
-            manifest,
-            original,
-            segment,
-            WallTime(now_ms(client)),
-        )
-        .await?;
+        let keys = read(repository, manifest, original, segment, WallTime(now_ms(client))).await?;
         let writes = stream::iter(keys).map(async |(key, values)| {
             let bytes = key.len() + values.iter().map(|value| value.bytes.len()).sum::<usize>();
             meter.pace(bytes).await;
             let written = write(&client.bucket(&policy.name), policy, &key, values).await;
-            written
-                .map(|()| bytes as u64)
-                .map_err(|cause| (key.escape_ascii().to_string(), Box::new(cause)))
+            written.map(|()| bytes as u64).map_err(|cause| (key.escape_ascii().to_string(), Box::new(cause)))
         });
         let mut writes = writes.buffer_unordered(KEYS_AT_ONCE);
         while let Some(written) = writes.next().await {
             match written {
-                Ok(bytes) => {
-                    totals += Totals {
-                        records: 1,
-                        bytes,
-                        ..Totals::default()
-                    }
-                }
+                Ok(bytes) => totals += Totals { records: 1, bytes, ..Totals::default() },
                 Err((key, cause)) if failed < FAILURES_MAX && is_of_one_key(&cause, policy) => {
                     failed += 1;
                     repository.note(&format!("the key {key} was not restored: {cause}"));
@@ -135,46 +100,26 @@ pub async fn values_of(
 ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
     let bucket = bucket_in(manifest, name)?;
     let segments = stream::iter(manifest.segments().filter(|(index, _)| index.n == bucket.n));
-    segments
-        .then(|segment| read(repository, manifest, bucket, segment, now))
-        .try_concat()
-        .await
+    segments.then(|segment| read(repository, manifest, bucket, segment, now)).try_concat().await
 }
 
 fn bucket_in<'a>(manifest: &'a Manifest, name: &str) -> Result<&'a Bucket, BackupError> {
-    manifest
-        .buckets
-        .iter()
-        .find(|bucket| bucket.name == name)
-        .ok_or_else(|| BackupError::UnknownBucket {
-            backup: manifest.id.clone(),
-            bucket: name.to_owned(),
-            known: Vec::from_iter(manifest.buckets.iter().map(|bucket| &*bucket.name)).join(", "),
-        })
+    manifest.buckets.iter().find(|bucket| bucket.name == name).ok_or_else(|| BackupError::UnknownBucket {
+        backup: manifest.id.clone(),
+        bucket: name.to_owned(),
+        known: Vec::from_iter(manifest.buckets.iter().map(|bucket| &*bucket.name)).join(", "),
+    })
 }
 
 /// Refuses a bucket that has keys, since old values would become siblings of newer ones. Returns whether it exists.
 async fn check_target(client: &Client, policy: &Bucket) -> Result<bool, BackupError> {
     let bucket = policy.name.clone();
-    match client
-        .buckets()
-        .await?
-        .into_iter()
-        .find(|own| own.name == bucket)
-    {
+    match client.buckets().await?.into_iter().find(|own| own.name == bucket) {
         None => Ok(false),
         Some(own) if (own.value_type, own.conflict) != (policy.value_type, policy.conflict) => {
             Err(BackupError::BucketDiffers { bucket })
         }
-        Some(_)
-            if client
-                .bucket(&bucket)
-                .keys()
-                .boxed_local()
-                .try_next()
-                .await?
-                .is_some() =>
-        {
+        Some(_) if client.bucket(&bucket).keys().boxed_local().try_next().await?.is_some() => {
             Err(BackupError::BucketNotEmpty { bucket })
         }
         Some(_) => Ok(true),
@@ -188,17 +133,13 @@ async fn read(
     (index, segment): (&SliceIndex, &Segment),
     now: WallTime,
 ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
-    let (packed, bits) = (
-        repository.read_segment(segment).await?,
-        manifest.partition_bits,
-    );
+    let (packed, bits) = (repository.read_segment(segment).await?, manifest.partition_bits);
     let mut keys = Vec::new();
-    for (key, record) in Page::unpack(&packed, index.slice(), bits)
-        .map_err(|cause| repository.damaged(&segment.file, cause))?
+    for (key, record) in
+        Page::unpack(&packed, index.slice(), bits).map_err(|cause| repository.damaged(&segment.file, cause))?
     {
         if key.bucket() == bucket.id && segment.current.contains(leaf_of(key.hash(), bits)) {
-            let record = Record::decode(&record)
-                .map_err(|cause| repository.damaged(&segment.file, cause))?;
+            let record = Record::decode(&record).map_err(|cause| repository.damaged(&segment.file, cause))?;
             keys.push((key.key(), values(&record, bucket.value_type, now)));
         }
     }
@@ -215,10 +156,7 @@ fn values(record: &Record, value_type: ValueType, now: WallTime) -> Vec<ItemValu
         };
         return Vec::from_iter(counter::total(record, now).map(total));
     }
-    let mut values: Vec<ItemValue> = record
-        .visible(now)
-        .filter_map(ItemValue::of_version)
-        .collect();
+    let mut values: Vec<ItemValue> = record.visible(now).filter_map(ItemValue::of_version).collect();
     // An element expires as its last add says. Zero, which is never, sorts last.
     values.sort_by_key(|value| value.expires_ms.unwrap_or(0).wrapping_sub(1));
     values
@@ -233,45 +171,28 @@ async fn write(
     let mut context = Context::default();
     // Such a bucket refuses a second put without a context, so all siblings replace one first value.
     if let ([first, _, ..], ConflictRule::Refuse) = (&values[..], policy.conflict) {
-        context = first
-            .clone()
-            .put(bucket, key, policy.value_type)
-            .await?
-            .context;
+        context = first.clone().put(bucket, key, policy.value_type).await?.context;
     }
     for value in values {
         match policy.value_type {
             ValueType::Counter => write_total(bucket, key, &value).await?,
             ValueType::Set => drop(value.put(bucket, key, ValueType::Set).await?),
             // A client's write is newer than the backup, whatever the stamps say.
-            ValueType::Bytes if policy.conflict == ConflictRule::Lww => match value
-                .put(bucket, key, ValueType::Bytes)
-                .if_absent()
-                .await
-            {
-                Err(error)
-                    if !matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) =>
-                {
-                    return Err(error);
+            ValueType::Bytes if policy.conflict == ConflictRule::Lww => {
+                match value.put(bucket, key, ValueType::Bytes).if_absent().await {
+                    Err(error) if !matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) => {
+                        return Err(error);
+                    }
+                    _ => {}
                 }
-                _ => {}
-            },
-            ValueType::Bytes => drop(
-                value
-                    .put(bucket, key, ValueType::Bytes)
-                    .context(&context)
-                    .await?,
-            ),
+            }
+            ValueType::Bytes => drop(value.put(bucket, key, ValueType::Bytes).context(&context).await?),
         }
     }
     Ok(())
 }
 
-async fn write_total(
-    bucket: &cartwheel_client::Bucket,
-    key: &[u8],
-    total: &ItemValue,
-) -> Result<(), Error> {
+async fn write_total(bucket: &cartwheel_client::Bucket, key: &[u8], total: &ItemValue) -> Result<(), Error> {
     for delta in increments(String::from_utf8_lossy(&total.bytes).parse().unwrap_or(0)) {
         let increment = bucket.counter(key).add(delta);
         match total.expires_ms {

@@ -57,10 +57,7 @@ impl SliceIndex {
     }
 
     pub fn slice(&self) -> SliceId {
-        SliceId {
-            partition: PartitionId(self.partition),
-            n: self.n,
-        }
+        SliceId { partition: PartitionId(self.partition), n: self.n }
     }
 
     /// The bytes of the segment files.
@@ -114,29 +111,18 @@ mod tests {
             current: leaves.collect(),
         };
         let segments = segments.into_iter().map(segment).collect();
-        SliceIndex {
-            segments,
-            ..SliceIndex::empty(SliceId {
-                partition: PartitionId(0),
-                n: 3,
-            })
-        }
+        SliceIndex { segments, ..SliceIndex::empty(SliceId { partition: PartitionId(0), n: 3 }) }
     }
 
     fn changed(leaves: Range<u16>) -> Vec<Option<u64>> {
-        (0..LEAVES)
-            .map(|leaf| Some(leaves.contains(&leaf).into()))
-            .collect()
+        (0..LEAVES).map(|leaf| Some(leaves.contains(&leaf).into())).collect()
     }
 
     #[test]
     fn changed_and_unknown_leaves_are_read() {
         let mut sums = changed(2..4);
         sums[15] = None;
-        assert_eq!(
-            index([0..10, 10..20]).stale(&sums, |_| true),
-            Leaves::from_iter([2, 3, 15])
-        );
+        assert_eq!(index([0..10, 10..20]).stale(&sums, |_| true), Leaves::from_iter([2, 3, 15]));
     }
 
     #[test]
@@ -150,8 +136,7 @@ mod tests {
 
     #[test]
     fn many_small_segments_are_replaced() {
-        let stale =
-            |count| index((0..count).map(|leaf| leaf..leaf + 1)).stale(&changed(0..0), |_| true);
+        let stale = |count| index((0..count).map(|leaf| leaf..leaf + 1)).stale(&changed(0..0), |_| true);
         assert_eq!((stale(16).count(), stale(17).count()), (0, 17));
     }
 }

@@ -78,33 +78,18 @@ impl SliceReader<'_> {
         }
         causes.extend((!self.nodes.down.is_empty()).then(|| self.nodes.down_as_text()));
         let SliceIndex { partition, n, .. } = base;
-        Err(BackupError::Unreadable {
-            partition,
-            n,
-            causes: causes.join("; "),
-        })
+        Err(BackupError::Unreadable { partition, n, causes: causes.join("; ") })
     }
 
-    async fn read_from(
-        &self,
-        client: &Client,
-        mut index: SliceIndex,
-    ) -> Result<Reading, ReadError> {
+    async fn read_from(&self, client: &Client, mut index: SliceIndex) -> Result<Reading, ReadError> {
         let (partition, n) = (index.partition, index.n);
-        let sums = client
-            .ask(&SliceLeaves { partition, n })
-            .await
-            .map_err(of_owner)?
-            .sums;
+        let sums = client.ask(&SliceLeaves { partition, n }).await.map_err(of_owner)?.sums;
         let intact = |segment: &Segment| self.files.get(&segment.file) == Some(&segment.bytes);
         let stale = index.stale(&sums, intact);
         let runs = stale.runs(index.gap_max());
         index.outdate(stale);
         let mut reading = Reading {
-            totals: Totals {
-                reused_bytes: index.bytes(),
-                ..Totals::default()
-            },
+            totals: Totals { reused_bytes: index.bytes(), ..Totals::default() },
             index,
             stale,
             sums: vec![Sum::default(); LEAVES.into()],
@@ -117,21 +102,13 @@ impl SliceReader<'_> {
         }
         self.flush(&mut reading).await?;
         // The owner's sums may be older than the records, so the manifest gets the sums of the records.
-        for leaf in (0..LEAVES)
-            .filter(|leaf| stale.contains(*leaf))
-            .map(usize::from)
-        {
+        for leaf in (0..LEAVES).filter(|leaf| stale.contains(*leaf)).map(usize::from) {
             reading.index.sums.0[leaf] = reading.sums[leaf].short();
         }
         Ok(reading)
     }
 
-    async fn read_run(
-        &self,
-        client: &Client,
-        run: Range<u16>,
-        reading: &mut Reading,
-    ) -> Result<(), ReadError> {
+    async fn read_run(&self, client: &Client, run: Range<u16>, reading: &mut Reading) -> Result<(), ReadError> {
         let (slice, bits) = (reading.index.slice(), self.nodes.partition_bits());
         let mut read = SliceRead {
             partition: slice.partition.0,
@@ -170,13 +147,8 @@ impl SliceReader<'_> {
         }
         reading.totals.records += reading.records.len() as u64;
         let packed = Page::pack(&mem::take(&mut reading.records));
-        let (slice, leaves) = (
-            reading.index.slice(),
-            mem::replace(&mut reading.leaves, Leaves::NONE),
-        );
-        let written = self
-            .repository
-            .write_segment(&self.backup, slice, leaves, packed);
+        let (slice, leaves) = (reading.index.slice(), mem::replace(&mut reading.leaves, Leaves::NONE));
+        let written = self.repository.write_segment(&self.backup, slice, leaves, packed);
         let segment = written.await.map_err(ReadError::Repository)?;
         reading.totals.bytes += segment.bytes;
         reading.index.segments.push(segment);
@@ -189,12 +161,7 @@ impl Reading {
     /// Copies the records from `first` on if they are a small part of their page, which they would keep in memory.
     fn release(&mut self, first: usize, page_len: usize) {
         let kept = self.records.get_mut(first..).unwrap_or_default();
-        if kept
-            .iter()
-            .map(|(key, record)| key.len() + record.len())
-            .sum::<usize>()
-            < page_len / 2
-        {
+        if kept.iter().map(|(key, record)| key.len() + record.len()).sum::<usize>() < page_len / 2 {
             for (key, record) in kept {
                 (*key, *record) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(record));
             }
@@ -202,15 +169,8 @@ impl Reading {
     }
 
     /// Counts a record in its leaf's sum, and keeps it unless it is a tombstone.
-    fn add(
-        &mut self,
-        leaf: u16,
-        key: &StoredKey,
-        record: Bytes,
-        len: u64,
-    ) -> Result<(), ReadError> {
-        let digest =
-            Record::digest_unchecked(&record).ok_or_else(|| of_owner("a record is too short"))?;
+    fn add(&mut self, leaf: u16, key: &StoredKey, record: Bytes, len: u64) -> Result<(), ReadError> {
+        let digest = Record::digest_unchecked(&record).ok_or_else(|| of_owner("a record is too short"))?;
         self.sums[usize::from(leaf)].add(Fingerprint::of(key.hash(), digest));
         if Record::is_live_unchecked(&record).map_err(of_owner)? {
             self.records.push((key.as_bytes().clone(), record));

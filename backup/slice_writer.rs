@@ -45,18 +45,14 @@ impl SliceWriter<'_> {
         let mut records = records.map_err(|cause| self.repository.damaged(&segment.file, cause))?;
         records.retain(|(key, _)| segment.current.contains(leaf_of(key.hash(), bits)));
         if packed.len() <= PACKED_LEN_MAX {
-            records
-                .iter()
-                .for_each(|(key, record)| self.expect(key, record));
+            records.iter().for_each(|(key, record)| self.expect(key, record));
             if segment.is_all_current() && bits == self.nodes.partition_bits() {
                 return self.write_packed(slice, packed).await;
             }
         }
         let mut totals = Totals::default();
         // The records are in the order of their hashes, so the records of a new partition are adjacent.
-        for records in
-            records.chunk_by(|(one, _), (other, _)| self.slice_of(one) == self.slice_of(other))
-        {
+        for records in records.chunk_by(|(one, _), (other, _)| self.slice_of(one) == self.slice_of(other)) {
             let slice = self.slice_of(&records[0].0);
             totals += match packed.len() <= PACKED_LEN_MAX {
                 true => self.write_packed(slice, pack(slice, records)).await?,
@@ -68,9 +64,7 @@ impl SliceWriter<'_> {
 
     fn expect(&self, key: &StoredKey, record: &Bytes) {
         let mut expected = self.expected.borrow_mut();
-        let sums = expected
-            .entry(self.slice_of(key))
-            .or_insert_with(|| vec![Sum::default(); LEAVES.into()]);
+        let sums = expected.entry(self.slice_of(key)).or_insert_with(|| vec![Sum::default(); LEAVES.into()]);
         // A record without a digest is refused by its owners.
         if let Some(digest) = Record::digest_unchecked(record) {
             sums[usize::from(leaf_of(key.hash(), self.nodes.partition_bits()))]
@@ -80,20 +74,12 @@ impl SliceWriter<'_> {
 
     /// Checks that every owner of a slice has exactly the records of the backup.
     pub async fn compare(&self, slice: SliceId) -> Result<(), BackupError> {
-        let expected = self
-            .expected
-            .borrow_mut()
-            .remove(&slice)
-            .unwrap_or_else(|| vec![Sum::default(); LEAVES.into()]);
+        let expected = self.expected.borrow_mut().remove(&slice).unwrap_or_else(|| vec![Sum::default(); LEAVES.into()]);
         let (partition, n, began) = (slice.partition.0, slice.n, Instant::now());
         loop {
-            let replies = self
-                .ask_owners(slice, &SliceLeaves { partition, n })
-                .await?;
+            let replies = self.ask_owners(slice, &SliceLeaves { partition, n }).await?;
             // A node that has crashed computes its sums again.
-            if replies.iter().any(|reply| reply.sums.contains(&None))
-                && began.elapsed() < RETRY_TIMEOUT
-            {
+            if replies.iter().any(|reply| reply.sums.contains(&None)) && began.elapsed() < RETRY_TIMEOUT {
                 tokio::time::sleep(RETRY_PAUSE).await;
                 continue;
             }
@@ -104,11 +90,7 @@ impl SliceWriter<'_> {
                     .filter(|(leaf, sum)| reply.sums.get(*leaf) != Some(&Some(sum.short())))
                     .count();
                 if leaves > 0 {
-                    return Err(BackupError::Differs {
-                        node,
-                        partition,
-                        leaves,
-                    });
+                    return Err(BackupError::Differs { node, partition, leaves });
                 }
             }
             return Ok(());
@@ -118,37 +100,17 @@ impl SliceWriter<'_> {
     /// The slice of a key in the new cluster, which may have another number of partitions.
     fn slice_of(&self, key: &StoredKey) -> SliceId {
         let partition = key.hash().partition(self.nodes.partition_bits());
-        SliceId {
-            partition,
-            ..key.slice()
-        }
+        SliceId { partition, ..key.slice() }
     }
 
     async fn write_packed(&self, slice: SliceId, records: Bytes) -> Result<Totals, BackupError> {
         let bytes = records.len() as u64;
         self.meter.pace(records.len()).await;
         let (partition, n) = (slice.partition.0, slice.n);
-        let replies = self
-            .ask_owners(
-                slice,
-                &SliceWrite {
-                    partition,
-                    n,
-                    records,
-                },
-            )
-            .await?;
+        let replies = self.ask_owners(slice, &SliceWrite { partition, n, records }).await?;
         // An owner also skips the records that anti-entropy has just brought from a faster owner.
-        let first = replies
-            .into_iter()
-            .max_by_key(|own| own.stored)
-            .unwrap_or_default();
-        Ok(Totals {
-            bytes,
-            records: first.stored.into(),
-            skipped_records: first.skipped.into(),
-            ..Totals::default()
-        })
+        let first = replies.into_iter().max_by_key(|own| own.stored).unwrap_or_default();
+        Ok(Totals { bytes, records: first.stored.into(), skipped_records: first.skipped.into(), ..Totals::default() })
     }
 
     /// Writes records that are longer than a frame, one sibling at a time.
@@ -158,26 +120,14 @@ impl SliceWriter<'_> {
         records: &[(StoredKey, Bytes)],
         segment: &Segment,
     ) -> Result<Totals, BackupError> {
-        let damaged =
-            |cause: &dyn ToString| self.repository.damaged(&segment.file, cause.to_string());
+        let damaged = |cause: &dyn ToString| self.repository.damaged(&segment.file, cause.to_string());
         let mut totals = Totals::default();
         for (key, record) in records {
-            let bucket = self
-                .manifest
-                .buckets
-                .iter()
-                .find(|bucket| bucket.id == key.bucket());
+            let bucket = self.manifest.buckets.iter().find(|bucket| bucket.id == key.bucket());
             let bucket = bucket.ok_or_else(|| damaged(&"a record has an unknown bucket"))?;
             let mut merged = Record::new();
-            for part in Record::decode(record)
-                .map_err(|cause| damaged(&cause))?
-                .split()
-            {
-                let merge = RecordMerge {
-                    bucket: bucket.name.clone(),
-                    key: key.key(),
-                    record: part.encode(),
-                };
+            for part in Record::decode(record).map_err(|cause| damaged(&cause))?.split() {
+                let merge = RecordMerge { bucket: bucket.name.clone(), key: key.key(), record: part.encode() };
                 self.meter.pace(merge.record.len()).await;
                 self.ask_owners(slice, &merge).await?;
                 merged.merge(&part, bucket.conflict);
@@ -189,23 +139,12 @@ impl SliceWriter<'_> {
         Ok(totals)
     }
 
-    async fn ask_owners<M: Message>(
-        &self,
-        slice: SliceId,
-        message: &M,
-    ) -> Result<Vec<M::Reply>, BackupError> {
+    async fn ask_owners<M: Message>(&self, slice: SliceId, message: &M) -> Result<Vec<M::Reply>, BackupError> {
         let partition = slice.partition.0;
-        let replies = self
-            .nodes
-            .owners_up(slice)
-            .map(|(node, client)| async move {
-                let reply = ask_patiently(client, message).await;
-                reply.map_err(|cause| BackupError::NotWritten {
-                    node,
-                    partition,
-                    cause: Box::new(cause),
-                })
-            });
+        let replies = self.nodes.owners_up(slice).map(|(node, client)| async move {
+            let reply = ask_patiently(client, message).await;
+            reply.map_err(|cause| BackupError::NotWritten { node, partition, cause: Box::new(cause) })
+        });
         try_join_all(replies).await
     }
 }
@@ -215,9 +154,7 @@ fn pack(slice: SliceId, records: &[(StoredKey, Bytes)]) -> Bytes {
     let entry = |(key, record): &(StoredKey, Bytes)| {
         let key = match key.slice() == slice {
             true => key.as_bytes().clone(),
-            false => StoredKey::new(slice, key.hash(), key.bucket(), &key.key())
-                .as_bytes()
-                .clone(),
+            false => StoredKey::new(slice, key.hash(), key.bucket(), &key.key()).as_bytes().clone(),
         };
         (key, record.clone())
     };
@@ -225,10 +162,7 @@ fn pack(slice: SliceId, records: &[(StoredKey, Bytes)]) -> Bytes {
 }
 
 /// Sends an idempotent message until the node accepts it, or refuses it for a lasting reason.
-async fn ask_patiently<M: Message>(
-    client: &Client,
-    message: &M,
-) -> Result<M::Reply, cartwheel_client::Error> {
+async fn ask_patiently<M: Message>(client: &Client, message: &M) -> Result<M::Reply, cartwheel_client::Error> {
     let began = Instant::now();
     loop {
         match client.ask(message).await {

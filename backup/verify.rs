@@ -27,14 +27,8 @@ pub struct Gap {
 
 /// Reads every segment of a backup, and compares it with the checksum in the manifest. Notes and marks each missing or
 /// damaged file, and fails if there is one.
-pub async fn verify(
-    repository: &Repository,
-    manifest: &Manifest,
-    rate: Option<NonZeroU64>,
-) -> Result<(), BackupError> {
-    intact_part(repository, manifest, rate, false)
-        .await
-        .map(drop)
+pub async fn verify(repository: &Repository, manifest: &Manifest, rate: Option<NonZeroU64>) -> Result<(), BackupError> {
+    intact_part(repository, manifest, rate, false).await.map(drop)
 }
 
 /// Like [`verify`], but with `is_partial` returns the backup without its missing and damaged files.
@@ -45,80 +39,45 @@ pub async fn intact_part(
     is_partial: bool,
 ) -> Result<(Manifest, Vec<Gap>), BackupError> {
     let gaps = gaps(repository, manifest, rate).await?;
-    for Gap {
-        error,
-        partition,
-        buckets,
-        ..
-    } in &gaps
-    {
-        repository.note(&format!(
-            "{error}: it has keys of partition {partition} in the buckets {}",
-            buckets.join(", ")
-        ));
+    for Gap { error, partition, buckets, .. } in &gaps {
+        repository
+            .note(&format!("{error}: it has keys of partition {partition} in the buckets {}", buckets.join(", ")));
     }
     match gaps.first() {
-        Some(first) if !is_partial => Err(BackupError::Incomplete {
-            backup: manifest.id.clone(),
-            files: gaps.len(),
-            first: first.error.clone(),
-        }),
-        _ => Ok((
-            manifest.without(|_, segment| gaps.iter().any(|gap| gap.file == segment.file)),
-            gaps,
-        )),
+        Some(first) if !is_partial => {
+            Err(BackupError::Incomplete { backup: manifest.id.clone(), files: gaps.len(), first: first.error.clone() })
+        }
+        _ => Ok((manifest.without(|_, segment| gaps.iter().any(|gap| gap.file == segment.file)), gaps)),
     }
 }
 
-async fn gaps(
-    repository: &Repository,
-    manifest: &Manifest,
-    rate: Option<NonZeroU64>,
-) -> Result<Vec<Gap>, BackupError> {
+async fn gaps(repository: &Repository, manifest: &Manifest, rate: Option<NonZeroU64>) -> Result<Vec<Gap>, BackupError> {
     let marked = repository.marked().await?;
-    let meter = &Meter::start(
-        &*repository.host,
-        "verify",
-        manifest.segments().count(),
-        rate,
-    );
+    let meter = &Meter::start(&*repository.host, "verify", manifest.segments().count(), rate);
     let check = |(index, segment)| async move {
-        let read = repository
-            .read_segment(segment)
-            .await
-            .map(|records| records.len());
+        let read = repository.read_segment(segment).await.map(|records| records.len());
         meter.pace(*read.as_ref().unwrap_or(&0)).await;
         meter.step();
         (index, segment, read)
     };
-    let (mut checks, mut gaps, mut changes) = (
-        stream::iter(manifest.segments())
-            .map(check)
-            .buffered(FILES_AT_ONCE),
-        Vec::new(),
-        Vec::new(),
-    );
+    let (mut checks, mut gaps, mut changes) =
+        (stream::iter(manifest.segments()).map(check).buffered(FILES_AT_ONCE), Vec::new(), Vec::new());
     while let Some((index, segment, read)) = checks.next().await {
-        changes.extend(
-            (read.is_err() != marked.contains(&segment.file))
-                .then_some((&segment.file, read.is_err())),
-        );
+        changes.extend((read.is_err() != marked.contains(&segment.file)).then_some((&segment.file, read.is_err())));
         match read {
             Ok(_) => {}
-            Err(error @ (BackupError::Missing { .. } | BackupError::Damaged { .. })) => {
-                gaps.push(Gap {
-                    file: segment.file.clone(),
-                    error: error.to_string(),
-                    partition: index.partition,
-                    buckets: manifest
-                        .buckets
-                        .iter()
-                        .filter(|bucket| bucket.n == index.n)
-                        .map(|bucket| bucket.name.clone())
-                        .collect(),
-                    bytes: segment.bytes,
-                })
-            }
+            Err(error @ (BackupError::Missing { .. } | BackupError::Damaged { .. })) => gaps.push(Gap {
+                file: segment.file.clone(),
+                error: error.to_string(),
+                partition: index.partition,
+                buckets: manifest
+                    .buckets
+                    .iter()
+                    .filter(|bucket| bucket.n == index.n)
+                    .map(|bucket| bucket.name.clone())
+                    .collect(),
+                bytes: segment.bytes,
+            }),
             Err(error) => return Err(error),
         }
     }

@@ -21,8 +21,7 @@ fn frames(criterion: &mut Criterion) {
             stream,
             |mut stream| {
                 let mut bytes = 0;
-                while let Ok(Parsed::Frame(frame)) = Frame::parse(&mut stream, CLIENT_FRAME_LEN_MAX)
-                {
+                while let Ok(Parsed::Frame(frame)) = Frame::parse(&mut stream, CLIENT_FRAME_LEN_MAX) {
                     bytes += frame.body.len();
                 }
                 bytes
@@ -35,8 +34,7 @@ fn frames(criterion: &mut Criterion) {
             stream,
             |mut stream| {
                 let mut bytes = 0;
-                while let Ok(Parsed::Frame(frame)) = Frame::parse(&mut stream, CLIENT_FRAME_LEN_MAX)
-                {
+                while let Ok(Parsed::Frame(frame)) = Frame::parse(&mut stream, CLIENT_FRAME_LEN_MAX) {
                     let put: Result<Put, DecodeError> = message::decode(frame.kind, &frame.body);
                     bytes += put.map_or(0, |put| put.value.len());
                 }
@@ -49,36 +47,16 @@ fn frames(criterion: &mut Criterion) {
 }
 
 fn answers(criterion: &mut Criterion) {
-    let done = PutDone {
-        context: vec![7; 40].into(),
-        explain: None,
-    };
-    let value = Sibling {
-        value: put(1).value,
-        attributes: None,
-        expires_ms: None,
-    };
-    let got = Got {
-        values: vec![value],
-        context: vec![7; 40].into(),
-        from_fallbacks: false,
-        explain: None,
-    };
+    let done = PutDone { context: vec![7; 40].into(), explain: None };
+    let value = Sibling { value: put(1).value, attributes: None, expires_ms: None };
+    let got = Got { values: vec![value], context: vec![7; 40].into(), from_fallbacks: false, explain: None };
     let mut group = criterion.benchmark_group("64 answers");
     group.throughput(Throughput::Elements(u64::from(BATCH)));
     group.bench_function("encode to puts", |bencher| {
-        bencher.iter(|| {
-            (0..BATCH)
-                .map(|_| message::encode(black_box(&done)).len())
-                .sum::<usize>()
-        });
+        bencher.iter(|| (0..BATCH).map(|_| message::encode(black_box(&done)).len()).sum::<usize>());
     });
     group.bench_function("encode to gets", |bencher| {
-        bencher.iter(|| {
-            (0..BATCH)
-                .map(|_| message::encode(black_box(&got)).len())
-                .sum::<usize>()
-        });
+        bencher.iter(|| (0..BATCH).map(|_| message::encode(black_box(&got)).len()).sum::<usize>());
     });
     group.finish();
 }
@@ -88,29 +66,20 @@ fn batches(criterion: &mut Criterion) {
     let bytes = message::encode(&batch);
     let stored = ReplicaStored {
         outranked: Vec::new(),
-        view: View {
-            epoch: 1,
-            phase: Phase::Stable,
-        },
+        view: View { epoch: 1, phase: Phase::Stable },
         stored: batch.items.iter().map(|item| item.operation).collect(),
         failed: Vec::new(),
     };
     let acknowledgement = message::encode(&stored);
     let mut group = criterion.benchmark_group("replica batch of 64");
     group.throughput(Throughput::Elements(u64::from(BATCH)));
-    group.bench_function("encode the puts", |bencher| {
-        bencher.iter(|| message::encode(black_box(&batch)))
-    });
+    group.bench_function("encode the puts", |bencher| bencher.iter(|| message::encode(black_box(&batch))));
     group.bench_function("decode the puts", |bencher| {
         bencher.iter(|| message::decode::<ReplicaPut>(ReplicaPut::KIND, black_box(&bytes)));
     });
-    group.bench_function("encode the acknowledgement", |bencher| {
-        bencher.iter(|| message::encode(black_box(&stored)))
-    });
+    group.bench_function("encode the acknowledgement", |bencher| bencher.iter(|| message::encode(black_box(&stored))));
     group.bench_function("decode the acknowledgement", |bencher| {
-        bencher.iter(|| {
-            message::decode::<ReplicaStored>(ReplicaPut::KIND, black_box(&acknowledgement))
-        });
+        bencher.iter(|| message::decode::<ReplicaStored>(ReplicaPut::KIND, black_box(&acknowledgement)));
     });
     group.finish();
 }
@@ -121,8 +90,7 @@ fn hashing(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("64 keys");
     group.throughput(Throughput::Elements(u64::from(BATCH)));
     group.bench_function("hash", |bencher| {
-        let hash =
-            |key: &bytes::Bytes| cartwheel::key::KeyHash::of(cartwheel::key::BucketId(0), key).0;
+        let hash = |key: &bytes::Bytes| cartwheel::key::KeyHash::of(cartwheel::key::BucketId(0), key).0;
         bencher.iter(|| keys.iter().map(hash).fold(0, |all, one| all ^ one));
     });
     group.finish();

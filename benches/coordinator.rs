@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
-use cartwheel::coordination::{
-    ClientRequest, Coordinator, CoordinatorOptions, Effect as Wish, KeyRequest,
-};
+use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect as Wish, KeyRequest};
 use cartwheel::entropy::Entropy;
 use cartwheel::layout::{Layout, LayoutMember, Phase, View};
 use cartwheel::message::client::{Get, QuorumOptions};
@@ -27,10 +25,7 @@ use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 
 const SHARD: ShardId = ShardId(0);
-const VIEW: View = View {
-    epoch: 1,
-    phase: Phase::Stable,
-};
+const VIEW: View = View { epoch: 1, phase: Phase::Stable };
 const NOW: Moment = Moment::from_micros(0);
 const CACHE_BYTES: usize = 64 * 1024 * 1024;
 
@@ -87,26 +82,12 @@ struct Cluster {
 impl Cluster {
     fn new(nodes: u64) -> Self {
         let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
-        let member = |node| LayoutMember {
-            node,
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node, client: String::new(), bridge: String::new() };
         let layout = Layout::first(ids.iter().copied().map(member).collect(), 8);
         let ring = Arc::new(Ring::new(Arc::new(layout), [Bucket::default_bucket(3)]));
         let mut numbers = Numbers(0);
-        let nodes = ids
-            .iter()
-            .map(|id| node(*id, &ids, &ring, &mut numbers))
-            .collect();
-        Self {
-            ring,
-            nodes,
-            mail: VecDeque::new(),
-            numbers,
-            answered: 0,
-            messages: 0,
-        }
+        let nodes = ids.iter().map(|id| node(*id, &ids, &ring, &mut numbers)).collect();
+        Self { ring, nodes, mail: VecDeque::new(), numbers, answered: 0, messages: 0 }
     }
 
     /// Runs requests, which come to the first node in one burst, to their answers.
@@ -179,21 +160,11 @@ impl Cluster {
         let coordinator = &mut self.nodes[at].coordinator;
         let mut wishes = Vec::new();
         match mail {
-            Mail::Put(ReplicaPutItem {
-                operation,
-                address,
-                record,
-                ..
-            }) => {
+            Mail::Put(ReplicaPutItem { operation, address, record, .. }) => {
                 let command = self.asked(from, operation, &address, Action::Merge(record));
                 return self.execute(at, command);
             }
-            Mail::Get(ReplicaGetItem {
-                operation,
-                address,
-                summary,
-                ..
-            }) => {
+            Mail::Get(ReplicaGetItem { operation, address, summary, .. }) => {
                 let command = self.asked(from, operation, &address, Action::Read(summary));
                 return self.execute(at, command);
             }
@@ -203,13 +174,7 @@ impl Cluster {
         self.wishes(at, wishes);
     }
 
-    fn asked(
-        &self,
-        from: NodeId,
-        operation: OperationId,
-        address: &Address,
-        action: Action,
-    ) -> Command<Requester> {
+    fn asked(&self, from: NodeId, operation: OperationId, address: &Address, action: Action) -> Command<Requester> {
         let bucket = self.ring.bucket_of(address.bucket);
         let bucket = bucket.expect("there is one bucket");
         Command {
@@ -226,8 +191,7 @@ impl Cluster {
     fn execute(&mut self, at: usize, command: Command<Requester>) {
         let mut effects = Vec::new();
         let node = &mut self.nodes[at];
-        node.replica
-            .execute(command, &node.store, &mut self.numbers, &mut effects);
+        node.replica.execute(command, &node.store, &mut self.numbers, &mut effects);
         self.effects(at, effects);
     }
 
@@ -254,11 +218,7 @@ impl Cluster {
                     continue;
                 }
                 Effect::Load { .. } | Effect::Accepted { .. } | Effect::Lost(_) => continue,
-                Effect::Reply {
-                    requester,
-                    operation,
-                    reply,
-                } => (requester, operation, reply),
+                Effect::Reply { requester, operation, reply } => (requester, operation, reply),
             };
             match (requester, reply) {
                 (None, reply) => {
@@ -271,8 +231,7 @@ impl Cluster {
                     self.mail.push_back((from, to, Mail::Stored(operation)));
                 }
                 (Some(to), ReplicaReply::Got(answer)) => {
-                    self.mail
-                        .push_back((from, to, Mail::Got(operation, answer)));
+                    self.mail.push_back((from, to, Mail::Got(operation, answer)));
                 }
                 (Some(_), _) => {}
             }
@@ -297,13 +256,7 @@ fn node(id: NodeId, all: &[NodeId], ring: &Arc<Ring>, numbers: &mut Numbers) -> 
     let store = MemoryStore::new(MemoryMode::Immediate);
     let inbox = Arc::<Inbox>::default();
     store.attach(SHARD, inbox.clone());
-    Node {
-        id,
-        coordinator,
-        replica,
-        store,
-        inbox,
-    }
+    Node { id, coordinator, replica, store, inbox }
 }
 
 /// Keys far from each other, each of them again and again.
@@ -361,23 +314,14 @@ fn coordinator(criterion: &mut Criterion) {
 /// Does a put cost more in a larger cluster?
 fn growth(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("100000 puts");
-    group
-        .throughput(Throughput::Elements(KEYS.into()))
-        .sample_size(10);
+    group.throughput(Throughput::Elements(KEYS.into())).sample_size(10);
     for nodes in [3, 10, 30, 100] {
         let mut counted = Cluster::new(nodes);
         counted.fill();
         let messages = f64::from(counted.messages) / f64::from(KEYS);
-        group.bench_function(
-            format!("{nodes} nodes, {messages} messages each"),
-            |bencher| {
-                bencher.iter_batched_ref(
-                    || Cluster::new(nodes),
-                    Cluster::fill,
-                    criterion::BatchSize::PerIteration,
-                );
-            },
-        );
+        group.bench_function(format!("{nodes} nodes, {messages} messages each"), |bencher| {
+            bencher.iter_batched_ref(|| Cluster::new(nodes), Cluster::fill, criterion::BatchSize::PerIteration);
+        });
     }
     group.finish();
 }

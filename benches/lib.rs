@@ -9,9 +9,7 @@ use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::replica::{Address, ReplicaPut, ReplicaPutItem};
 use cartwheel::message::{self, Message};
 use cartwheel::node::OperationId;
-use cartwheel::version::{
-    ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
-};
+use cartwheel::version::{ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 
 /// How many items a batch has: what a busy session finds in its socket at once.
 pub const BATCH: u32 = 64;
@@ -32,21 +30,9 @@ pub struct Shape {
 
 /// The records that are measured: fresh, old, and in conflict.
 pub const SHAPES: [Shape; 3] = [
-    Shape {
-        name: "1 value, 1 origin",
-        origins: 1,
-        siblings: 1,
-    },
-    Shape {
-        name: "1 value, 30 origins",
-        origins: 30,
-        siblings: 1,
-    },
-    Shape {
-        name: "10 siblings, 30 origins",
-        origins: 30,
-        siblings: 10,
-    },
+    Shape { name: "1 value, 1 origin", origins: 1, siblings: 1 },
+    Shape { name: "1 value, 30 origins", origins: 30, siblings: 1 },
+    Shape { name: "10 siblings, 30 origins", origins: 30, siblings: 10 },
 ];
 
 impl Shape {
@@ -77,16 +63,10 @@ pub fn version(number: u64, counter: u64) -> Version {
         aliases: Vec::new(),
         extras: Extras::default(),
         repeated: false,
-        dot: Dot {
-            origin: origin(number),
-            counter,
-        },
+        dot: Dot { origin: origin(number), counter },
         request: RequestId::new(u128::from(number) << 64 | u128::from(counter)),
         stamp: Stamp::ZERO,
-        value: Value::Live {
-            bytes: Bytes::from(vec![7; VALUE_LEN]),
-            attributes: None,
-        },
+        value: Value::Live { bytes: Bytes::from(vec![7; VALUE_LEN]), attributes: None },
     }
 }
 
@@ -122,16 +102,8 @@ pub fn put(number: u32) -> Put {
 pub fn replica_put() -> ReplicaPut {
     let record = SHAPES[0].record().encode();
     let item = |slot| ReplicaPutItem {
-        operation: OperationId {
-            shard: 1,
-            start: 1,
-            slot,
-            generation: 70_000,
-        },
-        address: Address {
-            bucket: BucketId(0),
-            key: key(slot),
-        },
+        operation: OperationId { shard: 1, start: 1, slot, generation: 70_000 },
+        address: Address { bucket: BucketId(0), key: key(slot) },
         record: record.clone(),
         synced: false,
         repair: false,
@@ -139,10 +111,7 @@ pub fn replica_put() -> ReplicaPut {
     };
     ReplicaPut {
         sent: cartwheel::time::WallTime(1_800_000_000_000),
-        view: View {
-            epoch: 1,
-            phase: Phase::Stable,
-        },
+        view: View { epoch: 1, phase: Phase::Stable },
         items: (0..BATCH).map(item).collect(),
     }
 }

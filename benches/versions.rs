@@ -13,11 +13,7 @@ const RULE: ConflictRule = ConflictRule::Siblings;
 const BUCKET: BucketId = BucketId(0);
 const KEY: &[u8] = b"cart:00001001";
 
-fn of_each_shape(
-    criterion: &mut Criterion,
-    name: &str,
-    bench: impl Fn(&mut Criterion, &str, Shape),
-) {
+fn of_each_shape(criterion: &mut Criterion, name: &str, bench: impl Fn(&mut Criterion, &str, Shape)) {
     for shape in SHAPES {
         bench(criterion, &format!("{name}/{}", shape.name), shape);
     }
@@ -30,20 +26,12 @@ fn encoding(criterion: &mut Criterion) {
     });
     of_each_shape(criterion, "decode", |criterion, name, shape| {
         let bytes = shape.record().encode();
-        criterion.bench_function(name, |bencher| {
-            bencher.iter(|| Record::decode(black_box(&bytes)))
-        });
+        criterion.bench_function(name, |bencher| bencher.iter(|| Record::decode(black_box(&bytes))));
     });
-    of_each_shape(
-        criterion,
-        "digest of encoded bytes",
-        |criterion, name, shape| {
-            let bytes = shape.record().encode();
-            criterion.bench_function(name, |bencher| {
-                bencher.iter(|| Record::digest_of(black_box(&bytes)))
-            });
-        },
-    );
+    of_each_shape(criterion, "digest of encoded bytes", |criterion, name, shape| {
+        let bytes = shape.record().encode();
+        criterion.bench_function(name, |bencher| bencher.iter(|| Record::digest_of(black_box(&bytes))));
+    });
     of_each_shape(criterion, "digest", |criterion, name, shape| {
         let record = shape.record();
         criterion.bench_function(name, |bencher| bencher.iter(|| black_box(&record).digest()));
@@ -51,14 +39,10 @@ fn encoding(criterion: &mut Criterion) {
 }
 
 fn merging(criterion: &mut Criterion) {
-    of_each_shape(
-        criterion,
-        "merge with the same",
-        |criterion, name, shape| {
-            let (old, new) = (shape.record(), shape.record());
-            bench_merge(criterion, name, &old, &new);
-        },
-    );
+    of_each_shape(criterion, "merge with the same", |criterion, name, shape| {
+        let (old, new) = (shape.record(), shape.record());
+        bench_merge(criterion, name, &old, &new);
+    });
     of_each_shape(criterion, "merge with a newer", |criterion, name, shape| {
         let (old, new) = (shape.record(), shape.replaced());
         bench_merge(criterion, name, &old, &new);
@@ -114,9 +98,7 @@ fn contexts(criterion: &mut Criterion) {
     of_each_shape(criterion, "seal", |criterion, name, shape| {
         let secret = ContextSecret::new([7; 16]);
         let context = shape.record().context();
-        criterion.bench_function(name, |bencher| {
-            bencher.iter(|| black_box(&context).seal(&secret, BUCKET, KEY))
-        });
+        criterion.bench_function(name, |bencher| bencher.iter(|| black_box(&context).seal(&secret, BUCKET, KEY)));
     });
     of_each_shape(criterion, "open", |criterion, name, shape| {
         let secret = ContextSecret::new([7; 16]);
@@ -127,12 +109,5 @@ fn contexts(criterion: &mut Criterion) {
     });
 }
 
-criterion_group!(
-    benches,
-    encoding,
-    merging,
-    contexts,
-    replica_put,
-    coordinator_put
-);
+criterion_group!(benches, encoding, merging, contexts, replica_put, coordinator_put);
 criterion_main!(benches);

@@ -11,15 +11,11 @@ pub fn on(error: &Error) -> Option<String> {
             "Check that the node has TLS, that the files of --tls are this cluster's and have not expired, and that \
  the node's certificate names the host of --endpoint."
         }
-        Error::LoginWithoutTls => {
-            "Pass --tls DIR or set CARTWHEEL_TLS; a cluster without TLS has no users."
-        }
+        Error::LoginWithoutTls => "Pass --tls DIR or set CARTWHEEL_TLS; a cluster without TLS has no users.",
         Error::Unreachable { .. } => {
             "Check that a node runs there (`cartwheel dev` starts three), or set --endpoint or CARTWHEEL_ENDPOINTS."
         }
-        Error::TimedOut { .. } => {
-            "Raise --timeout MS, or look for slow nodes with `cartwheel status`."
-        }
+        Error::TimedOut { .. } => "Raise --timeout MS, or look for slow nodes with `cartwheel status`.",
         Error::RequestTooLong { .. } => return Some(cut()),
         _ => return error.refusal().and_then(on_refusal),
     };
@@ -28,10 +24,7 @@ pub fn on(error: &Error) -> Option<String> {
 
 /// Advice on a failed write, including whether it may have been applied.
 pub fn on_write(error: &Error) -> Option<String> {
-    let surely = matches!(
-        error.refusal(),
-        Some(RequestError::OwnersDown { .. } | RequestError::ClockOff { .. })
-    );
+    let surely = matches!(error.refusal(), Some(RequestError::OwnersDown { .. } | RequestError::ClockOff { .. }));
     let outcome = if error.outcome_is_unknown() {
         Some("The write may have been applied: read the key to check.")
     } else {
@@ -85,15 +78,11 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "`cartwheel bucket create --help` lists the valid values; the replication factor (n) is at most 3 or the \
              number of members, whichever is more (see `cartwheel status`)."
         }
-        RequestError::ClockOff { .. } => {
-            "Try another node with --endpoint, and correct the clock of this node (NTP)."
-        }
+        RequestError::ClockOff { .. } => "Try another node with --endpoint, and correct the clock of this node (NTP).",
         RequestError::DiskFull { .. } => {
             "Delete keys, or free or add disk space: puts resume by themselves. `cartwheel status` shows each disk."
         }
-        RequestError::Overloaded { .. } => {
-            "The node applies backpressure and did not start the request: retry later."
-        }
+        RequestError::Overloaded { .. } => "The node applies backpressure and did not start the request: retry later.",
         RequestError::TooManyConnections { .. } => {
             "Try another node with --endpoint, close unused clients, or raise clients.connections_max on this node."
         }
@@ -126,15 +115,11 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
             "Write bytes with `put`, sets with `set add` and counters with `counter add`; only bytes have conditions. \
              `cartwheel bucket list` shows each bucket's type."
         }
-        RequestError::CounterOverflow { .. } => {
-            "Subtract from the counter, or reset it with `cartwheel delete`."
-        }
+        RequestError::CounterOverflow { .. } => "Subtract from the counter, or reset it with `cartwheel delete`.",
         RequestError::SetFull { .. } => {
             "Remove elements with `cartwheel set remove`, or split the set into several keys."
         }
-        RequestError::IncrementInDoubt => {
-            "Repeat the increment only if counting it twice is better than missing it."
-        }
+        RequestError::IncrementInDoubt => "Repeat the increment only if counting it twice is better than missing it.",
         RequestError::NotOrdered { .. } => {
             "Create a bucket with `cartwheel bucket create NAME --ordered`, and move the keys with `export` and `import`."
         }
@@ -166,19 +151,12 @@ mod tests {
             duration: Duration::from_millis(1),
             in_doubt: refusal.leaves_the_outcome_open(),
         };
-        Error::Refused {
-            refusal,
-            attempts: vec![attempt],
-        }
+        Error::Refused { refusal, attempts: vec![attempt] }
     }
 
     #[test]
     fn only_the_advice_on_a_write_mentions_its_possible_outcome() {
-        let unreachable = refused(RequestError::QuorumUnreachable {
-            required: 2,
-            acknowledged: 1,
-            failed: 2,
-        });
+        let unreachable = refused(RequestError::QuorumUnreachable { required: 2, acknowledged: 1, failed: 2 });
         let read = on(&unreachable).unwrap();
         assert!(!read.contains("may have been applied"), "{read}");
         let write = on_write(&unreachable).unwrap();
@@ -188,11 +166,7 @@ mod tests {
 
     #[test]
     fn a_write_that_was_certainly_not_applied_is_reported_as_such() {
-        let down = refused(RequestError::OwnersDown {
-            required: 2,
-            up: 1,
-            owners: 3,
-        });
+        let down = refused(RequestError::OwnersDown { required: 2, up: 1, owners: 3 });
         let (read, write) = (on(&down).unwrap(), on_write(&down).unwrap());
         assert!(!read.contains("written"), "{read}");
         assert!(write.contains("Nothing was written"), "{write}");

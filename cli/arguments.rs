@@ -41,10 +41,7 @@ impl Arguments {
             // The RocksDB version is looked up only for `--version`: other commands need not start RocksDB.
             Err(error) if error.kind() == ErrorKind::DisplayVersion => {
                 let version = format!("{}\n{}", env!("CARGO_PKG_VERSION"), Library::in_use());
-                command
-                    .clone()
-                    .version(&*version.leak())
-                    .get_matches_from(words)
+                command.clone().version(&*version.leak()).get_matches_from(words)
             }
             Err(error) => error.exit(),
         };
@@ -186,9 +183,7 @@ mod tests {
 
     #[test]
     fn every_help_page_fits_a_terminal_and_has_examples_that_parse() {
-        let mut root = with_examples(Arguments::command(), "cartwheel")
-            .term_width(80)
-            .disable_help_subcommand(true);
+        let mut root = with_examples(Arguments::command(), "cartwheel").term_width(80).disable_help_subcommand(true);
         root.build();
         let mut pages = vec![root];
         while let Some(mut page) = pages.pop() {
@@ -198,9 +193,7 @@ mod tests {
             let examples = help.split_once("Examples:\n").unwrap().1.trim();
             assert!(!examples.is_empty(), "{help}");
             for line in examples.lines() {
-                let words = line
-                    .split_whitespace()
-                    .take_while(|word| !["<", ">", "|"].contains(word));
+                let words = line.split_whitespace().take_while(|word| !["<", ">", "|"].contains(word));
                 assert!(Arguments::try_parse_from(words).is_ok(), "{line}");
             }
             pages.extend(page.get_subcommands().cloned());

@@ -11,10 +11,7 @@ use cartwheel_client::rustls::server::WebPkiClientVerifier;
 use cartwheel_client::rustls::{self, RootCertStore};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::PublicKeyData;
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
-};
+use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use time::{Duration, OffsetDateTime};
 
 use crate::failure::Failure;
@@ -40,77 +37,41 @@ impl Authority {
     pub fn create(directory: &Path) -> Result<Self, Failure> {
         refuse_existing(&directory.join("ca.key"))?;
         // During a rotation two CAs are trusted, and OpenSSL tells them apart by name.
-        let mut params = params(
-            &format!("Cartwheel CA {:08x}", rand::random::<u32>()),
-            Vec::new(),
-            CA_DAYS,
-        )?;
+        let mut params = params(&format!("Cartwheel CA {:08x}", rand::random::<u32>()), Vec::new(), CA_DAYS)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = KeyPair::generate()?;
         let certificate = params.self_signed(&key)?.pem();
-        write(
-            directory,
-            &[("ca.crt", &certificate), ("ca.key", &key.serialize_pem())],
-        )?;
-        Ok(Self {
-            certificate,
-            issuer: Issuer::new(params, key),
-        })
+        write(directory, &[("ca.crt", &certificate), ("ca.key", &key.serialize_pem())])?;
+        Ok(Self { certificate, issuer: Issuer::new(params, key) })
     }
 
     /// Opens a CA. Of the certificates in `ca.crt`, that of `ca.key` signs; all are copied beside each new certificate.
     pub fn open(directory: &Path) -> Result<Self, Failure> {
         let read = |name| {
             let path = directory.join(name);
-            fs::read_to_string(&path).map_err(|cause| Failure::File {
-                action: "read",
-                path,
-                cause,
-            })
+            fs::read_to_string(&path).map_err(|cause| Failure::File { action: "read", path, cause })
         };
         let (certificate, path) = (read("ca.crt")?, directory.join("ca.key"));
-        let unusable = |cause: String| Failure::File {
-            action: "use",
-            path: path.clone(),
-            cause: io::Error::other(cause),
-        };
+        let unusable =
+            |cause: String| Failure::File { action: "use", path: path.clone(), cause: io::Error::other(cause) };
         let key = KeyPair::from_pem(&read("ca.key")?).map_err(|_| {
             unusable(format!(
                 "it is no unencrypted PKCS#8 key with its public key: replace it with the new.key of `openssl ec -in {} | openssl pkey -out new.key`",
                 path.display()
             ))
         })?;
-        let has_key = |der: &CertificateDer<'_>| {
-            der.windows(key.der_bytes().len())
-                .any(|bytes| bytes == key.der_bytes())
-        };
+        let has_key =
+            |der: &CertificateDer<'_>| der.windows(key.der_bytes().len()).any(|bytes| bytes == key.der_bytes());
         let own = certificates(&certificate).into_iter().find(has_key);
-        let own =
-            own.ok_or_else(|| unusable("it is the key of no certificate in ca.crt".to_owned()))?;
-        Ok(Self {
-            issuer: Issuer::from_ca_cert_der(&own, key)?,
-            certificate,
-        })
+        let own = own.ok_or_else(|| unusable("it is the key of no certificate in ca.crt".to_owned()))?;
+        Ok(Self { issuer: Issuer::from_ca_cert_der(&own, key)?, certificate })
     }
 
     /// Writes `ca.crt`, `node.crt` and `node.key`. Clients reach the node under these hosts, or on its own machine.
-    pub fn sign_node(
-        &self,
-        node: NodeId,
-        hosts: &[String],
-        days: u16,
-        directory: &Path,
-    ) -> Result<(), Failure> {
-        let local = ["localhost", "127.0.0.1"]
-            .map(str::to_owned)
-            .into_iter()
-            .filter(|host| !hosts.contains(host));
-        let mut params = params(
-            &node.to_string(),
-            hosts.iter().cloned().chain(local).collect(),
-            days,
-        )?;
+    pub fn sign_node(&self, node: NodeId, hosts: &[String], days: u16, directory: &Path) -> Result<(), Failure> {
+        let local = ["localhost", "127.0.0.1"].map(str::to_owned).into_iter().filter(|host| !hosts.contains(host));
+        let mut params = params(&node.to_string(), hosts.iter().cloned().chain(local).collect(), days)?;
         params.extended_key_usages = vec![ServerAuth, ClientAuth];
         self.sign(&params, ["node.crt", "node.key"], directory)
     }
@@ -130,37 +91,20 @@ impl Authority {
     ) -> Result<(), Failure> {
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?;
-        self.verify(certificate.der())
-            .map_err(Failure::Unverifiable)?;
-        let (certificate, trusted) = (
-            certificate.pem(),
-            self.with_trusted(&directory.join("ca.crt")),
-        );
-        write(
-            directory,
-            &[
-                ("ca.crt", &trusted),
-                (key_file, &key.serialize_pem()),
-                (certificate_file, &certificate),
-            ],
-        )
+        self.verify(certificate.der()).map_err(Failure::Unverifiable)?;
+        let (certificate, trusted) = (certificate.pem(), self.with_trusted(&directory.join("ca.crt")));
+        write(directory, &[("ca.crt", &trusted), (key_file, &key.serialize_pem()), (certificate_file, &certificate)])
     }
 
     /// Verifies a new certificate as a node will. Rcgen 0.14 loses a repeated part of the CA's name, such as a second DC.
     fn verify(&self, certificate: &CertificateDer<'_>) -> Result<(), rustls::Error> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&self.certificate));
-        #[allow(
-            deprecated,
-            reason = "ring lacks post-quantum key exchange, which a verification does not use"
-        )]
+        #[allow(deprecated, reason = "ring lacks post-quantum key exchange, which a verification does not use")]
         let provider = rustls::crypto::ring::default_provider();
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(roots.into(), provider.into()).build();
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.into()).build();
         let verifier = verifier.map_err(|cause| rustls::Error::General(cause.to_string()))?;
-        verifier
-            .verify_client_cert(certificate, &[], UnixTime::now())
-            .map(drop)
+        verifier.verify_client_cert(certificate, &[], UnixTime::now()).map(drop)
     }
 
     /// The text of `ca.crt` together with the CAs that an earlier file trusts: a rotation may still need them.
@@ -185,21 +129,13 @@ impl Authority {
 }
 
 fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(pem.as_bytes())
-        .flatten()
-        .collect()
+    CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect()
 }
 
-fn params(
-    common_name: &str,
-    hosts: Vec<String>,
-    days: u16,
-) -> Result<CertificateParams, rcgen::Error> {
+fn params(common_name: &str, hosts: Vec<String>, days: u16) -> Result<CertificateParams, rcgen::Error> {
     let (mut params, now) = (CertificateParams::new(hosts)?, OffsetDateTime::now_utc());
     params.distinguished_name = DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, common_name);
+    params.distinguished_name.push(DnType::CommonName, common_name);
     (params.not_before, params.not_after) = (now - BACKDATED, now + Duration::days(days.into()));
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -210,16 +146,8 @@ fn params(
 
 /// Writes files that only their owner may read, into a directory that is created if necessary.
 pub fn write(directory: &Path, texts: &[(&str, &str)]) -> Result<(), Failure> {
-    let failed = |path: &Path, cause| Failure::File {
-        action: "create",
-        path: path.to_owned(),
-        cause,
-    };
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(directory)
-        .map_err(|cause| failed(directory, cause))?;
+    let failed = |path: &Path, cause| Failure::File { action: "create", path: path.to_owned(), cause };
+    DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(|cause| failed(directory, cause))?;
     texts.iter().try_for_each(|(name, text)| {
         let path = directory.join(name);
         files::replace(&path, text).map_err(|cause| failed(&path, cause))
@@ -230,11 +158,7 @@ pub fn write(directory: &Path, texts: &[(&str, &str)]) -> Result<(), Failure> {
 pub fn refuse_existing(path: &Path) -> Result<(), Failure> {
     if path.exists() {
         let cause = io::Error::other("it exists: remove it, or name another --dir");
-        return Err(Failure::File {
-            action: "create",
-            path: path.to_owned(),
-            cause,
-        });
+        return Err(Failure::File { action: "create", path: path.to_owned(), cause });
     }
     Ok(())
 }

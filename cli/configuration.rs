@@ -56,16 +56,10 @@ impl fmt::Display for Setting {
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigurationError {
     #[error("can't read the configuration file {}: {cause}", .path.display())]
-    Unreadable {
-        path: PathBuf,
-        cause: std::io::Error,
-    },
+    Unreadable { path: PathBuf, cause: std::io::Error },
     /// A setting fails validation.
     #[error("{origin}: {cause}")]
-    Refused {
-        origin: String,
-        cause: Box<ConfigError>,
-    },
+    Refused { origin: String, cause: Box<ConfigError> },
     #[error("can't merge the configuration layers: {0}")]
     Layers(#[from] config::ConfigError),
 }
@@ -100,14 +94,8 @@ impl Sources {
     pub fn text(&mut self, path: &Path, text: &str) -> Result<(), ConfigurationError> {
         let origin = path.display().to_string();
         let mut settings = text.parse::<Table>().map_err(|cause| {
-            let before = cause
-                .span()
-                .and_then(|span| text.get(..span.start))
-                .unwrap_or_default();
-            refused(
-                &format!("{origin}, line {}", before.matches('\n').count() + 1),
-                cause.into(),
-            )
+            let before = cause.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            refused(&format!("{origin}, line {}", before.matches('\n').count() + 1), cause.into())
         })?;
         anchor_paths(&mut settings, path);
         self.layers.push(Layer { origin, settings });
@@ -128,12 +116,7 @@ impl Sources {
     }
 
     /// Adds one setting from text.
-    pub fn setting(
-        &mut self,
-        origin: &str,
-        key: &str,
-        text: &str,
-    ) -> Result<(), ConfigurationError> {
+    pub fn setting(&mut self, origin: &str, key: &str, text: &str) -> Result<(), ConfigurationError> {
         let value = setting_from_text(key, text).map_err(|cause| refused(origin, cause))?;
         let mut names = key.rsplit('.');
         let innermost = names.next().unwrap_or(key).to_owned();
@@ -154,13 +137,8 @@ impl Sources {
     pub fn text_of(&self, section: &str, name: &str) -> Option<String> {
         let defaults = DEFAULT_TOML.parse::<Table>().ok();
         let tables = self.layers.iter().rev().map(|layer| &layer.settings);
-        let value = tables
-            .chain(&defaults)
-            .find_map(|table| table.get(section)?.get(name))?;
-        value
-            .as_str()
-            .filter(|text| !text.is_empty())
-            .map(str::to_owned)
+        let value = tables.chain(&defaults).find_map(|table| table.get(section)?.get(name))?;
+        value.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
     }
 
     /// Gives the most recently added layer the lowest priority.
@@ -175,10 +153,7 @@ impl Sources {
         for layer in &self.layers {
             builder = builder.add_source(config::Config::try_from(&layer.settings)?);
         }
-        if let Some(secret) = self
-            .secret_from_file()
-            .map_err(|cause| self.refused(cause))?
-        {
+        if let Some(secret) = self.secret_from_file().map_err(|cause| self.refused(cause))? {
             builder = builder.set_override("cluster.secret", secret)?;
         }
         let joined: Table = builder.build()?.try_deserialize()?;
@@ -216,15 +191,8 @@ impl Sources {
 /// Makes the paths of secrets relative to their configuration file, so that a node's directory can be copied anywhere.
 fn anchor_paths(settings: &mut Table, file: &Path) {
     let directory = file.parent().unwrap_or(Path::new(""));
-    for (section, name) in [
-        ("cluster", "secret_file"),
-        ("tls", "ca"),
-        ("tls", "certificate"),
-        ("tls", "key"),
-    ] {
-        let value = settings
-            .get_mut(section)
-            .and_then(|section| section.get_mut(name));
+    for (section, name) in [("cluster", "secret_file"), ("tls", "ca"), ("tls", "certificate"), ("tls", "key")] {
+        let value = settings.get_mut(section).and_then(|section| section.get_mut(name));
         if let Some(Value::String(path)) = value
             && !path.is_empty()
         {
@@ -263,10 +231,7 @@ fn has(settings: &Table, key: &str) -> bool {
 }
 
 fn refused(origin: &str, cause: ConfigError) -> ConfigurationError {
-    ConfigurationError::Refused {
-        origin: origin.to_owned(),
-        cause: Box::new(cause),
-    }
+    ConfigurationError::Refused { origin: origin.to_owned(), cause: Box::new(cause) }
 }
 
 #[cfg(test)]
@@ -301,10 +266,7 @@ mod tests {
         assert_eq!(sources.load().unwrap().node.id.0, 2);
         sources.setting("--set", "node.id", "3").unwrap();
         let config = sources.load().unwrap();
-        assert_eq!(
-            (config.node.id.0, config.node.data_dir.as_str()),
-            (3, "/tmp/two")
-        );
+        assert_eq!((config.node.id.0, config.node.data_dir.as_str()), (3, "/tmp/two"));
         assert_eq!(config.cluster.members.len(), 3);
         assert_eq!(config.coordination.request_timeout_ms, 5000);
     }
@@ -314,12 +276,8 @@ mod tests {
         let mut sources = sources();
         let environment = variables(&[("CARTWHEEL_EXTENSIONS__CHANGE_FEED__KEEP", "7")]);
         sources.environment(environment).unwrap();
-        sources
-            .setting("--set", "extensions.expiry.bucket", "123")
-            .unwrap();
-        sources
-            .setting("--set", "extensions.expiry.after_ms", "9")
-            .unwrap();
+        sources.setting("--set", "extensions.expiry.bucket", "123").unwrap();
+        sources.setting("--set", "extensions.expiry.after_ms", "9").unwrap();
         let extensions = sources.load().unwrap().extensions;
         #[derive(Debug, PartialEq, serde::Deserialize)]
         struct Expiry {
@@ -336,55 +294,31 @@ mod tests {
     fn a_value_of_digits_alone_passes_the_layers_unchanged() {
         let digits = "00000000000000000000000000000012";
         let mut sources = sources();
-        sources
-            .environment(variables(&[("CARTWHEEL_CLUSTER__ID", digits)]))
-            .unwrap();
+        sources.environment(variables(&[("CARTWHEEL_CLUSTER__ID", digits)])).unwrap();
         assert_eq!(sources.load().unwrap().cluster.id.to_string(), digits);
     }
 
     #[test]
     fn an_error_names_the_source_of_its_setting() {
         let mut sources = sources();
-        sources
-            .environment(variables(&[("CARTWHEEL_NODE__ID", "9")]))
-            .unwrap();
+        sources.environment(variables(&[("CARTWHEEL_NODE__ID", "9")])).unwrap();
         assert_eq!(
             sources.load().unwrap_err().to_string(),
             "CARTWHEEL_NODE__ID in the environment: node.id = 9 is not among cluster.members: they are 1, 2, 3; to join them, set the addresses of this node, node.client and node.bridge"
         );
-        let unknown = sources
-            .setting("--set", "node.name", "x")
-            .unwrap_err()
-            .to_string();
-        assert!(
-            unknown.starts_with("--set: unknown setting \"node.name\""),
-            "{unknown}"
-        );
+        let unknown = sources.setting("--set", "node.name", "x").unwrap_err().to_string();
+        assert!(unknown.starts_with("--set: unknown setting \"node.name\""), "{unknown}");
         let missing = Sources::default().load().unwrap_err().to_string();
-        assert!(
-            missing.starts_with("the configuration: node.id is missing"),
-            "{missing}"
-        );
-        let absent = Sources::default()
-            .file(Path::new("/no/such/file"))
-            .unwrap_err();
-        assert!(
-            absent
-                .to_string()
-                .starts_with("can't read the configuration file /no/such/file")
-        );
+        assert!(missing.starts_with("the configuration: node.id is missing"), "{missing}");
+        let absent = Sources::default().file(Path::new("/no/such/file")).unwrap_err();
+        assert!(absent.to_string().starts_with("can't read the configuration file /no/such/file"));
     }
 
     #[test]
     fn a_setting_is_found_in_its_layer() {
         let settings = "[cluster]\nmembers = []\n[extensions.expiry]\n";
         let settings: Table = settings.parse().unwrap();
-        for key in [
-            "cluster.members",
-            "cluster.members[1].client",
-            "[cluster]",
-            "[extensions.expiry]",
-        ] {
+        for key in ["cluster.members", "cluster.members[1].client", "[cluster]", "[extensions.expiry]"] {
             assert!(has(&settings, key), "{key}");
         }
         assert!(!has(&settings, "cluster.id"));

@@ -25,9 +25,7 @@ impl Confirmation {
             let effect = effect.to_owned();
             return Err(UsageError::NeedsConfirmation { effect });
         }
-        output::note(&format!(
-            "This deletes {effect}, and can't be undone. Type the bucket's name to confirm:"
-        ));
+        output::note(&format!("This deletes {effect}, and can't be undone. Type the bucket's name to confirm:"));
         let mut answer = String::new();
         match io::stdin().read_line(&mut answer) {
             Ok(_) if answer.trim() == bucket => Ok(()),

@@ -35,27 +35,14 @@ impl Target {
     }
 
     pub fn builder(&self, endpoints: &[Endpoint]) -> Result<ClientBuilder, Failure> {
-        let builder = self
-            .credentials
-            .builder()?
-            .endpoints(endpoints.iter().map(Endpoint::as_str));
-        Ok(builder
-            .timeout(self.timeout())
-            .connect_timeout(self.timeout())
-            .name(NAME))
+        let builder = self.credentials.builder()?.endpoints(endpoints.iter().map(Endpoint::as_str));
+        Ok(builder.timeout(self.timeout()).connect_timeout(self.timeout()).name(NAME))
     }
 
     /// Connects to one member, with another timeout. A command has connected before, so the credentials are loaded.
     pub async fn connect_member(&self, address: &str, patience: Duration) -> Result<Client, Error> {
-        let builder = self
-            .builder(&[])
-            .map_err(|_| Error::NoEndpoints)?
-            .endpoints([address]);
-        builder
-            .timeout(patience)
-            .connect_timeout(patience)
-            .build()
-            .await
+        let builder = self.builder(&[]).map_err(|_| Error::NoEndpoints)?.endpoints([address]);
+        builder.timeout(patience).connect_timeout(patience).build().await
     }
 }
 

@@ -19,13 +19,7 @@ pub struct Credentials {
     #[arg(long, global = true, help_heading = "Connection", env = "CARTWHEEL_TLS", value_name = "DIR", value_hint = ValueHint::DirPath)]
     tls: Option<PathBuf>,
     /// Log in with a password, from --password-file, CARTWHEEL_PASSWORD or a prompt
-    #[arg(
-        long,
-        global = true,
-        help_heading = "Connection",
-        env = "CARTWHEEL_USER",
-        value_name = "NAME"
-    )]
+    #[arg(long, global = true, help_heading = "Connection", env = "CARTWHEEL_USER", value_name = "NAME")]
     user: Option<String>,
     /// File whose first line is the password of --user
     #[arg(long, global = true, help_heading = "Connection", env = "CARTWHEEL_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath)]
@@ -45,19 +39,10 @@ impl Credentials {
     pub fn builder(&self) -> Result<ClientBuilder, Failure> {
         let Loaded { tls, login } = match self.loaded.get() {
             Some(loaded) => loaded,
-            None => self
-                .load()
-                .map(|loaded| self.loaded.get_or_init(|| loaded))?,
+            None => self.load().map(|loaded| self.loaded.get_or_init(|| loaded))?,
         };
-        let builder = tls
-            .iter()
-            .cloned()
-            .fold(Client::builder(), ClientBuilder::tls);
-        Ok(login
-            .iter()
-            .fold(builder, |builder, (user, Password(password))| {
-                builder.login(user, password)
-            }))
+        let builder = tls.iter().cloned().fold(Client::builder(), ClientBuilder::tls);
+        Ok(login.iter().fold(builder, |builder, (user, Password(password))| builder.login(user, password)))
     }
 
     fn load(&self) -> Result<Loaded, Failure> {
@@ -72,14 +57,8 @@ impl Credentials {
 
     fn password(&self, user: &str) -> Result<Password, Failure> {
         if let Some(path) = &self.password_file {
-            let unreadable = |cause| Failure::File {
-                action: "read",
-                path: path.clone(),
-                cause,
-            };
-            return Ok(first_line(
-                &std::fs::read_to_string(path).map_err(unreadable)?,
-            ));
+            let unreadable = |cause| Failure::File { action: "read", path: path.clone(), cause };
+            return Ok(first_line(&std::fs::read_to_string(path).map_err(unreadable)?));
         }
         match std::env::var(PASSWORD) {
             Ok(password) if !password.is_empty() => Ok(Password(password)),
@@ -95,16 +74,12 @@ pub fn new_password(user: &str) -> Result<Password, UsageError> {
         return line.map(Password).ok_or(UsageError::NoNewPassword);
     }
     let first = prompt(&format!("New password of {user}: ")).ok_or(UsageError::NoNewPassword)?;
-    prompt("Again: ")
-        .filter(|again| *again == first)
-        .ok_or(UsageError::PasswordsDiffer)
+    prompt("Again: ").filter(|again| *again == first).ok_or(UsageError::PasswordsDiffer)
 }
 
 fn prompt(text: &str) -> Option<Password> {
     // Without a terminal, fail instead of prompting: a script would hang.
-    io::stderr()
-        .is_terminal()
-        .then(|| rpassword::prompt_password(text).ok().map(Password))?
+    io::stderr().is_terminal().then(|| rpassword::prompt_password(text).ok().map(Password))?
 }
 
 fn first_line(text: &str) -> Password {

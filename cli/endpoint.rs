@@ -11,9 +11,7 @@ pub struct Endpoint(String);
 
 /// A text that is not an address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{text:?} is not host:port with a port from 1 to 65535, as in 127.0.0.1:7400 or [::1]:7400"
-)]
+#[error("{text:?} is not host:port with a port from 1 to 65535, as in 127.0.0.1:7400 or [::1]:7400")]
 pub struct BadEndpoint {
     text: String,
 }
@@ -23,13 +21,7 @@ impl FromStr for Endpoint {
 
     fn from_str(text: &str) -> Result<Self, BadEndpoint> {
         let text = text.trim();
-        if is_address(text) {
-            Ok(Self(text.to_owned()))
-        } else {
-            Err(BadEndpoint {
-                text: text.to_owned(),
-            })
-        }
+        if is_address(text) { Ok(Self(text.to_owned())) } else { Err(BadEndpoint { text: text.to_owned() }) }
     }
 }
 
@@ -56,10 +48,7 @@ mod tests {
         }
         for text in ["", "localhost", "http://127.0.0.1:7400", "::1:7400"] {
             let refusal = text.parse::<Endpoint>().unwrap_err().to_string();
-            assert!(
-                refusal.starts_with(&format!("{text:?} is not host:port")),
-                "{refusal}"
-            );
+            assert!(refusal.starts_with(&format!("{text:?} is not host:port")), "{refusal}");
         }
     }
 }

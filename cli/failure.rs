@@ -46,17 +46,10 @@ pub enum Failure {
     #[error("{0}")]
     Write(cartwheel_client::Error),
     #[error("the earlier elements were changed, but element {} failed: {error}", .done + 1)]
-    Element {
-        done: usize,
-        error: cartwheel_client::Error,
-    },
+    Element { done: usize, error: cartwheel_client::Error },
     /// Too few owners replied while some owners were rebuilding.
     #[error("{failure}\n  {rebuilds}")]
-    DuringRebuild {
-        failure: Box<Failure>,
-        rebuilds: String,
-        advice: &'static str,
-    },
+    DuringRebuild { failure: Box<Failure>, rebuilds: String, advice: &'static str },
     #[error("bucket {name:?} already exists with another policy: {differences}")]
     BucketDiffers { name: String, differences: String },
     /// A node can't start, or has hit a fatal error.
@@ -86,11 +79,7 @@ pub enum Failure {
     Usage(#[from] UsageError),
     /// A file or directory is unusable.
     #[error("can't {action} {}: {cause}", .path.display())]
-    File {
-        action: &'static str,
-        path: PathBuf,
-        cause: io::Error,
-    },
+    File { action: &'static str, path: PathBuf, cause: io::Error },
     /// The value exceeds the maximum size that any bucket allows.
     #[error("{} is longer than {limit} bytes, the maximum of any bucket", .path.display())]
     EndlessValue { path: PathBuf, limit: u64 },
@@ -125,10 +114,7 @@ impl Failure {
     pub fn not_found(bucket: String, key: &[u8], format: Option<Format>) -> Self {
         match format {
             Some(Format::Json) => Self::Shown(FailureKind::NotFound),
-            _ => Self::NotFound {
-                bucket,
-                key: output::readable(key),
-            },
+            _ => Self::NotFound { bucket, key: output::readable(key) },
         }
     }
 
@@ -138,16 +124,12 @@ impl Failure {
             Self::NotFound { .. } => FailureKind::NotFound,
             Self::Shown(kind) => *kind,
             Self::DuringRebuild { failure, .. } => failure.kind(),
-            Self::Configuration(_)
-            | Self::TlsFiles(_)
-            | Self::Tls(_)
-            | Self::Usage(_)
-            | Self::Journal(_) => FailureKind::Usage,
+            Self::Configuration(_) | Self::TlsFiles(_) | Self::Tls(_) | Self::Usage(_) | Self::Journal(_) => {
+                FailureKind::Usage
+            }
             // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
-            Self::Request(error) | Self::Write(error) | Self::Element { error, .. } => {
-                kind_of(error)
-            }
+            Self::Request(error) | Self::Write(error) | Self::Element { error, .. } => kind_of(error),
             _ => FailureKind::Refused,
         }
     }

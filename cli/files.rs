@@ -14,11 +14,7 @@ pub fn replace(path: &Path, text: &str) -> io::Result<()> {
     fresh.push(".new");
     // Only an exclusive creation follows no symbolic link. A file that can't be removed makes the creation fail.
     let _ = fs::remove_file(&fresh);
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(OWNER_ONLY)
-        .open(&fresh)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(OWNER_ONLY).open(&fresh)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(&fresh, path)?;
@@ -27,9 +23,5 @@ pub fn replace(path: &Path, text: &str) -> io::Result<()> {
 
 /// Opens a file for appending.
 pub fn append(path: &Path) -> io::Result<File> {
-    OpenOptions::new()
-        .append(true)
-        .create(true)
-        .custom_flags(nix::libc::O_NOFOLLOW)
-        .open(path)
+    OpenOptions::new().append(true).create(true).custom_flags(nix::libc::O_NOFOLLOW).open(path)
 }

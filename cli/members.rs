@@ -74,16 +74,9 @@ async fn replies_of<T>(
     members: Vec<MemberDescription>,
     request: impl AsyncFn(Client) -> Result<T, Error>,
 ) -> Vec<NodeReply<T>> {
-    let replies = ask(target, members, request)
-        .await
-        .into_iter()
-        .map(Reply::into_parts);
-    let replies = replies.map(|(member, reply, error)| NodeReply {
-        node: member.node,
-        client: member.client,
-        reply,
-        error,
-    });
+    let replies = ask(target, members, request).await.into_iter().map(Reply::into_parts);
+    let replies =
+        replies.map(|(member, reply, error)| NodeReply { node: member.node, client: member.client, reply, error });
     replies.collect()
 }
 

@@ -19,11 +19,7 @@ pub enum Format {
 }
 
 /// Prints a report in the given format; a table by default.
-pub fn show<T: Serialize>(
-    format: Option<Format>,
-    report: &T,
-    as_table: impl FnOnce(&T) -> String,
-) -> io::Result<()> {
+pub fn show<T: Serialize>(format: Option<Format>, report: &T, as_table: impl FnOnce(&T) -> String) -> io::Result<()> {
     match format {
         Some(Format::Json) => json(report),
         _ => line(&as_table(report)),
@@ -107,9 +103,7 @@ pub fn conflict(rule: ConflictRule) -> String {
 /// Formats bytes as readable text. Printable UTF-8 is unchanged, and everything else is escaped.
 pub fn readable(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) if !text.contains(|found: char| found.is_control() || found == '\\') => {
-            text.to_owned()
-        }
+        Ok(text) if !text.contains(|found: char| found.is_control() || found == '\\') => text.to_owned(),
         _ => bytes.escape_ascii().to_string(),
     }
 }
@@ -123,20 +117,13 @@ mod tests {
         assert_eq!(readable("größe".as_bytes()), "größe");
         assert_eq!(readable(b"a\nb"), "a\\nb");
         assert_eq!(readable(&[0xff, 0x00]), "\\xff\\x00");
-        assert_eq!(
-            readable(br"\xff"),
-            r"\\xff",
-            "distinct from the escaped byte"
-        );
+        assert_eq!(readable(br"\xff"), r"\\xff", "distinct from the escaped byte");
     }
 
     #[test]
     fn a_long_line_is_broken_between_words() {
         let long = "x".repeat(76);
         assert_eq!(wrapped("  a b"), "  a b");
-        assert_eq!(
-            wrapped(&format!("{long} fit next")),
-            format!("{long} fit\n  next")
-        );
+        assert_eq!(wrapped(&format!("{long} fit next")), format!("{long} fit\n  next"));
     }
 }

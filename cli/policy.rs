@@ -10,10 +10,7 @@ use crate::output;
 
 /// The default policy for a bucket of this name.
 pub fn default_policy(name: &str) -> Policy {
-    Policy {
-        name: name.to_owned(),
-        ..Policy::default_bucket(N_DEFAULT)
-    }
+    Policy { name: name.to_owned(), ..Policy::default_bucket(N_DEFAULT) }
 }
 
 /// The settings of a policy, each with its value as text.
@@ -41,8 +38,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 15] {
 pub fn differences(there: &Policy, wanted: &Policy) -> String {
     let pairs = settings(there).into_iter().zip(settings(wanted));
     let different = pairs.filter(|(there, wanted)| there != wanted);
-    let texts = different
-        .map(|((name, there), (_, wanted))| format!("{name} is {there}, requested {wanted}"));
+    let texts = different.map(|((name, there), (_, wanted))| format!("{name} is {there}, requested {wanted}"));
     texts.collect::<Vec<_>>().join("; ")
 }
 
@@ -52,10 +48,7 @@ pub async fn policy(client: &Client, name: &str) -> Result<Policy, Error> {
     let found = buckets.find(|bucket| bucket.name == name);
     found.ok_or_else(|| {
         let name = name.to_owned();
-        Error::Refused {
-            refusal: RequestError::UnknownBucket { name },
-            attempts: Vec::new(),
-        }
+        Error::Refused { refusal: RequestError::UnknownBucket { name }, attempts: Vec::new() }
     })
 }
 
@@ -67,14 +60,7 @@ mod tests {
     fn differences_name_both_values_of_each_field_that_differs() {
         let there = Policy::default_bucket(3);
         assert_eq!(differences(&there, &there), "");
-        let wanted = Policy {
-            w: 3.into(),
-            siblings_max: 7,
-            ..there.clone()
-        };
-        assert_eq!(
-            differences(&there, &wanted),
-            "w is 2, requested 3; siblings_max is 100, requested 7"
-        );
+        let wanted = Policy { w: 3.into(), siblings_max: 7, ..there.clone() };
+        assert_eq!(differences(&there, &wanted), "w is 2, requested 3; siblings_max is 100, requested 7");
     }
 }

@@ -10,10 +10,7 @@ pub fn cpu_us() -> u64 {
         let (user, system) = (usage.user_time(), usage.system_time());
         user.num_microseconds() + system.num_microseconds()
     });
-    micros
-        .ok()
-        .and_then(|micros| micros.try_into().ok())
-        .unwrap_or(0)
+    micros.ok().and_then(|micros| micros.try_into().ok()).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -21,9 +21,7 @@ pub async fn delete_keys(
     while let Some(keys) = chunks.next().await {
         let keys = keys.into_iter().collect::<Result<Vec<_>, _>>()?;
         let entries = options.read_batch(bucket.get_batch(keys)).entries().await?;
-        let items = entries
-            .into_iter()
-            .map(|(key, object)| (key, object.context));
+        let items = entries.into_iter().map(|(key, object)| (key, object.context));
         for outcome in options.delete_batch(bucket.delete_batch(items)).await {
             outcome.map_err(Failure::Write)?;
             deleted += 1;

@@ -134,18 +134,13 @@ macro_rules! with_numbers {
 
 impl ReadNumbers {
     fn allow(&self, request: Get) -> Get {
-        if self.notfound_ok {
-            request.notfound_ok()
-        } else {
-            request
-        }
+        if self.notfound_ok { request.notfound_ok() } else { request }
     }
 }
 
 impl ReadOptions {
     pub fn read(&self, request: Get) -> Get {
-        with_numbers!(self.numbers.allow(request), self, numbers, r, pr)
-            .context(self.seen.context())
+        with_numbers!(self.numbers.allow(request), self, numbers, r, pr).context(self.seen.context())
     }
 }
 
@@ -201,8 +196,7 @@ impl RequestOptions {
     }
 
     pub fn read(&self, request: Get) -> Get {
-        with_numbers!(self.of_reads.allow(request), self, of_reads, r, pr)
-            .context(self.seen.context())
+        with_numbers!(self.of_reads.allow(request), self, of_reads, r, pr).context(self.seen.context())
     }
 
     pub fn put(&self, request: Put) -> Put {

@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel::bucket::Bucket;
 use cartwheel::health::{Health, Observations, StopVerdict};
-use cartwheel::message::client::{
-    ClusterDescription, MemberDescription, RingDescription, StatusDescription,
-};
+use cartwheel::message::client::{ClusterDescription, MemberDescription, RingDescription, StatusDescription};
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 
@@ -46,12 +44,7 @@ impl Survey {
         let buckets = client.buckets().await?;
         let mut members = ask(target, &cluster, &ring, window).await;
         ask_through(&client, &mut members).await;
-        Ok(Self {
-            cluster,
-            ring,
-            buckets,
-            members,
-        })
+        Ok(Self { cluster, ring, buckets, members })
     }
 
     /// Names the members that are up, but can't be reached from this machine.
@@ -75,29 +68,16 @@ impl Survey {
     }
 
     pub fn stop(&self, node: NodeId) -> Result<StopVerdict, UsageError> {
-        match self
-            .cluster
-            .members
-            .iter()
-            .any(|member| member.node == node)
-        {
+        match self.cluster.members.iter().any(|member| member.node == node) {
             true => Ok(self.judge(|seen| StopVerdict::of(seen, node))),
             false => Err(UsageError::NoMember { node }),
         }
     }
 
     fn judge<T>(&self, verdict: impl FnOnce(&Observations<'_>) -> T) -> T {
-        let statuses = self
-            .members
-            .iter()
-            .filter_map(|own| own.status.as_ref().ok());
+        let statuses = self.members.iter().filter_map(|own| own.status.as_ref().ok());
         let statuses: Vec<StatusDescription> = statuses.cloned().collect();
-        verdict(&Observations {
-            cluster: &self.cluster,
-            ring: &self.ring,
-            buckets: &self.buckets,
-            statuses: &statuses,
-        })
+        verdict(&Observations { cluster: &self.cluster, ring: &self.ring, buckets: &self.buckets, statuses: &statuses })
     }
 }
 
@@ -120,19 +100,9 @@ pub async fn ask_through(client: &Client, members: &mut [Surveyed]) {
     if members.iter().all(|member| member.status.is_ok()) {
         return;
     }
-    let relayed = client
-        .ask(&cartwheel::message::client::Survey {})
-        .await
-        .unwrap_or_default();
-    for status in relayed
-        .into_iter()
-        .filter_map(|member| member.status)
-        .filter(|status| status.is_serving)
-    {
-        if let Some(silent) = members
-            .iter_mut()
-            .find(|own| own.member.node == status.node && own.status.is_err())
-        {
+    let relayed = client.ask(&cartwheel::message::client::Survey {}).await.unwrap_or_default();
+    for status in relayed.into_iter().filter_map(|member| member.status).filter(|status| status.is_serving) {
+        if let Some(silent) = members.iter_mut().find(|own| own.member.node == status.node && own.status.is_err()) {
             (silent.status, silent.is_relayed) = (Ok(status), true);
         }
     }
@@ -143,10 +113,7 @@ async fn sample(client: &Client, window: Option<Duration>) -> Result<Sample, Err
         return Ok((client.status().await?, None));
     };
     let counters = client.counters().await?;
-    let (before, began) = (
-        counters.coordinators.requests.all().answered(),
-        Instant::now(),
-    );
+    let (before, began) = (counters.coordinators.requests.all().answered(), Instant::now());
     tokio::time::sleep(window).await;
     // Stop the clock before the request: a node reads its shard counters first, and may then wait for an extension.
     let elapsed_ms = began.elapsed().as_millis().max(1);
@@ -164,11 +131,6 @@ impl From<Reply<Sample>> for Surveyed {
             Ok((status, _)) => (Err(format!("{} replies at its address", status.node)), None),
             Err(error) => (Err(error.to_string()), None),
         };
-        Self {
-            member,
-            status,
-            requests_per_second,
-            is_relayed: false,
-        }
+        Self { member, status, requests_per_second, is_relayed: false }
     }
 }

@@ -5,21 +5,15 @@ use cartwheel::node::NodeId;
 /// Arguments that contradict each other, the standard streams, or the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum UsageError {
-    #[error(
-        "{address} is the HTTP port of another node: the ports of nodes on one host must be at least 3 apart"
-    )]
+    #[error("{address} is the HTTP port of another node: the ports of nodes on one host must be at least 3 apart")]
     PortsOverlap { address: String },
     #[error("--user needs a password: pass --password-file FILE, or set CARTWHEEL_PASSWORD")]
     NoPassword,
-    #[error(
-        "no password: type it on a terminal, give it as a line on standard input, or pass --certificate"
-    )]
+    #[error("no password: type it on a terminal, give it as a line on standard input, or pass --certificate")]
     NoNewPassword,
     #[error("the two passwords differ")]
     PasswordsDiffer,
-    #[error(
-        "{name:?} is not a user's name: use 1 to 64 letters, digits, '-', '_' or '.', and not the name of a node"
-    )]
+    #[error("{name:?} is not a user's name: use 1 to 64 letters, digits, '-', '_' or '.', and not the name of a node")]
     UserName { name: String },
     #[error("no value: give it as an argument, with --file PATH, or on standard input")]
     NoValue,
@@ -28,29 +22,19 @@ pub enum UsageError {
          standard input"
     )]
     StdinClosed,
-    #[error(
-        "no output possible: standard output is closed; redirect it to /dev/null to discard the output"
-    )]
+    #[error("no output possible: standard output is closed; redirect it to /dev/null to discard the output")]
     StdoutClosed,
     #[error("nothing to import: standard input is closed; give a path, or lines on standard input")]
     ImportClosed,
-    #[error(
-        "`-` is a standard stream, not a directory tree; for a directory of that name write ./-"
-    )]
+    #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]
     TreeOfStream,
-    #[error(
-        "{keys} keys are too few for {workers} workers (connections × depth): each worker needs at least one"
-    )]
+    #[error("{keys} keys are too few for {workers} workers (connections × depth): each worker needs at least one")]
     FewKeys { keys: u64, workers: u64 },
     #[error(
         "values of {len} bytes are over the limit of {limit} of the bucket {bucket:?}: choose a smaller --value-size, \
          or another --bucket"
     )]
-    LongValues {
-        len: usize,
-        limit: u32,
-        bucket: String,
-    },
+    LongValues { len: usize, limit: u32, bucket: String },
     #[error("this would delete {effect}: confirm it on a terminal, or pass --yes")]
     NeedsConfirmation { effect: String },
     #[error("that is not the bucket's name: nothing was deleted")]

@@ -8,10 +8,7 @@ use cartwheel::config::Rule;
 pub struct OutOfBounds(Rule);
 
 /// Accepts numbers within bounds, both included.
-pub fn between<T: TryFrom<i64>>(
-    least: i64,
-    most: i64,
-) -> impl Fn(&str) -> Result<T, OutOfBounds> + Clone {
+pub fn between<T: TryFrom<i64>>(least: i64, most: i64) -> impl Fn(&str) -> Result<T, OutOfBounds> + Clone {
     move |text| {
         let number = text.parse::<i64>().ok();
         let number = number.filter(|number| (least..=most).contains(number));

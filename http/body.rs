@@ -35,41 +35,26 @@ impl AsRef<[u8]> for Counted {
 
 impl BodyBudget {
     pub fn new(bytes: u32) -> Self {
-        Self {
-            free: Arc::new(Semaphore::new(bytes as usize)),
-            bytes,
-        }
+        Self { free: Arc::new(Semaphore::new(bytes as usize)), bytes }
     }
 
     /// Reads a body of at most `limit` bytes. Its bytes count against the budget from their arrival until they are dropped.
     pub async fn read(&self, body: Incoming, limit: usize) -> Result<Bytes, Problem> {
         let timed_out = || {
-            Problem::new(
-                StatusCode::REQUEST_TIMEOUT,
-                "BodyTimedOut",
-                format!("no whole body within {READ_TIMEOUT:?}"),
-            )
+            Problem::new(StatusCode::REQUEST_TIMEOUT, "BodyTimedOut", format!("no whole body within {READ_TIMEOUT:?}"))
         };
-        tokio::time::timeout(READ_TIMEOUT, self.collect(body, limit))
-            .await
-            .map_err(|_| timed_out())?
+        tokio::time::timeout(READ_TIMEOUT, self.collect(body, limit)).await.map_err(|_| timed_out())?
     }
 
     async fn collect(&self, mut body: Incoming, limit: usize) -> Result<Bytes, Problem> {
         let (mut bytes, mut permits) = (Vec::new(), Vec::new());
-        let too_large = || {
-            Problem::new(
-                StatusCode::PAYLOAD_TOO_LARGE,
-                "BodyTooLarge",
-                format!("the limit is {limit} bytes"),
-            )
-        };
+        let too_large =
+            || Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "BodyTooLarge", format!("the limit is {limit} bytes"));
         if body.size_hint().lower() > limit as u64 {
             return Err(too_large());
         }
         while let Some(frame) = body.frame().await {
-            let frame = frame
-                .map_err(|error| Problem::bad_request(format!("can't read the body: {error}")))?;
+            let frame = frame.map_err(|error| Problem::bad_request(format!("can't read the body: {error}")))?;
             let Some(data) = frame.data_ref() else {
                 continue;
             };
@@ -95,36 +80,21 @@ impl BodyBudget {
     }
 
     fn reserve(&self, len: usize) -> Result<Option<OwnedSemaphorePermit>, RequestError> {
-        let reserve =
-            || Arc::clone(&self.free).try_acquire_many_owned(len.min(self.bytes as usize) as u32);
-        (len > UNCOUNTED_LEN)
-            .then(reserve)
-            .transpose()
-            .map_err(|_| RequestError::overloaded())
+        let reserve = || Arc::clone(&self.free).try_acquire_many_owned(len.min(self.bytes as usize) as u32);
+        (len > UNCOUNTED_LEN).then(reserve).transpose().map_err(|_| RequestError::overloaded())
     }
 }
 
 fn counted(body: Bytes, permits: Vec<OwnedSemaphorePermit>) -> Bytes {
-    if permits.is_empty() {
-        body
-    } else {
-        Bytes::from_owner(Counted(body, permits))
-    }
+    if permits.is_empty() { body } else { Bytes::from_owner(Counted(body, permits)) }
 }
 
-pub fn response(
-    status: StatusCode,
-    content_type: &'static str,
-    body: impl Into<Bytes>,
-) -> Response {
+pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
     // The response to a get has seven headers, one more than fit by default.
     response.headers_mut().reserve(8);
-    response.headers_mut().insert(
-        hyper::header::CONTENT_TYPE,
-        hyper::header::HeaderValue::from_static(content_type),
-    );
+    response.headers_mut().insert(hyper::header::CONTENT_TYPE, hyper::header::HeaderValue::from_static(content_type));
     response
 }
 

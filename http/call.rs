@@ -44,9 +44,9 @@ impl Call<'_> {
     pub fn header(&self, name: &str) -> Result<Option<&str>, Problem> {
         let mut values = self.head.headers.get_all(name).iter();
         match (values.next().map(|value| value.to_str()), values.next()) {
-            (Some(Err(_)), _) | (_, Some(_)) => Err(Problem::bad_request(format!(
-                "the header {name} must be one line of ASCII"
-            ))),
+            (Some(Err(_)), _) | (_, Some(_)) => {
+                Err(Problem::bad_request(format!("the header {name} must be one line of ASCII")))
+            }
             (value, None) => Ok(value.and_then(Result::ok)),
         }
     }
@@ -60,9 +60,7 @@ impl Call<'_> {
 
     /// The JSON object in the body. The content type is required because no HTML form can send it.
     pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
-        let media_type = self
-            .header("content-type")?
-            .and_then(|value| value.split(';').next());
+        let media_type = self.header("content-type")?.and_then(|value| value.split(';').next());
         if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(JSON)) {
             return Err(Problem::new(
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -74,16 +72,11 @@ impl Call<'_> {
         if !body.trim_ascii_start().starts_with(b"{") {
             return Err(Problem::bad_request("the body must be a JSON object"));
         }
-        serde_json::from_slice(&body)
-            .map_err(|error| Problem::bad_request(format!("invalid body: {error}")))
+        serde_json::from_slice(&body).map_err(|error| Problem::bad_request(format!("invalid body: {error}")))
     }
 
     pub fn reply(&self, status: StatusCode, value: &impl Serialize) -> Result<Response, Problem> {
-        Ok(response(
-            status,
-            JSON,
-            self.shared.bodies.hold(to_json(value))?,
-        ))
+        Ok(response(status, JSON, self.shared.bodies.hold(to_json(value))?))
     }
 
     pub fn ok(&self, value: &impl Serialize) -> Result<Response, Problem> {

@@ -47,12 +47,7 @@ pub struct ConnectionState {
 
 impl ConnectionState {
     pub fn new(clock: Arc<MonotonicClock>) -> Self {
-        Self {
-            clock,
-            active: AtomicU64::new(0),
-            is_busy: AtomicBool::new(false),
-            evicted: Notify::new(),
-        }
+        Self { clock, active: AtomicU64::new(0), is_busy: AtomicBool::new(false), evicted: Notify::new() }
     }
 
     pub fn evict(&self) {
@@ -61,8 +56,7 @@ impl ConnectionState {
 
     fn set_busy(&self, is_busy: bool) {
         self.is_busy.store(is_busy, Relaxed);
-        self.active
-            .store(self.clock.now().as_micros().max(1), Relaxed);
+        self.active.store(self.clock.now().as_micros().max(1), Relaxed);
     }
 
     async fn timed_out(&self) {
@@ -86,51 +80,29 @@ impl Connection for ConnectionState {
     }
 }
 
-pub async fn serve(
-    shared: Rc<Shared>,
-    stream: TcpStream,
-    address: IpAddr,
-    state: &ConnectionState,
-) {
+pub async fn serve(shared: Rc<Shared>, stream: TcpStream, address: IpAddr, state: &ConnectionState) {
     // A failure means that the connection is closed already.
     let _ = stream.set_nodelay(true);
     let socket = Socket::new(stream);
     let served = async {
         let Accepted { stream, security } = match &shared.tls {
             Some(tls) => {
-                let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept(Box::new(socket.clone())))
-                    .await
-                    .ok()?;
+                let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept(Box::new(socket.clone()))).await.ok()?;
                 accepted
                     .inspect_err(|error| {
-                        shared
-                            .gateway
-                            .get()
-                            .iter()
-                            .for_each(|gateway| gateway.audit_handshake(address, error))
+                        shared.gateway.get().iter().for_each(|gateway| gateway.audit_handshake(address, error))
                     })
                     .ok()?
             }
             None => Accepted::plaintext(Box::new(socket.clone())),
         };
-        let peer = Peer {
-            address,
-            security,
-            socket,
-            login: Default::default(),
-        };
+        let peer = Peer { address, security, socket, login: Default::default() };
         let service = service_fn(|request| async {
             state.set_busy(true);
             shared.used.store(state.active.load(Relaxed), Relaxed);
             let mut response = respond(&shared, &peer, request).await;
-            if shared
-                .gateway
-                .get()
-                .is_some_and(|gateway| !gateway.is_serving())
-            {
-                response
-                    .headers_mut()
-                    .insert(CONNECTION, HeaderValue::from_static("close"));
+            if shared.gateway.get().is_some_and(|gateway| !gateway.is_serving()) {
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             state.set_busy(false);
             Ok::<_, Infallible>(response)

@@ -11,8 +11,7 @@ use cartwheel_actors::runtime::tls::Security;
 use cartwheel_actors::{Caller, Gateway};
 use hyper::body::Incoming;
 use hyper::header::{
-    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue,
-    X_CONTENT_TYPE_OPTIONS,
+    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{HeaderMap, Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -59,38 +58,24 @@ impl Peer {
 }
 
 pub async fn respond(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> Response {
-    let mut response = dispatch(shared, peer, request)
-        .await
-        .unwrap_or_else(Problem::into_response);
+    let mut response = dispatch(shared, peer, request).await.unwrap_or_else(Problem::into_response);
     let headers = response.headers_mut();
-    headers
-        .entry(CONTENT_SECURITY_POLICY)
-        .or_insert(HeaderValue::from_static(SANDBOX));
+    headers.entry(CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(SANDBOX));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
-async fn dispatch(
-    shared: &Shared,
-    peer: &Peer,
-    request: Request<Incoming>,
-) -> Result<Response, Problem> {
+async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> Result<Response, Problem> {
     if shared.tls.is_some() && peer.security == Security::Plaintext {
         return Err(RequestError::TlsRequired.into());
     }
     let (head, body) = request.into_parts();
     let path = head.uri.path();
     // hyper leaves the body out of the response to HEAD.
-    let method = if head.method == Method::HEAD {
-        &Method::GET
-    } else {
-        &head.method
-    };
+    let method = if head.method == Method::HEAD { &Method::GET } else { &head.method };
     let mut routes = ROUTES.iter().filter(|route| route.method == method);
-    let Some((route, (bucket, key))) =
-        routes.find_map(|route| Some((route, route.parameters(path)?)))
-    else {
+    let Some((route, (bucket, key))) = routes.find_map(|route| Some((route, route.parameters(path)?))) else {
         return Ok(no_route(path));
     };
     let bucket = percent_decode_str(bucket).decode_utf8_lossy().into_owned();
@@ -101,21 +86,13 @@ async fn dispatch(
     };
     // Scrapers and load balancers use names that the node does not know.
     let is_api = path.starts_with("/api/") || path.starts_with("/v1/");
-    origin::check(
-        &head.headers,
-        (is_api && shared.tls.is_none()).then_some(&shared.hosts),
-    )?;
+    origin::check(&head.headers, (is_api && shared.tls.is_none()).then_some(&shared.hosts))?;
     if is_api && shared.gateway.get().is_none() {
         Box::pin(shared.wait_for_start()).await;
     }
     let gateway = shared.gateway()?;
     let caller = peer.caller(gateway, &head.headers).await?;
-    authorize(
-        gateway,
-        &caller,
-        kind,
-        route.has_bucket().then_some(&bucket),
-    )?;
+    authorize(gateway, &caller, kind, route.has_bucket().then_some(&bucket))?;
     let is_key_value = path.starts_with("/v1/");
     let handled = handler(Call {
         shared,
@@ -134,12 +111,7 @@ async fn dispatch(
     })
 }
 
-fn authorize(
-    gateway: &Gateway,
-    caller: &Caller,
-    kind: Kind,
-    bucket: Option<&str>,
-) -> Result<(), RequestError> {
+fn authorize(gateway: &Gateway, caller: &Caller, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
     // The body of a new bucket names the bucket, so `Gateway::ask` checks that permission.
     if kind == BucketCreate::KIND {
         return Ok(());
@@ -149,34 +121,16 @@ fn authorize(
 }
 
 fn no_route(path: &str) -> Response {
-    let routes = ROUTES
-        .iter()
-        .filter(|route| route.parameters(path).is_some());
-    let methods = routes.map(|route: &Route| {
-        if route.method == Method::GET {
-            "GET, HEAD"
-        } else {
-            route.method.as_str()
-        }
-    });
+    let routes = ROUTES.iter().filter(|route| route.parameters(path).is_some());
+    let methods =
+        routes.map(|route: &Route| if route.method == Method::GET { "GET, HEAD" } else { route.method.as_str() });
     let methods = methods.collect::<Vec<_>>().join(", ");
-    let Some(allowed) = HeaderValue::from_str(&methods)
-        .ok()
-        .filter(|allowed| !allowed.is_empty())
-    else {
-        return Problem::new(
-            StatusCode::NOT_FOUND,
-            "UnknownPath",
-            "/api/v1/openapi.json lists all paths",
-        )
-        .into_response();
+    let Some(allowed) = HeaderValue::from_str(&methods).ok().filter(|allowed| !allowed.is_empty()) else {
+        return Problem::new(StatusCode::NOT_FOUND, "UnknownPath", "/api/v1/openapi.json lists all paths")
+            .into_response();
     };
-    let mut response = Problem::new(
-        StatusCode::METHOD_NOT_ALLOWED,
-        "WrongMethod",
-        format!("use {methods}"),
-    )
-    .into_response();
+    let mut response =
+        Problem::new(StatusCode::METHOD_NOT_ALLOWED, "WrongMethod", format!("use {methods}")).into_response();
     response.headers_mut().insert(ALLOW, allowed);
     response
 }
@@ -186,19 +140,9 @@ pub fn login(headers: &HeaderMap) -> Result<Option<Login>, RequestError> {
     let parse = |header: &HeaderValue| {
         let (scheme, encoded) = header.to_str().ok()?.split_once(' ')?;
         let text = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;
-        let (user, password) = text
-            .split_once(':')
-            .filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-        Some(Login {
-            user: user.to_owned(),
-            password: Password(password.to_owned()),
-        })
+        let (user, password) = text.split_once(':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        Some(Login { user: user.to_owned(), password: Password(password.to_owned()) })
     };
-    let invalid = || RequestError::Unauthenticated {
-        cause: "use HTTP Basic authentication".to_owned(),
-    };
-    headers
-        .get(AUTHORIZATION)
-        .map(|header| parse(header).ok_or_else(invalid))
-        .transpose()
+    let invalid = || RequestError::Unauthenticated { cause: "use HTTP Basic authentication".to_owned() };
+    headers.get(AUTHORIZATION).map(|header| parse(header).ok_or_else(invalid)).transpose()
 }

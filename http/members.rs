@@ -37,35 +37,21 @@ type Survey = Shared<LocalBoxFuture<'static, Rc<dyn Any>>>;
 pub struct Surveys(RefCell<BTreeMap<Kind, Survey>>);
 
 /// Asks every member that is not decommissioned or force-removed.
-pub async fn ask_members<M>(
-    call: &Call<'_>,
-    message: M,
-) -> Result<Rc<Vec<NodeReply<M::Reply>>>, RequestError>
+pub async fn ask_members<M>(call: &Call<'_>, message: M) -> Result<Rc<Vec<NodeReply<M::Reply>>>, RequestError>
 where
     M: Message<Reply: 'static> + Clone + 'static,
 {
     call.gateway.authorize(&call.caller, M::KIND, None)?;
     let members = call.ask(&Cluster {}).await?.members;
     let surveys = &call.shared.surveys.0;
-    let running = surveys
-        .borrow()
-        .get(&M::KIND)
-        .filter(|survey| survey.peek().is_none())
-        .cloned();
+    let running = surveys.borrow().get(&M::KIND).filter(|survey| survey.peek().is_none()).cloned();
     let survey = running.unwrap_or_else(|| {
         let (gateway, caller) = (call.gateway.clone(), call.caller.clone());
         let survey = async move {
             let asked = members.into_iter().filter(|member| !member.is_gone());
             let asked = asked.map(async |ClusterMember { node, client, .. }| {
-                let outcome = gateway
-                    .ask_node(&caller, node, message.clone(), PATIENCE)
-                    .await;
-                NodeReply {
-                    node,
-                    client,
-                    error: outcome.as_ref().err().map(ToString::to_string),
-                    reply: outcome.ok(),
-                }
+                let outcome = gateway.ask_node(&caller, node, message.clone(), PATIENCE).await;
+                NodeReply { node, client, error: outcome.as_ref().err().map(ToString::to_string), reply: outcome.ok() }
             });
             Rc::new(join_all(asked).await) as Rc<dyn Any>
         };
@@ -75,8 +61,5 @@ where
         surveys.borrow_mut().insert(M::KIND, survey.clone());
         survey
     });
-    survey
-        .await
-        .downcast()
-        .map_err(|_| RequestError::UnknownKind { kind: M::KIND.0 })
+    survey.await.downcast().map_err(|_| RequestError::UnknownKind { kind: M::KIND.0 })
 }

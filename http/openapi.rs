@@ -18,10 +18,7 @@ pub fn document(routes: &[Route]) -> Value {
         paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut schemas);
     }
     let mut schemas = schemas.take_definitions(true);
-    let variants: Vec<_> = schemas
-        .iter_mut()
-        .flat_map(|(name, schema)| name_variants(name, schema))
-        .collect();
+    let variants: Vec<_> = schemas.iter_mut().flat_map(|(name, schema)| name_variants(name, schema)).collect();
     schemas.extend(variants);
     json!({
         "openapi": "3.1.0",
@@ -47,15 +44,12 @@ fn operation(route: &Route, schemas: &mut SchemaGenerator) -> Value {
         "responses": { "default": { "description": "An error.", "content": problem } },
     });
     if let Action::Guarded(kind, _) = route.action {
-        let permission = kind
-            .entry()
-            .map_or(Permission::Admin, |entry| entry.permission);
+        let permission = kind.entry().map_or(Permission::Admin, |entry| entry.permission);
         operation["x-permission"] = format!("{permission:?}").to_lowercase().into();
         operation["security"] = json!([{ "password": [] }, { "certificate": [] }, {}]);
     }
     if let Some(body) = route.body {
-        operation["requestBody"] =
-            json!({ "required": body.schema.is_some(), "content": content(body, schemas) });
+        operation["requestBody"] = json!({ "required": body.schema.is_some(), "content": content(body, schemas) });
     }
     for (status, description, body) in &route.responses {
         let response = &mut operation["responses"][status.to_string()];
@@ -86,10 +80,7 @@ fn content(Content { media_type, schema }: Content, schemas: &mut SchemaGenerato
 }
 
 fn operation_id(route: &Route) -> String {
-    let path = route
-        .path
-        .trim_start_matches("/api/v1")
-        .replace("buckets/{bucket}", "bucket");
+    let path = route.path.trim_start_matches("/api/v1").replace("buckets/{bucket}", "bucket");
     let derived = || route.method.as_str().to_lowercase() + &path.replace(['/', '-', '.'], "_");
     route.name.map_or_else(derived, str::to_owned)
 }
@@ -108,34 +99,22 @@ fn key_headers() -> Value {
 /// variants without a title: the variants without fields become one `enum`, and each of the others is returned
 /// as a schema of its own.
 fn name_variants(name: &str, schema: &mut Value) -> Vec<(String, Value)> {
-    let Some(Value::Array(variants)) = schema
-        .as_object_mut()
-        .and_then(|schema| schema.remove("oneOf"))
-    else {
+    let Some(Value::Array(variants)) = schema.as_object_mut().and_then(|schema| schema.remove("oneOf")) else {
         return Vec::new();
     };
-    let (mut words, mut texts, mut others) = (
-        Vec::new(),
-        Vec::from_iter(schema["description"].as_str().map(str::to_owned)),
-        Vec::new(),
-    );
+    let (mut words, mut texts, mut others) =
+        (Vec::new(), Vec::from_iter(schema["description"].as_str().map(str::to_owned)), Vec::new());
     for mut variant in variants {
         if let Some(word) = variant.get("const") {
             texts.extend(
-                word.as_str()
-                    .zip(variant["description"].as_str())
-                    .map(|(word, text)| format!("`{word}`: {text}")),
+                word.as_str().zip(variant["description"].as_str()).map(|(word, text)| format!("`{word}`: {text}")),
             );
             words.push(word.clone());
         } else if let Some(Value::Array(more)) = variant.get("enum") {
             words.extend(more.iter().cloned());
         } else {
-            if let Some(field) = variant["required"][0]
-                .as_str()
-                .filter(|field| field.is_ascii() && !field.is_empty())
-            {
-                variant["title"] =
-                    format!("{name}{}{}", field[..1].to_uppercase(), &field[1..]).into();
+            if let Some(field) = variant["required"][0].as_str().filter(|field| field.is_ascii() && !field.is_empty()) {
+                variant["title"] = format!("{name}{}{}", field[..1].to_uppercase(), &field[1..]).into();
             }
             others.push(variant);
         }
@@ -148,8 +127,7 @@ fn name_variants(name: &str, schema: &mut Value) -> Vec<(String, Value)> {
         return Vec::new();
     }
     others.extend(
-        (!words.is_empty())
-            .then(|| json!({ "title": format!("{name}Name"), "type": "string", "enum": words })),
+        (!words.is_empty()).then(|| json!({ "title": format!("{name}Name"), "type": "string", "enum": words })),
     );
     let mut named = Vec::new();
     for variant in &mut others {
@@ -163,25 +141,18 @@ fn name_variants(name: &str, schema: &mut Value) -> Vec<(String, Value)> {
 }
 
 fn parameters(route: &Route, schemas: &mut SchemaGenerator) -> Vec<Value> {
-    let in_path = [
-        ("bucket", "The name of the bucket."),
-        ("key", "The key, percent-encoded: any bytes, slashes too."),
-    ];
-    let in_path = in_path
-        .into_iter()
-        .filter(|(name, _)| route.path.contains(&format!("{{{name}}}")));
+    let in_path = [("bucket", "The name of the bucket."), ("key", "The key, percent-encoded: any bytes, slashes too.")];
+    let in_path = in_path.into_iter().filter(|(name, _)| route.path.contains(&format!("{{{name}}}")));
     let in_path = in_path.map(|(name, text)| {
         json!({ "name": name, "in": "path", "required": true, "description": text, "schema": { "type": "string", "minLength": 1 } })
     });
     let headers = route.headers.iter();
-    let headers = headers.map(|(name, text)| json!({ "name": name, "in": "header", "description": text, "schema": { "type": "string" } }));
-    let query = route
-        .query
-        .and_then(|query| query(schemas).get("properties")?.as_object().cloned());
-    let query = query.unwrap_or_default().into_iter();
-    let query = query.map(
-        |(name, schema)| json!({ "name": name, "in": "query", "schema": without_null(schema) }),
+    let headers = headers.map(
+        |(name, text)| json!({ "name": name, "in": "header", "description": text, "schema": { "type": "string" } }),
     );
+    let query = route.query.and_then(|query| query(schemas).get("properties")?.as_object().cloned());
+    let query = query.unwrap_or_default().into_iter();
+    let query = query.map(|(name, schema)| json!({ "name": name, "in": "query", "schema": without_null(schema) }));
     in_path.chain(query).chain(headers).collect()
 }
 
@@ -193,8 +164,6 @@ fn without_null(mut schema: Value) -> Value {
     if let Some(Value::Array(variants)) = schema.get_mut("anyOf") {
         variants.retain(|variant| variant["type"] != "null");
     }
-    schema
-        .as_object_mut()
-        .and_then(|schema| schema.remove("default"));
+    schema.as_object_mut().and_then(|schema| schema.remove("default"));
     schema
 }

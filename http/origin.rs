@@ -17,9 +17,7 @@ pub fn check(headers: &HeaderMap, hosts: Option<&[String]>) -> Result<(), Proble
     let host = header("host").unwrap_or_default();
     let is_foreign = match (header("sec-fetch-site"), header("origin")) {
         (Some(site), _) => !matches!(site, "same-origin" | "none"),
-        (None, Some(origin)) => origin
-            .split_once("://")
-            .is_none_or(|(_, origin)| origin != host),
+        (None, Some(origin)) => origin.split_once("://").is_none_or(|(_, origin)| origin != host),
         (None, None) => false,
     };
     if is_foreign && !failpoints::is_planted(PlantedBug::ServeAnyOrigin) {

@@ -29,12 +29,7 @@ impl Problem {
             StatusCode::SERVICE_UNAVAILABLE => ErrorKind::Retry,
             _ => ErrorKind::FixRequest,
         };
-        Self {
-            title: title.to_owned(),
-            status: status.as_u16(),
-            detail: detail.into(),
-            kind,
-        }
+        Self { title: title.to_owned(), status: status.as_u16(), detail: detail.into(), kind }
     }
 
     pub fn bad_request(detail: impl Into<String>) -> Self {
@@ -51,11 +46,7 @@ impl Problem {
 
     /// This error after an earlier round of the write that may have been applied.
     pub fn in_doubt(self) -> Self {
-        Self {
-            status: StatusCode::SERVICE_UNAVAILABLE.as_u16(),
-            kind: ErrorKind::OutcomeUnknown,
-            ..self
-        }
+        Self { status: StatusCode::SERVICE_UNAVAILABLE.as_u16(), kind: ErrorKind::OutcomeUnknown, ..self }
     }
 
     /// Whether a write with this error may have been applied.
@@ -67,16 +58,11 @@ impl Problem {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = response(status, PROBLEM_JSON, to_json(&self));
         let (name, value) = match status {
-            StatusCode::UNAUTHORIZED => (
-                WWW_AUTHENTICATE,
-                r#"Basic realm="Cartwheel", charset="UTF-8""#,
-            ),
+            StatusCode::UNAUTHORIZED => (WWW_AUTHENTICATE, r#"Basic realm="Cartwheel", charset="UTF-8""#),
             StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),
             _ => return response,
         };
-        response
-            .headers_mut()
-            .insert(name, HeaderValue::from_static(value));
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
         response
     }
 }
@@ -103,9 +89,7 @@ fn status_of(error: &RequestError) -> StatusCode {
         RequestError::LayoutRefused { .. } => StatusCode::CONFLICT,
         RequestError::DiskFull { .. } => StatusCode::INSUFFICIENT_STORAGE,
         _ => match error.kind() {
-            ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown => StatusCode::SERVICE_UNAVAILABLE,
             ErrorKind::FixRequest => StatusCode::BAD_REQUEST,
             ErrorKind::Conflict => StatusCode::CONFLICT,
             ErrorKind::NotAllowed => StatusCode::FORBIDDEN,

@@ -54,17 +54,11 @@ pub struct Content {
 
 impl Content {
     pub fn json<T: JsonSchema>() -> Option<Self> {
-        Some(Self {
-            media_type: JSON,
-            schema: Some(SchemaGenerator::subschema_for::<T>),
-        })
+        Some(Self { media_type: JSON, schema: Some(SchemaGenerator::subschema_for::<T>) })
     }
 
     pub fn of(media_type: &'static str) -> Option<Self> {
-        Some(Self {
-            media_type,
-            schema: None,
-        })
+        Some(Self { media_type, schema: None })
     }
 }
 
@@ -86,17 +80,11 @@ impl Route {
     }
 
     pub fn named(self, name: &'static str) -> Self {
-        Self {
-            name: Some(name),
-            ..self
-        }
+        Self { name: Some(name), ..self }
     }
 
     pub fn with_key_headers(self) -> Self {
-        Self {
-            has_key_headers: true,
-            ..self
-        }
+        Self { has_key_headers: true, ..self }
     }
 
     pub fn has_bucket(&self) -> bool {
@@ -104,10 +92,7 @@ impl Route {
     }
 
     pub fn query<Q: JsonSchema>(self) -> Self {
-        Self {
-            query: Some(Q::json_schema),
-            ..self
-        }
+        Self { query: Some(Q::json_schema), ..self }
     }
 
     pub fn header(mut self, name: &'static str, description: &'static str) -> Self {
@@ -119,12 +104,7 @@ impl Route {
         Self { body, ..self }
     }
 
-    pub fn responds(
-        mut self,
-        status: u16,
-        description: &'static str,
-        content: Option<Content>,
-    ) -> Self {
+    pub fn responds(mut self, status: u16, description: &'static str, content: Option<Content>) -> Self {
         self.responses.push((status, description, content));
         self
     }

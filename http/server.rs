@@ -60,39 +60,19 @@ impl HttpServer {
     }
 
     /// Listens on `listen.http`; `None` if HTTP is off. The node is not ready until [`serve`](Self::serve).
-    pub fn start(
-        config: &Config,
-        memory: MemoryParts,
-        tls: Option<Arc<Tls>>,
-    ) -> Result<Option<Self>, ListenError> {
+    pub fn start(config: &Config, memory: MemoryParts, tls: Option<Arc<Tls>>) -> Result<Option<Self>, ListenError> {
         let start = |address: String| {
-            Self::listen(&address, config, memory, tls)
-                .map_err(|cause| ListenError { address, cause })
+            Self::listen(&address, config, memory, tls).map_err(|cause| ListenError { address, cause })
         };
         config.http_address().map(start).transpose()
     }
 
-    fn listen(
-        address: &str,
-        config: &Config,
-        memory: MemoryParts,
-        tls: Option<Arc<Tls>>,
-    ) -> io::Result<Self> {
+    fn listen(address: &str, config: &Config, memory: MemoryParts, tls: Option<Arc<Tls>>) -> io::Result<Self> {
         let listener = std::net::TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
-        let own = [
-            "localhost",
-            host_of(config.public_client()),
-            host_of(address),
-        ];
-        let hosts = listed(&config.listen.http_hosts)
-            .chain(own)
-            .map(str::to_owned)
-            .collect();
-        let (node, connections_max) = (
-            config.node.id,
-            Self::connections_max(config.clients.connections_max) as usize,
-        );
+        let own = ["localhost", host_of(config.public_client()), host_of(address)];
+        let hosts = listed(&config.listen.http_hosts).chain(own).map(str::to_owned).collect();
+        let (node, connections_max) = (config.node.id, Self::connections_max(config.clients.connections_max) as usize);
         let (stop, stopped) = oneshot::channel();
         let server = Self {
             address: listener.local_addr()?,
@@ -102,11 +82,7 @@ impl HttpServer {
             used: Arc::default(),
             stop,
         };
-        let (gateway, clock, used) = (
-            Arc::clone(&server.gateway),
-            Arc::clone(&server.clock),
-            Arc::clone(&server.used),
-        );
+        let (gateway, clock, used) = (Arc::clone(&server.gateway), Arc::clone(&server.clock), Arc::clone(&server.used));
         let run = async move || {
             let shared = Shared {
                 node,
@@ -123,9 +99,7 @@ impl HttpServer {
                 tracing::error!(%error, "HTTP has stopped");
             }
         };
-        std::thread::Builder::new()
-            .name("http".to_owned())
-            .spawn(|| actix_rt::System::new().block_on(run()))?;
+        std::thread::Builder::new().name("http".to_owned()).spawn(|| actix_rt::System::new().block_on(run()))?;
         Ok(server)
     }
 
@@ -152,11 +126,7 @@ impl HttpServer {
 
     /// The URL of the console.
     pub fn url(&self) -> String {
-        format!(
-            "{}://{}",
-            if self.has_tls { "https" } else { "http" },
-            self.address
-        )
+        format!("{}://{}", if self.has_tls { "https" } else { "http" }, self.address)
     }
 }
 
@@ -171,10 +141,7 @@ struct Acceptor {
 
 impl Acceptor {
     fn new(shared: Shared, clock: Arc<MonotonicClock>, connections_max: usize) -> Self {
-        let table = Connections::new(ConnectionLimits {
-            connections_max,
-            idle_timeout: IDLE_TIMEOUT,
-        });
+        let table = Connections::new(ConnectionLimits { connections_max, idle_timeout: IDLE_TIMEOUT });
         Self {
             shared: Rc::new(shared),
             clock,
@@ -210,9 +177,7 @@ impl Acceptor {
 
     async fn close(&mut self, listener: std::net::TcpListener) -> io::Result<()> {
         // Closing the listener resets the connections in its backlog, whose clients may have sent a request.
-        let backlog: Vec<_> = std::iter::from_fn(|| listener.accept().ok())
-            .take(self.connections_max)
-            .collect();
+        let backlog: Vec<_> = std::iter::from_fn(|| listener.accept().ok()).take(self.connections_max).collect();
         drop(listener);
         for (stream, address) in backlog {
             stream.set_nonblocking(true)?;
@@ -226,21 +191,10 @@ impl Acceptor {
     }
 
     fn take(&mut self, stream: TcpStream, address: SocketAddr) {
-        let (state, now) = (
-            Arc::new(ConnectionState::new(Arc::clone(&self.clock))),
-            self.clock.now(),
-        );
-        let admitted = self
-            .table
-            .borrow_mut()
-            .admit(address.ip().into(), Arc::clone(&state), now);
-        let closed = admitted
-            .as_ref()
-            .is_some_and(|admitted| admitted.replaced.is_some());
-        if let Some(summary) = self
-            .notices
-            .add(closed.into(), admitted.is_none().into(), now)
-        {
+        let (state, now) = (Arc::new(ConnectionState::new(Arc::clone(&self.clock))), self.clock.now());
+        let admitted = self.table.borrow_mut().admit(address.ip().into(), Arc::clone(&state), now);
+        let closed = admitted.as_ref().is_some_and(|admitted| admitted.replaced.is_some());
+        if let Some(summary) = self.notices.add(closed.into(), admitted.is_none().into(), now) {
             tracing::warn!(
                 limit = self.connections_max,
                 closed = summary.closed,

@@ -41,10 +41,7 @@ impl Shared {
     }
 
     pub fn gateway(&self) -> Result<&Gateway, RequestError> {
-        let starting = || RequestError::NotServing {
-            node: self.node,
-            cause: "it is starting".to_owned(),
-        };
+        let starting = || RequestError::NotServing { node: self.node, cause: "it is starting".to_owned() };
         self.gateway.get().ok_or_else(starting)
     }
 }

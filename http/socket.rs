@@ -31,10 +31,7 @@ impl Socket {
     pub fn is_closed(&self) -> bool {
         let stream = self.0.borrow();
         loop {
-            match poll(
-                &mut [PollFd::new(stream.as_fd(), CLOSED)],
-                PollTimeout::ZERO,
-            ) {
+            match poll(&mut [PollFd::new(stream.as_fd(), CLOSED)], PollTimeout::ZERO) {
                 Err(Errno::EINTR) => {}
                 events => return events != Ok(0),
             }
@@ -47,21 +44,13 @@ impl Socket {
 }
 
 impl AsyncRead for Socket {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.with(|stream| stream.poll_read(context, buffer))
     }
 }
 
 impl AsyncWrite for Socket {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.with(|stream| stream.poll_write(context, bytes))
     }
 

@@ -39,11 +39,7 @@ impl FromStr for Ttl {
 impl fmt::Display for Ttl {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.duration() {
-            Some(duration) => out.write_str(
-                &humantime::format_duration(duration)
-                    .to_string()
-                    .replace(' ', ""),
-            ),
+            Some(duration) => out.write_str(&humantime::format_duration(duration).to_string().replace(' ', "")),
             None => out.write_str(NEVER),
         }
     }

@@ -11,9 +11,7 @@ use crate::report::Report;
 pub fn write(report: &Report) -> io::Result<String> {
     let folder = folder()?;
     fs::create_dir_all(&folder)?;
-    let name = report
-        .name
-        .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let name = report.name.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     let stem = format!("{name}-seed-{}", report.seed);
     let history = folder.join(format!("{stem}.jsonl"));
     fs::write(&history, json_lines(&report.history))?;

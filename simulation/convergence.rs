@@ -114,9 +114,7 @@ pub fn compare_unread(fault_injector: &FaultInjector, alone: Option<Alone>) {
             fault_injector.history.borrow_mut().happened(what);
             continue;
         }
-        fault_injector.trace.fail(format!(
-            "hints alone leave the owners of {key} with {records:?}"
-        ));
+        fault_injector.trace.fail(format!("hints alone leave the owners of {key} with {records:?}"));
     }
 }
 
@@ -124,8 +122,7 @@ pub fn compare_unread(fault_injector: &FaultInjector, alone: Option<Alone>) {
 fn differing(fault_injector: &FaultInjector) -> Vec<(BucketKey, Vec<Found>)> {
     let keys = fault_injector.history.borrow().keys.clone().into_iter();
     let records = keys.map(|key| (records(fault_injector, &key), key));
-    let differing =
-        records.filter(|(records, _)| records.windows(2).any(|pair| pair[0] != pair[1]));
+    let differing = records.filter(|(records, _)| records.windows(2).any(|pair| pair[0] != pair[1]));
     differing.map(|(records, key)| (key, records)).collect()
 }
 
@@ -137,10 +134,7 @@ fn records(fault_injector: &FaultInjector, key: &BucketKey) -> Vec<Found> {
     let owners = placement.owners(key).into_iter();
     let whole = owners.map(|owner| disk(&fault_injector.disks, owner).found(&stored));
     let whole = whole.filter(|record| record.as_ref().is_none_or(is_whole));
-    whole
-        .map(|record| record.map(without_dedup_ids))
-        .map(unless_deleted)
-        .collect()
+    whole.map(|record| record.map(without_dedup_ids)).map(unless_deleted).collect()
 }
 
 /// Nothing for the record of a deleted key: some owners may have forgotten it, and others not yet.
@@ -156,12 +150,9 @@ fn without_dedup_ids(record: Bytes) -> Result<Record, RecordError> {
 /// dropped its id for newer ones.
 fn has_forgotten_id(history: &History, key: &BucketKey, records: &[Found]) -> bool {
     let records = records.iter().flatten().flatten();
-    let held: Vec<BTreeSet<(Dot, String)>> =
-        records.map(|record| named(record).collect()).collect();
+    let held: Vec<BTreeSet<(Dot, String)>> = records.map(|record| named(record).collect()).collect();
     let all: BTreeSet<_> = held.iter().flatten().collect();
-    let mut differing = all
-        .iter()
-        .filter(|one| !held.iter().all(|held| held.contains(**one)));
+    let mut differing = all.iter().filter(|one| !held.iter().all(|held| held.contains(**one)));
     let Some(ids) = history.dropped_ids.get(key) else {
         return false;
     };
@@ -183,10 +174,7 @@ fn is_excused(history: &History, key: &BucketKey, records: &[Found]) -> bool {
         _ => false,
     };
     let marks = |record: &Found, dot: Dot| match record {
-        Some(Ok(record)) => record
-            .versions()
-            .iter()
-            .any(|own| own.dot == dot && own.repeated),
+        Some(Ok(record)) => record.versions().iter().any(|own| own.dot == dot && own.repeated),
         _ => false,
     };
     history.minted.keys().copied().any(|dot| {

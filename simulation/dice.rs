@@ -8,9 +8,7 @@ pub struct Dice(Box<dyn Entropy + Send>);
 
 /// The seed of one part of a run, so that what one part draws does not shift what another does.
 pub fn seed_of(seed: u64, part: &str) -> u64 {
-    let mixed = part.bytes().fold(seed, |mixed, byte| {
-        (mixed ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    });
+    let mixed = part.bytes().fold(seed, |mixed, byte| (mixed ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3));
     mixed.rotate_left(17) ^ seed
 }
 

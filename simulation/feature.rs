@@ -103,10 +103,7 @@ impl Feature {
     /// Every feature.
     pub fn all() -> impl Iterator<Item = Self> {
         let drawn = CHANCES.into_iter().map(|(feature, _)| feature);
-        drawn
-            .chain([Recovery])
-            .chain(ALONE)
-            .chain(FaultKind::ALL.map(Fault))
+        drawn.chain([Recovery]).chain(ALONE).chain(FaultKind::ALL.map(Fault))
     }
 }
 
@@ -114,23 +111,15 @@ impl Features {
     /// The subset of a seed.
     pub fn draw(seed: u64) -> Self {
         let mut dice = Dice::new(seed, "features");
-        let drawn = CHANCES
-            .into_iter()
-            .filter(|(_, chance)| dice.below(100) < *chance);
-        let mut own: Self = drawn
-            .map(|(feature, _)| feature)
-            .chain([Recovery])
-            .collect();
+        let drawn = CHANCES.into_iter().filter(|(_, chance)| dice.below(100) < *chance);
+        let mut own: Self = drawn.map(|(feature, _)| feature).chain([Recovery]).collect();
         let has_bad_disks = dice.below(100) < 45;
         // Among many faults most requests fail, and an unknown outcome excuses much. A stalled request is a fault of its own.
         let rarity = *dice.pick(&[2, 2, 5, 10]);
         let stalls = |kind: &FaultKind| matches!(kind, FaultKind::Pause | FaultKind::Hold);
         let faults = FaultKind::ALL.into_iter().filter(|kind| {
-            dice.one_in(if stalls(kind) || kind.is_lasting() {
-                2
-            } else {
-                rarity
-            }) && (has_bad_disks || !kind.destroys())
+            dice.one_in(if stalls(kind) || kind.is_lasting() { 2 } else { rarity })
+                && (has_bad_disks || !kind.destroys())
         });
         own.0.extend(faults.map(Fault));
         if let Some(alone) = ALONE.get(dice.below(24) as usize) {
@@ -144,9 +133,7 @@ impl Features {
     fn leave_alone(&mut self, alone: Feature) {
         let heals_disks = alone == AntiEntropyAlone;
         self.0.retain(|feature| match feature {
-            Fault(kind) => {
-                !kind.is_lasting() && *kind != FaultKind::Move && (heals_disks || !kind.destroys())
-            }
+            Fault(kind) => !kind.is_lasting() && *kind != FaultKind::Move && (heals_disks || !kind.destroys()),
             TombstoneGc => heals_disks,
             feature => matches!(feature, Panics | ManyPartitions),
         });
@@ -155,15 +142,9 @@ impl Features {
 
     /// Removes the features that need a bucket of the typed workload if there is none, and says whether it has done so.
     pub(crate) fn need_buckets(&mut self) -> bool {
-        let lacks_buckets = ![Sets, Counters, Files, Cache]
-            .into_iter()
-            .any(|workload| self.has(workload));
+        let lacks_buckets = ![Sets, Counters, Files, Cache].into_iter().any(|workload| self.has(workload));
         self.0.retain(|feature| {
-            !(lacks_buckets
-                && matches!(
-                    feature,
-                    Expiry | BucketUpdates | Truncations | BucketDeletions | Backups
-                ))
+            !(lacks_buckets && matches!(feature, Expiry | BucketUpdates | Truncations | BucketDeletions | Backups))
         });
         lacks_buckets
     }
@@ -173,22 +154,14 @@ impl Features {
         if self.need_buckets() {
             self.0.insert(Values);
         }
-        for (feature, needed) in [
-            (Conditions, Files),
-            (Cancel, LayoutChanges),
-            (Zones, LayoutChanges),
-        ] {
+        for (feature, needed) in [(Conditions, Files), (Cancel, LayoutChanges), (Zones, LayoutChanges)] {
             if !self.has(needed) {
                 self.0.remove(&feature);
             }
         }
         // A duplicate node is refused only while the original replies at the member's address. Until then it counts as
         // the member, also for the phases of a layout change (REPLICATION.md, "Combined faults").
-        let excluding = [
-            Fault(FaultKind::Move),
-            Fault(FaultKind::Destroy),
-            LayoutChanges,
-        ];
+        let excluding = [Fault(FaultKind::Move), Fault(FaultKind::Destroy), LayoutChanges];
         if excluding.into_iter().any(|feature| self.has(feature)) {
             self.0.remove(&Fault(FaultKind::OpenTwice));
         }
@@ -231,11 +204,6 @@ impl FromStr for Feature {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let found = Self::all().find(|feature| feature.to_string().eq_ignore_ascii_case(name));
-        found.ok_or_else(|| {
-            format!(
-                "no feature is called {name}: choose from {}",
-                Features::from_iter(Self::all())
-            )
-        })
+        found.ok_or_else(|| format!("no feature is called {name}: choose from {}", Features::from_iter(Self::all())))
     }
 }

@@ -57,10 +57,7 @@ impl Report {
     /// What is wrong, a line each: the failures, then the first violations.
     pub fn complaints(&self) -> Vec<String> {
         let failures = self.failures.iter().cloned();
-        let violations = self
-            .violations
-            .iter()
-            .map(|violation| format!("{violation:?}"));
+        let violations = self.violations.iter().map(|violation| format!("{violation:?}"));
         failures.chain(violations).collect()
     }
 
@@ -83,16 +80,8 @@ impl Report {
             Err(error) => format!("its history could not be written: {error}"),
         };
         let (name, seed) = (&self.name, self.seed);
-        let features = self
-            .features
-            .iter()
-            .next()
-            .map(|_| format!("\nits features are {}", self.features));
-        format!(
-            "{name}, seed {seed}: {}{}\n{files}",
-            complaints.join("\n  "),
-            features.unwrap_or_default()
-        )
+        let features = self.features.iter().next().map(|_| format!("\nits features are {}", self.features));
+        format!("{name}, seed {seed}: {}{}\n{files}", complaints.join("\n  "), features.unwrap_or_default())
     }
 
     /// Panics with all that is wrong and the seed, if anything is.

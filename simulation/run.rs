@@ -15,9 +15,7 @@ use toml::Table;
 use turmoil::Sim;
 
 use crate::clients::{AUDITOR, Auditor, ClientCode, Cluster, Lives, heal_always};
-use crate::cluster::{
-    Addresses, Configure, GivenUp, Habitat, Machine, MemberLists, Placement, config, live, name,
-};
+use crate::cluster::{Addresses, Configure, GivenUp, Habitat, Machine, MemberLists, Placement, config, live, name};
 use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
 use crate::disk::Disk;
@@ -44,11 +42,7 @@ pub fn run(mut simulation: Simulation) -> Report {
     let mut fault_injector = fault_injector(&simulation, &cluster, &clients);
     nodes(&mut sim, &simulation, &mut fault_injector);
     for (host, code) in clients {
-        let killer = fault_injector
-            .killers
-            .entry(host.clone())
-            .or_default()
-            .clone();
+        let killer = fault_injector.killers.entry(host.clone()).or_default().clone();
         let lives = Lives::new(on(&cluster, &host), code, killer);
         sim.host(host, move || lives.next());
     }
@@ -94,8 +88,7 @@ fn cluster(simulation: &Simulation, clients: usize) -> Cluster {
     history.borrow_mut().zones = simulation.zones;
     history.borrow_mut().strict = simulation.strict;
     let alone = simulation.alone;
-    history.borrow_mut().without_read_repair =
-        matches!(alone, Some(Alone::Hints | Alone::AntiEntropy));
+    history.borrow_mut().without_read_repair = matches!(alone, Some(Alone::Hints | Alone::AntiEntropy));
     Cluster {
         name: "nobody".to_owned(),
         host: AUDITOR.to_owned(),
@@ -114,10 +107,7 @@ fn cluster(simulation: &Simulation, clients: usize) -> Cluster {
 
 /// The cluster as a client sees it that has a host of its own name.
 fn on(cluster: &Cluster, host: &str) -> Cluster {
-    Cluster {
-        host: host.to_owned(),
-        ..cluster.named(host)
-    }
+    Cluster { host: host.to_owned(), ..cluster.named(host) }
 }
 
 fn network(simulation: &Simulation) -> Sim<'static> {
@@ -132,11 +122,7 @@ fn network(simulation: &Simulation) -> Sim<'static> {
         .build()
 }
 
-fn fault_injector(
-    simulation: &Simulation,
-    cluster: &Cluster,
-    clients: &[(String, ClientCode)],
-) -> FaultInjector {
+fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String, ClientCode)]) -> FaultInjector {
     let (seed, nodes) = (simulation.seed, simulation.all_nodes());
     let empty = |node| {
         let dice = Dice::new(seed, &format!("{} store", name(node)));
@@ -158,14 +144,9 @@ fn fault_injector(
     let placement = placement(simulation, &cluster.trace);
     history.borrow_mut().partition_bits = placement.partition_bits();
     if simulation.has_latecomer {
-        cluster
-            .wires
-            .outages()
-            .begin(&name(nodes + 1), Outage::Power);
+        cluster.wires.outages().begin(&name(nodes + 1), Outage::Power);
     }
-    let disks: Vec<_> = (1..=nodes + u64::from(simulation.has_latecomer))
-        .map(empty)
-        .collect();
+    let disks: Vec<_> = (1..=nodes + u64::from(simulation.has_latecomer)).map(empty).collect();
     FaultInjector {
         habitats: Vec::new(),
         twins: Vec::new(),
@@ -243,9 +224,7 @@ fn in_zones(simulation: &Simulation) -> Configure {
 /// left to one mechanism; elsewhere
 /// it has nothing to do until then, and each host costs as much as any other at every step.
 fn auditor(sim: &mut Sim<'static>, simulation: &Simulation, cluster: &Cluster) -> Option<Auditor> {
-    let auditor = |name: &str| Auditor {
-        cluster: cluster.named(name),
-    };
+    let auditor = |name: &str| Auditor { cluster: cluster.named(name) };
     if !simulation.mix.destroys() || simulation.alone.is_some() {
         return Some(auditor(AUDITOR));
     }
@@ -296,11 +275,7 @@ fn sabotage(
         }
     }
     if fault_injector.progress.has_hints() {
-        let hints: Vec<_> = fault_injector
-            .disks
-            .iter()
-            .flat_map(|disk| disk.hints())
-            .collect();
+        let hints: Vec<_> = fault_injector.disks.iter().flat_map(|disk| disk.hints()).collect();
         let what = format!("the fallbacks still have hints for owners: {hints:?}");
         fault_injector.trace.fail(what);
     }
@@ -316,8 +291,7 @@ fn has_hints(fault_injector: &FaultInjector, simulation: &Simulation) -> bool {
     let history = fault_injector.history.borrow();
     let mut buckets = history.buckets.values();
     let mut disks = fault_injector.disks.iter();
-    let are_needed = simulation.alone == Some(Alone::Hints)
-        || buckets.any(|bucket| history.has_fallbacks(bucket));
+    let are_needed = simulation.alone == Some(Alone::Hints) || buckets.any(|bucket| history.has_fallbacks(bucket));
     are_needed && disks.any(|disk| disk.store.memory().count(Family::Hints) > 0)
 }
 
@@ -326,32 +300,19 @@ fn compare(fault_injector: &FaultInjector) {
     compare_owners(fault_injector, "at the end");
     (1..=fault_injector.history.borrow().nodes).for_each(|node| fault_injector.check_store(node));
     if !fault_injector.members.agree() {
-        fault_injector
-            .trace
-            .fail("the member lists differ at the end".to_owned());
+        fault_injector.trace.fail("the member lists differ at the end".to_owned());
     }
     let history = fault_injector.history.borrow();
     let newest = history.metadata.last().map(|(_, metadata)| metadata);
-    for (node, disk) in (1..)
-        .zip(&fault_injector.disks)
-        .filter(|(node, _)| !history.lost.contains(node))
-    {
-        let layout = disk
-            .layout()
-            .and_then(|layout| LayoutState::parse(&layout).ok());
-        if !history.commands.is_empty()
-            && layout.as_ref().map(|layout| &layout.epoch.metadata) != newest
-        {
-            fault_injector
-                .trace
-                .fail(format!("node {node} lacks the newest metadata at the end"));
+    for (node, disk) in (1..).zip(&fault_injector.disks).filter(|(node, _)| !history.lost.contains(node)) {
+        let layout = disk.layout().and_then(|layout| LayoutState::parse(&layout).ok());
+        if !history.commands.is_empty() && layout.as_ref().map(|layout| &layout.epoch.metadata) != newest {
+            fault_injector.trace.fail(format!("node {node} lacks the newest metadata at the end"));
         }
     }
     for key in &history.keys {
         if !history.last.contains_key(key) {
-            fault_injector
-                .trace
-                .fail(format!("nobody took a last look at {key}"));
+            fault_injector.trace.fail(format!("nobody took a last look at {key}"));
         }
     }
 }
@@ -364,7 +325,5 @@ fn count(fault_injector: &FaultInjector) {
         }
     }
     let met = fault_injector.wires.met();
-    history
-        .happened
-        .extend(met.into_iter().filter(|(_, count)| *count > 0));
+    history.happened.extend(met.into_iter().filter(|(_, count)| *count > 0));
 }

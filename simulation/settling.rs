@@ -16,14 +16,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Lets the healed cluster run until nothing is left over; fails the run if that takes longer, or changes a value.
 pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Duration) {
-    let (until, keys) = (
-        sim.elapsed() + within,
-        fault_injector.history.borrow().keys.clone(),
-    );
-    let before: Vec<_> = keys
-        .iter()
-        .map(|key| values_of(fault_injector, key))
-        .collect();
+    let (until, keys) = (sim.elapsed() + within, fault_injector.history.borrow().keys.clone());
+    let before: Vec<_> = keys.iter().map(|key| values_of(fault_injector, key)).collect();
     let all = fault_injector.history.borrow().all_keys();
     let left = |fault_injector: &FaultInjector| {
         let left = all.iter().find_map(|key| left_over(fault_injector, key));
@@ -31,9 +25,7 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
     };
     while let Some(left) = left(fault_injector) {
         if sim.elapsed() > until {
-            return fault_injector
-                .trace
-                .fail(format!("{within:?} after the last look {left}"));
+            return fault_injector.trace.fail(format!("{within:?} after the last look {left}"));
         }
         let next = sim.elapsed() + LOOK_EVERY;
         while sim.elapsed() < next {
@@ -46,25 +38,17 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
     for (key, before) in keys.iter().zip(before) {
         let after = values_of(fault_injector, key);
         if after != before {
-            fault_injector.trace.fail(format!(
-                "{key} had {before:?} at the last look, and has {after:?}"
-            ));
+            fault_injector.trace.fail(format!("{key} had {before:?} at the last look, and has {after:?}"));
         }
     }
-    fault_injector
-        .history
-        .borrow_mut()
-        .happened("stores that ended with the same bytes");
+    fault_injector.history.borrow_mut().happened("stores that ended with the same bytes");
 }
 
 /// The names of the values that any owner has.
 fn values_of(fault_injector: &FaultInjector, key: &BucketKey) -> BTreeSet<String> {
     let placement = fault_injector.ledger.placement();
     let found = |owner| disk(&fault_injector.disks, owner).found(&placement.stored(key));
-    let all = placement
-        .owners(key)
-        .into_iter()
-        .flat_map(|owner| values(found(owner).as_ref()));
+    let all = placement.owners(key).into_iter().flat_map(|owner| values(found(owner).as_ref()));
     all.map(|(_, name)| name).collect()
 }
 
@@ -72,13 +56,9 @@ fn of_deleted_buckets(fault_injector: &FaultInjector) -> Option<String> {
     let placement = fault_injector.ledger.placement();
     (1..).zip(&fault_injector.disks).find_map(|(node, disk)| {
         let image = disk.store.memory().snapshot();
-        let mut keys = image
-            .entries(Family::Objects)
-            .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
+        let mut keys = image.entries(Family::Objects).filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
         let key = keys.find(|key| !placement.has_id(key.bucket()))?;
-        Some(format!(
-            "node {node} has a record of a deleted bucket: {key:?}"
-        ))
+        Some(format!("node {node} has a record of a deleted bucket: {key:?}"))
     })
 }
 

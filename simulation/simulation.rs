@@ -183,11 +183,7 @@ impl Simulation {
     /// client's, or one of the simulation's own. When the client dies ([`Fault::KillClient`]) its code begins
     /// anew, as somebody of another name who knows nothing: what it has captured is cloned for each life.
     #[track_caller]
-    pub fn client<F>(
-        mut self,
-        name: impl Into<String>,
-        code: impl FnOnce(Cluster) -> F + Clone + 'static,
-    ) -> Self
+    pub fn client<F>(mut self, name: impl Into<String>, code: impl FnOnce(Cluster) -> F + Clone + 'static) -> Self
     where
         F: Future<Output = ClientResult> + 'static,
     {
@@ -201,15 +197,9 @@ impl Simulation {
     #[track_caller]
     fn refuse_taken(&self, name: &str) {
         let own = name == AUDITOR || is_of_node(name);
-        assert!(
-            !own,
-            "a client can't be named {name}: the simulation has a host of that name"
-        );
+        assert!(!own, "a client can't be named {name}: the simulation has a host of that name");
         let taken = self.clients.iter().any(|(other, _)| other == name);
-        assert!(
-            !taken,
-            "two clients are named {name}: give each a name of its own"
-        );
+        assert!(!taken, "two clients are named {name}: give each a name of its own");
     }
 
     /// Something goes wrong, or right again, at a time since the run began.
@@ -297,9 +287,7 @@ mod tests {
     fn named(names: &'static [&'static str]) -> bool {
         let named = catch_unwind(|| {
             let simulation = Simulation::from_seed(1);
-            let named = |simulation: Simulation, name: &&'static str| {
-                simulation.client(*name, |_| async { Ok(()) })
-            };
+            let named = |simulation: Simulation, name: &&'static str| simulation.client(*name, |_| async { Ok(()) });
             drop(names.iter().fold(simulation, named));
         });
         named.is_ok()
@@ -314,22 +302,14 @@ mod tests {
         for us in [0, 500, 2_500, 7_999, 9_000] {
             let refused = taken(us).err().unwrap();
             let message = refused.downcast_ref::<String>().unwrap();
-            assert!(
-                message.contains("whole milliseconds from 1 to 8"),
-                "{message}"
-            );
+            assert!(message.contains("whole milliseconds from 1 to 8"), "{message}");
         }
     }
 
     #[test]
     fn no_two_hosts_have_one_name() {
         assert!(named(&["alice", "bob", "nodes"]));
-        for taken in [
-            &["alice", "alice"][..],
-            &["auditor"],
-            &["node-1"],
-            &["twin-of-node-1"],
-        ] {
+        for taken in [&["alice", "alice"][..], &["auditor"], &["node-1"], &["twin-of-node-1"]] {
             assert!(!named(taken), "{taken:?}");
         }
     }

@@ -53,19 +53,12 @@ enum Trust {
 impl ClockOffsets {
     /// The time of a node whose wall clock is right. `limit` is the largest allowed offset of the local clock.
     pub fn new(limit: Duration) -> Self {
-        Self {
-            limit,
-            anchor: None,
-            trust: Trust::Now,
-        }
+        Self { limit, anchor: None, trust: Trust::Now }
     }
 
     /// The time of a node that has just started.
     pub fn unverified(limit: Duration) -> Self {
-        Self {
-            trust: Trust::Never,
-            ..Self::new(limit)
-        }
+        Self { trust: Trust::Never, ..Self::new(limit) }
     }
 
     /// The largest allowed offset.
@@ -81,19 +74,14 @@ impl ClockOffsets {
         mut readings: BTreeMap<NodeId, ClockExchange>,
         (now, wall): (Moment, WallTime),
     ) -> bool {
-        readings.retain(|_, reading| {
-            reading.answered.since(reading.asked) <= ROUND_TRIP_MAX.max(2 * self.limit)
-        });
+        readings.retain(|_, reading| reading.answered.since(reading.asked) <= ROUND_TRIP_MAX.max(2 * self.limit));
         let offset_of = |node: &NodeId| match readings.get(node) {
             Some(reading) => Some(reading.offset_ms(reading.wall, now, wall)),
             None => (*node == own).then_some(0),
         };
         let offsets = sorted(members.iter().filter_map(offset_of));
-        let verified = sorted(
-            readings
-                .values()
-                .filter_map(|reading| Some(reading.offset_ms(reading.verified?, now, wall))),
-        );
+        let verified =
+            sorted(readings.values().filter_map(|reading| Some(reading.offset_ms(reading.verified?, now, wall))));
         let (trust, offset_ms) = match self.agreed(&offsets, members.len() / 2 + 1) {
             Some(agreed) => (Trust::Now, median(agreed)),
             None if self.trust != Trust::Never => (Trust::Earlier, self.offset_ms(now, wall)),
@@ -102,8 +90,7 @@ impl ClockOffsets {
         };
         let is_alone = members == [own];
         if trust == Trust::Now || self.trust == Trust::Never || self.anchor.is_none() {
-            self.anchor =
-                (!is_alone).then_some((now, WallTime(wall.0.saturating_add_signed(offset_ms))));
+            self.anchor = (!is_alone).then_some((now, WallTime(wall.0.saturating_add_signed(offset_ms))));
         }
         self.trust = trust;
         trust == Trust::Now
@@ -122,8 +109,7 @@ impl ClockOffsets {
     /// The upper limit of write timestamps while no majority agrees, since a future timestamp would win over later
     /// writes. A node that never had a verified time stamps writes by logical counters only.
     pub fn stamp_limit(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
-        let is_trusted =
-            self.trust == Trust::Now || failpoints::is_planted(PlantedBug::TrustALoneClock);
+        let is_trusted = self.trust == Trust::Now || failpoints::is_planted(PlantedBug::TrustALoneClock);
         (!is_trusted).then(|| self.verified_time(now, wall).unwrap_or(WallTime::UNKNOWN))
     }
 
@@ -136,9 +122,7 @@ impl ClockOffsets {
     /// The cluster time, which may be a guess.
     pub fn cluster_time(&self, now: Moment, wall: WallTime) -> WallTime {
         let elapsed = |then| millis(now.since(then));
-        self.anchor.map_or(wall, |(then, time)| {
-            WallTime(time.0.saturating_add_signed(elapsed(then)))
-        })
+        self.anchor.map_or(wall, |(then, time)| WallTime(time.0.saturating_add_signed(elapsed(then))))
     }
 
     /// The cluster time by which values expire; `None` if this node never had a verified time.
@@ -151,10 +135,7 @@ impl ClockOffsets {
         let offset_ms = self.offset_ms(now, wall).unsigned_abs();
         let limit_ms = millis(self.limit).unsigned_abs();
         if offset_ms > limit_ms {
-            return Err(RequestError::ClockOff {
-                offset_ms,
-                limit_ms,
-            });
+            return Err(RequestError::ClockOff { offset_ms, limit_ms });
         }
         Ok(())
     }
@@ -180,9 +161,7 @@ fn sorted(offsets: impl Iterator<Item = i64>) -> Vec<i64> {
 
 /// Zero if there are no offsets.
 fn median(sorted: &[i64]) -> i64 {
-    let middle = sorted
-        .get(sorted.len().saturating_sub(1) / 2)
-        .zip(sorted.get(sorted.len() / 2));
+    let middle = sorted.get(sorted.len().saturating_sub(1) / 2).zip(sorted.get(sorted.len() / 2));
     middle.map_or(0, |(lower, upper)| lower.midpoint(*upper))
 }
 
@@ -209,40 +188,20 @@ mod tests {
 
     /// A round at 2000 ms, when the local clock showed a second past noon. Each peer that has replied was ahead by some
     /// time, and may have sent its verified time.
-    fn round(
-        offsets: &mut ClockOffsets,
-        members: u64,
-        peers: &[(i64, Option<i64>)],
-        round_trip_ms: u64,
-    ) -> bool {
+    fn round(offsets: &mut ClockOffsets, members: u64, peers: &[(i64, Option<i64>)], round_trip_ms: u64) -> bool {
         let time = |ahead| WallTime((NOON + 1000 - round_trip_ms / 2).saturating_add_signed(ahead));
         let readings = (1..).zip(peers).map(|(peer, (ahead, verified))| {
             let (asked, answered) = (at_ms(2000 - round_trip_ms), at_ms(2000));
-            (
-                NodeId(peer),
-                ClockExchange {
-                    asked,
-                    answered,
-                    wall: time(*ahead),
-                    verified: verified.map(time),
-                },
-            )
+            (NodeId(peer), ClockExchange { asked, answered, wall: time(*ahead), verified: verified.map(time) })
         });
         let members: Vec<_> = (0..members).map(NodeId).collect();
-        offsets.round_ended(
-            NodeId(0),
-            &members,
-            readings.collect(),
-            (at_ms(2000), WallTime(NOON + 1000)),
-        )
+        offsets.round_ended(NodeId(0), &members, readings.collect(), (at_ms(2000), WallTime(NOON + 1000)))
     }
 
     /// A node that has started, and whose peers have all replied.
     fn peers(ahead_ms: &[i64], round_trip_ms: u64) -> ClockOffsets {
-        let (mut offsets, peers) = (
-            ClockOffsets::unverified(LIMIT),
-            Vec::from_iter(ahead_ms.iter().map(|ahead| (*ahead, None))),
-        );
+        let (mut offsets, peers) =
+            (ClockOffsets::unverified(LIMIT), Vec::from_iter(ahead_ms.iter().map(|ahead| (*ahead, None))));
         round(&mut offsets, 1 + peers.len() as u64, &peers, round_trip_ms);
         offsets
     }
@@ -250,9 +209,7 @@ mod tests {
     /// How far the verified time is ahead of the local clock.
     fn verified(offsets: &ClockOffsets) -> Option<i64> {
         let wall = WallTime(NOON + 61_000);
-        offsets
-            .verified_time(at_ms(62_000), wall)
-            .map(|time| signed(time.0) - signed(wall.0))
+        offsets.verified_time(at_ms(62_000), wall).map(|time| signed(time.0) - signed(wall.0))
     }
 
     #[test]
@@ -262,18 +219,13 @@ mod tests {
         assert_eq!(verified(&peers(&[-700, -710], 0)), Some(-705));
         assert_eq!(verified(&peers(&[0, 90_000], 0)), Some(0));
         assert_eq!(verified(&peers(&[400], 0)), Some(200));
-        assert_eq!(
-            verified(&peers(&[800], 0)),
-            None,
-            "either clock may be wrong"
-        );
+        assert_eq!(verified(&peers(&[800], 0)), None, "either clock may be wrong");
         assert_eq!(verified(&peers(&[0, HOURS, HOURS], 0)), None);
     }
 
     #[test]
     fn a_node_that_loses_the_majority_goes_on_from_its_verified_time() {
-        for (before, ahead, expected) in [([0, -HOURS], -HOURS, 0), ([HOURS, HOURS], HOURS, HOURS)]
-        {
+        for (before, ahead, expected) in [([0, -HOURS], -HOURS, 0), ([HOURS, HOURS], HOURS, HOURS)] {
             let mut offsets = peers(&before, 0);
             assert!(!round(&mut offsets, 3, &[(ahead, Some(ahead))], 0));
             assert_eq!(verified(&offsets), Some(expected));
@@ -285,11 +237,7 @@ mod tests {
         let mut offsets = ClockOffsets::unverified(LIMIT);
         assert!(!round(&mut offsets, 3, &[(HOURS, None)], 0));
         assert_eq!(verified(&offsets), None);
-        assert_eq!(
-            offsets.offset_ms(at_ms(2000), WallTime(NOON + 1000)),
-            HOURS / 2,
-            "both nodes guess alike"
-        );
+        assert_eq!(offsets.offset_ms(at_ms(2000), WallTime(NOON + 1000)), HOURS / 2, "both nodes guess alike");
         assert!(!round(&mut offsets, 3, &[(HOURS, Some(HOURS))], 0));
         assert_eq!(verified(&offsets), Some(HOURS));
     }
@@ -298,10 +246,7 @@ mod tests {
     fn a_clock_over_the_offset_limit_stamps_nothing() {
         let check = |ahead: &[i64]| peers(ahead, 0).check(at_ms(2000), WallTime(NOON + 1000));
         assert_eq!(check(&[500, 500]), Ok(()));
-        let off = Err(RequestError::ClockOff {
-            offset_ms: 501,
-            limit_ms: 500,
-        });
+        let off = Err(RequestError::ClockOff { offset_ms: 501, limit_ms: 500 });
         assert_eq!(check(&[501, 501]), off);
         assert_eq!(check(&[-501, -501]), off);
     }
@@ -318,19 +263,12 @@ mod tests {
     fn a_jump_of_the_local_clock_shows_at_once_and_moves_no_time() {
         let (offsets, jumped) = (peers(&[0, 0], 0), WallTime(NOON + 1000 + 60_000));
         assert_eq!(offsets.offset_ms(at_ms(2000), jumped), -60_000);
-        assert_eq!(
-            offsets.cluster_time(at_ms(2000), jumped),
-            WallTime(NOON + 1000)
-        );
+        assert_eq!(offsets.cluster_time(at_ms(2000), jumped), WallTime(NOON + 1000));
     }
 
     #[test]
     fn extreme_readings_do_not_overflow() {
         let offsets = peers(&[i64::MAX, i64::MAX], 0);
-        assert!(
-            offsets
-                .check(Moment::from_micros(u64::MAX), WallTime(0))
-                .is_err()
-        );
+        assert!(offsets.check(Moment::from_micros(u64::MAX), WallTime(0)).is_err());
     }
 }

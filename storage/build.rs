@@ -11,8 +11,7 @@ fn main() {
     let Ok(directory) = env::var("ROCKSDB_LIB_DIR") else {
         return;
     };
-    let files =
-        ["a", "so", "dylib"].map(|kind| Path::new(&directory).join(format!("librocksdb.{kind}")));
+    let files = ["a", "so", "dylib"].map(|kind| Path::new(&directory).join(format!("librocksdb.{kind}")));
     match files.iter().find(|file| file.exists()) {
         Some(file) => println!("cargo::rerun-if-changed={}", file.display()),
         None => println!("cargo::error=RocksDB is not in {directory}: run `make setup`"),

@@ -13,9 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::store::{
-    Batch, CommitStats, CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished,
-};
+use cartwheel::store::{Batch, CommitStats, CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished};
 
 use crate::health::Health;
 use crate::journal::Journal;
@@ -50,12 +48,7 @@ impl Queued {
     /// Completes a batch as failed when the commit thread has ended.
     pub(crate) fn fail(self, error: &StoreError) {
         let mut alone = Unfinished::default();
-        let Submission {
-            shard,
-            ticket,
-            durability,
-            ..
-        } = self.submission;
+        let Submission { shard, ticket, durability, .. } = self.submission;
         alone.add(shard, self.sink, ticket, durability);
         deliver(alone.after_failure(error));
     }
@@ -175,8 +168,7 @@ impl<J: Journal> Committing<J> {
             return Ok(());
         }
         self.unsynced = true;
-        self.stats()
-            .count_commit(batches.clone().map(Batch::len).sum::<usize>() as u64);
+        self.stats().count_commit(batches.clone().map(Batch::len).sum::<usize>() as u64);
         self.journal.write(batches)
     }
 
@@ -186,8 +178,7 @@ impl<J: Journal> Committing<J> {
         for Queued { submission, sink } in round {
             let Submission { shard, ticket, .. } = *submission;
             let durability = submission.durability;
-            self.unfinished
-                .add(shard, Arc::clone(sink), ticket, durability);
+            self.unfinished.add(shard, Arc::clone(sink), ticket, durability);
             match durability {
                 Durability::Buffered => {}
                 Durability::SyncLater => {

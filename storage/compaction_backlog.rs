@@ -76,11 +76,7 @@ mod tests {
     #[test]
     fn a_large_base_level_pauses_a_transfer() {
         let (tables, bytes) = (30, 280 << 20);
-        let backlog = Backlog::new(
-            LevelSize { tables, bytes },
-            1000 << 20,
-            TableLimits::raised(None),
-        );
+        let backlog = Backlog::new(LevelSize { tables, bytes }, 1000 << 20, TableLimits::raised(None));
         assert!(backlog.pauses_transfers);
     }
 
@@ -90,14 +86,8 @@ mod tests {
         let mut engine = open(&directory);
         engine.raised_limits = TableLimits::raised(Some(80));
         Limits::Normal.raise(&engine);
-        let (db, objects) = (
-            &engine.db,
-            engine
-                .handle(Family::Objects, StoreOperation::Write)
-                .unwrap(),
-        );
-        db.set_options_cf(objects, &[("disable_auto_compactions", "true")])
-            .unwrap();
+        let (db, objects) = (&engine.db, engine.handle(Family::Objects, StoreOperation::Write).unwrap());
+        db.set_options_cf(objects, &[("disable_auto_compactions", "true")]).unwrap();
         for table in 0..engine.raised_limits.full {
             assert!(!Backlog::of(&engine).pauses_transfers, "{table} tables");
             let value = Vec::from_iter((0..40_000).map(|_| rand::random::<u8>()));

@@ -97,12 +97,7 @@ impl CompactionFilterFactory for CompactionThrottle {
     type Filter = Step;
 
     fn create(&mut self, _: CompactionFilterContext) -> Step {
-        Step {
-            throttle: self.clone(),
-            began: Instant::now(),
-            bytes: 0,
-            cpu_yield: CpuYield::begin(),
-        }
+        Step { throttle: self.clone(), began: Instant::now(), bytes: 0, cpu_yield: CpuYield::begin() }
     }
 
     fn name(&self) -> &CStr {
@@ -159,14 +154,7 @@ mod tests {
             let throttle = CompactionThrottle::default();
             throttle.set_reclaiming(is_reclaiming);
             throttle.set_ingesting(is_ingesting);
-            [
-                Backlog(0.0),
-                Backlog(0.5),
-                Backlog(0.99),
-                Backlog(1.0),
-                Urgent,
-            ]
-            .map(|urgency| {
+            [Backlog(0.0), Backlog(0.5), Backlog(0.99), Backlog(1.0), Urgent].map(|urgency| {
                 throttle.set_urgency(urgency);
                 throttle.mode()
             })
@@ -194,10 +182,7 @@ mod tests {
             bytes: STEP_BYTES - 1,
             cpu_yield: CpuYield::begin(),
         };
-        assert!(matches!(
-            step.filter(0, b"k", b""),
-            CompactionDecision::Keep
-        ));
+        assert!(matches!(step.filter(0, b"k", b""), CompactionDecision::Keep));
         assert!(began.elapsed() >= Duration::from_millis(70));
         assert_eq!(step.bytes, 0);
     }

@@ -21,9 +21,7 @@ pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
     };
     while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
         let urgency = engine.throttle.is_active().then(sample);
-        engine
-            .throttle
-            .set_urgency(urgency.unwrap_or(Urgency::Backlog(0.0)));
+        engine.throttle.set_urgency(urgency.unwrap_or(Urgency::Backlog(0.0)));
     }
 }
 
@@ -40,10 +38,7 @@ mod tests {
 
     #[test]
     fn a_write_stall_or_a_low_disk_lifts_the_throttle() {
-        assert_eq!(
-            urgency(false, 0.5, DiskPressure::Normal),
-            Urgency::Backlog(0.5)
-        );
+        assert_eq!(urgency(false, 0.5, DiskPressure::Normal), Urgency::Backlog(0.5));
         assert_eq!(urgency(true, 0.5, DiskPressure::Normal), Urgency::Urgent);
         assert_eq!(urgency(false, 0.0, DiskPressure::Low), Urgency::Urgent);
     }

@@ -26,11 +26,7 @@ pub(crate) struct CpuYield {
 
 impl CpuYield {
     pub(crate) fn begin() -> Self {
-        Self {
-            began: Instant::now(),
-            waited: Duration::ZERO,
-            bytes: 0,
-        }
+        Self { began: Instant::now(), waited: Duration::ZERO, bytes: 0 }
     }
 
     /// Counts a record, and offers the core to other threads after each step. On an idle core a yield returns at once.

@@ -18,10 +18,7 @@ pub(crate) fn identity(
     wanted: Identity,
     settings: &FixedSettings,
 ) -> Result<Identity, OpenError> {
-    let failed = |source| OpenError::Failed {
-        path: path.to_owned(),
-        source,
-    };
+    let failed = |source| OpenError::Failed { path: path.to_owned(), source };
     match engine.get(Family::Meta, Identity::KEY).map_err(failed)? {
         Some(stored) => {
             let found = known(&stored, wanted);
@@ -31,9 +28,7 @@ pub(crate) fn identity(
             Ok(found)
         }
         None if engine.is_new() => mint(engine, wanted, settings).map_err(failed),
-        None => Err(OpenError::NoIdentity {
-            path: path.to_owned(),
-        }),
+        None => Err(OpenError::NoIdentity { path: path.to_owned() }),
     }
 }
 
@@ -43,21 +38,11 @@ fn known(stored: &[u8], wanted: Identity) -> Result<Identity, cartwheel::store::
     Ok(found)
 }
 
-fn check_settings(
-    stored: Option<Bytes>,
-    path: &Path,
-    wanted: &FixedSettings,
-) -> Result<(), OpenError> {
+fn check_settings(stored: Option<Bytes>, path: &Path, wanted: &FixedSettings) -> Result<(), OpenError> {
     let path = path.to_owned();
-    let damaged = |cause| OpenError::DamagedSettings {
-        path: path.clone(),
-        cause,
-    };
+    let damaged = |cause| OpenError::DamagedSettings { path: path.clone(), cause };
     let stored = stored.ok_or_else(|| {
-        damaged(
-            "there are none, as in stores of earlier versions; start with a new directory"
-                .to_owned(),
-        )
+        damaged("there are none, as in stores of earlier versions; start with a new directory".to_owned())
     })?;
     let found = FixedSettings::decode(&stored).map_err(|error| damaged(error.cause))?;
     let checked = found.check(wanted);
@@ -65,11 +50,7 @@ fn check_settings(
 }
 
 /// Writes the identity and the fixed settings in one batch, so that a store has either both or neither.
-fn mint(
-    engine: &Arc<Engine>,
-    wanted: Identity,
-    settings: &FixedSettings,
-) -> Result<Identity, StoreError> {
+fn mint(engine: &Arc<Engine>, wanted: Identity, settings: &FixedSettings) -> Result<Identity, StoreError> {
     let mut batch = Batch::new();
     let key = Bytes::from_static(Identity::KEY);
     batch.put(Family::Meta, key, wanted.encode());

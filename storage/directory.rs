@@ -15,16 +15,8 @@ const CURRENT_FILE: &str = "CURRENT";
 
 /// Files that may exist before the database: our lock, the directory of a new ext4 volume, and the files
 /// that RocksDB writes before `CURRENT`.
-const BEFORE_CREATION: [&str; 8] = [
-    LOCK_FILE,
-    crate::format::PREFIX,
-    "lost+found",
-    "LOCK",
-    "LOG",
-    "IDENTITY",
-    "MANIFEST-",
-    "OPTIONS-",
-];
+const BEFORE_CREATION: [&str; 8] =
+    [LOCK_FILE, crate::format::PREFIX, "lost+found", "LOCK", "LOG", "IDENTITY", "MANIFEST-", "OPTIONS-"];
 
 /// Whether a directory holds a store, even a damaged one.
 pub fn holds_store(path: &Path) -> bool {
@@ -59,18 +51,12 @@ impl Drop for Lock {
 
 /// Creates the directory if necessary, and locks it.
 pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
-    let failed = |source| OpenError::Io {
-        path: path.to_owned(),
-        source,
-    };
+    let failed = |source| OpenError::Io { path: path.to_owned(), source };
     create(path).map_err(failed)?;
     let lock = lock(path)?;
     match foreign_file(path).map_err(failed)? {
         None => Ok(lock),
-        Some(file) => Err(OpenError::NotAStore {
-            path: path.to_owned(),
-            file,
-        }),
+        Some(file) => Err(OpenError::NotAStore { path: path.to_owned(), file }),
     }
 }
 
@@ -91,19 +77,14 @@ fn create(path: &Path) -> io::Result<()> {
 
 fn lock(path: &Path) -> Result<Lock, OpenError> {
     let file = path.join(LOCK_FILE);
-    let failed = |source| OpenError::Io {
-        path: file.clone(),
-        source,
-    };
+    let failed = |source| OpenError::Io { path: file.clone(), source };
     let mut options = File::options();
     let options = options.create(true).truncate(false).write(true);
     let opened = options.open(&file).map_err(failed)?;
     match opened.try_lock() {
         Ok(()) => Ok(Lock { file: opened }),
         Err(TryLockError::Error(error)) => Err(failed(error)),
-        Err(TryLockError::WouldBlock) => Err(OpenError::AlreadyOpen {
-            path: path.to_owned(),
-        }),
+        Err(TryLockError::WouldBlock) => Err(OpenError::AlreadyOpen { path: path.to_owned() }),
     }
 }
 

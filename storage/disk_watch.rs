@@ -48,11 +48,7 @@ pub(crate) struct DiskWatch {
 impl DiskWatch {
     /// Takes the first sample of the disk usage, and removes the ballast file if the disk is full.
     pub(crate) fn open(path: &Path, reserve_bytes: u64) -> io::Result<Self> {
-        let watch = Self {
-            path: path.to_owned(),
-            reserve_bytes,
-            usage: Mutex::default(),
-        };
+        let watch = Self { path: path.to_owned(), reserve_bytes, usage: Mutex::default() };
         watch.sample(Sizes::default())?;
         if watch.is_full() && fs::remove_file(path.join(BALLAST)).is_ok() {
             tracing::warn!("the disk is full: removed {BALLAST} to open the store");
@@ -78,8 +74,7 @@ impl DiskWatch {
             }
             let lists = sample == SAMPLES_PER_LISTING;
             // A small store has few files, and its work bytes change quickly.
-            let is_near = self.usage().transfer_capacity() < WORK_BYTES_MAX
-                && sizes.work_bytes() < WORK_BYTES_MAX;
+            let is_near = self.usage().transfer_capacity() < WORK_BYTES_MAX && sizes.work_bytes() < WORK_BYTES_MAX;
             if lists || is_near {
                 sizes = self.sizes().unwrap_or(sizes);
             }
@@ -90,17 +85,9 @@ impl DiskWatch {
             if let (Err(error), true) = (sampled, lists) {
                 tracing::warn!(%error, "could not measure the disk, or grow its ballast");
             }
-            let usage @ DiskUsage {
-                free_bytes,
-                reserve_bytes,
-                ..
-            } = self.usage();
+            let usage @ DiskUsage { free_bytes, reserve_bytes, .. } = self.usage();
             if std::mem::replace(&mut logged, usage.pressure()) != logged {
-                tracing::warn!(
-                    free_bytes,
-                    reserve_bytes,
-                    "the disk has passed a watermark: {logged}"
-                );
+                tracing::warn!(free_bytes, reserve_bytes, "the disk has passed a watermark: {logged}");
             }
         }
     }
@@ -108,9 +95,7 @@ impl DiskWatch {
     fn sample(&self, sizes: Sizes) -> io::Result<()> {
         let system = statvfs(&self.path)?;
         // The integer types of the file system's block counts differ between platforms.
-        let bytes = |blocks: u128| {
-            u64::try_from(blocks * u128::from(system.fragment_size())).unwrap_or(u64::MAX)
-        };
+        let bytes = |blocks: u128| u64::try_from(blocks * u128::from(system.fragment_size())).unwrap_or(u64::MAX);
         let reserve_bytes = match self.reserve_bytes {
             0 => DiskUsage::default_reserve(bytes(system.blocks().into())),
             configured => configured,
@@ -126,10 +111,7 @@ impl DiskWatch {
     }
 
     fn sizes(&self) -> io::Result<Sizes> {
-        Ok(Sizes {
-            tables: self.size_of(&["sst", "blob"])?,
-            logs: self.size_of(&["log"])?,
-        })
+        Ok(Sizes { tables: self.size_of(&["sst", "blob"])?, logs: self.size_of(&["log"])? })
     }
 
     /// Grows the ballast file to the size that opening the store would write. The ballast never shrinks, because freeing
@@ -138,10 +120,7 @@ impl DiskWatch {
         let (size, needed) = (self.size_of(&["ballast"])?, sizes.logs + OPENING_BYTES);
         let growth = needed.next_multiple_of(OPENING_BYTES).saturating_sub(size);
         if (1..self.usage().transfer_capacity()).contains(&growth) {
-            let file = File::options()
-                .create(true)
-                .append(true)
-                .open(self.path.join(BALLAST))?;
+            let file = File::options().create(true).append(true).open(self.path.join(BALLAST))?;
             allocate(&file, size + growth)?;
         }
         Ok(())
@@ -149,14 +128,9 @@ impl DiskWatch {
 
     fn size_of(&self, extensions: &[&str]) -> io::Result<u64> {
         let files = fs::read_dir(&self.path)?.flatten();
-        let is_counted = |path: PathBuf| {
-            path.extension()
-                .is_some_and(|own| extensions.iter().any(|kind| own == *kind))
-        };
+        let is_counted = |path: PathBuf| path.extension().is_some_and(|own| extensions.iter().any(|kind| own == *kind));
         // RocksDB may have removed a file since the listing.
-        let sizes = files
-            .filter(|file| is_counted(file.path()))
-            .flat_map(|file| file.metadata());
+        let sizes = files.filter(|file| is_counted(file.path())).flat_map(|file| file.metadata());
         Ok(sizes.map(|file| file.len()).sum())
     }
 }

@@ -28,30 +28,16 @@ pub(crate) fn note(directory: &Path, SliceId { partition, n }: SliceId) {
 pub(crate) fn list(directory: &Path) -> io::Result<BTreeMap<SliceId, PathBuf>> {
     let parse = |(path, rest): (PathBuf, String)| {
         let (partition, n) = rest.split_once('-')?;
-        Some((
-            SliceId {
-                partition: PartitionId(partition.parse().ok()?),
-                n: n.parse().ok()?,
-            },
-            path,
-        ))
+        Some((SliceId { partition: PartitionId(partition.parse().ok()?), n: n.parse().ok()? }, path))
     };
-    Ok(named(directory, PREFIX)?
-        .into_iter()
-        .filter_map(parse)
-        .collect())
+    Ok(named(directory, PREFIX)?.into_iter().filter_map(parse).collect())
 }
 
 /// The key ranges to compact for these slices, which are in order and have about `slice_bytes` each.
-pub(crate) fn ranges(
-    slices: impl Iterator<Item = SliceId>,
-    slice_bytes: u64,
-) -> Vec<(Bytes, Bytes)> {
+pub(crate) fn ranges(slices: impl Iterator<Item = SliceId>, slice_bytes: u64) -> Vec<(Bytes, Bytes)> {
     let each = slices.map(StoredKey::range_of);
     if slice_bytes >= APART_BYTES_MIN {
         return each.collect();
     }
-    each.reduce(|(from, _), (_, until)| (from, until))
-        .into_iter()
-        .collect()
+    each.reduce(|(from, _), (_, until)| (from, until)).into_iter().collect()
 }

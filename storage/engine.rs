@@ -7,14 +7,12 @@ use std::{io, iter, mem};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel::store::{
-    Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, ReadPriority, StoreError,
-    StoreOperation, StoredKey,
+    Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, ReadPriority, StoreError, StoreOperation, StoredKey,
 };
 use itertools::{Either, Itertools};
 use rocksdb::properties::PropName;
 use rocksdb::{
-    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, Options, ReadOptions, WriteBatch,
-    WriteOptions,
+    ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
 use crate::compaction_throttle::CompactionThrottle;
@@ -64,10 +62,7 @@ impl Engine {
         lock: Lock,
         accept_lost_writes: bool,
     ) -> Result<Self, OpenError> {
-        let io = |source| OpenError::Io {
-            path: path.to_owned(),
-            source,
-        };
+        let io = |source| OpenError::Io { path: path.to_owned(), source };
         log_check::check(path)?;
         let throttle = CompactionThrottle::default();
         if log_check::lacks_logs(path).map_err(io)? {
@@ -95,9 +90,7 @@ impl Engine {
         Ok(Self {
             db,
             throttle,
-            raised_limits: TableLimits::raised(
-                resources.open_files_max.map(tuning::open_tables_max),
-            ),
+            raised_limits: TableLimits::raised(resources.open_files_max.map(tuning::open_tables_max)),
             from_memory: tuning::from_memory(),
             from_disk: ReadOptions::default(),
             uncached: tuning::uncached(),
@@ -150,18 +143,9 @@ impl Engine {
         Ok(value.as_ref().map(copied))
     }
 
-    pub(crate) fn range(
-        &self,
-        range: &Range,
-        priority: ReadPriority,
-    ) -> Result<RangeRead, StoreError> {
+    pub(crate) fn range(&self, range: &Range, priority: ReadPriority) -> Result<RangeRead, StoreError> {
         if range.is_reversed && range.family != PACKED {
-            return range.read(self.stored(
-                range.family,
-                &range.from,
-                &range.until,
-                Direction::Reverse,
-            )?);
+            return range.read(self.stored(range.family, &range.from, &range.until, Direction::Reverse)?);
         }
         let entries = self.entries(range.family, &range.from, &range.until)?;
         let mut cpu_yield = (priority == ReadPriority::Background).then(CpuYield::begin);
@@ -190,16 +174,12 @@ impl Engine {
         until: &[u8],
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>>, StoreError> {
         if family != PACKED {
-            return self
-                .stored(family, from, until, Direction::Forward)
-                .map(Either::Left);
+            return self.stored(family, from, until, Direction::Forward).map(Either::Left);
         }
         let [high, low] = pack_of(until);
         let stored = self.stored(family, &pack_of(from), &[high, low, 0], Direction::Forward)?;
         let entries = stored.map(|pack| packs::decode(&pack?.1)).flatten_ok();
-        Ok(Either::Right(entries.filter_ok(move |(key, _)| {
-            (from..until).contains(&&key[..])
-        })))
+        Ok(Either::Right(entries.filter_ok(move |(key, _)| (from..until).contains(&&key[..]))))
     }
 
     /// Iterates over the entries as RocksDB stores them, without splitting packs into their entries.
@@ -209,15 +189,11 @@ impl Engine {
         from: &[u8],
         until: &[u8],
         direction: Direction,
-    ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'_>, StoreError>
-    {
+    ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'_>, StoreError> {
         let handle = self.handle(family, StoreOperation::Read)?;
         // RocksDB fails on inverted bounds; the store's contract treats them as an empty range.
         let until = until.max(from);
-        let (mut options, is_reversed) = (
-            tuning::range(until),
-            matches!(direction, Direction::Reverse),
-        );
+        let (mut options, is_reversed) = (tuning::range(until), matches!(direction, Direction::Reverse));
         options.set_iterate_lower_bound(from);
         let mut entries = self.db.raw_iterator_cf_opt(handle, options);
         if is_reversed {
@@ -228,17 +204,10 @@ impl Engine {
         let (mut arena, mut is_first, mut has_ended) = (BytesMut::new(), true, false);
         Ok(iter::from_fn(move || {
             if !mem::take(&mut is_first) && !has_ended {
-                if is_reversed {
-                    entries.prev()
-                } else {
-                    entries.next()
-                }
+                if is_reversed { entries.prev() } else { entries.next() }
             }
             if let Some((key, value)) = entries.item() {
-                return Some(Ok((
-                    copied_into(&mut arena, key),
-                    copied_into(&mut arena, value),
-                )));
+                return Some(Ok((copied_into(&mut arena, key), copied_into(&mut arena, value))));
             }
             let error = entries.status().err().filter(|_| !has_ended);
             has_ended = true;
@@ -252,9 +221,7 @@ impl Engine {
 
     /// A numeric property of each of the node's column families.
     pub(crate) fn property(&self, name: &PropName) -> impl Iterator<Item = u64> {
-        let handles = Family::OURS
-            .into_iter()
-            .filter_map(|family| self.db.cf_handle(&family.name()));
+        let handles = Family::OURS.into_iter().filter_map(|family| self.db.cf_handle(&family.name()));
         handles.filter_map(move |handle| self.db.property_int_value_cf(handle, name).ok()?)
     }
 
@@ -279,15 +246,10 @@ impl Engine {
         Ok(self.db.get_pinned_cf_opt(handle, key, options))
     }
 
-    pub(crate) fn handle(
-        &self,
-        family: Family,
-        operation: StoreOperation,
-    ) -> Result<&ColumnFamily, StoreError> {
-        self.db.cf_handle(&family.name()).ok_or_else(|| StoreError {
-            operation,
-            cause: format!("the family {} is missing", family.name()),
-        })
+    pub(crate) fn handle(&self, family: Family, operation: StoreOperation) -> Result<&ColumnFamily, StoreError> {
+        self.db
+            .cf_handle(&family.name())
+            .ok_or_else(|| StoreError { operation, cause: format!("the family {} is missing", family.name()) })
     }
 }
 
@@ -300,8 +262,7 @@ impl Journal for Arc<Engine> {
         // stable, so the last change of a key still wins.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
         let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD);
-        let numbers =
-            commit_number::FAMILIES.len() * (commit_number::KEY.len() + 2 * ENTRY_OVERHEAD);
+        let numbers = commit_number::FAMILIES.len() * (commit_number::KEY.len() + 2 * ENTRY_OVERHEAD);
         let mut joined = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + numbers);
         for bulk in &bulks {
             self.add_bulk(&mut joined, bulk)?;
@@ -351,10 +312,9 @@ impl Engine {
             }
         }
         match bulk {
-            Bulk::Ingest(table) => table
-                .records
-                .iter()
-                .for_each(|(key, record)| batch.put_cf(handle, key.as_bytes(), record)),
+            Bulk::Ingest(table) => {
+                table.records.iter().for_each(|(key, record)| batch.put_cf(handle, key.as_bytes(), record))
+            }
             Bulk::Drop(slice) => {
                 let (from, until) = StoredKey::range_of(*slice);
                 batch.delete_range_cf(handle, from, until);
@@ -375,8 +335,7 @@ impl Engine {
 fn families_differ(db: &DB) -> bool {
     let number = |family: Family| {
         let handle = db.cf_handle(&family.name())?;
-        db.get_cf_opt(handle, commit_number::KEY, &tuning::uncached())
-            .ok()
+        db.get_cf_opt(handle, commit_number::KEY, &tuning::uncached()).ok()
     };
     let numbers = commit_number::FAMILIES.into_iter();
     !numbers.filter_map(number).all_equal()
@@ -386,27 +345,18 @@ fn loss_of(path: &Path, synced: u64, found: u64) -> OpenError {
     let path = path.to_owned();
     match synced {
         BEYOND_ALL => OpenError::LogsMissing { path },
-        synced => OpenError::LostSynced {
-            path,
-            synced,
-            found,
-        },
+        synced => OpenError::LostSynced { path, synced, found },
     }
 }
 
 /// Refuses a database that has tables but no logs, so that an operator can still restore the logs. The last sequence
 /// number can't rule out a loss: one family may have flushed the last write while another has flushed nothing.
 fn check_without_logs(path: &Path, accept_lost_writes: bool) -> Result<(), OpenError> {
-    let io = |source| OpenError::Io {
-        path: path.to_owned(),
-        source,
-    };
+    let io = |source| OpenError::Io { path: path.to_owned(), source };
     match log_check::has_tables(path).map_err(io)? {
         false => Ok(()),
         true if accept_lost_writes => SyncedMark::set_beyond_all(path).map_err(io),
-        true => Err(OpenError::LogsMissing {
-            path: path.to_owned(),
-        }),
+        true => Err(OpenError::LogsMissing { path: path.to_owned() }),
     }
 }
 
@@ -436,10 +386,7 @@ fn database(
     let known: Vec<Family> = Family::OURS.into_iter().chain(extensions).collect();
     let mut families = tuning::families(&known, resources, throttle);
     families.extend(unknown_families(path, &known));
-    let unopened = |source| OpenError::RocksDb {
-        path: path.to_owned(),
-        source,
-    };
+    let unopened = |source| OpenError::RocksDb { path: path.to_owned(), source };
     let mut options = tuning::database(chains_logs, resources.preallocates).map_err(unopened)?;
     tuning::bound_open_files(&mut options, resources.open_files_max);
     DB::open_cf_descriptors(&options, path, families).map_err(unopened)
@@ -451,9 +398,7 @@ fn unknown_families(path: &Path, known: &[Family]) -> Vec<rocksdb::ColumnFamilyD
     let found = DB::list_cf(&Options::default(), path).unwrap_or_default();
     let known = |name: &String| known.iter().any(|family| family.name() == *name);
     let unknown = found.into_iter().filter(|name| !known(name));
-    unknown
-        .map(|name| rocksdb::ColumnFamilyDescriptor::new(name, Options::default()))
-        .collect()
+    unknown.map(|name| rocksdb::ColumnFamilyDescriptor::new(name, Options::default())).collect()
 }
 
 fn unmarked(error: io::Error) -> StoreError {

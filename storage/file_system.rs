@@ -9,9 +9,7 @@ pub fn file_system_of(path: &Path) -> String {
     let path = fs::canonicalize(path);
     let mounts = fs::read_to_string("/proc/self/mountinfo");
     let found = path.ok().zip(mounts.ok());
-    found
-        .and_then(|(path, mounts)| file_system_in(&mounts, &path))
-        .unwrap_or_else(|| "unknown".to_owned())
+    found.and_then(|(path, mounts)| file_system_in(&mounts, &path)).unwrap_or_else(|| "unknown".to_owned())
 }
 
 /// The file system of the longest mount point that contains the path. If mounts are stacked, the last mount wins.
@@ -32,12 +30,7 @@ fn mount(line: &str) -> Option<(PathBuf, String)> {
 
 /// The kernel escapes whitespace and backslashes as a backslash and three octal digits.
 fn unescaped(text: &str) -> String {
-    let escapes = [
-        ("\\040", " "),
-        ("\\011", "\t"),
-        ("\\012", "\n"),
-        ("\\134", "\\"),
-    ];
+    let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
     let replace = |text: String, (code, character): &(&str, &str)| text.replace(code, character);
     escapes.iter().fold(text.to_owned(), replace)
 }
@@ -63,11 +56,7 @@ not a mount at all
     fn the_nearest_mount_point_counts() {
         assert_eq!(on("/home/someone"), "ext4");
         assert_eq!(on("/data/fast disk/store"), "tmpfs");
-        assert_eq!(
-            on("/database"),
-            "ext4",
-            "a longer name is not a subdirectory"
-        );
+        assert_eq!(on("/database"), "ext4", "a longer name is not a subdirectory");
     }
 
     #[test]

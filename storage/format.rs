@@ -14,19 +14,11 @@ pub(crate) const PREFIX: &str = "cartwheel.format-";
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
     // An unreadable directory is reported when the store is opened.
     let files = fs::read_dir(path).into_iter().flatten().flatten();
-    let formats = files.filter_map(|file| {
-        file.file_name()
-            .to_str()?
-            .strip_prefix(PREFIX)?
-            .parse()
-            .ok()
-    });
+    let formats = files.filter_map(|file| file.file_name().to_str()?.strip_prefix(PREFIX)?.parse().ok());
     match formats.max() {
-        Some(found) if found > STORE_FORMAT => Err(OpenError::UnknownFormat {
-            path: path.to_owned(),
-            found,
-            supported: STORE_FORMAT,
-        }),
+        Some(found) if found > STORE_FORMAT => {
+            Err(OpenError::UnknownFormat { path: path.to_owned(), found, supported: STORE_FORMAT })
+        }
         _ => Ok(()),
     }
 }
@@ -34,7 +26,5 @@ pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
 /// Creates the store's format file. If a power cut loses the file, the store's identity still has the format.
 pub(crate) fn record(path: &Path) -> Result<(), OpenError> {
     let path = path.join(format!("{PREFIX}{STORE_FORMAT}"));
-    File::create(&path)
-        .map(drop)
-        .map_err(|source| OpenError::Io { path, source })
+    File::create(&path).map(drop).map_err(|source| OpenError::Io { path, source })
 }

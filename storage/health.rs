@@ -22,9 +22,6 @@ impl Health {
 
     /// Fails the store because its threads have ended.
     pub(crate) fn abandon(&self, why: &str) -> StoreError {
-        self.end(StoreError {
-            operation: StoreOperation::Write,
-            cause: why.to_owned(),
-        })
+        self.end(StoreError { operation: StoreOperation::Write, cause: why.to_owned() })
     }
 }

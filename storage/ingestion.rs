@@ -36,17 +36,10 @@ impl StagedFile {
     ) -> io::Result<Self> {
         let slice = table.records.first().map(|(key, _)| key.slice());
         let (partition, n) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.n));
-        let [path, marker] =
-            [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
-        let staged = Self {
-            path,
-            marker,
-            lacks_leaves: AtomicBool::new(false),
-        };
+        let [path, marker] = [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
+        let staged = Self { path, marker, lacks_leaves: AtomicBool::new(false) };
         File::create(&staged.marker)?;
-        staged
-            .fill(table, compression.of(n))
-            .map_err(io::Error::other)?;
+        staged.fill(table, compression.of(n)).map_err(io::Error::other)?;
         compression.observe(n, table.bytes() as u64, fs::metadata(&staged.path)?.len());
         File::open(directory)?.sync_all()?;
         Ok(staged)
@@ -80,9 +73,7 @@ impl StagedFile {
 
         self.lacks_leaves.store(true, Ordering::SeqCst);
         let ingested = db.ingest_external_file_cf_opts(family, &options, vec![&self.path]);
-        ingested
-            .inspect_err(|error| tracing::debug!(%error, "a table was not ingested"))
-            .is_ok()
+        ingested.inspect_err(|error| tracing::debug!(%error, "a table was not ingested")).is_ok()
     }
 
     pub(crate) fn leaves_are_synced(&self) {
@@ -102,19 +93,12 @@ impl Drop for StagedFile {
 
 /// Removes the staged files of a store that is not open yet, which frees space for the opening.
 pub(crate) fn remove_staged(directory: &Path) -> io::Result<()> {
-    named(directory, STAGED)?
-        .iter()
-        .try_for_each(|(path, _)| fs::remove_file(path))
+    named(directory, STAGED)?.iter().try_for_each(|(path, _)| fs::remove_file(path))
 }
 
 /// The files whose names begin with `prefix`, each with the rest of its name.
 pub(crate) fn named(directory: &Path, prefix: &str) -> io::Result<Vec<(PathBuf, String)>> {
     let files = fs::read_dir(directory)?.flatten();
-    let named = |file: fs::DirEntry| {
-        Some((
-            file.path(),
-            file.file_name().to_str()?.strip_prefix(prefix)?.to_owned(),
-        ))
-    };
+    let named = |file: fs::DirEntry| Some((file.path(), file.file_name().to_str()?.strip_prefix(prefix)?.to_owned()));
     Ok(files.filter_map(named).collect())
 }

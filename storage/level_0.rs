@@ -78,9 +78,7 @@ impl Limits {
     }
 
     fn change_to(self, limits: Self, engine: &Engine) -> Self {
-        engine
-            .throttle
-            .set_ingesting(limits.throttles_compactions());
+        engine.throttle.set_ingesting(limits.throttles_compactions());
         let tables = limits.tables(engine.raised_limits);
         if tables != self.tables(engine.raised_limits)
             && let Ok(handle) = engine.handle(Family::Objects, StoreOperation::Write)
@@ -106,10 +104,7 @@ impl Limits {
             Self::Normal => TableLimits::NORMAL,
             Self::Raised => raised,
             Self::Draining { .. } => TableLimits { due, ..raised },
-            Self::Slowing => TableLimits {
-                stopping,
-                ..TableLimits::NORMAL
-            },
+            Self::Slowing => TableLimits { stopping, ..TableLimits::NORMAL },
         }
     }
 }

@@ -50,14 +50,11 @@ fn logged_version() -> Option<String> {
     let logged = Arc::clone(&version);
     let mut options = Options::default();
     options.set_env(&Env::mem_env().ok()?);
-    options.set_info_logger(InfoLogger::new_callback_logger(
-        LogLevel::Info,
-        move |_, line| {
-            if let Some(version) = line.strip_prefix("RocksDB version: ") {
-                logged.get_or_init(|| version.trim().to_owned());
-            }
-        },
-    ));
+    options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Info, move |_, line| {
+        if let Some(version) = line.strip_prefix("RocksDB version: ") {
+            logged.get_or_init(|| version.trim().to_owned());
+        }
+    }));
     // This open fails, in memory only. The path must exist, or the bindings would create it on the real file system.
     drop(DB::open(&options, "/"));
     version.get().cloned()
@@ -80,10 +77,7 @@ mod tests {
     fn another_version_is_refused_with_both_numbers() {
         let version = Some("11.1.2".to_owned());
         let refusal = Library { version }.check().unwrap_err().to_string();
-        assert!(
-            refusal.contains("11.1.2") && refusal.contains(PINNED),
-            "{refusal}"
-        );
+        assert!(refusal.contains("11.1.2") && refusal.contains(PINNED), "{refusal}");
         assert!(Library { version: None }.check().is_err());
     }
 }

@@ -32,10 +32,7 @@ const USUAL_KINDS: std::ops::RangeInclusive<u8> = 0..=4;
 /// finds a bad checksum and ends recovery at that record; the synced mark shows whether a synced write is lost.
 /// Truncating the log instead would hide the damage, and RocksDB would continue with the next log after a gap.
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
-    let io = |source| OpenError::Io {
-        path: path.to_owned(),
-        source,
-    };
+    let io = |source| OpenError::Io { path: path.to_owned(), source };
     if let Some(manifest) = manifest(path).map_err(io)? {
         let damage = find_damage(File::open(&manifest).map_err(io)?, 0, damage_in).map_err(io)?;
         if let Some(at) = damage {
@@ -43,10 +40,7 @@ pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
         }
     }
     logs(path)
-        .and_then(|logs| {
-            logs.iter()
-                .try_for_each(|log| make_usual(log).and_then(|()| end_at_zeros(log)))
-        })
+        .and_then(|logs| logs.iter().try_for_each(|log| make_usual(log).and_then(|()| end_at_zeros(log))))
         .map_err(io)
 }
 
@@ -78,9 +72,7 @@ fn logs(path: &Path) -> io::Result<Vec<PathBuf>> {
 fn files(path: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
     let paths = fs::read_dir(path)?.map(|entry| entry.map(|entry| entry.path()));
     let is_wanted = |path: &PathBuf| path.extension().is_some_and(|kind| kind == extension);
-    paths
-        .filter(|path| path.as_ref().map_or(true, is_wanted))
-        .collect()
+    paths.filter(|path| path.as_ref().map_or(true, is_wanted)).collect()
 }
 
 fn make_usual(log: &Path) -> io::Result<()> {
@@ -108,11 +100,7 @@ fn expose(log: &Path, at: u64) -> io::Result<()> {
 }
 
 /// Scans a file from the block at `start`, and returns the position of the first damage that the given check finds.
-fn find_damage(
-    mut file: impl Read,
-    mut start: u64,
-    find: fn(&[u8]) -> Option<usize>,
-) -> io::Result<Option<u64>> {
+fn find_damage(mut file: impl Read, mut start: u64, find: fn(&[u8]) -> Option<usize>) -> io::Result<Option<u64>> {
     let mut block = Vec::with_capacity(BLOCK_LEN);
     loop {
         block.clear();
@@ -194,10 +182,7 @@ mod tests {
         log.extend(record(200, b"of a later version"));
         *log.last_mut().unwrap() ^= 1;
         log.extend(record(1, b"the last"));
-        assert_eq!(
-            find_damage(&log[..], 0, damage_in).unwrap(),
-            Some(damaged as u64)
-        );
+        assert_eq!(find_damage(&log[..], 0, damage_in).unwrap(), Some(damaged as u64));
     }
 
     #[test]

@@ -51,11 +51,7 @@ fn recounted(engine: &Engine, partitions: u32) -> Result<Recount, StoreError> {
 /// Recomputes the leaves and index entries of the marked partitions, as after a crash in an ingestion.
 pub(crate) fn recover_ingestions(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
     for (marker, rest) in named(engine.path(), MARKER).map_err(unmarked)? {
-        if let Some(partition) = rest
-            .split('-')
-            .next()
-            .and_then(|number| number.parse().ok())
-        {
+        if let Some(partition) = rest.split('-').next().and_then(|number| number.parse().ok()) {
             let batch = recounted_partition(engine, partitions, PartitionId(partition))?;
             engine.write([&batch].into_iter())?;
             engine.sync()?;
@@ -65,25 +61,15 @@ pub(crate) fn recover_ingestions(engine: &Arc<Engine>, partitions: u32) -> Resul
     Ok(())
 }
 
-fn recounted_partition(
-    engine: &Engine,
-    partitions: u32,
-    partition: PartitionId,
-) -> Result<Batch, StoreError> {
+fn recounted_partition(engine: &Engine, partitions: u32, partition: PartitionId) -> Result<Batch, StoreError> {
     let [high, low] = partition.0.to_be_bytes();
     let (from, until) = ([high, low], [high, low, u8::MAX]);
-    let mut recount = Recount::new(
-        partitions.trailing_zeros() as u8,
-        engine.entries(Family::Trees, &from, &until)?,
-    )?
-    .with_indexes();
+    let mut recount =
+        Recount::new(partitions.trailing_zeros() as u8, engine.entries(Family::Trees, &from, &until)?)?.with_indexes();
     recount.add(partition, engine.entries(Family::Objects, &from, &until)?)?;
     Ok(recount.into_batch())
 }
 
 fn unmarked(error: io::Error) -> StoreError {
-    StoreError {
-        operation: StoreOperation::Open,
-        cause: error.to_string(),
-    }
+    StoreError { operation: StoreOperation::Open, cause: error.to_string() }
 }

@@ -2,8 +2,8 @@
 
 use cartwheel::store::{Family, StoreError, StoreOperation};
 use rocksdb::properties::{
-    BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES,
-    NUM_ENTRIES_ACTIVE_MEM_TABLE, NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
+    BACKGROUND_ERRORS, NUM_DELETES_ACTIVE_MEM_TABLE, NUM_DELETES_IMM_MEM_TABLES, NUM_ENTRIES_ACTIVE_MEM_TABLE,
+    NUM_ENTRIES_IMM_MEM_TABLES, NUM_RUNNING_COMPACTIONS,
 };
 use rocksdb::{FlushOptions, LiveFile};
 
@@ -18,16 +18,11 @@ impl Engine {
     pub(crate) fn count_entries(&self) -> Result<Entries, StoreError> {
         let unread = |error| failed(StoreOperation::Read, error);
         let handle = self.handle(Family::Objects, StoreOperation::Read)?;
-        let in_memory = |name| {
-            self.db
-                .property_int_value_cf(handle, name)
-                .map(Option::unwrap_or_default)
-                .map_err(unread)
-        };
+        let in_memory =
+            |name| self.db.property_int_value_cf(handle, name).map(Option::unwrap_or_default).map_err(unread);
         let unflushed = Entries {
             all: in_memory(NUM_ENTRIES_ACTIVE_MEM_TABLE)? + in_memory(NUM_ENTRIES_IMM_MEM_TABLES)?,
-            removals: in_memory(NUM_DELETES_ACTIVE_MEM_TABLE)?
-                + in_memory(NUM_DELETES_IMM_MEM_TABLES)?,
+            removals: in_memory(NUM_DELETES_ACTIVE_MEM_TABLE)? + in_memory(NUM_DELETES_IMM_MEM_TABLES)?,
         };
         let mut tables = self.db.live_files().map_err(unread)?;
         tables.retain(|table| table.column_family_name == Family::Objects.name());
@@ -35,10 +30,7 @@ impl Engine {
             all: sum.all + table.num_entries,
             removals: sum.removals + table.num_deletions,
         });
-        Ok(Entries {
-            all: counted.all + uncounted_entries(&tables),
-            ..counted
-        })
+        Ok(Entries { all: counted.all + uncounted_entries(&tables), ..counted })
     }
 
     /// Flushes and compacts the node's column families, which also frees the log. Writes continue meanwhile. Returns
@@ -47,8 +39,7 @@ impl Engine {
         let (options, unbounded) = (tuning::compaction(), None::<&[u8]>);
         let handles = Family::OURS.map(|family| self.db.cf_handle(&family.name()));
         for handle in handles.into_iter().flatten() {
-            self.db
-                .compact_range_cf_opt(handle, unbounded, unbounded, &options);
+            self.db.compact_range_cf_opt(handle, unbounded, unbounded, &options);
         }
         self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
     }
@@ -73,22 +64,18 @@ impl Engine {
     /// Like [`Self::compact`], for a key range of the records.
     pub(crate) fn compact_records(&self, from: &[u8], until: &[u8]) -> bool {
         if let Ok(handle) = self.handle(Family::Objects, StoreOperation::Write) {
-            self.db
-                .compact_range_cf_opt(handle, Some(from), Some(until), &tuning::compaction());
+            self.db.compact_range_cf_opt(handle, Some(from), Some(until), &tuning::compaction());
         }
         self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
     }
 
     /// Whether a memtable has a record in a key range.
     pub(crate) fn has_unflushed(&self, from: &[u8], until: &[u8]) -> bool {
-        self.handle(Family::Objects, StoreOperation::Read)
-            .is_ok_and(|handle| {
-                let mut records = self
-                    .db
-                    .raw_iterator_cf_opt(handle, tuning::unflushed(until));
-                records.seek(from);
-                records.valid()
-            })
+        self.handle(Family::Objects, StoreOperation::Read).is_ok_and(|handle| {
+            let mut records = self.db.raw_iterator_cf_opt(handle, tuning::unflushed(until));
+            records.seek(from);
+            records.valid()
+        })
     }
 }
 

@@ -13,12 +13,8 @@ use crate::tuning::Resources;
 use crate::{OpenError, directory, format};
 
 /// Enough to replay the log and to write a few entries.
-const RESOURCES: Resources = Resources {
-    preallocates: false,
-    block_cache_bytes: 8 << 20,
-    memtable_bytes: 64 << 20,
-    open_files_max: Some(256),
-};
+const RESOURCES: Resources =
+    Resources { preallocates: false, block_cache_bytes: 8 << 20, memtable_bytes: 64 << 20, open_files_max: Some(256) };
 
 /// A store without threads, for a command that edits the node's metadata.
 pub struct OfflineStore(Arc<Engine>);

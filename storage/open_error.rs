@@ -44,11 +44,7 @@ pub enum OpenError {
     },
     /// The store was written by a version with another format.
     #[error("{} has format {found}, but this version reads only format {supported}: start the version that wrote it", path.display())]
-    UnknownFormat {
-        path: PathBuf,
-        found: u32,
-        supported: u32,
-    },
+    UnknownFormat { path: PathBuf, found: u32, supported: u32 },
     /// The store's identity has a wrong length or checksum.
     #[error("the identity of {} ({len} bytes) is damaged", path.display())]
     DamagedIdentity { path: PathBuf, len: usize },
@@ -67,10 +63,7 @@ pub enum OpenError {
     },
     /// RocksDB refuses to open the store.
     #[error("RocksDB can't open {}: {source}", path.display())]
-    RocksDb {
-        path: PathBuf,
-        source: rocksdb::Error,
-    },
+    RocksDb { path: PathBuf, source: rocksdb::Error },
     /// The manifest, RocksDB's list of files, is damaged.
     #[error("{} is damaged at byte {at}", path.display())]
     DamagedManifest {
@@ -80,11 +73,7 @@ pub enum OpenError {
     },
     /// A table is missing, in which case `found` is zero, or has another length than the manifest records.
     #[error("{} is missing or damaged: {found} of its {expected} bytes are there", path.display())]
-    DamagedTable {
-        path: PathBuf,
-        expected: u64,
-        found: u64,
-    },
+    DamagedTable { path: PathBuf, expected: u64, found: u64 },
     /// The log is damaged before its end: writes that were synced, and may have been acknowledged, are
     /// lost.
     #[error(
@@ -134,21 +123,9 @@ impl OpenError {
     /// Converts an identity error, adding the store's path.
     pub(crate) fn of_identity(path: PathBuf, error: IdentityError) -> Self {
         match error {
-            IdentityError::AnotherNode { found, wanted } => Self::BelongsToAnotherNode {
-                path,
-                found,
-                wanted,
-            },
-            IdentityError::AnotherCluster { found, wanted } => Self::BelongsToAnotherCluster {
-                path,
-                found,
-                wanted,
-            },
-            IdentityError::UnknownFormat { found, supported } => Self::UnknownFormat {
-                path,
-                found,
-                supported,
-            },
+            IdentityError::AnotherNode { found, wanted } => Self::BelongsToAnotherNode { path, found, wanted },
+            IdentityError::AnotherCluster { found, wanted } => Self::BelongsToAnotherCluster { path, found, wanted },
+            IdentityError::UnknownFormat { found, supported } => Self::UnknownFormat { path, found, supported },
             IdentityError::Damaged { len } => Self::DamagedIdentity { path, len },
         }
     }

@@ -70,11 +70,7 @@ pub(crate) fn set_merge_operator(options: &mut Options) {
             merge(&oldest.into_iter().chain(operands).collect_vec(), removals)
         }
     };
-    options.set_merge_operator(
-        "cartwheel.packs",
-        operator(Removals::Drop),
-        operator(Removals::Keep),
-    );
+    options.set_merge_operator("cartwheel.packs", operator(Removals::Drop), operator(Removals::Keep));
 }
 
 /// Whether a merge keeps removal entries, as it must while an older part of the pack may exist.
@@ -114,9 +110,7 @@ fn merge(parts: &[&[u8]], removals: Removals) -> Option<Vec<u8>> {
     let unread = Cell::new(parts.iter().map(|part| part.len()).sum::<usize>());
     let parts = (0..).zip(parts.iter().copied());
     let parts = parts.map(|(part, mut rest)| iter::from_fn(move || Entry::take(&mut rest, part)));
-    let all = parts
-        .kmerge()
-        .inspect(|entry| unread.set(unread.get() - entry.encoded.len()));
+    let all = parts.kmerge().inspect(|entry| unread.set(unread.get() - entry.encoded.len()));
     let newest = all.dedup_by(|one, next| one.prefix == next.prefix && one.key == next.key);
     let mut merged = Vec::new();
     for entry in newest.filter(|entry| !entry.is_removal || removals == Removals::Keep) {
@@ -143,9 +137,7 @@ fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// The first eight bytes of a key, padded with zeros.
 fn prefix(key: &[u8]) -> u64 {
-    (0..8).fold(0, |prefix, at| {
-        prefix << 8 | u64::from(key.get(at).copied().unwrap_or(0))
-    })
+    (0..8).fold(0, |prefix, at| prefix << 8 | u64::from(key.get(at).copied().unwrap_or(0)))
 }
 
 #[cfg(test)]
@@ -164,16 +156,9 @@ mod tests {
             key.push(random.random_range(0..2));
             let value = vec![random.random(); 150 * random.random_range(0..3)];
             let value = random.random_ratio(2, 3).then(|| value.into());
-            BatchEntry {
-                family: PACKED,
-                key: key.into(),
-                value,
-            }
+            BatchEntry { family: PACKED, key: key.into(), value }
         };
-        (0..8)
-            .map(change)
-            .sorted_by_key(|change| change.key.clone())
-            .collect()
+        (0..8).map(change).sorted_by_key(|change| change.key.clone()).collect()
     }
 
     #[test]
@@ -181,28 +166,17 @@ mod tests {
         for seed in 0..200 {
             let random = &mut StdRng::seed_from_u64(seed);
             let rounds = (0..6).map(|_| round(random)).collect_vec();
-            let parts = rounds
-                .iter()
-                .map(|round| encode(&round.iter().collect_vec()))
-                .collect_vec();
+            let parts = rounds.iter().map(|round| encode(&round.iter().collect_vec())).collect_vec();
             let parts = parts.iter().map(Vec::as_slice).collect_vec();
             let (older, newer) = parts.split_at(random.random_range(0..6));
-            let (older, newer) = (
-                merge(older, Removals::Drop).unwrap(),
-                merge(newer, Removals::Keep).unwrap(),
-            );
+            let (older, newer) = (merge(older, Removals::Drop).unwrap(), merge(newer, Removals::Keep).unwrap());
             let merged = merge(&[&older, &newer], Removals::Drop).unwrap();
 
             let mut last = BTreeMap::new();
             last.extend(rounds.iter().flatten().map(|change| (&change.key, change)));
-            let live = last
-                .into_values()
-                .filter(|change| change.value.is_some())
-                .collect_vec();
+            let live = last.into_values().filter(|change| change.value.is_some()).collect_vec();
             assert_eq!(merged, encode(&live), "seed {seed}");
-            let live = live
-                .iter()
-                .map(|change| (change.key.clone(), change.value.clone().unwrap()));
+            let live = live.iter().map(|change| (change.key.clone(), change.value.clone().unwrap()));
             assert_eq!(decode(&merged.into()).unwrap(), live.collect_vec());
         }
     }
@@ -210,11 +184,7 @@ mod tests {
     #[test]
     fn a_pack_that_ends_within_an_entry_is_refused() {
         let (key, value) = (Bytes::from("key"), Some("value".into()));
-        let pack = Bytes::from(encode(&[&BatchEntry {
-            family: PACKED,
-            key,
-            value,
-        }]));
+        let pack = Bytes::from(encode(&[&BatchEntry { family: PACKED, key, value }]));
         for len in 1..pack.len() {
             assert_eq!(merge(&[&pack[..len], &pack], Removals::Keep), None);
             assert!(decode(&pack.slice(..len)).is_err());

@@ -57,9 +57,7 @@ impl Load {
     pub(crate) fn fail(self, error: &StoreError) {
         let delivery = match self.what {
             Wanted::Values(_, keys) => {
-                let failed = keys
-                    .into_iter()
-                    .map(|(ticket, _)| (ticket, Err(error.clone())));
+                let failed = keys.into_iter().map(|(ticket, _)| (ticket, Err(error.clone())));
                 Delivery::of_loads(self.sink, failed.collect())
             }
             Wanted::Range(ticket, ..) => Delivery::of_range(self.sink, ticket, Err(error.clone())),
@@ -69,12 +67,7 @@ impl Load {
 }
 
 /// Reads values and delivers them to their shard in one call, or in several calls if the values are large.
-fn read_values(
-    sink: &Arc<dyn CompletionSink>,
-    family: Family,
-    keys: Vec<(Ticket, Bytes)>,
-    engine: &Engine,
-) {
+fn read_values(sink: &Arc<dyn CompletionSink>, family: Family, keys: Vec<(Ticket, Bytes)>, engine: &Engine) {
     let (mut loaded, mut bytes) = (Vec::with_capacity(keys.len()), 0);
     for (ticket, key) in keys {
         let value = engine.get(family, &key);

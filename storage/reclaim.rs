@@ -37,11 +37,9 @@ pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
     let (mut slices, mut logged) = (0, String::new());
     let (mut waves, mark) = (Waves::default(), engine.path().join(MARK));
     while closed.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
-        let reclaimed = reclaim(engine, &mut waves, &mark)
-            .and_then(|()| reclaim_dropped(engine, partitions, &mut slices, &mark));
-        engine
-            .throttle
-            .set_reclaiming(slices > 0 && reclaimed.is_ok());
+        let reclaimed =
+            reclaim(engine, &mut waves, &mark).and_then(|()| reclaim_dropped(engine, partitions, &mut slices, &mark));
+        engine.throttle.set_reclaiming(slices > 0 && reclaimed.is_ok());
         if let Err(error) = reclaimed
             && std::mem::replace(&mut logged, error.to_string()) != logged
         {
@@ -58,18 +56,12 @@ fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
 }
 
 /// Compacts the ranges of dropped slices, once their number is the same as at the last call.
-fn reclaim_dropped(
-    engine: &Engine,
-    partitions: u32,
-    seen: &mut usize,
-    mark: &Path,
-) -> io::Result<()> {
+fn reclaim_dropped(engine: &Engine, partitions: u32, seen: &mut usize, mark: &Path) -> io::Result<()> {
     let mut slices = dropped::list(engine.path())?;
     if std::mem::replace(seen, slices.len()) != slices.len() || slices.is_empty() {
         return Ok(());
     }
-    let slice_bytes =
-        engine.property(LIVE_SST_FILES_SIZE).sum::<u64>() / u64::from(partitions.max(1));
+    let slice_bytes = engine.property(LIVE_SST_FILES_SIZE).sum::<u64>() / u64::from(partitions.max(1));
     let ranges = dropped::ranges(slices.keys().copied(), slice_bytes);
     let compact = |(from, until): &(Bytes, Bytes)| {
         let mut files = slices.extract_if(.., |slice, _| StoredKey::range_of(*slice).0 < *until);
@@ -105,12 +97,7 @@ fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
             mark.display()
         ))
     };
-    let back_off = || {
-        fs::write(
-            mark,
-            "Remove this file to allow the next compaction within a day.\n",
-        )
-    };
+    let back_off = || fs::write(mark, "Remove this file to allow the next compaction within a day.\n");
     let is_recent = |began: SystemTime| began.elapsed().is_ok_and(|age| age < BACKOFF);
     match fs::metadata(mark) {
         Ok(last) if last.len() > 0 && last.modified().is_ok_and(is_recent) => {
@@ -179,10 +166,7 @@ mod tests {
 
     #[test]
     fn steady_removals_are_compacted_after_an_hour() {
-        assert_eq!(
-            first_end(1000, &Vec::from_iter((1..400).map(|count| 200 * count))),
-            Some(360)
-        );
+        assert_eq!(first_end(1000, &Vec::from_iter((1..400).map(|count| 200 * count))), Some(360));
     }
 
     #[test]

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::node::{ClusterId, NodeId, ShardId, StoreId};
 use cartwheel::store::{
-    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReadPriority,
-    ReplicaStore, Sinks, StoreError, StoreStats, Submission, Table, Ticket,
+    CommitStats, Committer, CompletionSink, DiskUsage, Family, Identity, Peek, Range, ReadPriority, ReplicaStore,
+    Sinks, StoreError, StoreStats, Submission, Table, Ticket,
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
@@ -77,20 +77,12 @@ impl RocksStore {
     /// Opens the store of a node, or creates one in an empty directory.
     pub fn open(options: OpenOptions) -> Result<Self, OpenError> {
         Library::in_use().check()?;
-        let wanted = Identity {
-            store: options.new_store_id,
-            node: options.node,
-            cluster: options.cluster,
-        };
+        let wanted = Identity { store: options.new_store_id, node: options.node, cluster: options.cluster };
         let path = options.path;
         format::check(&path)?;
         let lock = directory::take(&path)?;
-        let disk = ingestion::remove_staged(&path)
-            .and_then(|()| DiskWatch::open(&path, options.reserve_bytes));
-        let disk = disk.map_err(|source| OpenError::Io {
-            path: path.clone(),
-            source,
-        })?;
+        let disk = ingestion::remove_staged(&path).and_then(|()| DiskWatch::open(&path, options.reserve_bytes));
+        let disk = disk.map_err(|source| OpenError::Io { path: path.clone(), source })?;
         let resources = Resources {
             preallocates: !disk.is_full(),
             block_cache_bytes: options.block_cache_bytes,
@@ -105,16 +97,9 @@ impl RocksStore {
         let identity = creation::identity(&engine, &path, wanted, &options.settings)?;
         format::record(&path)?;
         let partitions = options.settings.partitions;
-        let noted = if engine.has_lost() {
-            loss::note(&engine, partitions)
-        } else {
-            Ok(())
-        };
+        let noted = if engine.has_lost() { loss::note(&engine, partitions) } else { Ok(()) };
         let recovered = noted.and_then(|()| loss::recover_ingestions(&engine, partitions));
-        recovered.map_err(|source| OpenError::Failed {
-            path: path.clone(),
-            source,
-        })?;
+        recovered.map_err(|source| OpenError::Failed { path: path.clone(), source })?;
         Self::start(engine, limits, identity, partitions, Arc::new(disk))
             .map_err(|source| OpenError::Io { path, source })
     }
@@ -165,11 +150,8 @@ impl RocksStore {
         let mut threads = vec![spawn("commit", || committing.run())?];
         let asked = Arc::new(Mutex::new(asked));
         for _ in 0..READERS {
-            let reader = Reader {
-                engine: Arc::clone(&engine),
-                health: Arc::clone(&health),
-                requests: Arc::clone(&asked),
-            };
+            let reader =
+                Reader { engine: Arc::clone(&engine), health: Arc::clone(&health), requests: Arc::clone(&asked) };
             threads.push(spawn("reader", || reader.run())?);
         }
         let (staging, stage_tables) = Staging::new(Arc::clone(&engine), limits);
@@ -178,17 +160,10 @@ impl RocksStore {
         let reclaiming = spawn("reclaim", move || reclaim::run(&own, partitions, &closed))?;
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
-        let ((throttles, ended), own, watch) =
-            (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
-        let throttling = spawn("throttle", move || {
-            compaction_urgency::watch(&own, &watch, &ended)
-        })?;
+        let ((throttles, ended), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
+        let throttling = spawn("throttle", move || compaction_urgency::watch(&own, &watch, &ended))?;
         Ok(Self {
-            background: Mutex::new(vec![
-                (open, reclaiming),
-                (watches, watching),
-                (throttles, throttling),
-            ]),
+            background: Mutex::new(vec![(open, reclaiming), (watches, watching), (throttles, throttling)]),
             disk,
             engine,
             health,
@@ -265,10 +240,7 @@ impl ReplicaStore for RocksStore {
     }
 
     fn stats(&self) -> StoreStats {
-        let commits = *self
-            .commit_stats
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let commits = *self.commit_stats.lock().unwrap_or_else(PoisonError::into_inner);
         crate::stats::of(&self.engine, commits)
     }
 
@@ -280,13 +252,7 @@ impl ReplicaStore for RocksStore {
         Some(self.disk.usage())
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+    fn scan(&self, family: Family, from: &[u8], until: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.health.check()?;
         self.engine.scan(family, from, until, limit)
     }

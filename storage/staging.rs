@@ -47,10 +47,7 @@ impl Staging {
     /// Returns the queue, and the work of its thread.
     pub(crate) fn new(engine: Arc<Engine>, limits: Limits) -> (Self, impl FnOnce() + Send) {
         let (requests, queued) = sync_channel(STAGING_QUEUE_MAX);
-        let staging = Self {
-            requests,
-            logged_bytes: AtomicUsize::new(0),
-        };
+        let staging = Self { requests, logged_bytes: AtomicUsize::new(0) };
         (staging, move || run(&engine, limits, &queued))
     }
 
@@ -123,7 +120,5 @@ fn stage(engine: &Engine, table: &mut Table, number: u64, compression: &mut Tabl
 /// Whether a memtable has a record within the table's bounds, which keeps RocksDB from ingesting the table.
 fn is_in_memtable(engine: &Engine, table: &Table) -> bool {
     let bounds = table.records.first().zip(table.records.last());
-    bounds.is_some_and(|((first, _), (last, _))| {
-        engine.has_unflushed(first.as_bytes(), &successor(last.as_bytes()))
-    })
+    bounds.is_some_and(|((first, _), (last, _))| engine.has_unflushed(first.as_bytes(), &successor(last.as_bytes())))
 }

@@ -2,9 +2,8 @@
 
 use cartwheel::store::{CommitStats, StoreStats};
 use rocksdb::properties::{
-    ACTUAL_DELAYED_WRITE_RATE, BLOCK_CACHE_USAGE, ESTIMATE_PENDING_COMPACTION_BYTES,
-    ESTIMATE_TABLE_READERS_MEM, IS_WRITE_STOPPED, PropName, SIZE_ALL_MEM_TABLES,
-    num_files_at_level,
+    ACTUAL_DELAYED_WRITE_RATE, BLOCK_CACHE_USAGE, ESTIMATE_PENDING_COMPACTION_BYTES, ESTIMATE_TABLE_READERS_MEM,
+    IS_WRITE_STOPPED, PropName, SIZE_ALL_MEM_TABLES, num_files_at_level,
 };
 
 use crate::engine::Engine;

@@ -16,23 +16,13 @@ pub(crate) struct TableLimits {
 impl TableLimits {
     /// RocksDB's default trigger of four compacts the same records twice as often, which adds an eighth to the time per
     /// record written. Reads skip these tables by their Bloom filters. A restart adds up to sixteen small tables.
-    pub(crate) const NORMAL: Self = Self {
-        due: 8,
-        full: 24,
-        slowing: 32,
-        stopping: 48,
-    };
+    pub(crate) const NORMAL: Self = Self { due: 8, full: 24, slowing: 32, stopping: 48 };
 
     /// A compaction opens all tables of level 0 at once, so a low limit of open files lowers the raised limits.
     pub(crate) fn raised(open_tables_max: Option<u32>) -> Self {
         let open_tables = open_tables_max.unwrap_or(u32::MAX);
         let step = u64::from(open_tables / 12).clamp(5, 32);
-        Self {
-            due: 3 * step,
-            full: 9 * step,
-            slowing: 10 * step,
-            stopping: 11 * step,
-        }
+        Self { due: 3 * step, full: 9 * step, slowing: 10 * step, stopping: 11 * step }
     }
 }
 

@@ -2,9 +2,8 @@
 
 use cartwheel::store::Family;
 use rocksdb::{
-    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamilyDescriptor, CompactOptions,
-    DBCompressionType, DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions,
-    ReadTier, WriteOptions,
+    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamilyDescriptor, CompactOptions, DBCompressionType,
+    DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions, ReadTier, WriteOptions,
 };
 
 use crate::compaction_throttle::CompactionThrottle;
@@ -144,9 +143,7 @@ pub(crate) fn families(
         let mut options = family_options(memtable_bytes, &cache);
         match family {
             // A delivered hint or a removed index entry leaves a RocksDB tombstone, which slows scans until a compaction drops it.
-            Family::Hints | Family::Index => {
-                options.add_compact_on_deletion_collector_factory(128, 64, 0.5)
-            }
+            Family::Hints | Family::Index => options.add_compact_on_deletion_collector_factory(128, 64, 0.5),
             Family::Trees => tune_for_leaves(&mut options, &cache),
             Family::Objects => {
                 divide_memtable(&mut options, memtable_bytes);

@@ -121,11 +121,7 @@ impl Bucket {
     /// Whether two buckets are equal except for their ids.
     pub fn is_policy_of(&self, other: &Self) -> bool {
         let id = self.id;
-        *self
-            == Self {
-                id,
-                ..other.clone()
-            }
+        *self == Self { id, ..other.clone() }
     }
 
     /// Checks a policy against the limits and the number of members. A small cluster is assumed to grow.
@@ -139,16 +135,10 @@ impl Bucket {
         }
         self.check_quorum()?;
         if self.value_type != ValueType::Bytes && self.conflict != ConflictRule::Siblings {
-            return Err(BucketError::Conflict {
-                value_type: self.value_type,
-            });
+            return Err(BucketError::Conflict { value_type: self.value_type });
         }
         check_range("key_len_max", self.key_len_max, limits::KEY_LEN_CEILING)?;
-        check_range(
-            "value_len_max",
-            self.value_len_max,
-            limits::VALUE_LEN_CEILING,
-        )?;
+        check_range("value_len_max", self.value_len_max, limits::VALUE_LEN_CEILING)?;
         check_range("siblings_max", self.siblings_max, limits::SIBLINGS_CEILING)
     }
 
@@ -193,11 +183,7 @@ impl Bucket {
         let pick = |name: &str, asked: u8, own: u8| match asked {
             0 => Ok(own),
             wanted if wanted <= n => Ok(wanted),
-            wanted => Err(RequestError::BadQuorum {
-                name: name.to_owned(),
-                wanted,
-                n,
-            }),
+            wanted => Err(RequestError::BadQuorum { name: name.to_owned(), wanted, n }),
         };
         let pick_kind = |name: &str, asked: QuorumKind, own: QuorumKind| match asked.resolved(n) {
             QuorumKind::Count(0) => Ok(own),
@@ -241,9 +227,7 @@ fn check_range(name: &'static str, value: u32, limit: u32) -> Result<(), BucketE
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
     /// The name is empty, too long, `.` or `..`, or has invalid characters.
-    #[error(
-        "invalid bucket name {name:?}: use 1 to 64 letters, digits, '-', '_' or '.', and not \".\" or \"..\""
-    )]
+    #[error("invalid bucket name {name:?}: use 1 to 64 letters, digits, '-', '_' or '.', and not \".\" or \"..\"")]
     Name { name: String },
     /// The replication factor is zero, or too large for the cluster.
     #[error("n = {n} is outside 1 to {most}: the number of members, or 3 if there are fewer")]
@@ -254,21 +238,11 @@ pub enum BucketError {
     },
     /// A consistency level is over n, or is zero where zero is invalid.
     #[error("{name} = {wanted} does not fit n = {n}")]
-    Quorum {
-        name: &'static str,
-        wanted: u8,
-        n: u8,
-    },
+    Quorum { name: &'static str, wanted: u8, n: u8 },
     /// A set or a counter merges by itself, and has no other conflict rule.
-    #[error(
-        "a bucket of type {value_type} merges concurrent writes by itself: leave conflict at siblings"
-    )]
+    #[error("a bucket of type {value_type} merges concurrent writes by itself: leave conflict at siblings")]
     Conflict { value_type: ValueType },
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
-    Limit {
-        name: &'static str,
-        value: u32,
-        limit: u32,
-    },
+    Limit { name: &'static str, value: u32, limit: u32 },
 }

@@ -313,10 +313,7 @@ impl PlantedBug {
         ("count-zones-together", Self::CountZonesTogether),
         ("stand-in-without-a-hint", Self::StandInWithoutAHint),
         ("remove-any-hint", Self::RemoveAnyHint),
-        (
-            "keep-the-origin-of-a-released",
-            Self::KeepTheOriginOfAReleased,
-        ),
+        ("keep-the-origin-of-a-released", Self::KeepTheOriginOfAReleased),
         ("drop-a-tombstone", Self::DropATombstone),
         ("forget-hints-at-a-restart", Self::ForgetHintsAtARestart),
         ("never-forgive", Self::NeverForgive),
@@ -339,10 +336,7 @@ impl PlantedBug {
         ("write-to-the-new-alone", Self::WriteToTheNewAlone),
         ("count-the-late", Self::CountTheLate),
         ("commit-twice", Self::CommitTwice),
-        (
-            "keep-the-clock-of-a-released",
-            Self::KeepTheClockOfAReleased,
-        ),
+        ("keep-the-clock-of-a-released", Self::KeepTheClockOfAReleased),
         ("take-the-held-back-for-gone", Self::TakeTheHeldBackForGone),
         ("admit-the-lost", Self::AdmitTheLost),
         ("count-the-lost", Self::CountTheLost),
@@ -370,18 +364,12 @@ impl PlantedBug {
         ("ignore-a-full-disk", Self::IgnoreAFullDisk),
         ("stamp-on-arrival", Self::StampOnArrival),
         ("trust-a-lone-clock", Self::TrustALoneClock),
-        (
-            "acknowledge-an-outranked-put",
-            Self::AcknowledgeAnOutrankedPut,
-        ),
+        ("acknowledge-an-outranked-put", Self::AcknowledgeAnOutrankedPut),
         ("outlive-the-layout", Self::OutliveTheLayout),
         ("ingest-over-newer-writes", Self::IngestOverNewerWrites),
         ("drop-before-the-proof", Self::DropBeforeTheProof),
         ("take-in-a-deleted-bucket", Self::TakeInADeletedBucket),
-        (
-            "take-in-a-write-before-truncation",
-            Self::TakeInAWriteBeforeTruncation,
-        ),
+        ("take-in-a-write-before-truncation", Self::TakeInAWriteBeforeTruncation),
         ("expire-concurrent-writes", Self::ExpireConcurrentWrites),
         ("index-outside-the-batch", Self::IndexOutsideTheBatch),
         ("decide-anywhere", Self::DecideAnywhere),
@@ -460,9 +448,7 @@ mod switched {
 }
 
 #[cfg(feature = "failpoints")]
-pub use switched::{
-    allow_users_without_tls, allows_users_without_tls, repairs_reads, switch_read_repair,
-};
+pub use switched::{allow_users_without_tls, allows_users_without_tls, repairs_reads, switch_read_repair};
 
 /// Users always need TLS in a build without the feature.
 #[cfg(not(feature = "failpoints"))]

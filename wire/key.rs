@@ -95,11 +95,8 @@ mod tests {
     /// Published vectors: a change here would move every record of every cluster.
     #[test]
     fn published_vectors_of_the_key_hash() {
-        let vectors: [(u32, &[u8], u64); 3] = [
-            (0, b"", VECTOR_EMPTY),
-            (0, b"cart:1001", VECTOR_CART),
-            (7, b"cart:1001", VECTOR_OTHER_BUCKET),
-        ];
+        let vectors: [(u32, &[u8], u64); 3] =
+            [(0, b"", VECTOR_EMPTY), (0, b"cart:1001", VECTOR_CART), (7, b"cart:1001", VECTOR_OTHER_BUCKET)];
         for (bucket, key, expected) in vectors {
             assert_eq!(KeyHash::of(BucketId(bucket), key).0, expected, "{key:?}");
         }
@@ -111,13 +108,7 @@ mod tests {
 
     #[test]
     fn one_piece_and_many_give_the_same_hash() {
-        for len in [
-            0,
-            1,
-            SHORT_LEN - BUCKET_LEN,
-            SHORT_LEN - BUCKET_LEN + 1,
-            1024,
-        ] {
+        for len in [0, 1, SHORT_LEN - BUCKET_LEN, SHORT_LEN - BUCKET_LEN + 1, 1024] {
             let key = vec![7; len];
             let (bucket, key) = (BucketId(5), &key);
             assert_eq!(KeyHash::of(bucket, key), KeyHash::of_pieces(bucket, key));

@@ -56,9 +56,6 @@ mod tests {
 
     #[test]
     fn the_time_since_a_later_moment_is_zero() {
-        assert_eq!(
-            Moment::from_micros(5).since(Moment::from_micros(9)),
-            Duration::ZERO
-        );
+        assert_eq!(Moment::from_micros(5).since(Moment::from_micros(9)), Duration::ZERO);
     }
 }

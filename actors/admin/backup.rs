@@ -4,9 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use cartwheel::message::client::BackupEnd;
-use cartwheel::message::client::{
-    MetadataExport, RecordMerge, RequestError, RestoreBegin, RestoreEnd,
-};
+use cartwheel::message::client::{MetadataExport, RecordMerge, RequestError, RestoreBegin, RestoreEnd};
 use cartwheel::node::OperationId;
 use cartwheel::replica::{Action, Command};
 use cartwheel::store::Durability;
@@ -24,28 +22,17 @@ impl BackupAdmin {
         let ring = self.0.layouts.ring.clone();
         router.route(move |_: MetadataExport| ready(Ok(ring.current().export_metadata())));
         let own = self.clone();
-        router.route_command(move |begin, envelope| {
-            Self(own.0.on_behalf_of(&envelope)).begin(begin, envelope.wait)
-        });
+        router.route_command(move |begin, envelope| Self(own.0.on_behalf_of(&envelope)).begin(begin, envelope.wait));
         let own = self.clone();
-        router.route_command(move |end, envelope| {
-            Self(own.0.on_behalf_of(&envelope)).end(end, envelope.wait)
-        });
+        router.route_command(move |end, envelope| Self(own.0.on_behalf_of(&envelope)).end(end, envelope.wait));
         let own = self.clone();
-        router.route_command(move |BackupEnd {}, envelope| {
-            Self(own.0.on_behalf_of(&envelope)).record(envelope.wait)
-        });
+        router.route_command(move |BackupEnd {}, envelope| Self(own.0.on_behalf_of(&envelope)).record(envelope.wait));
         router.route(move |merge| self.clone().merge(merge));
     }
 
     async fn record(self, wait: Duration) -> Result<(), RequestError> {
-        let (command, now) = (
-            self.0.command_id(0, false),
-            self.0.layouts.cluster_clock.now(),
-        );
-        let revised = self.0.revise(wait, |ring| {
-            ring.with_command(command, || Ok(Some(ring.with_backup(now))))
-        });
+        let (command, now) = (self.0.command_id(0, false), self.0.layouts.cluster_clock.now());
+        let revised = self.0.revise(wait, |ring| ring.with_command(command, || Ok(Some(ring.with_backup(now)))));
         revised.await.map(drop)
     }
 
@@ -57,9 +44,7 @@ impl BackupAdmin {
 
     async fn end(self, end: RestoreEnd, wait: Duration) -> Result<(), RequestError> {
         self.0.refresh("restores").await?;
-        let revised = self
-            .0
-            .revise(wait, |ring| Ok(ring.without_restore(&end.backup)));
+        let revised = self.0.revise(wait, |ring| Ok(ring.without_restore(&end.backup)));
         revised.await.map(drop)
     }
 

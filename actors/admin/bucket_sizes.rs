@@ -18,14 +18,11 @@ const READ_BYTES_MAX: usize = 64 * 1024;
 impl ListAdmin {
     pub(super) async fn sizes(self) -> Result<Vec<BucketSize>, RequestError> {
         let (ring, mut leaves) = (self.ring.current(), BTreeMap::new());
-        for slice in ring
-            .slices()
-            .filter(|slice| ring.placement(*slice).readers().contains(&self.node))
-        {
+        for slice in ring.slices().filter(|slice| ring.placement(*slice).readers().contains(&self.node)) {
             leaves.insert(slice, self.shards.read_buckets(slice).await);
         }
-        let reads = (READS_MAX / ring.buckets().count().max(1))
-            .clamp(*READS_PER_BUCKET.start(), *READS_PER_BUCKET.end());
+        let reads =
+            (READS_MAX / ring.buckets().count().max(1)).clamp(*READS_PER_BUCKET.start(), *READS_PER_BUCKET.end());
         let mut sizes = Vec::new();
         for bucket in ring.buckets() {
             sizes.push(self.size_of(&ring, bucket, &leaves, reads).await?);
@@ -52,24 +49,10 @@ impl ListAdmin {
                 bytes_max: READ_BYTES_MAX,
                 is_reversed: false,
             };
-            sample.add(
-                bucket.id,
-                (&from, count),
-                &self.reader.read(range).await?,
-                bits,
-                self.cluster_clock.now(),
-            );
+            sample.add(bucket.id, (&from, count), &self.reader.read(range).await?, bits, self.cluster_clock.now());
         }
-        let marked = slices()
-            .flat_map(|(_, buckets)| buckets)
-            .filter(|own| **own & bucket.id.bit() != 0)
-            .count();
-        let (keys, bytes) =
-            sample.scaled_to((marked << bits) as f64 / slices().count().max(1) as f64);
-        Ok(BucketSize {
-            name: bucket.name.clone(),
-            keys,
-            bytes,
-        })
+        let marked = slices().flat_map(|(_, buckets)| buckets).filter(|own| **own & bucket.id.bit() != 0).count();
+        let (keys, bytes) = sample.scaled_to((marked << bits) as f64 / slices().count().max(1) as f64);
+        Ok(BucketSize { name: bucket.name.clone(), keys, bytes })
     }
 }

@@ -14,11 +14,7 @@ use crate::cluster::{Follow, VOTE_TIMEOUT};
 
 impl MetadataAdmin {
     /// The old members vote that the change is never confirmed, and then choose the epoch that undoes it.
-    pub(super) async fn cancel(
-        self,
-        command: CommandId,
-        wait: Duration,
-    ) -> Result<ClusterDescription, RequestError> {
+    pub(super) async fn cancel(self, command: CommandId, wait: Duration) -> Result<ClusterDescription, RequestError> {
         let layouts = &self.layouts;
         layouts.authorize_afresh().await?;
         layouts.exchange_members().await?;
@@ -33,15 +29,10 @@ impl MetadataAdmin {
         if failpoints::is_planted(PlantedBug::CancelOutsidePaxos)
             && let Some(next) = ring.cancellation(epoch)?
         {
-            let _ = layouts
-                .ring_actor
-                .send(Follow(ring.layout().state().next(next)))
-                .await;
+            let _ = layouts.ring_actor.send(Follow(ring.layout().state().next(next))).await;
         }
         let ring = self
-            .decide(self.deadlines(wait), |ring| {
-                ring.with_command(command, || Ok(ring.cancellation(epoch)?))
-            })
+            .decide(self.deadlines(wait), |ring| ring.with_command(command, || Ok(ring.cancellation(epoch)?)))
             .await?;
         let unstaged = ring.unstaged(layouts.members.current().list());
         let added = layouts.members.add(unstaged).await;
@@ -52,11 +43,7 @@ impl MetadataAdmin {
     async fn vote_to_cancel(&self, ring: &Ring) -> Result<(), CancelError> {
         let (layouts, epoch) = (&self.layouts, ring.layout().view().epoch);
         let voters = ring.change_voters(|node| layouts.members.current().list().is_lost(node));
-        let ask = |node: &_| {
-            layouts
-                .peers
-                .call_within(*node, CancelVote { epoch }, VOTE_TIMEOUT)
-        };
+        let ask = |node: &_| layouts.peers.call_within(*node, CancelVote { epoch }, VOTE_TIMEOUT);
         let mut votes: FuturesUnordered<_> = voters.iter().map(ask).collect();
         let (mut cancelled, mut confirmed) = (0, 0);
         while 2 * cancelled <= voters.len()

@@ -45,10 +45,7 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 impl LayoutAdmin {
     /// Commits the next layout: with the staged changes, or without permanently lost members.
     pub(super) async fn commit(self, commit: LayoutCommit) -> Result<PlannedLayout, RequestError> {
-        let LayoutCommit {
-            without: lost,
-            force,
-        } = commit;
+        let LayoutCommit { without: lost, force } = commit;
         let (ring, next) = match lost.is_empty() {
             true => self.plan().await?,
             false => self.plan_without(&lost).await?,
@@ -73,12 +70,7 @@ impl LayoutAdmin {
 
     /// Runs Paxos, then adopts and returns the chosen epoch, which may differ from `next`. `timeout` applies to each
     /// vote.
-    pub(super) async fn agree(
-        &self,
-        ring: &Ring,
-        next: &Epoch,
-        timeout: Duration,
-    ) -> Result<Epoch, RequestError> {
+    pub(super) async fn agree(&self, ring: &Ring, next: &Epoch, timeout: Duration) -> Result<Epoch, RequestError> {
         let epoch = match ring.may_propose(self.node, next) {
             true => self.clone().propose(next.clone(), timeout).await?,
             false => self.propose_through_a_member(ring, next).await?,
@@ -114,20 +106,11 @@ impl LayoutAdmin {
     }
 
     /// Proposes `next` from this node, then adopts and returns the chosen epoch.
-    pub(super) async fn propose(
-        self,
-        next: Epoch,
-        timeout: Duration,
-    ) -> Result<Epoch, RequestError> {
+    pub(super) async fn propose(self, next: Epoch, timeout: Duration) -> Result<Epoch, RequestError> {
         let ring = self.ring.current();
         ring.check_next(&next)?;
         let voters = ring.voters(&next, self.members.current().list());
-        let proposer = Proposer {
-            node: self.node,
-            peers: &self.peers,
-            entropy: self.entropy.fork(),
-            timeout,
-        };
+        let proposer = Proposer { node: self.node, peers: &self.peers, entropy: self.entropy.fork(), timeout };
         let (epoch, ballot) = proposer.propose(next, &voters).await?;
         let chosen = FollowChosen(ring.layout().state().next(epoch.clone()), ballot);
         flatten(self.node, self.ring_actor.send(chosen).await)?;
@@ -135,27 +118,16 @@ impl LayoutAdmin {
     }
 
     /// Asks a member to propose `next`. Only a voter knows whether a unanimous vote has superseded an earlier choice.
-    async fn propose_through_a_member(
-        &self,
-        ring: &Ring,
-        next: &Epoch,
-    ) -> Result<Epoch, RequestError> {
+    async fn propose_through_a_member(&self, ring: &Ring, next: &Epoch) -> Result<Epoch, RequestError> {
         let gossip = self.members.current();
         let members = ring.layout().state().epoch.members.iter();
-        let new = next
-            .members
-            .iter()
-            .filter(|new| !ring.is_in_epoch(new.node));
-        let members = members
-            .chain(new)
-            .filter(|member| ring.may_propose(member.node, next));
+        let new = next.members.iter().filter(|new| !ring.is_in_epoch(new.node));
+        let members = members.chain(new).filter(|member| ring.may_propose(member.node, next));
         let is_lost = |node| next.lineage.has_lost(node) || gossip.list().is_lost(node);
         for member in members.filter(|member| !is_lost(member.node)) {
             let epoch = next.clone();
             let proposed = LayoutPropose { epoch };
-            let proposed = self
-                .peers
-                .call_within(member.node, proposed, PROPOSAL_TIMEOUT);
+            let proposed = self.peers.call_within(member.node, proposed, PROPOSAL_TIMEOUT);
             match proposed.await {
                 Ok(epoch) => return Ok(epoch),
                 Err(CallError::Refused(error)) => return Err(error),

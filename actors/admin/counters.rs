@@ -36,8 +36,6 @@ impl StatusAdmin {
         let mut restarts: BTreeMap<_, _> = self.supervision.restarts_by_actor();
         restarts.extend(self.extensions.iter().map(Inspection::restarts));
         let named = restarts.into_iter();
-        named
-            .map(|(actor, count)| (actor.to_owned(), count))
-            .collect()
+        named.map(|(actor, count)| (actor.to_owned(), count)).collect()
     }
 }

@@ -8,16 +8,12 @@ use cartwheel::auth::Authority;
 use cartwheel::auth::Principal;
 use cartwheel::cluster::Reports;
 use cartwheel::layout::Epoch;
-use cartwheel::membership::{
-    Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced,
-};
+use cartwheel::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
 use cartwheel::message::client::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, MemberChange, PlannedLayout, RequestError, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange,
+    PlannedLayout, RequestError, StagedChange,
 };
-use cartwheel::message::layout::{
-    LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery,
-};
+use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::ReplicaStore;
@@ -65,9 +61,7 @@ impl LayoutAdmin {
         router.route(move |_: Cluster| ready(Ok(admin.describe())));
         let admin = self.clone();
         router.route_command(move |change, envelope| {
-            admin
-                .on_behalf_of(&envelope)
-                .change_or_remove(change, envelope.wait)
+            admin.on_behalf_of(&envelope).change_or_remove(change, envelope.wait)
         });
         let admin = self.clone();
         router.route(move |LayoutPlan { force }| admin.clone().describe_plan(force));
@@ -75,14 +69,10 @@ impl LayoutAdmin {
         let admin = self.clone();
         router.route(move |_: ReadinessQuery| ready(Ok(admin.readiness())));
         let admin = self.clone();
-        router.route_command(move |commit: LayoutCommit, envelope| {
-            admin.on_behalf_of(&envelope).commit(commit)
-        });
+        router.route_command(move |commit: LayoutCommit, envelope| admin.on_behalf_of(&envelope).commit(commit));
         let admin = self.clone();
         router.route_command(move |LayoutStage { change }, envelope| {
-            admin
-                .on_behalf_of(&envelope)
-                .stage_or_remove(change, envelope.wait)
+            admin.on_behalf_of(&envelope).stage_or_remove(change, envelope.wait)
         });
         let admin = self.clone();
         router.route_within(move |command: LayoutRemove, wait| admin.clone().remove(command, wait));
@@ -105,31 +95,20 @@ impl LayoutAdmin {
     }
 
     pub(super) fn on_behalf_of(&self, envelope: &Envelope) -> Self {
-        Self {
-            authority: envelope.authority.clone(),
-            ..self.clone()
-        }
+        Self { authority: envelope.authority.clone(), ..self.clone() }
     }
 
     /// Authorizes the command against the metadata that it is committed on. This node may have had older users when the
     /// command arrived.
     pub(super) fn authorize(&self, ring: &Ring) -> Result<(), RequestError> {
-        self.authority.iter().try_for_each(
-            |Authority {
-                 principal,
-                 kind,
-                 bucket,
-             }| { ring.users().authorize(principal, *kind, bucket.as_deref()) },
-        )
+        self.authority.iter().try_for_each(|Authority { principal, kind, bucket }| {
+            ring.users().authorize(principal, *kind, bucket.as_deref())
+        })
     }
 
     /// Authorizes a command that takes effect by gossip against the newest users that the members have.
     pub(super) async fn authorize_afresh(&self) -> Result<(), RequestError> {
-        if self
-            .authority
-            .as_ref()
-            .is_some_and(|own| own.principal != Principal::Anonymous)
-        {
+        if self.authority.as_ref().is_some_and(|own| own.principal != Principal::Anonymous) {
             // The recovery from the loss of a majority needs these commands too.
             let _ = self.shards.unknown.buckets.ask.send(AskForBuckets).await;
         }
@@ -167,21 +146,14 @@ impl LayoutAdmin {
     }
 
     /// Stages a change, after validating it against the member lists of all reachable nodes.
-    pub(super) async fn stage(
-        self,
-        change: StagedChange,
-    ) -> Result<ClusterDescription, RequestError> {
+    pub(super) async fn stage(self, change: StagedChange) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
         let rebuilding = match change {
-            StagedChange::Replace {
-                old, is_lost: true, ..
-            } => self.rebuilding(old).await,
+            StagedChange::Replace { old, is_lost: true, .. } => self.rebuilding(old).await,
             _ => Vec::new(),
         };
         let taken = match change {
-            StagedChange::Replace { old, is_lost, .. } => {
-                Some((old, is_lost, self.presence(old).await))
-            }
+            StagedChange::Replace { old, is_lost, .. } => Some((old, is_lost, self.presence(old).await)),
             StagedChange::RemoveWithData { node } => Some((node, true, self.presence(node).await)),
             _ => None,
         };
@@ -201,10 +173,7 @@ impl LayoutAdmin {
     }
 
     /// Changes a member's state, after validating the change against the member lists of all reachable nodes.
-    pub(super) async fn change(
-        &self,
-        change: MemberChange,
-    ) -> Result<ClusterDescription, RequestError> {
+    pub(super) async fn change(&self, change: MemberChange) -> Result<ClusterDescription, RequestError> {
         self.exchange_members().await?;
         let presence = self.presence(change.node).await;
         let rebuilding = match change.state {
@@ -238,13 +207,8 @@ impl LayoutAdmin {
             restoring: ring.restoring().cloned(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
-            draining: ring
-                .decommissioned(gossip.list())
-                .map(|own| own.node)
-                .collect(),
-            members: members
-                .map(|member| describe(member, &ring, &gossip, now))
-                .collect(),
+            draining: ring.decommissioned(gossip.list()).map(|own| own.node).collect(),
+            members: members.map(|member| describe(member, &ring, &gossip, now)).collect(),
         }
     }
 }

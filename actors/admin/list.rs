@@ -76,39 +76,19 @@ impl ListAdmin {
         // A rebuilding node may own the slice in a layout that the node does not know yet.
         if self.rebuild.lacks(slice) || self.rebuild.is_rebuilding() && !is_owner {
             let cause = "its store is being rebuilt".to_owned();
-            return Err(RequestError::NotServing {
-                node: self.node,
-                cause,
-            });
+            return Err(RequestError::NotServing { node: self.node, cause });
         }
         let (bucket, excerpt) = (list.bucket, Excerpt::new(list, n));
         let (buckets, range) = (self.shards.read_buckets(slice).await, excerpt.range());
-        let (mut all, mut bytes) = (
-            RangeRead {
-                entries: Vec::new(),
-                whole: true,
-            },
-            0,
-        );
+        let (mut all, mut bytes) = (RangeRead { entries: Vec::new(), whole: true }, 0);
         let runs = runs_of(bucket, slice, &buckets, ring.layout().partition_bits());
         for (from, until, _) in runs.filter(|(_, until, _)| *until > range.from) {
             if all.entries.len() >= range.entries_max || bytes >= range.bytes_max {
                 all.whole = false;
                 break;
             }
-            let run = self
-                .reader
-                .read(Range {
-                    from: from.max(range.from.clone()),
-                    until,
-                    ..range.clone()
-                })
-                .await?;
-            bytes += run
-                .entries
-                .iter()
-                .map(|(_, record)| record.len())
-                .sum::<usize>();
+            let run = self.reader.read(Range { from: from.max(range.from.clone()), until, ..range.clone() }).await?;
+            bytes += run.entries.iter().map(|(_, record)| record.len()).sum::<usize>();
             all.entries.extend(run.entries);
             if !run.whole {
                 all.whole = false;
@@ -123,17 +103,11 @@ impl ListAdmin {
 
     /// The replication factor of a bucket that a peer names.
     pub(super) fn n_of(&self, ring: &Ring, bucket: BucketId) -> Result<u8, RequestError> {
-        ring.bucket_of(bucket)
-            .map(|bucket| bucket.n)
-            .ok_or_else(|| {
-                // The sender knows the bucket, but the request does not name the sender, so ask all peers.
-                self.peers
-                    .nodes()
-                    .for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
-                RequestError::UnknownBucket {
-                    name: format!("id {}", bucket.0),
-                }
-            })
+        ring.bucket_of(bucket).map(|bucket| bucket.n).ok_or_else(|| {
+            // The sender knows the bucket, but the request does not name the sender, so ask all peers.
+            self.peers.nodes().for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
+            RequestError::UnknownBucket { name: format!("id {}", bucket.0) }
+        })
     }
 }
 
@@ -152,10 +126,7 @@ pub async fn list_page(
     loop {
         match listing.step(clock.now()) {
             ListingStep::Done(listed) => {
-                return Ok(Listed {
-                    next: secret.seal_cursor(&listed.next),
-                    ..listed
-                });
+                return Ok(Listed { next: secret.seal_cursor(&listed.next), ..listed });
             }
             ListingStep::Failed(error) => return Err(error),
             ListingStep::Ask(owner, list) => in_flight.push(ask(&peers, owner, list, wait)),

@@ -10,8 +10,7 @@ use cartwheel::layout::Epoch;
 use cartwheel::message::client::BucketEdit;
 use cartwheel::message::client::LayoutCancel;
 use cartwheel::message::client::{
-    BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription,
-    RequestError,
+    BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,
 };
 use cartwheel::message::layout::LayoutPush;
 use cartwheel::ring::Ring;
@@ -52,47 +51,34 @@ impl MetadataAdmin {
         });
         let own = self.clone();
         router.route_command(move |LayoutCancel { request }, envelope| {
-            own.on_behalf_of(&envelope)
-                .cancel(own.command_id(request, envelope.is_repeated), envelope.wait)
+            own.on_behalf_of(&envelope).cancel(own.command_id(request, envelope.is_repeated), envelope.wait)
         });
         let own = self.clone();
         router.route_command(move |change: JobsChange, envelope| {
             let command = own.command_id(change.request, envelope.is_repeated);
-            own.on_behalf_of(&envelope)
-                .change_jobs(change, command, envelope.wait)
+            own.on_behalf_of(&envelope).change_jobs(change, command, envelope.wait)
         });
         let own = self.clone();
         router.route_command(move |change: BucketChange, envelope| {
             let command = own.command_id(change.request, envelope.is_repeated);
-            own.on_behalf_of(&envelope)
-                .change_bucket(change, command, envelope.wait)
+            own.on_behalf_of(&envelope).change_bucket(change, command, envelope.wait)
         });
         router.route_command(move |BucketCreate { bucket, request }, envelope| {
             let command = self.command_id(request, envelope.is_repeated);
-            self.on_behalf_of(&envelope)
-                .create(bucket.resolved(), command, envelope.wait)
+            self.on_behalf_of(&envelope).create(bucket.resolved(), command, envelope.wait)
         });
     }
 
     pub(super) fn on_behalf_of(&self, envelope: &Envelope) -> Self {
-        Self {
-            layouts: self.layouts.on_behalf_of(envelope),
-            source: self.source.clone(),
-        }
+        Self { layouts: self.layouts.on_behalf_of(envelope), source: self.source.clone() }
     }
 
     /// A command without an id gets one too, by which this node finds out that a rival has completed its proposal.
     pub(super) fn command_id(&self, request: u64, is_repeated: bool) -> CommandId {
         if request == 0 || failpoints::is_planted(PlantedBug::ForgetCommandIds) {
-            return CommandId {
-                request: self.layouts.entropy.fork().next_u64(),
-                is_repeated: false,
-            };
+            return CommandId { request: self.layouts.entropy.fork().next_u64(), is_repeated: false };
         }
-        CommandId {
-            request,
-            is_repeated,
-        }
+        CommandId { request, is_repeated }
     }
 
     async fn create(
@@ -105,23 +91,15 @@ impl MetadataAdmin {
             // The bucket may have been deleted since. Without a majority, the proposal fails too.
             let _ = self.source.ask_all().await;
         }
-        let next = |ring: &Ring| {
-            Ok(ring
-                .with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork())?
-                .into_epoch())
-        };
-        let ring = self
-            .revise(wait, |ring| ring.with_command(command, || next(ring)))
-            .await?;
+        let next = |ring: &Ring| Ok(ring.with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork())?.into_epoch());
+        let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
         let bucket = Bucket::clone(ring.bucket(&bucket.name).map_err(|_| deleted_since())?);
         Ok(BucketDescription { bucket })
     }
 
     async fn change_bucket(
         self,
-        BucketChange {
-            name, id, change, ..
-        }: BucketChange,
+        BucketChange { name, id, change, .. }: BucketChange,
         command: CommandId,
         wait: Duration,
     ) -> Result<Vec<BucketDescription>, RequestError> {
@@ -130,9 +108,7 @@ impl MetadataAdmin {
             let id = id.map_or_else(|| ring.bucket(&name).map(|bucket| bucket.id), Ok)?;
             ring.with_changed_bucket(&name, id, change, &mut *self.layouts.entropy.fork())
         };
-        let ring = self
-            .revise(wait, |ring| ring.with_command(command, || next(ring)))
-            .await?;
+        let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
         if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {
             return Err(deleted_since());
         }
@@ -146,10 +122,7 @@ impl MetadataAdmin {
         wait: Duration,
     ) -> Result<JobsDescription, RequestError> {
         self.refresh("job settings").await?;
-        self.revise(wait, |ring| {
-            ring.with_command(command, || Ok(ring.with_jobs(change)))
-        })
-        .await?;
+        self.revise(wait, |ring| ring.with_command(command, || Ok(ring.with_jobs(change)))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)
     }
@@ -157,11 +130,13 @@ impl MetadataAdmin {
     /// Fetches the newest layout: an outdated layout could make a change of `subject` look already applied.
     pub(super) async fn refresh(&self, subject: &str) -> Result<(), RequestError> {
         self.source.ask_all().await.map_err(|error| match error {
-        RequestError::OwnersDown { required, up, owners } => RequestError::LayoutRefused {
-            cause: format!("{subject} need a majority of {required} members, and {up} of {owners} are up: start more members"),
-        },
-        error => error,
-    })
+            RequestError::OwnersDown { required, up, owners } => RequestError::LayoutRefused {
+                cause: format!(
+                    "{subject} need a majority of {required} members, and {up} of {owners} are up: start more members"
+                ),
+            },
+            error => error,
+        })
     }
 
     /// Proposes the layouts that `next` returns, until `next` returns `None` and a majority has saved the current
@@ -197,8 +172,7 @@ impl MetadataAdmin {
                 Ok(_) => {}
                 // A member may refuse this attempt because an earlier attempt was chosen.
                 Err(RequestError::LayoutRefused { cause }) => {
-                    self.pause_or_fail(RequestError::LayoutUndecided { cause }, deadlines)
-                        .await?;
+                    self.pause_or_fail(RequestError::LayoutUndecided { cause }, deadlines).await?;
                 }
                 Err(error) => self.pause_or_fail(error, deadlines).await?,
             }
@@ -207,28 +181,17 @@ impl MetadataAdmin {
 
     /// Both are short, so that the client gets an error before its own timeout.
     pub(super) fn deadlines(&self, wait: Duration) -> Deadlines {
-        Deadlines {
-            last_attempt: self.layouts.clock.now().after(wait / 2),
-            vote: VOTE_TIMEOUT.min(wait * 3 / 5),
-        }
+        Deadlines { last_attempt: self.layouts.clock.now().after(wait / 2), vote: VOTE_TIMEOUT.min(wait * 3 / 5) }
     }
 
     /// Prepares another attempt: only nodes with the same revision can vote together.
-    async fn pause_or_fail(
-        &self,
-        error: RequestError,
-        deadlines: Deadlines,
-    ) -> Result<(), RequestError> {
+    async fn pause_or_fail(&self, error: RequestError, deadlines: Deadlines) -> Result<(), RequestError> {
         if self.layouts.clock.now() >= deadlines.last_attempt {
             return Err(error);
         }
         let ring = self.layouts.ring.current();
         let exchange = join(self.source.ask_all(), self.tell_all(&ring));
-        let _ = join(
-            tokio::time::timeout(PUSH_TIMEOUT, exchange),
-            tokio::time::sleep(PAUSE),
-        )
-        .await;
+        let _ = join(tokio::time::timeout(PUSH_TIMEOUT, exchange), tokio::time::sleep(PAUSE)).await;
         Ok(())
     }
 
@@ -248,14 +211,11 @@ impl MetadataAdmin {
 
 /// The error of a command that was applied, and so must not look refused, but has no bucket to reply with.
 fn deleted_since() -> RequestError {
-    let cause =
-        "another command has deleted the bucket meanwhile: see `cartwheel bucket list`".to_owned();
+    let cause = "another command has deleted the bucket meanwhile: see `cartwheel bucket list`".to_owned();
     RequestError::LayoutUndecided { cause }
 }
 
 fn list(ring: &Ring) -> Vec<BucketDescription> {
-    let describe = |bucket: &Arc<Bucket>| BucketDescription {
-        bucket: Bucket::clone(bucket),
-    };
+    let describe = |bucket: &Arc<Bucket>| BucketDescription { bucket: Bucket::clone(bucket) };
     ring.buckets().map(describe).collect()
 }

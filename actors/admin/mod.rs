@@ -33,9 +33,6 @@ use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 
 /// Flattens the reply of a local actor. A message lost in the actor's restart becomes an error.
-fn flatten<T>(
-    node: NodeId,
-    sent: Result<Result<T, RequestError>, MailboxError>,
-) -> Result<T, RequestError> {
+fn flatten<T>(node: NodeId, sent: Result<Result<T, RequestError>, MailboxError>) -> Result<T, RequestError> {
     sent.unwrap_or(Err(RequestError::Restarted { node }))
 }

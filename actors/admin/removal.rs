@@ -33,9 +33,7 @@ impl LayoutAdmin {
         self.authorize_afresh().await?;
         let (node, removal) = match change {
             StagedChange::RemoveWithData { node } => (node, Removal::WithData),
-            StagedChange::Replace { old, new, is_lost } if is_lost => {
-                (old, Removal::Replace { new })
-            }
+            StagedChange::Replace { old, new, is_lost } if is_lost => (old, Removal::Replace { new }),
             change => return self.stage(change).await,
         };
         self.forward(node, removal, wait).await
@@ -44,11 +42,7 @@ impl LayoutAdmin {
     /// Forwards a removal to the one member that checks all removals.
     async fn forward(self, node: NodeId, removal: Removal, wait: Duration) -> Reply {
         let (checker, sent) = (self.checker(node), self.cluster_clock.now());
-        let command = LayoutRemove {
-            node,
-            removal,
-            sent,
-        };
+        let command = LayoutRemove { node, removal, sent };
         let began = self.clock.now();
         let reply = self.peers.call_within(checker, command, wait).await;
         reply.map_err(|error| match error {
@@ -69,10 +63,7 @@ impl LayoutAdmin {
         match command.removal {
             Removal::Plain => self.change(MemberChange { node, state }).await,
             Removal::WithData => self.stage(StagedChange::RemoveWithData { node }).await,
-            Removal::Replace { new } => {
-                self.stage(StagedChange::Replace { old, new, is_lost })
-                    .await
-            }
+            Removal::Replace { new } => self.stage(StagedChange::Replace { old, new, is_lost }).await,
         }
     }
 
@@ -89,18 +80,12 @@ impl LayoutAdmin {
     /// The live members other than `lost` that do not confirm that their stores are complete.
     pub(super) async fn rebuilding(&self, lost: NodeId) -> Vec<NodeId> {
         let (ring, reports) = (self.ring.current(), self.reports());
-        let asked = ring
-            .up_beside(&reports, lost)
-            .map(async |node| (!self.is_complete(node).await).then_some(node));
+        let asked = ring.up_beside(&reports, lost).map(async |node| (!self.is_complete(node).await).then_some(node));
         join_all(asked).await.into_iter().flatten().collect()
     }
 
     async fn is_complete(&self, node: NodeId) -> bool {
-        let roots = TreeRoots {
-            owner: self.node,
-            age: None,
-            complete_as_of: None,
-        };
+        let roots = TreeRoots { owner: self.node, age: None, complete_as_of: None };
         let read = self.peers.call_within(node, roots, REPLY_TIMEOUT).await;
         read.is_ok_and(|read| read.state == RebuildState::Complete)
     }

@@ -20,10 +20,7 @@ struct Addresses {
 }
 
 pub fn routes(router: &mut Router, buckets: &KnownBuckets, members: &Members, config: &Config) {
-    let addresses = Arc::new(Addresses {
-        members: members.clone(),
-        founding: config.cluster.members.clone(),
-    });
+    let addresses = Arc::new(Addresses { members: members.clone(), founding: config.cluster.members.clone() });
     let (snapshot, own) = (buckets.ring.clone(), Arc::clone(&addresses));
     router.route(move |_: RingRequest| {
         let (ring, addresses) = (snapshot.current(), Arc::clone(&own));
@@ -32,13 +29,7 @@ pub fn routes(router: &mut Router, buckets: &KnownBuckets, members: &Members, co
     let buckets = buckets.clone();
     router.route(move |request: Locate| {
         let (buckets, addresses) = (buckets.clone(), Arc::clone(&addresses));
-        async move {
-            locate(
-                &*buckets.ring_of(&request.bucket).await?,
-                &request,
-                &addresses,
-            )
-        }
+        async move { locate(&*buckets.ring_of(&request.bucket).await?, &request, &addresses) }
     });
 }
 
@@ -55,11 +46,7 @@ fn describe(ring: &Ring, addresses: &Addresses) -> RingDescription {
     }
 }
 
-fn describe_member(
-    layout: &Layout,
-    member: &LayoutMember,
-    addresses: &Addresses,
-) -> MemberDescription {
+fn describe_member(layout: &Layout, member: &LayoutMember, addresses: &Addresses) -> MemberDescription {
     let gossip = addresses.members.current();
     let founder = addresses.founding.iter().find(|own| own.id == member.node);
     let (client, bridge) = match (gossip.addressed(member.node), founder) {

@@ -20,10 +20,7 @@ impl ListAdmin {
             let own = own.clone();
             async move {
                 let scanned = own.scan_page(scan, wait).await;
-                let scanned = scanned.map(|page| Scanned {
-                    next: own.secret.seal_cursor(&page.next),
-                    ..page
-                });
+                let scanned = scanned.map(|page| Scanned { next: own.secret.seal_cursor(&page.next), ..page });
                 own.outcomes.lock().count(&scanned);
                 scanned
             }
@@ -37,21 +34,17 @@ impl ListAdmin {
         let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, scan)?;
         // End before the client's timeout, so that the page can name its incomplete partitions.
         let ask = |node| {
-            let reply = self
-                .peers
-                .call_within(node, page.request.clone(), wait - wait / 10);
+            let reply = self.peers.call_within(node, page.request.clone(), wait - wait / 10);
             async move { (node, reply.await) }
         };
-        let (mut replies, mut is_busy): (FuturesUnordered<_>, _) =
-            (page.nodes().into_iter().map(ask).collect(), false);
+        let (mut replies, mut is_busy): (FuturesUnordered<_>, _) = (page.nodes().into_iter().map(ask).collect(), false);
         while let Some((node, reply)) = replies.next().await {
             match reply {
                 Ok(reply) => page.answered(node, reply),
                 Err(error) => {
                     is_busy |= matches!(
                         error,
-                        CallError::CreditsSpent { .. }
-                            | CallError::Refused(RequestError::Overloaded { .. })
+                        CallError::CreditsSpent { .. } | CallError::Refused(RequestError::Overloaded { .. })
                     )
                 }
             }
@@ -59,35 +52,18 @@ impl ListAdmin {
                 return Ok(page.finish());
             }
         }
-        if is_busy {
-            Err(RequestError::overloaded())
-        } else {
-            Ok(page.finish())
-        }
+        if is_busy { Err(RequestError::overloaded()) } else { Ok(page.finish()) }
     }
 
     async fn scan_here(self, scan: ReplicaScan) -> Result<ReplicaScanned, RequestError> {
-        let (ring, now) = (
-            self.ring.current(),
-            self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN),
-        );
+        let (ring, now) = (self.ring.current(), self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN));
         let n = self.n_of(&ring, scan.bucket)?;
-        let owns = |partition| {
-            ring.placement(SliceId { partition, n })
-                .owners()
-                .contains(&self.node)
-        };
+        let owns = |partition| ring.placement(SliceId { partition, n }).owners().contains(&self.node);
         // A rebuilding node may own a slice in a layout that the node does not know yet.
         let lacks = |slice: &SliceId| {
-            self.rebuild.is_rebuilding()
-                && slice.n == n
-                && (self.rebuild.lacks(*slice) || !owns(slice.partition))
+            self.rebuild.is_rebuilding() && slice.n == n && (self.rebuild.lacks(*slice) || !owns(slice.partition))
         };
-        let lacking = ring
-            .slices()
-            .filter(lacks)
-            .map(|slice| slice.partition.0)
-            .collect();
+        let lacking = ring.slices().filter(lacks).map(|slice| slice.partition.0).collect();
         let mut walk = IndexWalk::new(scan);
         while let Some(range) = walk.range() {
             walk.read(&self.reader.read(range).await?, now, owns)?;

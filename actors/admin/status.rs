@@ -6,8 +6,7 @@ use std::sync::{Arc, Weak};
 use cartwheel::counters::{OutcomeCounters, ScrubCounters};
 use cartwheel::hints::HintStats;
 use cartwheel::message::client::{
-    ClockStatus, Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus,
-    Status, StatusDescription,
+    ClockStatus, Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus, Status, StatusDescription,
 };
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
@@ -106,10 +105,7 @@ impl StatusAdmin {
             extensions: self.extensions().await,
             is_serving: (self.is_serving)(),
             has_bad_configuration: self.host.has_bad_configuration(),
-            tls: self
-                .tls
-                .as_ref()
-                .map(|tls| tls.status(self.shards.clock.wall())),
+            tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
         }
     }
 

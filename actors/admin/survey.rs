@@ -30,18 +30,10 @@ async fn survey(layouts: &LayoutAdmin, last: &Last) -> Vec<MemberStatus> {
     let mut last = last.lock().await;
     if last.0 <= asked {
         let began = layouts.clock.now();
-        let members = layouts
-            .describe()
-            .members
-            .into_iter()
-            .filter(|member| !member.is_gone());
+        let members = layouts.describe().members.into_iter().filter(|member| !member.is_gone());
         let statuses = members.map(async |member| MemberStatus {
             node: member.node,
-            status: layouts
-                .peers
-                .call_within(member.node, Status {}, PATIENCE)
-                .await
-                .ok(),
+            status: layouts.peers.call_within(member.node, Status {}, PATIENCE).await.ok(),
         });
         *last = (began, join_all(statuses).await);
     }

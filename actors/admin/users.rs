@@ -24,15 +24,9 @@ impl UserAdmin {
         let own = self.clone();
         router.route(move |_: UserList| ready(Ok(own.list())));
         router.route_command(move |change: UserChange, envelope| {
-            let command = self
-                .metadata
-                .command_id(change.request, envelope.is_repeated);
+            let command = self.metadata.command_id(change.request, envelope.is_repeated);
             let metadata = self.metadata.on_behalf_of(&envelope);
-            Self {
-                metadata,
-                ..self.clone()
-            }
-            .change(change, command, envelope.wait)
+            Self { metadata, ..self.clone() }.change(change, command, envelope.wait)
         });
     }
 
@@ -50,9 +44,7 @@ impl UserAdmin {
         wait: Duration,
     ) -> Result<Vec<UserDescription>, RequestError> {
         if !self.has_tls {
-            let cause =
-                "users need TLS, without which every client is an admin: see docs/SECURITY.md"
-                    .to_owned();
+            let cause = "users need TLS, without which every client is an admin: see docs/SECURITY.md".to_owned();
             return Err(RequestError::BadUser { cause });
         }
         self.metadata.refresh("changes of users").await?;
@@ -72,8 +64,7 @@ impl UserAdmin {
             hash = Some(hashed.ok_or(RequestError::Restarted { node: layouts.node })?);
         }
         let change = HashedChange { change, hash };
-        let next =
-            |ring: &Ring| ring.with_command(command, || change.next(&ring.layout().state().epoch));
+        let next = |ring: &Ring| ring.with_command(command, || change.next(&ring.layout().state().epoch));
         Ok(self.metadata.revise(wait, next).await?.users().describe())
     }
 }

@@ -5,10 +5,7 @@
 
 use std::sync::Arc;
 
-use actix::{
-    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, SpawnHandle, Supervised,
-    WrapFuture,
-};
+use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, SpawnHandle, Supervised, WrapFuture};
 use cartwheel::layout::View;
 use cartwheel::message::client::{JobKind, Repair, RepairDescription, RepairNow, RequestError};
 use cartwheel::node::NodeId;
@@ -70,31 +67,18 @@ impl AntiEntropyActor {
         // A node without peers runs the exchange with itself, so that tombstone GC still advances.
         let peer = self.schedule.next_peer().unwrap_or(self.node.node);
         // The hints that the peer is delivering also bring the same records.
-        let is_throttled = self
-            .node
-            .ring()
-            .job_settings()
-            .of(JobKind::Hints)
-            .limit
-            .is_some();
+        let is_throttled = self.node.ring().job_settings().of(JobKind::Hints).limit.is_some();
         if !is_throttled && self.node.published.delivering.read().contains(&peer) {
             return self.exchange_later(context);
         }
         let (node, began) = (Arc::clone(&self.node), self.node.now());
         let complete_as_of = self.schedule.complete_as_of(peer);
-        let exchange = async move {
-            node.run_exchange(JobKind::Repair, peer, complete_as_of)
-                .await
-        };
+        let exchange = async move { node.run_exchange(JobKind::Repair, peer, complete_as_of).await };
         (self.timer, self.began) = (None, began);
-        context.spawn(
-            exchange
-                .into_actor(self)
-                .map(move |outcome, actor, context| {
-                    actor.ended(peer, began, outcome);
-                    actor.exchange_later(context);
-                }),
-        );
+        context.spawn(exchange.into_actor(self).map(move |outcome, actor, context| {
+            actor.ended(peer, began, outcome);
+            actor.exchange_later(context);
+        }));
     }
 
     /// Peers detect a restored backup by the age of the store (decision 47), which must reach them also while repair is
@@ -110,40 +94,20 @@ impl AntiEntropyActor {
         context.spawn(async move { node.announce_age(peer).await }.into_actor(self));
     }
 
-    fn ended(
-        &mut self,
-        peer: NodeId,
-        began: Moment,
-        outcome: Result<(ExchangeStats, Exchanged), ExchangeError>,
-    ) {
+    fn ended(&mut self, peer: NodeId, began: Moment, outcome: Result<(ExchangeStats, Exchanged), ExchangeError>) {
         let view = self.follow();
         let outcome = outcome.map(|(found, exchanged)| {
             if exchanged.view == view {
                 self.proofs.exchanged(peer, began, &exchanged);
             }
-            post(
-                &self.gc,
-                ExchangeEnded {
-                    peer,
-                    began,
-                    exchanged,
-                },
-            );
+            post(&self.gc, ExchangeEnded { peer, began, exchanged });
             found
         });
-        self.schedule
-            .ended(peer, began, outcome.map_err(|error| error.to_string()));
-        let mut ages = self
-            .describe()
-            .slices
-            .into_iter()
-            .map(|slice| slice.complete_ms);
+        self.schedule.ended(peer, began, outcome.map_err(|error| error.to_string()));
+        let mut ages = self.describe().slices.into_iter().map(|slice| slice.complete_ms);
         if let Some(oldest_ms) = ages.try_fold(0, |oldest: u64, age| Some(oldest.max(age?))) {
             let proven = self.node.now().as_micros().saturating_sub(oldest_ms * 1000);
-            self.node
-                .published
-                .proven
-                .replace(Some(Moment::from_micros(proven)));
+            self.node.published.proven.replace(Some(Moment::from_micros(proven)));
         }
     }
 
@@ -161,9 +125,7 @@ impl AntiEntropyActor {
     fn describe(&mut self) -> RepairDescription {
         self.follow();
         let (rebuild, now) = (&self.node.rebuild, self.node.now());
-        let missing = rebuild
-            .is_rebuilding()
-            .then(|| rebuild.count(SliceState::Missing) as u64);
+        let missing = rebuild.is_rebuilding().then(|| rebuild.count(SliceState::Missing) as u64);
         let (ring, node) = (self.node.ring(), self.node.node);
         let proof = |slice| self.proofs.of(slice, &ring.other_owners(slice, node), now);
         let slices = ring.slices_of(node, node).into_iter().map(proof).collect();

@@ -34,10 +34,7 @@ const PASS_INTERVAL: Duration = Duration::from_secs(5);
 const CHECK_AFTER: Duration = Duration::from_millis(100);
 
 /// The outcome for a partially read slice: records may remain.
-const INCOMPLETE: Delivered = Delivered {
-    tried: 1,
-    delivered: 0,
-};
+const INCOMPLETE: Delivered = Delivered { tried: 1, delivered: 0 };
 
 pub async fn cleanup(node: Arc<NodeContext>) {
     let (mut cleanup, mut changed) = (Cleanup::default(), node.shards.ring.changed());
@@ -47,10 +44,7 @@ pub async fn cleanup(node: Arc<NodeContext>) {
         let _ = tokio::time::timeout(wait, changed).await;
         (wait, changed) = (PASS_INTERVAL, node.shards.ring.changed());
         let ring = node.ring();
-        let (view, is_member) = (
-            ring.layout().view(),
-            ring.layout().member(node.node).is_some(),
-        );
+        let (view, is_member) = (ring.layout().view(), ring.layout().member(node.node).is_some());
         let has_hints = node.published.hint_stats.read().has_hints();
         if !cleanup.is_due(view, is_member, has_hints) || node.is_paused(JobKind::Cleanup) {
             continue;
@@ -61,9 +55,7 @@ pub async fn cleanup(node: Arc<NodeContext>) {
                 if pass.tried > 0 && pass.tried == pass.delivered {
                     wait = CHECK_AFTER;
                 }
-                node.published
-                    .drained_epoch
-                    .replace(cleanup.passed(view, pass));
+                node.published.drained_epoch.replace(cleanup.passed(view, pass));
             }
             Err(error) => tracing::warn!(%error, "cleanup could not read the store"),
         }
@@ -75,12 +67,7 @@ impl NodeContext {
         self.scheduler.set_idle(JobKind::Cleanup);
         if delivered < tried {
             let cause = "an owner has not stored them, they are unreadable, or cleanup is paused";
-            tracing::warn!(
-                tried,
-                delivered,
-                cause,
-                "undrained records remain: keep this node running"
-            );
+            tracing::warn!(tried, delivered, cause, "undrained records remain: keep this node running");
             let waits_for = "an owner to store its records".to_owned();
             self.scheduler.set_wait(JobKind::Cleanup, Some(waits_for));
         } else if tried > 0 {
@@ -93,8 +80,7 @@ impl NodeContext {
         if slices.is_empty() {
             return Ok(all);
         }
-        self.scheduler
-            .set_progress(JobKind::Cleanup, JobProgress { done: 0, total });
+        self.scheduler.set_progress(JobKind::Cleanup, JobProgress { done: 0, total });
         let (clocks, view) = (self.clocks_of_peers().await, ring.layout().view());
         for slice in slices {
             let clock = common_clock(slice, ring.placement(slice).owners(), &clocks);
@@ -141,11 +127,7 @@ impl NodeContext {
         join_all(clocks).await.into_iter().flatten().collect()
     }
 
-    async fn drop_or_drain(
-        &self,
-        slice: SliceId,
-        known: Option<Known>,
-    ) -> Result<Delivered, RequestError> {
+    async fn drop_or_drain(&self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
         if let Some(known) = &known
             && let Some(dropped) = self.drop_slice(slice, known).await?
         {
@@ -155,16 +137,9 @@ impl NodeContext {
     }
 
     /// Hands off the records that the owners' clocks don't imply, and drops the others. `None` if records remain.
-    async fn drop_slice(
-        &self,
-        slice: SliceId,
-        known: &Known,
-    ) -> Result<Option<Delivered>, RequestError> {
-        let ((mut from, until), mut proof, mut all) = (
-            StoredKey::range_of(slice),
-            DropProof::default(),
-            Delivered::default(),
-        );
+    async fn drop_slice(&self, slice: SliceId, known: &Known) -> Result<Option<Delivered>, RequestError> {
+        let ((mut from, until), mut proof, mut all) =
+            (StoredKey::range_of(slice), DropProof::default(), Delivered::default());
         loop {
             let Ok(permit) = self.scheduler.admit(JobKind::Cleanup).await else {
                 return Ok(None);
@@ -178,31 +153,15 @@ impl NodeContext {
                 is_reversed: false,
             };
             let read = self.reader.read(range).await?;
-            let records = read
-                .entries
-                .iter()
-                .filter_map(|(key, record)| Some((StoredKey::parse(key.clone()).ok()?, record)));
+            let records =
+                read.entries.iter().filter_map(|(key, record)| Some((StoredKey::parse(key.clone()).ok()?, record)));
             let unproven = records.filter(|(key, record)| !proof.add(key, record, &known.clock));
-            let hints: Vec<_> = unproven
-                .map(|(key, _)| HintKey {
-                    owner: self.node,
-                    key,
-                })
-                .collect();
-            let mut report = self
-                .hand_off_all(hints.into_iter(), Some(known), permit.grant.size)
-                .await;
+            let hints: Vec<_> = unproven.map(|(key, _)| HintKey { owner: self.node, key }).collect();
+            let mut report = self.hand_off_all(hints.into_iter(), Some(known), permit.grant.size).await;
             let failed = report.outcome.tried - report.outcome.delivered;
             let tried = u32::try_from(read.entries.len()).unwrap_or(u32::MAX);
-            report.outcome = Delivered {
-                tried,
-                delivered: tried - failed,
-            };
-            report.bytes = read
-                .entries
-                .iter()
-                .map(|(key, record)| (key.len() + record.len()) as u64)
-                .sum();
+            report.outcome = Delivered { tried, delivered: tried - failed };
+            report.bytes = read.entries.iter().map(|(key, record)| (key.len() + record.len()) as u64).sum();
             report.delay_factor = self.delay_factor(JobKind::Cleanup);
             all += report.outcome;
             permit.finish(report);
@@ -216,10 +175,7 @@ impl NodeContext {
             return Ok(None);
         }
         let dropped = async {
-            Hold::take(self, slice, StoredKey::range_of(slice))
-                .await?
-                .execute(BulkStep::Drop(proof.sum))
-                .await
+            Hold::take(self, slice, StoredKey::range_of(slice)).await?.execute(BulkStep::Drop(proof.sum)).await
         };
         Ok(dropped.await.ok().map(|()| all))
     }
@@ -241,14 +197,9 @@ impl NodeContext {
                 return Ok(all);
             };
             from = successor(last);
-            let keys = entries
-                .iter()
-                .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
+            let keys = entries.iter().filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
             // Hint each record for this node. This node is not an owner, so handoff sends the record to all owners.
-            let hints = keys.map(|key| HintKey {
-                owner: self.node,
-                key,
-            });
+            let hints = keys.map(|key| HintKey { owner: self.node, key });
             let mut report = self.hand_off_all(hints, known.as_ref(), size).await;
             report.outcome.tried = u32::try_from(entries.len()).unwrap_or(u32::MAX);
             report.delay_factor = self.delay_factor(JobKind::Cleanup);

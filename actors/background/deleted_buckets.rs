@@ -48,10 +48,7 @@ impl NodeContext {
         let mut is_whole = true;
         for partition in (0..=u16::MAX).take(1 << self.partition_bits()) {
             let [high, low] = partition.to_be_bytes();
-            let (mut from, until) = (
-                Bytes::from(vec![high, low]),
-                Bytes::from(vec![high, low, u8::MAX]),
-            );
+            let (mut from, until) = (Bytes::from(vec![high, low]), Bytes::from(vec![high, low, u8::MAX]));
             loop {
                 let permit = self.scheduler.admit(JobKind::Cleanup).await.ok()?;
                 let range = Range {
@@ -63,19 +60,10 @@ impl NodeContext {
                     is_reversed: false,
                 };
                 // The scrub reports a partition that can't be read.
-                let read = self
-                    .reader
-                    .read(range)
-                    .await
-                    .inspect_err(|_| is_whole = false)
-                    .unwrap_or_default();
+                let read = self.reader.read(range).await.inspect_err(|_| is_whole = false).unwrap_or_default();
                 let outcome = self.discard_deleted(&read.entries).await;
                 is_whole &= outcome.delivered == outcome.tried;
-                let bytes = read
-                    .entries
-                    .iter()
-                    .map(|(key, record)| (key.len() + record.len()) as u64)
-                    .sum();
+                let bytes = read.entries.iter().map(|(key, record)| (key.len() + record.len()) as u64).sum();
                 permit.finish(StepReport {
                     outcome,
                     bytes,
@@ -97,32 +85,19 @@ impl NodeContext {
         if ring.last_deleted().is_none() {
             return Delivered::default();
         }
-        let keys = records
-            .iter()
-            .filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
+        let keys = records.iter().filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
         let keys = keys.filter(|key| ring.is_deleted(key.bucket()));
-        let actions: Vec<_> = keys
-            .filter_map(|key| Some((self.local_target(key)?, Action::Discard)))
-            .collect();
+        let actions: Vec<_> = keys.filter_map(|key| Some((self.local_target(key)?, Action::Discard))).collect();
         let tried = u32::try_from(actions.len()).unwrap_or(u32::MAX);
-        Delivered {
-            tried,
-            delivered: self.execute(actions).await,
-        }
+        Delivered { tried, delivered: self.execute(actions).await }
     }
 
     /// Discards a hinted record of a deleted bucket, and then its hint. Returns whether both are gone.
     pub(super) async fn discard_hinted(&self, HintKey { owner, key }: HintKey) -> bool {
-        let delivery = Delivery {
-            record: Bytes::new(),
-            held_by: vec![owner],
-            missed_by: Vec::new(),
-            on_fallback: false,
-        };
+        let delivery =
+            Delivery { record: Bytes::new(), held_by: vec![owner], missed_by: Vec::new(), on_fallback: false };
         let actions = [Action::Discard, Action::Delivered(Box::new(delivery))];
-        let actions = actions
-            .into_iter()
-            .filter_map(|action| Some((self.local_target(key.clone())?, action)));
+        let actions = actions.into_iter().filter_map(|action| Some((self.local_target(key.clone())?, action)));
         self.execute(actions.collect()).await == 2
     }
 
@@ -130,12 +105,7 @@ impl NodeContext {
     /// bucket borrows the policy of another bucket.
     pub(super) fn local_target(&self, key: StoredKey) -> Option<Target> {
         let ring = self.ring();
-        let bucket = ring
-            .bucket_of(key.bucket())
-            .or_else(|| ring.buckets().next())?;
-        Some(Target {
-            stored: key.clone(),
-            ..ring.target(bucket, &key.key())
-        })
+        let bucket = ring.bucket_of(key.bucket()).or_else(|| ring.buckets().next())?;
+        Some(Target { stored: key.clone(), ..ring.target(bucket, &key.key()) })
     }
 }

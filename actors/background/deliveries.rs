@@ -37,33 +37,19 @@ impl NodeContext {
         after: Bytes,
         remote: ClientLoad,
     ) -> Result<HintsPulled, RequestError> {
-        let nothing = |through| HintsPulled {
-            tried: 0,
-            delivered: 0,
-            through,
-        };
+        let nothing = |through| HintsPulled { tried: 0, delivered: 0, through };
         // Most pulls find no hint, and need no permit from the scheduler.
-        if self
-            .reader
-            .read(range(owner, &after, 1))
-            .await?
-            .entries
-            .is_empty()
-        {
+        if self.reader.read(range(owner, &after, 1)).await?.entries.is_empty() {
             return Ok(nothing(Bytes::new()));
         }
-        let admitted =
-            tokio::time::timeout(ADMISSION_TIMEOUT, self.scheduler.admit(JobKind::Hints));
+        let admitted = tokio::time::timeout(ADMISSION_TIMEOUT, self.scheduler.admit(JobKind::Hints));
         let Ok(Ok(permit)) = admitted.await else {
             return Ok(nothing(after));
         };
         let at_once = permit.grant.concurrency;
         let page = range(owner, &after, TURNS_PER_PULL * usize::from(at_once));
         let read = self.reader.read(page).await?;
-        let hints = read
-            .entries
-            .iter()
-            .filter(|(_, value)| !self.forgets(value));
+        let hints = read.entries.iter().filter(|(_, value)| !self.forgets(value));
         let hints = hints.filter_map(|(key, _)| HintKey::parse(key).ok());
         let report = self.hand_off_all(hints, None, at_once).await;
         permit.finish(StepReport { remote, ..report });
@@ -84,9 +70,7 @@ impl NodeContext {
     ) -> StepReport {
         let credits = Arc::new(Semaphore::new(at_once.into()));
         let hints: Vec<_> = hints.collect();
-        let gone = self
-            .gone(hints.iter().map(|hint| hint.key.bucket()), None)
-            .await;
+        let gone = self.gone(hints.iter().map(|hint| hint.key.bucket()), None).await;
         let hand_offs = hints.into_iter().map(async |hint| {
             if gone.contains(&hint.key.bucket()) {
                 let _credit = credits.acquire().await.ok()?;
@@ -114,12 +98,7 @@ impl NodeContext {
     }
 
     /// Delivers one hinted record. Returns the record's size if the owner has stored the record.
-    async fn hand_off(
-        &self,
-        hint: HintKey,
-        known: Option<Known>,
-        credits: &Arc<Semaphore>,
-    ) -> Option<u64> {
+    async fn hand_off(&self, hint: HintKey, known: Option<Known>, credits: &Arc<Semaphore>) -> Option<u64> {
         let ring = self.ring();
 
         let HintKey { owner, key } = hint;
@@ -127,13 +106,8 @@ impl NodeContext {
         let credit = Arc::clone(credits).acquire_owned().await.ok()?;
         let (sender, handed_off) = oneshot::channel();
         let reply_to = ReplyTo::local(self.node, sender, credit);
-        let missed = Missed {
-            owner,
-            target,
-            known,
-        };
-        self.shards
-            .hand_off(reply_to, missed, self.now().after(HANDOFF_TIMEOUT));
+        let missed = Missed { owner, target, known };
+        self.shards.hand_off(reply_to, missed, self.now().after(HANDOFF_TIMEOUT));
         decode(HintPull::KIND, &handed_off.await.ok()?.ok()?.into_bytes()).ok()
     }
 }

@@ -66,13 +66,7 @@ pub(super) enum ExchangeError {
 impl ExchangeError {
     /// Whether the cause is a down peer, a nearly full disk or a paused job. These causes are reported elsewhere.
     pub(super) fn is_outage(&self) -> bool {
-        matches!(
-            self,
-            Self::Peer(CallError::Unreachable { .. })
-                | Self::DiskLow(_)
-                | Self::Paused(_)
-                | Self::Outdated
-        )
+        matches!(self, Self::Peer(CallError::Unreachable { .. }) | Self::DiskLow(_) | Self::Paused(_) | Self::Outdated)
     }
 
     /// Whether the error aborts the whole exchange.
@@ -83,9 +77,9 @@ impl ExchangeError {
     /// The outcome of the step that failed with this error.
     fn as_end(&self) -> Ended {
         match self {
-            Self::Peer(
-                CallError::TimedOut { .. } | CallError::Refused(RequestError::TimedOut { .. }),
-            ) => Ended::TimedOut,
+            Self::Peer(CallError::TimedOut { .. } | CallError::Refused(RequestError::TimedOut { .. })) => {
+                Ended::TimedOut
+            }
             _ => Ended::Failed,
         }
     }
@@ -168,10 +162,7 @@ impl NodeContext {
     fn choose_slices(&self, kind: JobKind, peer: NodeId, exchange: &mut Exchange) -> u64 {
         let (ring, node) = (self.ring(), self.node);
         let Some(slices) = self.slices_to_transfer(kind) else {
-            return exchange.defer_transfers(
-                |slice| ring.gains(slice, node),
-                |slice| ring.gains(slice, peer),
-            );
+            return exchange.defer_transfers(|slice| ring.gains(slice, node), |slice| ring.gains(slice, peer));
         };
         exchange.restrict_to(&slices);
         if let Some(progress) = exchange.progress(&slices) {
@@ -183,12 +174,7 @@ impl NodeContext {
     /// The slices that a job transfers to this node; `None` for a repair.
     pub(super) fn slices_to_transfer(&self, kind: JobKind) -> Option<BTreeSet<SliceId>> {
         match kind {
-            JobKind::Rebuild => Some(
-                self.ring()
-                    .slices_of(self.node, self.node)
-                    .into_iter()
-                    .collect(),
-            ),
+            JobKind::Rebuild => Some(self.ring().slices_of(self.node, self.node).into_iter().collect()),
             JobKind::Rebalance => Some(Rebalance::slices(&self.ring(), self.node)),
             _ => None,
         }
@@ -196,18 +182,12 @@ impl NodeContext {
 
     /// The view of the layout, and whether the store is rebuilding.
     pub(super) fn conditions(&self) -> (View, bool) {
-        (
-            self.shards.ring.read().layout().view(),
-            self.rebuild.is_rebuilding(),
-        )
+        (self.shards.ring.read().layout().view(), self.rebuild.is_rebuilding())
     }
 
     /// A throttled exchange can last for hours. After a layout change cleanup may drain the records that it has pulled, and
     /// its clocks would then cover records that this node lacks. A rebuild must not wait for it either.
-    pub(super) fn check_conditions(
-        &self,
-        (view, was_rebuilding): (View, bool),
-    ) -> Result<(), ExchangeError> {
+    pub(super) fn check_conditions(&self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
         let (now, is_rebuilding) = self.conditions();
         let has_changed = now != view && !failpoints::is_planted(PlantedBug::OutliveTheLayout);
         if has_changed || is_rebuilding && !was_rebuilding {
@@ -228,10 +208,7 @@ impl NodeContext {
     }
 
     /// Stops a transfer to this node at the low disk watermark.
-    pub(super) fn check_disk(
-        &self,
-        mut slices: impl Iterator<Item = SliceId>,
-    ) -> Result<(), ExchangeError> {
+    pub(super) fn check_disk(&self, mut slices: impl Iterator<Item = SliceId>) -> Result<(), ExchangeError> {
         let disk = self.store.upgrade().and_then(|store| store.disk_usage());
         let ring = self.shards.ring.read();
         let mut is_transfer = || slices.any(|slice| ring.gains(slice, self.node));
@@ -250,11 +227,7 @@ impl NodeContext {
         if age.is_some() || self.rebuild.has_lost() {
             self.save_store_state().await?;
         }
-        let roots = TreeRoots {
-            owner: self.node,
-            age,
-            complete_as_of,
-        };
+        let roots = TreeRoots { owner: self.node, age, complete_as_of };
         let call = self.peers.call_within(peer, roots, REPLY_TIMEOUT);
         let there: TreeRootsRead = call.await?;
         self.rebuild.heard(peer, there.state);
@@ -276,9 +249,7 @@ impl NodeContext {
         let slices = read.into_iter().flat_map(|read| read.slices);
         Ok(Exchanged {
             own_origins,
-            own: slices
-                .map(|(slice, _, clock)| (slice, Arc::new(clock)))
-                .collect(),
+            own: slices.map(|(slice, _, clock)| (slice, Arc::new(clock))).collect(),
             knows_all: true,
             view: ring.layout().view(),
             ..Exchanged::default()
@@ -288,33 +259,19 @@ impl NodeContext {
     /// Merges a peer's slice clocks into the local clocks. Each replica first applies the records merged earlier.
     pub(super) fn join_clocks(&self, clocks: &SliceClocks, origins: &[Origin]) {
         let shards = self.shards.shards();
-        for (shard, (replica, origin)) in (0..)
-            .map(ShardId)
-            .zip(self.shards.replicas.iter().zip(origins))
-        {
+        for (shard, (replica, origin)) in (0..).map(ShardId).zip(self.shards.replicas.iter().zip(origins)) {
             let own = |(slice, _): &(&SliceId, _)| shard_of(slice.partition, shards) == shard;
             let own = clocks.iter().filter(own);
-            let joined = JoinClocks {
-                origin: *origin,
-                clocks: own
-                    .map(|(slice, clock)| (*slice, Arc::clone(clock)))
-                    .collect(),
-            };
+            let joined =
+                JoinClocks { origin: *origin, clocks: own.map(|(slice, clock)| (*slice, Arc::clone(clock))).collect() };
             post(replica, joined);
         }
     }
 
-    async fn descend(
-        &self,
-        peer: NodeId,
-        nodes: Vec<TreeNode>,
-        exchange: &mut Exchange,
-    ) -> Result<(), ExchangeError> {
+    async fn descend(&self, peer: NodeId, nodes: Vec<TreeNode>, exchange: &mut Exchange) -> Result<(), ExchangeError> {
         let children = nodes.iter().copied().flat_map(TreeNode::children);
         let here = sums(&self.shards, &children.collect::<Vec<_>>()).await?;
-        let request = TreeChildren {
-            nodes: nodes.clone(),
-        };
+        let request = TreeChildren { nodes: nodes.clone() };
         let call = self.peers.call_within(peer, request, REPLY_TIMEOUT);
         match exchange.compare(&nodes, &here, &call.await?)? {
             true => Ok(()),

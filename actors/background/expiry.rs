@@ -56,30 +56,14 @@ impl NodeContext {
             let Ok(permit) = self.scheduler.admit(JobKind::Gc).await else {
                 return Ok(());
             };
-            let entries = self
-                .reader
-                .read(range(
-                    from,
-                    RECORDS_PER_DELIVERY * usize::from(permit.grant.size),
-                ))
-                .await?
-                .entries;
-            entries
-                .last()
-                .into_iter()
-                .for_each(|(last, _)| *from = successor(last));
-            let due = entries
-                .iter()
-                .filter_map(|(entry, _)| index::parse_expiry_entry(entry));
-            let actions = due.filter_map(|(due, key)| {
-                Some((self.local_target(key)?, Action::Expire { due, now }))
-            });
+            let entries =
+                self.reader.read(range(from, RECORDS_PER_DELIVERY * usize::from(permit.grant.size))).await?.entries;
+            entries.last().into_iter().for_each(|(last, _)| *from = successor(last));
+            let due = entries.iter().filter_map(|(entry, _)| index::parse_expiry_entry(entry));
+            let actions = due.filter_map(|(due, key)| Some((self.local_target(key)?, Action::Expire { due, now })));
             let delivered = self.execute(actions.collect()).await;
             permit.finish(StepReport {
-                outcome: Delivered {
-                    tried: delivered,
-                    delivered,
-                },
+                outcome: Delivered { tried: delivered, delivered },
                 bytes: entries.iter().map(|(entry, _)| entry.len() as u64).sum(),
                 delay_factor: 1,
                 ..StepReport::default()

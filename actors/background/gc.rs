@@ -6,15 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt, Context, Handler, Message, ResponseActFuture, ResponseFuture,
-    Supervised, WrapFuture,
+    Actor, ActorFutureExt, Context, Handler, Message, ResponseActFuture, ResponseFuture, Supervised, WrapFuture,
 };
 use cartwheel::background::{Delivered, StepReport};
 use cartwheel::gc::{Collector, KeptTombstone, SliceClocks};
 use cartwheel::limits::RANGE_BYTES_MAX;
-use cartwheel::message::client::{
-    JobKind, RequestError, Tombstone, TombstoneDescription, TombstoneWait,
-};
+use cartwheel::message::client::{JobKind, RequestError, Tombstone, TombstoneDescription, TombstoneWait};
 use cartwheel::node::NodeId;
 use cartwheel::repair::Exchanged;
 use cartwheel::replica::Action;
@@ -66,10 +63,7 @@ impl GcActor {
 
     fn follow(&mut self) -> Arc<Ring> {
         let ring = self.node.ring();
-        if self
-            .collector
-            .follow(&ring, self.node.members.current().list())
-        {
+        if self.collector.follow(&ring, self.node.members.current().list()) {
             self.node.published.gc_watermark.replace(SliceClocks::new());
         }
         ring
@@ -81,14 +75,9 @@ impl GcActor {
             TombstoneWait::Exchange { peer } => format!("a repair exchange with {peer}"),
             _ => "the GC grace period".to_owned(),
         });
-        let restore = self
-            .node
-            .ring()
-            .restoring()
-            .map(|backup| format!("the end of the restore of the backup {backup}"));
-        self.node
-            .scheduler
-            .set_wait(JobKind::Gc, restore.or(waits_for));
+        let restore =
+            self.node.ring().restoring().map(|backup| format!("the end of the restore of the backup {backup}"));
+        self.node.scheduler.set_wait(JobKind::Gc, restore.or(waits_for));
     }
 }
 
@@ -120,10 +109,7 @@ impl Handler<ExchangeEnded> for GcActor {
         if self.node.is_paused(JobKind::Gc) || ring.restoring().is_some() {
             return;
         }
-        if let Some(round) =
-            self.collector
-                .exchanged(&ring, ended.peer, ended.began, ended.exchanged)
-        {
+        if let Some(round) = self.collector.exchanged(&ring, ended.peer, ended.began, ended.exchanged) {
             self.node.join_clocks(&round.closed, &round.own_origins);
             self.node.published.gc_watermark.replace(round.watermark);
         }
@@ -134,11 +120,7 @@ impl Handler<ExchangeEnded> for GcActor {
 impl Handler<Collect> for GcActor {
     type Result = ResponseFuture<()>;
 
-    fn handle(
-        &mut self,
-        Collect { keys, awaited }: Collect,
-        _: &mut Self::Context,
-    ) -> Self::Result {
+    fn handle(&mut self, Collect { keys, awaited }: Collect, _: &mut Self::Context) -> Self::Result {
         self.follow();
         self.collector.await_origins(awaited);
         Box::pin(Arc::clone(&self.node).purge(keys))
@@ -153,15 +135,9 @@ impl Handler<Call<Tombstone>> for GcActor {
         let tombstone = async move { node.tombstone(&request).await };
         Box::pin(tombstone.into_actor(self).map(|tombstone, actor, _| {
             actor.follow();
-            let (watermark, now) = (
-                actor.node.published.gc_watermark.current(),
-                actor.node.now(),
-            );
+            let (watermark, now) = (actor.node.published.gc_watermark.current(), actor.node.now());
             let waits = |kept| actor.collector.rounds.waits_of(&kept, &watermark, now);
-            Ok(TombstoneDescription {
-                node: actor.node.node,
-                waits_for: tombstone?.map(waits).unwrap_or_default(),
-            })
+            Ok(TombstoneDescription { node: actor.node.node, waits_for: tombstone?.map(waits).unwrap_or_default() })
         }))
     }
 }
@@ -184,36 +160,27 @@ impl NodeContext {
         });
         let delivered = self.execute(actions.collect()).await;
         permit.finish(StepReport {
-            outcome: Delivered {
-                tried: delivered,
-                delivered,
-            },
+            outcome: Delivered { tried: delivered, delivered },
             bytes: keys.iter().map(|key| key.as_bytes().len() as u64).sum(),
             ..StepReport::default()
         });
     }
 
-    async fn tombstone(
-        &self,
-        Tombstone { bucket, key }: &Tombstone,
-    ) -> Result<Option<KeptTombstone>, RequestError> {
+    async fn tombstone(&self, Tombstone { bucket, key }: &Tombstone) -> Result<Option<KeptTombstone>, RequestError> {
         let ring = self.shards.unknown.buckets.ring_of(bucket).await?;
         let target = ring.locate(bucket, key)?;
         let (node, slice) = (self.node, target.stored.slice());
         let record = self.stored_record(&target.stored).await?;
-        let record =
-            record.filter(|record| record.siblings() == 0 && target.owners().contains(&node));
+        let record = record.filter(|record| record.siblings() == 0 && target.owners().contains(&node));
         let read = self.shards.read_slices(&[slice]).await?.into_iter();
         let clock = read.flat_map(|read| read.slices).next();
-        Ok(record
-            .zip(clock)
-            .map(|(record, (.., clock))| KeptTombstone {
-                node,
-                others: ring.other_owners(slice, node),
-                slice,
-                clock,
-                history: record.history().clone(),
-            }))
+        Ok(record.zip(clock).map(|(record, (.., clock))| KeptTombstone {
+            node,
+            others: ring.other_owners(slice, node),
+            slice,
+            clock,
+            history: record.history().clone(),
+        }))
     }
 
     /// Reads the record of a key; `None` if the record is corrupt.

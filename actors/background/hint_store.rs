@@ -13,10 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{
-    Actor, ActorFutureExt, AsyncContext, Context, Handler, ResponseActFuture, Supervised,
-    WrapFuture,
-};
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, ResponseActFuture, Supervised, WrapFuture};
 use bytes::Bytes;
 use cartwheel::background::{ClientLoad, JobProgress, RemoteLoad};
 use cartwheel::hints::{HintCounts, HintQuota, HintScan, HintStats};
@@ -102,9 +99,7 @@ impl HintStoreActor {
     /// Handles the reply to a hint pull. Returns whether the peer has more hints to deliver.
     fn pulled(&mut self, peer: NodeId, pulled: Result<HintsPulled, CallError>) -> bool {
         match pulled {
-            Ok(HintsPulled {
-                delivered, through, ..
-            }) => {
+            Ok(HintsPulled { delivered, through, .. }) => {
                 let has_more = delivered > 0 && !through.is_empty();
                 self.cursors.insert(peer, through);
                 return has_more;
@@ -124,18 +119,14 @@ impl HintStoreActor {
 
     fn scan(&mut self, context: &mut Context<Self>) {
         let (began, reader) = (self.node.now(), self.node.reader.clone());
-        context.spawn(
-            count(reader)
-                .into_actor(self)
-                .map(move |counts, actor, context| {
-                    match counts {
-                        Ok(counts) => actor.counted(counts),
-                        Err(error) => tracing::warn!(%error, "could not count the hints"),
-                    }
-                    let interval = actor.node.now().since(began) * SCAN_INTERVAL_FACTOR;
-                    context.run_later(interval.max(SCAN_INTERVAL_MIN), Self::scan);
-                }),
-        );
+        context.spawn(count(reader).into_actor(self).map(move |counts, actor, context| {
+            match counts {
+                Ok(counts) => actor.counted(counts),
+                Err(error) => tracing::warn!(%error, "could not count the hints"),
+            }
+            let interval = actor.node.now().since(began) * SCAN_INTERVAL_FACTOR;
+            context.run_later(interval.max(SCAN_INTERVAL_MIN), Self::scan);
+        }));
     }
 
     fn counted(&mut self, counts: HintCounts) {
@@ -146,24 +137,10 @@ impl HintStoreActor {
         node.published.hint_stats.replace(self.stats.clone());
         let backlog = self.stats.backlog();
         if backlog > 0 || self.backlog_max > 0 {
-            let total = if backlog == 0 {
-                0
-            } else {
-                self.backlog_max.max(backlog)
-            };
+            let total = if backlog == 0 { 0 } else { self.backlog_max.max(backlog) };
             self.backlog_max = total;
-            node.scheduler.set_progress(
-                JobKind::Hints,
-                JobProgress {
-                    done: total - backlog,
-                    total,
-                },
-            );
-            let owner = self
-                .stats
-                .owners()
-                .first()
-                .map(|owner| format!("{owner} to pull its hints"));
+            node.scheduler.set_progress(JobKind::Hints, JobProgress { done: total - backlog, total });
+            let owner = self.stats.owners().first().map(|owner| format!("{owner} to pull its hints"));
             node.scheduler.set_wait(JobKind::Hints, owner);
         }
     }
@@ -236,14 +213,8 @@ impl Handler<Call<HintPull>> for HintStoreActor {
         let remote = self.loads.entry(owner).or_default().observe(pull.requests);
         let page = async move { node.deliver(owner, pull.after, remote).await };
         Box::pin(page.into_actor(self).map(move |page, actor, _| {
-            if let Ok(HintsPulled {
-                delivered: records @ 1..,
-                ..
-            }) = &page
-            {
-                actor
-                    .stats
-                    .delivered(owner, (*records).into(), actor.node.now());
+            if let Ok(HintsPulled { delivered: records @ 1.., .. }) = &page {
+                actor.stats.delivered(owner, (*records).into(), actor.node.now());
                 actor.node.published.hint_stats.replace(actor.stats.clone());
             }
             page

@@ -26,11 +26,7 @@ impl<'a> Hold<'a> {
         slice: SliceId,
         (from, until): (Bytes, Bytes),
     ) -> Result<Self, RequestError> {
-        let hold = Self {
-            node,
-            slice,
-            number: node.entropy.fork().next_u64(),
-        };
+        let hold = Self { node, slice, number: node.entropy.fork().next_u64() };
         hold.execute(BulkStep::Hold(from, until)).await?;
         Ok(hold)
     }
@@ -41,9 +37,7 @@ impl<'a> Hold<'a> {
         match self.send(step).recv().await {
             Some((_, Ok(()))) => Ok(()),
             Some((_, Err(ReplicaError::Overloaded))) => Err(RequestError::overloaded()),
-            Some((_, Err(ReplicaError::StoreFailed(cause)))) => {
-                Err(RequestError::StoreFailed { node, cause })
-            }
+            Some((_, Err(ReplicaError::StoreFailed(cause)))) => Err(RequestError::StoreFailed { node, cause }),
             Some((_, Err(ReplicaError::NotOwner))) => Err(RequestError::NotStored { node }),
             Some((_, Err(_))) | None => Err(RequestError::Restarted { node }),
         }

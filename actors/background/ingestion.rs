@@ -29,11 +29,7 @@ impl NodeContext {
     }
 
     /// Stores the records whose keys have no local record, durably. Returns their number.
-    pub(super) async fn ingest(
-        &self,
-        slice: SliceId,
-        mut records: NewTable,
-    ) -> Result<u32, RequestError> {
+    pub(super) async fn ingest(&self, slice: SliceId, mut records: NewTable) -> Result<u32, RequestError> {
         let Some((mut from, until)) = records.range() else {
             return Ok(0);
         };
@@ -55,25 +51,13 @@ impl NodeContext {
                 _ => break,
             }
         }
-        let read = self
-            .shards
-            .read_slices(&[slice])
-            .await?
-            .into_iter()
-            .flat_map(|read| read.slices)
-            .next();
-        let (clock, ring) = (
-            read.map(|(.., clock)| clock).unwrap_or_default(),
-            self.ring(),
-        );
-        let table = records.finish(&clock, |key| {
-            ring.bucket_of(key.bucket())
-                .is_some_and(|bucket| bucket.n == slice.n)
-        });
+        let read = self.shards.read_slices(&[slice]).await?.into_iter().flat_map(|read| read.slices).next();
+        let (clock, ring) = (read.map(|(.., clock)| clock).unwrap_or_default(), self.ring());
+        let table =
+            records.finish(&clock, |key| ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.n == slice.n));
         let stored = u32::try_from(table.records.len()).unwrap_or(u32::MAX);
         if stored > 0 {
-            hold.execute(BulkStep::Ingest(Arc::new(self.stage(table).await?)))
-                .await?;
+            hold.execute(BulkStep::Ingest(Arc::new(self.stage(table).await?))).await?;
         }
         Ok(stored)
     }
@@ -86,8 +70,6 @@ impl NodeContext {
         } else {
             drop(sender);
         }
-        staged
-            .await
-            .map_err(|_| RequestError::Restarted { node: self.node })
+        staged.await.map_err(|_| RequestError::Restarted { node: self.node })
     }
 }

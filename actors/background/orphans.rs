@@ -19,43 +19,25 @@ impl NodeContext {
         sender: Option<NodeId>,
     ) -> BTreeSet<BucketId> {
         let ring = self.ring();
-        let (mut gone, mut unknown): (BTreeSet<_>, BTreeSet<_>) = buckets
-            .filter(|id| ring.bucket_of(*id).is_none())
-            .partition(|id| ring.is_deleted(*id));
+        let (mut gone, mut unknown): (BTreeSet<_>, BTreeSet<_>) =
+            buckets.filter(|id| ring.bucket_of(*id).is_none()).partition(|id| ring.is_deleted(*id));
         if unknown.is_empty() {
             return gone;
         }
         // A node stores records only of buckets that it knows, so the sender may be the first to know a new bucket.
         if let Some(sender) = sender {
-            let Ok(layout) = self
-                .peers
-                .call_within(sender, LayoutPull, REPLY_TIMEOUT)
-                .await
-            else {
+            let Ok(layout) = self.peers.call_within(sender, LayoutPull, REPLY_TIMEOUT).await else {
                 return gone;
             };
-            unknown.retain(|id| {
-                layout
-                    .epoch
-                    .metadata
-                    .buckets
-                    .iter()
-                    .all(|bucket| bucket.id != *id)
-            });
+            unknown.retain(|id| layout.epoch.metadata.buckets.iter().all(|bucket| bucket.id != *id));
         }
-        if !matches!(
-            self.shards.unknown.buckets.ask.send(AskForBuckets).await,
-            Ok(Ok(()))
-        ) {
+        if !matches!(self.shards.unknown.buckets.ask.send(AskForBuckets).await, Ok(Ok(()))) {
             return gone;
         }
         let ring = self.ring();
         unknown.retain(|id| ring.bucket_of(*id).is_none());
         for BucketId(bucket) in &unknown {
-            tracing::warn!(
-                bucket,
-                "skipping records of a bucket that the cluster does not know"
-            );
+            tracing::warn!(bucket, "skipping records of a bucket that the cluster does not know");
         }
         gone.append(&mut unknown);
         gone

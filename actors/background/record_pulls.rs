@@ -9,9 +9,7 @@ use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::tree::{RecordsPull, RecordsPulled};
 use cartwheel::node::{NodeId, OperationId};
-use cartwheel::repair::{
-    Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply,
-};
+use cartwheel::repair::{Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply};
 use cartwheel::replica::{Action, Command, PulledRecord, ReplicaError};
 use cartwheel::ring::Target;
 use cartwheel::store::{Durability, StoredKey};
@@ -47,10 +45,7 @@ impl Pulled {
             outcome: self.merged,
             read: self.compared,
             bytes: self.bytes,
-            remote: self
-                .requests
-                .map(|requests| load.observe(requests))
-                .unwrap_or_default(),
+            remote: self.requests.map(|requests| load.observe(requests)).unwrap_or_default(),
             delay_factor,
         }
     }
@@ -69,23 +64,13 @@ impl Pulled {
 
 impl NodeContext {
     /// Reads the records that a peer lacks.
-    pub(super) async fn records_pull(
-        self: Arc<Self>,
-        pull: RecordsPull,
-    ) -> Result<RecordsPulled, RequestError> {
-        let mut reply = RecordsReply::new(
-            pull,
-            self.partition_bits(),
-            self.published.gc_watermark.current(),
-        );
+    pub(super) async fn records_pull(self: Arc<Self>, pull: RecordsPull) -> Result<RecordsPulled, RequestError> {
+        let mut reply = RecordsReply::new(pull, self.partition_bits(), self.published.gc_watermark.current());
         while let Some(range) = reply.range() {
             reply.read(self.reader.read(range).await?);
         }
         let ClientLoad { answered, slow } = self.shards.client_load();
-        Ok(RecordsPulled {
-            requests: (answered, slow),
-            ..reply.finish(self.origins_digest())
-        })
+        Ok(RecordsPulled { requests: (answered, slow), ..reply.finish(self.origins_digest()) })
     }
 
     /// Pulls and merges the records that this node lacks under the given tree nodes.
@@ -95,13 +80,7 @@ impl NodeContext {
         nodes: &[TreeNode],
         exchange: &Exchange,
     ) -> Result<Pulled, ExchangeError> {
-        let mut pulled = Pulled {
-            merged: Delivered::default(),
-            compared: 0,
-            bytes: 0,
-            requests: None,
-            is_whole: true,
-        };
+        let mut pulled = Pulled { merged: Delivered::default(), compared: 0, bytes: 0, requests: None, is_whole: true };
         let mut rounds = PullRounds::new(nodes);
         while let Some((detail, nodes)) = rounds.next_round() {
             let doubtful = self.pull_all(peer, nodes, detail, exchange, &mut pulled);
@@ -178,20 +157,9 @@ impl NodeContext {
     }
 
     /// Merges records of a peer into the replicas, and waits until the records are written.
-    async fn merge(
-        &self,
-        peer: NodeId,
-        mut records: Vec<(Bytes, Bytes)>,
-        exchange: &Exchange,
-        pulled: &mut Pulled,
-    ) {
+    async fn merge(&self, peer: NodeId, mut records: Vec<(Bytes, Bytes)>, exchange: &Exchange, pulled: &mut Pulled) {
         let bucket = |key: &Bytes| Some(StoredKey::parse(key.clone()).ok()?.bucket());
-        let gone = self
-            .gone(
-                records.iter().filter_map(|(key, _)| bucket(key)),
-                Some(peer),
-            )
-            .await;
+        let gone = self.gone(records.iter().filter_map(|(key, _)| bucket(key)), Some(peer)).await;
         records.retain(|(key, _)| bucket(key).is_none_or(|bucket| !gone.contains(&bucket)));
         let actions = records.iter().cloned().filter_map(|(key, record)| {
             let target = self.target(key)?;
@@ -253,8 +221,7 @@ impl NodeContext {
         let Ok(credit) = credit else {
             return;
         };
-        self.shards
-            .repair_local(ReplyTo::local(self.node, sender, credit), target.clone());
+        self.shards.repair_local(ReplyTo::local(self.node, sender, credit), target.clone());
         // The next exchange shows whether the repair worked.
         let _ = read.await;
     }
@@ -289,8 +256,5 @@ fn command(requester: Requester, target: &Target, action: Action) -> Command<Req
 }
 
 fn bytes_of(entries: &[(Bytes, Bytes)]) -> u64 {
-    entries
-        .iter()
-        .map(|(key, record)| (key.len() + record.len()) as u64)
-        .sum()
+    entries.iter().map(|(key, record)| (key.len() + record.len()) as u64).sum()
 }

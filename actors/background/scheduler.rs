@@ -87,26 +87,17 @@ impl Drop for Permit {
 
 impl SchedulerActor {
     pub fn new(shards: Arc<ShardDispatcher>, scrub_bytes_per_second: u64) -> Self {
-        Self {
-            shards,
-            scheduler: Scheduler::new(scrub_bytes_per_second),
-            timer: None,
-        }
+        Self { shards, scheduler: Scheduler::new(scrub_bytes_per_second), timer: None }
     }
 
     fn dispatch(&mut self, context: &mut Context<Self>) {
-        self.scheduler
-            .configure(self.shards.ring.read().job_settings());
+        self.scheduler.configure(self.shards.ring.read().job_settings());
         self.scheduler.cancel(Waiter::is_closed);
         let now = self.shards.clock.now();
         while let Some((waiter, grant)) = self.scheduler.next(now) {
             let (report, scheduler) = (None, context.address());
             // If the job has stopped waiting, the permit is dropped, which ends the step.
-            let _ = waiter.send(grant.map(|grant| Permit {
-                grant,
-                report,
-                scheduler,
-            }));
+            let _ = waiter.send(grant.map(|grant| Permit { grant, report, scheduler }));
         }
         if let Some(timer) = self.timer.take() {
             context.cancel_future(timer);
@@ -115,10 +106,7 @@ impl SchedulerActor {
             actor.timer = None;
             actor.dispatch(context);
         };
-        self.timer = self
-            .scheduler
-            .wake_in(now)
-            .map(|wait| context.run_later(wait, wake));
+        self.timer = self.scheduler.wake_in(now).map(|wait| context.run_later(wait, wake));
     }
 }
 
@@ -158,9 +146,7 @@ impl Handler<Call<Jobs>> for SchedulerActor {
         let now = self.shards.clock.now();
         Ok(JobsDescription {
             node: self.shards.node,
-            jobs: JobKind::ALL
-                .map(|kind| self.scheduler.describe(kind, now))
-                .to_vec(),
+            jobs: JobKind::ALL.map(|kind| self.scheduler.describe(kind, now)).to_vec(),
         })
     }
 }

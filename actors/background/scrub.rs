@@ -32,8 +32,7 @@ pub async fn scrub(node: Arc<NodeContext>, gc: Addr<GcActor>) {
         let counted = pass(&node, &gc, &mut scrub).await;
         node.published.scrubbed.replace(Some(counted));
         let (done, total) = (0, counted.records);
-        node.scheduler
-            .set_progress(JobKind::Scrub, JobProgress { done, total });
+        node.scheduler.set_progress(JobKind::Scrub, JobProgress { done, total });
         sleep(PASS_INTERVAL).await;
     }
 }
@@ -60,38 +59,23 @@ async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> Scru
 }
 
 /// Reads the next range. `None` if it can't be read, or the job is paused.
-async fn step(
-    node: &NodeContext,
-    scrub: &mut Scrub,
-    unreadable: &mut BTreeSet<u16>,
-) -> Option<Scrubbed> {
+async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u16>) -> Option<Scrubbed> {
     let Ok(permit) = node.scheduler.admit(JobKind::Scrub).await else {
         sleep(RESUME_POLL).await;
         return None;
     };
     let watermark = node.published.gc_watermark.current();
-    let read = node
-        .reader
-        .read(scrub.range(permit.grant.is_under_load))
-        .await;
+    let read = node.reader.read(scrub.range(permit.grant.is_under_load)).await;
     if let Ok(read) = &read {
         node.discard_deleted(&read.entries).await;
     }
     let scrubbed = read.map(|read| scrub.read(&read, &watermark));
     // A failed read is throttled like a full range, so that the read is not retried at once.
     let counters = scrubbed.as_ref().map(|scrubbed| scrubbed.counters);
-    let (records, bytes) =
-        counters.map_or((0, RANGE_BYTES_MAX as u64), |own| (own.records, own.bytes));
+    let (records, bytes) = counters.map_or((0, RANGE_BYTES_MAX as u64), |own| (own.records, own.bytes));
     let tried = u32::try_from(records).unwrap_or(u32::MAX);
-    let outcome = Delivered {
-        tried,
-        delivered: tried,
-    };
-    permit.finish(StepReport {
-        outcome,
-        bytes,
-        ..StepReport::default()
-    });
+    let outcome = Delivered { tried, delivered: tried };
+    permit.finish(StepReport { outcome, bytes, ..StepReport::default() });
     if let Err(error) = &scrubbed {
         tracing::warn!(%error, "could not read a range of records");
         if matches!(error, RequestError::StoreFailed { .. })

@@ -30,10 +30,7 @@ impl NodeContext {
 
     async fn slice_page(self: Arc<Self>, request: SliceRead) -> Result<SlicePage, RequestError> {
         self.complete_slice(request.partition, request.n)?;
-        let read = self
-            .reader
-            .read(Page::range(&request, self.partition_bits()))
-            .await?;
+        let read = self.reader.read(Page::range(&request, self.partition_bits())).await?;
         // Cleanup may have dropped the slice before the read.
         self.complete_slice(request.partition, request.n)?;
         let last = read.entries.last().filter(|_| !read.whole);
@@ -45,14 +42,9 @@ impl NodeContext {
         })
     }
 
-    async fn slice_sums(
-        self: Arc<Self>,
-        SliceLeaves { partition, n }: SliceLeaves,
-    ) -> Result<SliceSums, RequestError> {
+    async fn slice_sums(self: Arc<Self>, SliceLeaves { partition, n }: SliceLeaves) -> Result<SliceSums, RequestError> {
         let slice = self.complete_slice(partition, n)?;
-        let leaves: Vec<_> = (0..LEAVES)
-            .map(|leaf| TreeNode::leaf(slice, leaf))
-            .collect();
+        let leaves: Vec<_> = (0..LEAVES).map(|leaf| TreeNode::leaf(slice, leaf)).collect();
         let sums = sums(&self.shards, &leaves).await?;
         self.complete_slice(partition, n)?;
         Ok(SliceSums { sums })
@@ -60,18 +52,11 @@ impl NodeContext {
 
     async fn slice_write(
         self: Arc<Self>,
-        SliceWrite {
-            partition,
-            n,
-            records,
-        }: SliceWrite,
+        SliceWrite { partition, n, records }: SliceWrite,
     ) -> Result<SliceWritten, RequestError> {
         if self.ring().restoring().is_none() {
             let cause = "it takes raw records only during a restore".to_owned();
-            return Err(RequestError::NotServing {
-                node: self.node,
-                cause,
-            });
+            return Err(RequestError::NotServing { node: self.node, cause });
         }
         let slice = self.own_slice(partition, n, Placement::owners)?;
         let disk = self.store.upgrade().and_then(|store| store.disk_usage());
@@ -79,58 +64,33 @@ impl NodeContext {
             return Err(RequestError::disk_full(self.node, disk));
         }
         let records = Page::unpack(&records, slice, self.partition_bits());
-        let records = records.map_err(|error| RequestError::Malformed {
-            kind: SliceWrite::KIND.0,
-            cause: error.to_string(),
-        })?;
+        let records =
+            records.map_err(|error| RequestError::Malformed { kind: SliceWrite::KIND.0, cause: error.to_string() })?;
         let ring = self.ring();
-        if let Some((key, _)) = records.iter().find(|(key, _)| {
-            ring.bucket_of(key.bucket())
-                .is_none_or(|bucket| bucket.n != n)
-        }) {
-            return Err(RequestError::UnknownBucket {
-                name: format!("id {}", key.bucket().0),
-            });
+        if let Some((key, _)) =
+            records.iter().find(|(key, _)| ring.bucket_of(key.bucket()).is_none_or(|bucket| bucket.n != n))
+        {
+            return Err(RequestError::UnknownBucket { name: format!("id {}", key.bucket().0) });
         }
-        let (all, mut table) = (
-            u32::try_from(records.len()).unwrap_or(u32::MAX),
-            NewTable::default(),
-        );
+        let (all, mut table) = (u32::try_from(records.len()).unwrap_or(u32::MAX), NewTable::default());
         // The first records of a table are always in order.
         let _ = table.add(records);
         self.wait_for_compactions().await;
         let stored = self.ingest(slice, table).await?;
-        Ok(SliceWritten {
-            stored,
-            skipped: all - stored,
-        })
+        Ok(SliceWritten { stored, skipped: all - stored })
     }
 
     /// The slice, if this node serves its reads and has every write that it has acknowledged.
     fn complete_slice(&self, partition: u16, n: u8) -> Result<SliceId, RequestError> {
         let slice = self.own_slice(partition, n, Placement::readers)?;
         if self.rebuild.lacks(slice) {
-            return Err(RequestError::NotServing {
-                node: self.node,
-                cause: "its store is being rebuilt".to_owned(),
-            });
+            return Err(RequestError::NotServing { node: self.node, cause: "its store is being rebuilt".to_owned() });
         }
         Ok(slice)
     }
 
-    fn own_slice(
-        &self,
-        partition: u16,
-        n: u8,
-        among: fn(&Placement) -> &[NodeId],
-    ) -> Result<SliceId, RequestError> {
-        let (ring, slice) = (
-            self.ring(),
-            SliceId {
-                partition: PartitionId(partition),
-                n,
-            },
-        );
+    fn own_slice(&self, partition: u16, n: u8, among: fn(&Placement) -> &[NodeId]) -> Result<SliceId, RequestError> {
+        let (ring, slice) = (self.ring(), SliceId { partition: PartitionId(partition), n });
         let exists = usize::from(partition) < ring.layout().preference_lists().len()
             && ring.buckets().any(|bucket| bucket.n == n);
         if !exists || !among(&ring.placement(slice)).contains(&self.node) {

@@ -68,10 +68,7 @@ impl NodeContext {
             if exchange.to_stream(&slices).is_empty() {
                 break;
             }
-            exchange
-                .progress(&slices)
-                .into_iter()
-                .for_each(|progress| self.scheduler.set_progress(kind, progress));
+            exchange.progress(&slices).into_iter().for_each(|progress| self.scheduler.set_progress(kind, progress));
             let stored = self.stream_all(kind, &slices).await?;
             exchange = self.begin(peer, complete_as_of).await?;
             if stored == 0 {
@@ -82,53 +79,22 @@ impl NodeContext {
     }
 
     /// Returns the number of records that were stored.
-    async fn stream_all(
-        &self,
-        kind: JobKind,
-        slices: &BTreeSet<SliceId>,
-    ) -> Result<u64, ExchangeError> {
+    async fn stream_all(&self, kind: JobKind, slices: &BTreeSet<SliceId>) -> Result<u64, ExchangeError> {
         let (ring, began_in, mut streams) = (self.ring(), self.conditions(), Streams::default());
         let sources = self.exchange_peers(&ring);
         let interval = OFFER_INTERVAL.min(OFFERS_WITHIN / sources.len().max(1) as u32);
-        let offers = sources
-            .into_iter()
-            .zip(0..)
-            .map(async |(source, turn): (NodeId, u32)| {
-                tokio::time::sleep(interval * turn).await;
-                let exchange = tokio::time::timeout(OFFER_TIMEOUT, self.begin(source, None))
-                    .await
-                    .ok()?
-                    .ok()?;
-                let is_reader =
-                    |slice: &SliceId| ring.placement(*slice).readers().contains(&source);
-                Some((
-                    source,
-                    exchange
-                        .to_stream(slices)
-                        .into_iter()
-                        .filter(is_reader)
-                        .collect::<Vec<_>>(),
-                ))
-            });
-        join_all(offers)
-            .await
-            .into_iter()
-            .flatten()
-            .for_each(|(source, slices)| streams.offer(source, slices));
+        let offers = sources.into_iter().zip(0..).map(async |(source, turn): (NodeId, u32)| {
+            tokio::time::sleep(interval * turn).await;
+            let exchange = tokio::time::timeout(OFFER_TIMEOUT, self.begin(source, None)).await.ok()?.ok()?;
+            let is_reader = |slice: &SliceId| ring.placement(*slice).readers().contains(&source);
+            Some((source, exchange.to_stream(slices).into_iter().filter(is_reader).collect::<Vec<_>>()))
+        });
+        join_all(offers).await.into_iter().flatten().for_each(|(source, slices)| streams.offer(source, slices));
         let zone = ring.layout().zone(self.node);
         let planned = streams.plan(|source| ring.layout().zone(source) == zone);
-        let transfer = Transfer {
-            node: self,
-            kind,
-            began_in,
-            loads: RefCell::default(),
-            failed: RefCell::default(),
-        };
+        let transfer = Transfer { node: self, kind, began_in, loads: RefCell::default(), failed: RefCell::default() };
         let streamed = futures::stream::iter(planned).map(|stream| transfer.stream(stream));
-        streamed
-            .buffer_unordered(STREAMS_AT_ONCE)
-            .try_fold(0, async |sum, stored| Ok(sum + stored))
-            .await
+        streamed.buffer_unordered(STREAMS_AT_ONCE).try_fold(0, async |sum, stored| Ok(sum + stored)).await
     }
 }
 
@@ -145,15 +111,12 @@ struct Transfer<'a> {
 impl Transfer<'_> {
     async fn stream(&self, Stream { slice, sources }: Stream) -> Result<u64, ExchangeError> {
         let mut position = Position::default();
-        for source in sources
-            .into_iter()
-            .filter(|source| !self.failed.borrow().contains(source))
-        {
+        for source in sources.into_iter().filter(|source| !self.failed.borrow().contains(source)) {
             match self.stream_from(source, slice, &mut position).await {
                 Ok(()) => break,
-                Err(ExchangeError::Peer(
-                    CallError::TimedOut { .. } | CallError::Unreachable { .. },
-                )) => _ = self.failed.borrow_mut().insert(source),
+                Err(ExchangeError::Peer(CallError::TimedOut { .. } | CallError::Unreachable { .. })) => {
+                    _ = self.failed.borrow_mut().insert(source)
+                }
                 Err(error) if error.is_final() => return Err(error),
                 Err(error @ ExchangeError::Page(_)) => {
                     tracing::warn!(%source, partition = slice.partition.0, %error, "a source has sent damaged records")
@@ -166,23 +129,14 @@ impl Transfer<'_> {
         Ok(position.stored)
     }
 
-    async fn stream_from(
-        &self,
-        source: NodeId,
-        slice: SliceId,
-        position: &mut Position,
-    ) -> Result<(), ExchangeError> {
+    async fn stream_from(&self, source: NodeId, slice: SliceId, position: &mut Position) -> Result<(), ExchangeError> {
         loop {
             self.read_page(source, slice, position).await?;
             let is_last = position.after.is_empty();
             if is_last || position.table.is_full() {
                 self.wait_for_compactions().await;
                 self.check(slice)?;
-                position.stored += u64::from(
-                    self.node
-                        .ingest(slice, std::mem::take(&mut position.table))
-                        .await?,
-                );
+                position.stored += u64::from(self.node.ingest(slice, std::mem::take(&mut position.table)).await?);
             }
             if is_last {
                 return Ok(());
@@ -190,12 +144,7 @@ impl Transfer<'_> {
         }
     }
 
-    async fn read_page(
-        &self,
-        source: NodeId,
-        slice: SliceId,
-        position: &mut Position,
-    ) -> Result<(), ExchangeError> {
+    async fn read_page(&self, source: NodeId, slice: SliceId, position: &mut Position) -> Result<(), ExchangeError> {
         let permit = self.node.scheduler.admit(self.kind).await?;
         self.check(slice)?;
         let read = SliceRead {
@@ -205,11 +154,7 @@ impl Transfer<'_> {
             after: position.after.clone(),
             bytes_max: page_bytes(permit.grant) as u32,
         };
-        let page: SlicePage = self
-            .node
-            .peers
-            .call_within(source, read, REPLY_TIMEOUT)
-            .await?;
+        let page: SlicePage = self.node.peers.call_within(source, read, REPLY_TIMEOUT).await?;
         let records = Page::unpack(&page.records, slice, self.node.partition_bits())?;
         let tried = u32::try_from(records.len()).unwrap_or(u32::MAX);
         let advances = page.through.is_empty() || page.through > position.after;
@@ -218,18 +163,10 @@ impl Transfer<'_> {
         }
         position.after = page.through;
         permit.finish(StepReport {
-            outcome: Delivered {
-                tried,
-                delivered: tried,
-            },
+            outcome: Delivered { tried, delivered: tried },
             read: 0,
             bytes: page.records.len() as u64,
-            remote: self
-                .loads
-                .borrow_mut()
-                .entry(source)
-                .or_default()
-                .observe(page.requests),
+            remote: self.loads.borrow_mut().entry(source).or_default().observe(page.requests),
             delay_factor: self.node.delay_factor(self.kind),
         });
         Ok(())
@@ -256,9 +193,5 @@ impl Transfer<'_> {
 
 /// The bytes of records that one step reads.
 pub(super) fn page_bytes(grant: Grant) -> usize {
-    if grant.is_under_load {
-        PAGE_BYTES_UNDER_LOAD
-    } else {
-        RANGE_BYTES_MAX
-    }
+    if grant.is_under_load { PAGE_BYTES_UNDER_LOAD } else { RANGE_BYTES_MAX }
 }

@@ -39,11 +39,7 @@ struct Task {
 impl TransferActor {
     pub fn new(node: Arc<NodeContext>) -> Self {
         let (rebalance, last) = (Rebalance::default(), None);
-        Self {
-            node,
-            rebalance,
-            last,
-        }
+        Self { node, rebalance, last }
     }
 
     /// The remaining transfers, if any. A rebuild also transfers the slices that the node gains in a rebalance.
@@ -51,11 +47,7 @@ impl TransferActor {
         let (ring, gossip) = (self.node.ring(), self.node.members.current());
         if let Some(interval) = self.node.rebuild.pause() {
             let sources = self.node.exchange_peers(&ring).into_iter().collect();
-            return Some(Task {
-                kind: JobKind::Rebuild,
-                sources,
-                interval,
-            });
+            return Some(Task { kind: JobKind::Rebuild, sources, interval });
         }
         let (list, node) = (gossip.list(), self.node.node);
         let is_due = ring.layout().view().phase >= Phase::Copying;
@@ -69,8 +61,7 @@ impl TransferActor {
     /// Like [`Self::task`], and reports the job of the last exchange as idle if that job has ended.
     fn next_task(&mut self) -> Option<Task> {
         let task = self.task();
-        let has_ended =
-            |(kind, _): &mut (JobKind, _)| task.as_ref().is_none_or(|task| task.kind != *kind);
+        let has_ended = |(kind, _): &mut (JobKind, _)| task.as_ref().is_none_or(|task| task.kind != *kind);
         if let Some((kind, _)) = self.last.take_if(has_ended) {
             self.node.scheduler.set_idle(kind);
         }
@@ -81,19 +72,13 @@ impl TransferActor {
         let changed = self.node.shards.ring.changed();
         let wait = self.next_task().map_or(IDLE_POLL, |task| task.interval);
         let waited = tokio::time::timeout(wait.min(self.node.repair_interval()), changed);
-        context.spawn(
-            waited
-                .into_actor(self)
-                .map(|_, actor, context| actor.exchange(context)),
-        );
+        context.spawn(waited.into_actor(self).map(|_, actor, context| actor.exchange(context)));
     }
 
     fn exchange(&mut self, context: &mut Context<Self>) {
         // The empty store of a joining node has nothing to copy, and must not wait for a paused rebuild.
         let is_free = self.node.rebuild.is_due() && !self.node.rebuild.has_lost();
-        let task = self
-            .next_task()
-            .filter(|task| is_free || !self.node.is_paused(task.kind));
+        let task = self.next_task().filter(|task| is_free || !self.node.is_paused(task.kind));
         let Some(Task { kind, sources, .. }) = task else {
             return self.exchange_later(context);
         };
@@ -103,31 +88,17 @@ impl TransferActor {
         self.last = Some((kind, source));
         let node = Arc::clone(&self.node);
         let exchange = async move { node.run_exchange(kind, source, None).await };
-        context.spawn(
-            exchange
-                .into_actor(self)
-                .map(move |outcome, actor, context| {
-                    match outcome {
-                        Ok((_, exchanged)) => actor.exchanged(kind, source, &exchanged, context),
-                        Err(error) => actor.failed(kind, source, &error),
-                    }
-                    actor
-                        .node
-                        .published
-                        .rebalance
-                        .replace(actor.rebalance.clone());
-                    actor.exchange_later(context);
-                }),
-        );
+        context.spawn(exchange.into_actor(self).map(move |outcome, actor, context| {
+            match outcome {
+                Ok((_, exchanged)) => actor.exchanged(kind, source, &exchanged, context),
+                Err(error) => actor.failed(kind, source, &error),
+            }
+            actor.node.published.rebalance.replace(actor.rebalance.clone());
+            actor.exchange_later(context);
+        }));
     }
 
-    fn exchanged(
-        &mut self,
-        kind: JobKind,
-        source: NodeId,
-        exchanged: &Exchanged,
-        context: &mut Context<Self>,
-    ) {
+    fn exchanged(&mut self, kind: JobKind, source: NodeId, exchanged: &Exchanged, context: &mut Context<Self>) {
         let (view, rebuild) = (self.node.ring().layout().view(), &self.node.rebuild);
         self.rebalance.exchanged(source, view, exchanged);
         if kind == JobKind::Rebalance
@@ -145,11 +116,8 @@ impl TransferActor {
     fn failed(&mut self, kind: JobKind, source: NodeId, error: &ExchangeError) {
         // A source that was not asked may have the only replica of a write with a low consistency level (w).
         if !matches!(error, ExchangeError::Paused(_) | ExchangeError::Outdated) {
-            self.rebalance
-                .failed(source, self.node.ring().layout().view());
-            self.node
-                .scheduler
-                .set_wait(kind, Some(format!("{source}: {error}")));
+            self.rebalance.failed(source, self.node.ring().layout().view());
+            self.node.scheduler.set_wait(kind, Some(format!("{source}: {error}")));
         }
     }
 }

@@ -8,8 +8,7 @@ use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
 use cartwheel::merkle::{Sum, TreeNode};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::tree::{
-    RecordsPull, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead, TreeRoots,
-    TreeRootsRead,
+    RecordsPull, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead, TreeRoots, TreeRootsRead,
 };
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::store::{Family, Range, SliceId, StoredKey, hint_recorded};
@@ -38,10 +37,7 @@ impl NodeContext {
     async fn roots(self: Arc<Self>, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
         let (owner, as_of) = (request.owner, self.shards.clock.wall());
         // Save the age of the peer's store. The reply need not wait for the disk: the next request repeats the age.
-        if request
-            .age
-            .is_some_and(|age| self.rebuild.hear_age(owner, age))
-        {
+        if request.age.is_some_and(|age| self.rebuild.hear_age(owner, age)) {
             post(&self.ring_actor, SaveStoreState);
         }
         if let Some(complete) = request.complete_as_of {
@@ -53,10 +49,7 @@ impl NodeContext {
         let (origins_digest, ring) = (self.origins_digest(), self.ring());
         let was_rebuilding = self.rebuild.is_rebuilding();
         let shared = ring.slices_of(self.node, owner);
-        let read = self
-            .shards
-            .read_slices(&ring.slices_of(owner, owner))
-            .await?;
+        let read = self.shards.read_slices(&ring.slices_of(owner, owner)).await?;
         let origins = read.iter().map(|read| read.origin).collect();
         let slices = read.into_iter().flat_map(|read| read.slices);
         let is_shared = |(slice, ..): &(SliceId, _, _)| shared.binary_search(slice).is_ok();
@@ -73,11 +66,7 @@ impl NodeContext {
             }
         }
         Ok(TreeRootsRead::new(
-            (
-                as_of,
-                self.rebuild.state().since(was_rebuilding),
-                ring.layout().view(),
-            ),
+            (as_of, self.rebuild.state().since(was_rebuilding), ring.layout().view()),
             origins_digest,
             origins,
             slices,
@@ -88,12 +77,7 @@ impl NodeContext {
     /// Waits until all queued records are visible to range reads. A rebuilding peer needs them: its lost store may have
     /// counted for the quorum of a queued write. The store writes in order, so any write serves as a barrier.
     async fn write_queued(&self) -> Result<(), RequestError> {
-        if self
-            .shards
-            .replica_states
-            .iter()
-            .any(|state| state.has_unwritten())
-        {
+        if self.shards.replica_states.iter().any(|state| state.has_unwritten()) {
             self.save_store_state().await?;
         }
         Ok(())
@@ -104,9 +88,7 @@ impl NodeContext {
         let owned = self.ring().slices_of(self.node, self.node);
         let read = self.shards.read_slices(&owned).await?.into_iter();
         let slices = read.flat_map(|read| read.slices);
-        Ok(SliceClocksRead::new(
-            slices.map(|(slice, _, clock)| (slice, clock)),
-        ))
+        Ok(SliceClocksRead::new(slices.map(|(slice, _, clock)| (slice, clock))))
     }
 
     /// Whether the store has records of a slice. Queries the store, not the Merkle trees.
@@ -125,53 +107,31 @@ impl NodeContext {
 
     /// A digest of the shards' origins, which changes whenever this node may have lost a record.
     pub(super) fn origins_digest(&self) -> u64 {
-        let origins = self
-            .shards
-            .replica_states
-            .iter()
-            .map(|state| state.origin());
+        let origins = self.shards.replica_states.iter().map(|state| state.origin());
         origins.fold(0, |sum, origin| sum.wrapping_add(origin.0))
     }
 
     /// Clears the dirty slices that were marked for an owner before a given time. A slice marked concurrently may be
     /// cleared too, which is safe: dirty slices only inform operators, and the next exchange finds all differences.
-    async fn remove_dirty_slices(
-        &self,
-        owner: NodeId,
-        before: WallTime,
-    ) -> Result<(), RequestError> {
-        let marks = self
-            .reader
-            .read(dirty_slices_of(owner))
-            .await?
-            .entries
-            .into_iter();
+    async fn remove_dirty_slices(&self, owner: NodeId, before: WallTime) -> Result<(), RequestError> {
+        let marks = self.reader.read(dirty_slices_of(owner)).await?.entries.into_iter();
         let marks = marks.filter(|(_, value)| hint_recorded(value) < Some(before));
         post_removals(&self.shards, marks.map(|(key, _)| key));
         Ok(())
     }
 
-    async fn children(
-        self: Arc<Self>,
-        nodes: Vec<TreeNode>,
-    ) -> Result<TreeChildrenRead, RequestError> {
+    async fn children(self: Arc<Self>, nodes: Vec<TreeNode>) -> Result<TreeChildrenRead, RequestError> {
         let nodes = nodes.into_iter().take(TREE_NODES_MAX);
         let nodes = nodes.filter(|node| node.is_valid());
         let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();
         let sums = sums(&self.shards, &children).await?;
         let origins_digest = self.origins_digest();
-        Ok(TreeChildrenRead {
-            sums,
-            origins_digest,
-        })
+        Ok(TreeChildrenRead { sums, origins_digest })
     }
 }
 
 /// Reads the hashes of tree nodes, in order; `None` for an unknown hash.
-pub async fn sums(
-    shards: &Arc<ShardDispatcher>,
-    nodes: &[TreeNode],
-) -> Result<Vec<Option<u64>>, RequestError> {
+pub async fn sums(shards: &Arc<ShardDispatcher>, nodes: &[TreeNode]) -> Result<Vec<Option<u64>>, RequestError> {
     let mut sums = vec![None; nodes.len()];
     for (shard, replica) in (0..).map(ShardId).zip(&shards.replicas) {
         let own = |node: &TreeNode| shard_of(node.slice.partition, shards.shards()) == shard;

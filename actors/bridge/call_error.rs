@@ -20,11 +20,7 @@ pub enum CallError {
     },
     /// The request is over the length limit. Nothing was sent.
     #[error("request of {len} bytes to {peer} exceeds the limit of {limit}")]
-    CallTooLarge {
-        peer: NodeId,
-        len: usize,
-        limit: usize,
-    },
+    CallTooLarge { peer: NodeId, len: usize, limit: usize },
     /// An extension tried to send a message reserved for nodes. Extensions read and write keys through
     /// `NodeHandle::data`.
     #[error("kind {kind} is reserved for nodes; use NodeHandle::data to access keys")]

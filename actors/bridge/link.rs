@@ -84,13 +84,7 @@ pub(super) struct Connected {
 }
 
 impl Link {
-    pub fn new(
-        peer: NodeId,
-        addresses: &[&str],
-        lane: u16,
-        identity: PeerIdentity,
-        options: LinkOptions,
-    ) -> Arc<Self> {
+    pub fn new(peer: NodeId, addresses: &[&str], lane: u16, identity: PeerIdentity, options: LinkOptions) -> Arc<Self> {
         Arc::new(Self {
             peer,
             addresses: Mutex::new(PeerAddresses::new(addresses)),
@@ -117,9 +111,7 @@ impl Link {
     }
 
     pub(super) fn addresses(&self) -> MutexGuard<'_, PeerAddresses> {
-        self.addresses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Updates the peer's known addresses, and reconnects if necessary.
@@ -193,12 +185,7 @@ impl Link {
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         self.outstanding.fetch_add(1, Ordering::Relaxed);
         // A connection that has ended needs no probe.
-        let _ = outbox.push(&request_frame(
-            ClockQuery::KIND,
-            call,
-            0,
-            encode(&ClockQuery),
-        ));
+        let _ = outbox.push(&request_frame(ClockQuery::KIND, call, 0, encode(&ClockQuery)));
     }
 
     /// Closes the connection to an incarnation that does not reply.
@@ -249,9 +236,7 @@ impl Link {
     }
 
     pub(super) fn connected(&self) -> MutexGuard<'_, Option<Connected>> {
-        self.connected
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.connected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn answered(&self, items: usize) {

@@ -125,10 +125,7 @@ impl LinkTask {
         while !self.link.has_ended() {
             let address = self.link.address();
             let connected = self.connect(&address).await;
-            let is_shut_out = matches!(
-                connected,
-                Err(LinkError::Refused(RequestError::Decommissioned { .. }))
-            );
+            let is_shut_out = matches!(connected, Err(LinkError::Refused(RequestError::Decommissioned { .. })));
             self.link.is_shut_out.store(is_shut_out, Ordering::Relaxed);
             let has_another = connected.is_err() && self.link.addresses().failed(&address);
             let error = match connected {
@@ -177,17 +174,11 @@ impl LinkTask {
         }
         let wait = self.link.options.connect_timeout;
         let handshake = tokio::time::timeout(wait, self.shake_hands(address));
-        handshake
-            .await
-            .unwrap_or(Err(LinkError::HandshakeTimeout(wait)))
+        handshake.await.unwrap_or(Err(LinkError::HandshakeTimeout(wait)))
     }
 
     async fn shake_hands(&self, address: &str) -> Result<(Box<dyn Stream>, Welcome), LinkError> {
-        let mut stream = self
-            .parts
-            .runtime
-            .connect(address, Some(self.link.peer))
-            .await?;
+        let mut stream = self.parts.runtime.connect(address, Some(self.link.peer)).await?;
         let own = &self.link.identity;
         let hello = Hello {
             versions: PROTOCOL_VERSIONS,
@@ -243,9 +234,7 @@ impl LinkTask {
             outbox.close();
         }
         let Link { peer, .. } = *self.link;
-        self.parts
-            .peer_connections
-            .end_others(peer, welcome.incarnation);
+        self.parts.peer_connections.end_others(peer, welcome.incarnation);
         self.send_event(PeerEvent::Up(self.link.peer));
         post_to(&self.parts.layout_sync, PeerUp(self.link.peer));
         let written = async {
@@ -296,10 +285,7 @@ impl LinkTask {
             for frame in frames.drain(..) {
                 if frame.call == 0
                     && frame.flags.is_error()
-                    && matches!(
-                        decode(frame.kind, &frame.body),
-                        Ok(RequestError::NotServing { .. })
-                    )
+                    && matches!(decode(frame.kind, &frame.body), Ok(RequestError::NotServing { .. }))
                 {
                     return LinkError::Drained;
                 }
@@ -312,13 +298,7 @@ impl LinkTask {
 
     /// Dispatches a reply. A malformed reply ends the link, since the reply's operation would otherwise wait for ever.
     fn dispatch(&self, frame: Frame) -> Result<(), DecodeError> {
-        let Frame {
-            kind,
-            body,
-            call,
-            flags,
-            ..
-        } = frame;
+        let Frame { kind, body, call, flags, .. } = frame;
         if call != 0 {
             self.close_call(call, kind, body, flags);
             return Ok(());

@@ -41,24 +41,13 @@ impl LinkKeeper {
         let owners = owners.filter(|owner| !ring.layout().lineage().has_lost(owner.node));
         let owners = owners.map(|owner| (owner.node, owner.bridge.as_str()));
         let owners: BTreeMap<NodeId, &str> = owners.collect();
-        let peers = linked_peers(
-            self.identity.node,
-            members,
-            &owners,
-            &self.configured,
-            &self.named,
-        );
+        let peers = linked_peers(self.identity.node, members, &owners, &self.configured, &self.named);
         for (number, lane) in (0..).zip(self.links.lanes()) {
             self.follow_in(number, lane, &peers);
         }
     }
 
-    fn follow_in(
-        &self,
-        number: u16,
-        lane: &Snapshot<ShardLinks>,
-        peers: &BTreeMap<NodeId, Vec<&str>>,
-    ) {
+    fn follow_in(&self, number: u16, lane: &Snapshot<ShardLinks>, peers: &BTreeMap<NodeId, Vec<&str>>) {
         let present = lane.current();
         for (peer, link) in &*present {
             match peers.get(peer) {
@@ -71,18 +60,14 @@ impl LinkKeeper {
         }
         let link = |(peer, addresses): (&NodeId, &Vec<&str>)| {
             let known = present.get(peer).cloned();
-            (
-                *peer,
-                known.unwrap_or_else(|| self.link(*peer, addresses, number)),
-            )
+            (*peer, known.unwrap_or_else(|| self.link(*peer, addresses, number)))
         };
         let links: ShardLinks = peers.iter().map(link).collect();
         let new = links.iter().filter(|(peer, _)| !present.contains_key(peer));
         let new: Vec<_> = new.map(|(_, link)| Arc::clone(link)).collect();
         // Publish the links before connecting: a coordinator looks up a link as soon as the link is reported up.
         lane.replace(links);
-        new.into_iter()
-            .for_each(|link| (self.start)(ShardId(number), link));
+        new.into_iter().for_each(|link| (self.start)(ShardId(number), link));
     }
 
     fn link(&self, peer: NodeId, addresses: &[&str], lane: u16) -> Arc<Link> {

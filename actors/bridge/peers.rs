@@ -34,12 +34,7 @@ enum Callers {
 
 impl Peers {
     pub fn new(node: NodeId, links: Snapshot<ShardLinks>) -> Self {
-        Self {
-            node,
-            links,
-            router: Arc::default(),
-            callers: Callers::Node,
-        }
+        Self { node, links, router: Arc::default(), callers: Callers::Node }
     }
 
     /// Sets the handlers for calls that this node makes to itself.
@@ -49,10 +44,7 @@ impl Peers {
 
     /// A handle that may send only extension messages.
     pub fn for_extensions(self) -> Self {
-        Self {
-            callers: Callers::Extension,
-            ..self
-        }
+        Self { callers: Callers::Extension, ..self }
     }
 
     pub fn own(&self) -> NodeId {
@@ -79,12 +71,7 @@ impl Peers {
     }
 
     /// Like `call`, with a given timeout.
-    pub async fn call_within<M>(
-        &self,
-        node: NodeId,
-        message: M,
-        wait: Duration,
-    ) -> Result<M::Reply, CallError>
+    pub async fn call_within<M>(&self, node: NodeId, message: M, wait: Duration) -> Result<M::Reply, CallError>
     where
         M: Message + 'static,
         M::Reply: 'static,
@@ -130,12 +117,7 @@ mod tests {
     #[tokio::test]
     async fn an_extension_can_t_send_messages_of_nodes() {
         let mut router = Router::default();
-        router.route(|_: ClockQuery| async {
-            Ok(ClockReading {
-                wall_ms: 7,
-                verified_ms: None,
-            })
-        });
+        router.route(|_: ClockQuery| async { Ok(ClockReading { wall_ms: 7, verified_ms: None }) });
         let own = NodeId(1);
         let peers = Peers::new(own, Snapshot::new(ShardLinks::new()));
         peers.handle_locally(router);

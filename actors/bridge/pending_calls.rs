@@ -32,12 +32,7 @@ pub(super) struct CreditsSpent {
 
 impl PendingCalls {
     /// Takes a credit for a call.
-    pub(super) fn open(
-        &mut self,
-        call: u64,
-        kind: Kind,
-        waiting: Waiting,
-    ) -> Result<(), CreditsSpent> {
+    pub(super) fn open(&mut self, call: u64, kind: Kind, waiting: Waiting) -> Result<(), CreditsSpent> {
         let (in_flight, limit) = if kind.is_of_extensions() {
             (self.of_extensions, EXTENSION_CREDITS)
         } else {
@@ -73,10 +68,7 @@ mod tests {
 
     #[test]
     fn credits_come_back_only_with_replies() {
-        for (kind, limit) in [
-            (OWN, BACKGROUND_CREDITS),
-            (OF_EXTENSIONS, EXTENSION_CREDITS),
-        ] {
+        for (kind, limit) in [(OWN, BACKGROUND_CREDITS), (OF_EXTENSIONS, EXTENSION_CREDITS)] {
             let mut calls = PendingCalls::default();
             let (credits, spent) = (u64::from(limit), Err(CreditsSpent { limit }));
             for call in 0..credits {

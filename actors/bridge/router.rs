@@ -32,12 +32,7 @@ pub struct Envelope {
 
 impl Envelope {
     pub fn within(wait: Duration) -> Self {
-        Self {
-            len: None,
-            wait,
-            is_repeated: false,
-            authority: None,
-        }
+        Self { len: None, wait, is_repeated: false, authority: None }
     }
 }
 
@@ -88,10 +83,8 @@ impl Router {
     }
 
     /// Like `route_within`, for a handler that also learns who has sent the request, and whether it is a repeat.
-    pub fn route_command<M, F>(
-        &mut self,
-        handler: impl Fn(M, Envelope) -> F + Send + Sync + 'static,
-    ) where
+    pub fn route_command<M, F>(&mut self, handler: impl Fn(M, Envelope) -> F + Send + Sync + 'static)
+    where
         M: Message + 'static,
         M::Reply: 'static,
         F: Future<Output = Result<M::Reply, RequestError>> + 'static,
@@ -143,10 +136,7 @@ impl Router {
         let Some(handler) = self.handlers.get(&M::KIND) else {
             return Err(unknown);
         };
-        let reply = handler
-            .typed(Box::new(message), wait)
-            .await
-            .map_err(CallError::Refused)?;
+        let reply = handler.typed(Box::new(message), wait).await.map_err(CallError::Refused)?;
         reply.downcast().map(|reply| *reply).map_err(|_| unknown)
     }
 

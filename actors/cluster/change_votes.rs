@@ -15,13 +15,7 @@ use crate::bridge::Router;
 pub(super) fn routes(node: NodeId, actor: &Addr<RingActor>, router: &mut Router) {
     let actor = actor.clone();
     router.route(move |CancelVote { epoch }| {
-        let (vote, is_new) = (
-            ChangeVote {
-                epoch,
-                cancels: true,
-            },
-            true,
-        );
+        let (vote, is_new) = (ChangeVote { epoch, cancels: true }, true);
         let voted = actor.send(CastVote { vote, is_new });
         async move { voted.await.unwrap_or(Err(RequestError::Restarted { node })) }
     });
@@ -39,11 +33,7 @@ pub(super) struct CastVote {
 impl Handler<CastVote> for RingActor {
     type Result = Saved<Option<LayoutState>>;
 
-    fn handle(
-        &mut self,
-        CastVote { vote, is_new }: CastVote,
-        _: &mut Context<Self>,
-    ) -> Self::Result {
+    fn handle(&mut self, CastVote { vote, is_new }: CastVote, _: &mut Context<Self>) -> Self::Result {
         let (own, state) = (self.change_vote, self.newest());
         if !(is_new || own == vote) || !own.allows(vote, state.view()) {
             return Box::pin(async { Ok(None) });

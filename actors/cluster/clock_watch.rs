@@ -42,12 +42,7 @@ impl ClockWatch {
         router.route(move |_: ClockQuery| {
             let WallTime(wall_ms) = clock.clock.wall();
             let verified_ms = clock.verified().map(|time| time.0);
-            async move {
-                Ok(ClockReading {
-                    wall_ms,
-                    verified_ms,
-                })
-            }
+            async move { Ok(ClockReading { wall_ms, verified_ms }) }
         });
     }
 
@@ -56,16 +51,9 @@ impl ClockWatch {
         let asked = self.peers.nodes().map(|peer| self.ask(peer));
         let readings = join_all(asked).await.into_iter().flatten().collect();
         let ring = self.ring.current();
-        let members: Vec<_> = ring
-            .layout()
-            .members()
-            .iter()
-            .map(|member| member.node)
-            .collect();
+        let members: Vec<_> = ring.layout().members().iter().map(|member| member.node).collect();
         let (now, wall) = (self.clock.now(), self.clock.wall());
-        let is_verified =
-            self.offsets
-                .round_ended(self.peers.own(), &members, readings, (now, wall));
+        let is_verified = self.offsets.round_ended(self.peers.own(), &members, readings, (now, wall));
         self.log_changes();
         self.snapshot.replace(Some(self.offsets.clone()));
         if is_verified { ROUND } else { UNVERIFIED_ROUND }
@@ -87,10 +75,7 @@ impl ClockWatch {
     async fn ask(&self, peer: NodeId) -> Option<(NodeId, ClockExchange)> {
         let asked = self.clock.now();
         // A peer that is down is measured again in the next round.
-        let ClockReading {
-            wall_ms,
-            verified_ms,
-        } = self.peers.call(peer, ClockQuery).await.ok()?;
+        let ClockReading { wall_ms, verified_ms } = self.peers.call(peer, ClockQuery).await.ok()?;
         let exchange = ClockExchange {
             asked,
             answered: self.clock.now(),

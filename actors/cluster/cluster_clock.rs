@@ -37,15 +37,9 @@ impl ClusterClock {
     /// A time that has certainly passed; `None` unless a majority of the members confirms this node's clock.
     pub fn certain(&self) -> Option<WallTime> {
         let (now, wall, offsets) = (self.clock.now(), self.clock.wall(), self.offsets.read());
-        let is_confirmed = |offsets: &&ClockOffsets| {
-            offsets.stamp_limit(now, wall).is_none() && offsets.check(now, wall).is_ok()
-        };
+        let is_confirmed =
+            |offsets: &&ClockOffsets| offsets.stamp_limit(now, wall).is_none() && offsets.check(now, wall).is_ok();
         let offsets = Option::as_ref(&offsets).filter(is_confirmed)?;
-        Some(WallTime(
-            offsets
-                .cluster_time(now, wall)
-                .0
-                .saturating_sub(offsets.limit().as_millis() as u64),
-        ))
+        Some(WallTime(offsets.cluster_time(now, wall).0.saturating_sub(offsets.limit().as_millis() as u64)))
     }
 }

@@ -37,28 +37,15 @@ impl Decommission {
 
     async fn may_end(&self) -> bool {
         let (ring, gossip) = (self.ring.current(), self.members.current());
-        let links = ring
-            .layout()
-            .members()
-            .iter()
-            .filter_map(|member| self.peers.link(member.node));
+        let links = ring.layout().members().iter().filter_map(|member| self.peers.link(member.node));
         let refusing = links.filter(|link| link.is_shut_out()).count();
         if refusing == 0 && !ring.is_drained(self.node, gossip.list()) {
             return false;
         }
         let members = ring.layout().members().iter();
-        let pulls = members.map(|member| {
-            self.peers.call(
-                member.node,
-                MembersPull {
-                    digest: gossip.digest(),
-                },
-            )
-        });
+        let pulls = members.map(|member| self.peers.call(member.node, MembersPull { digest: gossip.digest() }));
         let replies = join_all(pulls).await.into_iter().flatten();
         let digests: Vec<_> = replies.map(|reply| reply.digest).collect();
-        self.ring
-            .current()
-            .may_end(self.node, self.members.current().list(), &digests, refusing)
+        self.ring.current().may_end(self.node, self.members.current().list(), &digests, refusing)
     }
 }

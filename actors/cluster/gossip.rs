@@ -74,8 +74,7 @@ impl GossipActor {
         context.run_later(self.parts.round, Self::round);
         let now = self.parts.clock.now();
         let store = self.parts.store.upgrade();
-        self.gossip
-            .report_disk(store.and_then(|store| store.disk_usage()));
+        self.gossip.report_disk(store.and_then(|store| store.disk_usage()));
         let contacts = self.gossip.round(now, &mut *self.parts.entropy);
         self.share();
         for peer in contacts.iter().filter_map(|contact| self.peer(contact)) {
@@ -253,10 +252,7 @@ impl Handler<Report> for GossipActor {
         self.gossip.report(progress);
         self.share();
         // The next phase waits for this report, so the peers get it before the next round.
-        self.parts
-            .peers
-            .nodes()
-            .for_each(|peer| self.pull(peer, context));
+        self.parts.peers.nodes().for_each(|peer| self.pull(peer, context));
     }
 }
 

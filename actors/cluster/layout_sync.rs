@@ -110,13 +110,8 @@ impl LayoutSource {
 }
 
 fn too_few(required: usize, up: usize, owners: usize) -> RequestError {
-    let [required, up, owners] =
-        [required, up, owners].map(|count| u8::try_from(count).unwrap_or(u8::MAX));
-    RequestError::OwnersDown {
-        required,
-        up,
-        owners,
-    }
+    let [required, up, owners] = [required, up, owners].map(|count| u8::try_from(count).unwrap_or(u8::MAX));
+    RequestError::OwnersDown { required, up, owners }
 }
 
 /// Fetches buckets whenever a peer may know a new one.
@@ -131,13 +126,7 @@ pub struct LayoutSyncActor {
 
 impl LayoutSyncActor {
     pub fn new(source: LayoutSource, phases: Phases) -> Self {
-        Self {
-            source,
-            phases,
-            requests: SyncRequests::default(),
-            waiting: Vec::new(),
-            is_asking: false,
-        }
+        Self { source, phases, requests: SyncRequests::default(), waiting: Vec::new(), is_asking: false }
     }
 
     /// Queries all peers once for all waiting requests. A request that arrives later waits for the next query, because

@@ -79,10 +79,7 @@ impl Phases {
         }
         let reports = Reports::of(&self.members.current(), self.clock.now());
         let is_new = ring.may_confirm(self.node, &reports.within(ring.layout().lineage()));
-        let vote = ChangeVote {
-            epoch,
-            cancels: false,
-        };
+        let vote = ChangeVote { epoch, cancels: false };
         let voted = self.ring_actor.send(CastVote { vote, is_new }).await;
         matches!(voted, Ok(Ok(Some(_)))).then_some(epoch)
     }
@@ -135,10 +132,7 @@ impl Phases {
     fn report(&self, confirmed: u64) {
         let ring = self.ring.current();
         let gossip = self.members.current();
-        let missing = self
-            .rebalance
-            .read()
-            .missing(&ring, gossip.list(), self.node);
+        let missing = self.rebalance.read().missing(&ring, gossip.list(), self.node);
         let progress = ring.progress(missing, confirmed, **self.drained_epoch.read());
         if progress_of(&gossip, self.node) != Some(progress) {
             post(&self.members.actor, Report(progress));

@@ -51,11 +51,7 @@ pub struct Proposer<'a> {
 
 impl Proposer<'_> {
     /// Runs Paxos. Returns the chosen epoch, which may come from another proposer, and the winning ballot.
-    pub async fn propose(
-        mut self,
-        epoch: Epoch,
-        voters: &Voters,
-    ) -> Result<(Epoch, Ballot), ProposalError> {
+    pub async fn propose(mut self, epoch: Epoch, voters: &Voters) -> Result<(Epoch, Ballot), ProposalError> {
         let mut round = voters.first_round();
         for _ in 0..ATTEMPTS {
             let proposal = Proposal::begin(self.node, round, voters.clone(), epoch.clone());

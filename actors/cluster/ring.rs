@@ -14,9 +14,7 @@ use cartwheel::membership::MemberList;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
-use cartwheel::store::{
-    Batch, Completion, Durability, Family, ReplicaStore, StoreError, Submission, Ticket,
-};
+use cartwheel::store::{Batch, Completion, Durability, Family, ReplicaStore, StoreError, Submission, Ticket};
 use cartwheel::transfer::{Completeness, StoreState};
 use tokio::sync::oneshot;
 
@@ -72,12 +70,7 @@ impl RingActor {
 
     fn remember(&mut self) -> Result<(), StoreError> {
         (self.vote, self.saving) = (self.stored_vote()?, None);
-        let vote = read_metadata(
-            &*self.store,
-            ChangeVote::KEY,
-            "layout change vote",
-            ChangeVote::parse,
-        )?;
+        let vote = read_metadata(&*self.store, ChangeVote::KEY, "layout change vote", ChangeVote::parse)?;
         self.change_vote = vote.unwrap_or_default();
         if let Some(state) = self.stored_layout()? {
             let ring = self.ring.current().with_layout(Layout::new(state));
@@ -106,12 +99,7 @@ impl RingActor {
         let mut batch = Batch::new();
         batch.put(Family::Meta, key, value);
         let (shard, durability) = (RING_SHARD, Durability::Synced);
-        self.store.submit(Submission {
-            shard,
-            ticket,
-            batch,
-            durability,
-        });
+        self.store.submit(Submission { shard, ticket, batch, durability });
         outcome(self.node, saved)
     }
 }
@@ -180,20 +168,11 @@ impl Handler<Follow> for RingActor {
                     "the cluster has split: this node committed a layout without other members, which have continued with epoch {epoch}. The two sides never merge, so commit on the side that you want to change"
                 ),
             };
-            return Box::pin(wrap_future(async {
-                Err(RequestError::LayoutRefused { cause })
-            }));
+            return Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }));
         }
         // A layout that was already submitted to the store is never replaced by an older layout.
         let state = known.heard(state).unwrap_or(known);
-        if self
-            .ring
-            .read()
-            .layout()
-            .state()
-            .heard(state.clone())
-            .is_none()
-        {
+        if self.ring.read().layout().state().heard(state.clone()).is_none() {
             return Box::pin(wrap_future(async { Ok(()) }));
         }
         self.saving = Some(state.clone());
@@ -203,9 +182,7 @@ impl Handler<Follow> for RingActor {
             saved?;
             let ring = actor.ring.current();
             if let Some(state) = ring.layout().state().heard(state) {
-                actor
-                    .ring
-                    .replace(ring.with_layout_at(Layout::new(state), actor.clock.now()));
+                actor.ring.replace(ring.with_layout_at(Layout::new(state), actor.clock.now()));
             }
             Ok(())
         }))

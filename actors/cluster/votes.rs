@@ -41,11 +41,7 @@ impl RingActor {
     }
 
     /// Casts a Paxos vote, and replies once the vote is saved. Later requests see the vote at once.
-    fn cast<T: 'static>(
-        &mut self,
-        after: Revision,
-        vote: Voted<Unsaved<Epoch, T>>,
-    ) -> Saved<Voted<T>> {
+    fn cast<T: 'static>(&mut self, after: Revision, vote: Voted<Unsaved<Epoch, T>>) -> Saved<Voted<T>> {
         let unsaved = match vote {
             Ok(unsaved) => unsaved,
             Err(refused) => return Box::pin(async { Ok(Err(refused)) }),
@@ -61,11 +57,7 @@ impl RingActor {
 impl Handler<Call<LayoutPrepare>> for RingActor {
     type Result = Saved<Voted<Promise<Epoch>>>;
 
-    fn handle(
-        &mut self,
-        Call(prepare): Call<LayoutPrepare>,
-        _: &mut Context<Self>,
-    ) -> Self::Result {
+    fn handle(&mut self, Call(prepare): Call<LayoutPrepare>, _: &mut Context<Self>) -> Self::Result {
         let LayoutPrepare { after, ballot } = prepare;
         self.cast(after, self.as_voter(|voter| voter.prepare(after, ballot)))
     }
@@ -76,10 +68,7 @@ impl Handler<Call<LayoutAccept>> for RingActor {
 
     fn handle(&mut self, Call(accept): Call<LayoutAccept>, _: &mut Context<Self>) -> Self::Result {
         let LayoutAccept { epoch, ballot } = accept;
-        self.cast(
-            epoch.after,
-            self.as_voter(|voter| voter.accept(epoch, ballot)),
-        )
+        self.cast(epoch.after, self.as_voter(|voter| voter.accept(epoch, ballot)))
     }
 }
 
@@ -97,9 +86,7 @@ impl Handler<FollowChosen> for RingActor {
             Ok(()) => self.handle(Follow(state), context),
             Err(cause) => {
                 let cause = cause.to_owned();
-                Box::pin(wrap_future(async {
-                    Err(RequestError::LayoutRefused { cause })
-                }))
+                Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }))
             }
         }
     }

@@ -15,10 +15,7 @@ use tokio::task::unconstrained;
 use super::runtime_state::{Incarnation, RuntimeState};
 
 /// Waits for a reply, and also returns the incarnation that has sent the reply or dropped the message.
-pub(super) async fn with_incarnation<F: Future>(
-    state: &Arc<RuntimeState>,
-    reply: F,
-) -> (F::Output, Incarnation) {
+pub(super) async fn with_incarnation<F: Future>(state: &Arc<RuntimeState>, reply: F) -> (F::Output, Incarnation) {
     let witness = Witness::new(state);
     let waker = Waker::from(Arc::clone(&witness));
     // Disable tokio's task budget: a spent budget would call the waker again, after the message was dropped.
@@ -76,9 +73,6 @@ mod tests {
         state.restarted();
         let (reply, incarnation) = waiting.now_or_never().expect("it was dropped");
         assert!(reply.is_err());
-        assert!(
-            incarnation == Incarnation(1),
-            "neither where it was sent nor where the sender looked"
-        );
+        assert!(incarnation == Incarnation(1), "neither where it was sent nor where the sender looked");
     }
 }

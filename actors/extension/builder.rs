@@ -34,9 +34,7 @@ pub struct Extension {
     pub(super) prepare: Arc<Prepare>,
 }
 
-type Prepare = dyn Fn(Arc<RuntimeState>, toml::Table) -> Result<Box<dyn Prepared>, Box<toml::de::Error>>
-    + Send
-    + Sync;
+type Prepare = dyn Fn(Arc<RuntimeState>, toml::Table) -> Result<Box<dyn Prepared>, Box<toml::de::Error>> + Send + Sync;
 
 /// The settings type for an extension without settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
@@ -61,11 +59,7 @@ impl Extension {
             make: Arc::new(make),
             answered: Vec::new(),
             asked: Vec::new(),
-            parts: Parts {
-                routes: Vec::new(),
-                observes: None,
-                show: None,
-            },
+            parts: Parts { routes: Vec::new(), observes: None, show: None },
         }
     }
 
@@ -96,11 +90,7 @@ type Pump<A> = fn(Observer, MailboxProxy<A>) -> LocalBoxFuture<'static, Infallib
 
 impl<A: Actor> Clone for Parts<A> {
     fn clone(&self) -> Self {
-        Self {
-            routes: self.routes.clone(),
-            observes: self.observes,
-            show: self.show,
-        }
+        Self { routes: self.routes.clone(), observes: self.observes, show: self.show }
     }
 }
 
@@ -163,22 +153,12 @@ where
                 mailbox: Mailbox::new(),
             }) as Box<dyn Prepared>)
         };
-        Extension {
-            name,
-            answered: self.answered,
-            asked: self.asked,
-            prepare: Arc::new(prepare),
-        }
+        Extension { name, answered: self.answered, asked: self.asked, prepare: Arc::new(prepare) }
     }
 }
 
 fn declaration<M: Message>(extension: &'static str, reach: Reach) -> Declaration {
-    Declaration {
-        kind: M::KIND,
-        message: type_name::<M>(),
-        extension,
-        reach,
-    }
+    Declaration { kind: M::KIND, message: type_name::<M>(), extension, reach }
 }
 
 /// An extension with its settings, for one start of one node.
@@ -196,11 +176,7 @@ pub(super) trait Prepared {
     fn inspection(&self, shards: &Arc<dyn Shards>) -> Inspection;
 
     /// Starts the actor. The returned channel closes when the factory has returned or panicked.
-    fn start(
-        self: Box<Self>,
-        node: NodeHandle,
-        environment: &Environment,
-    ) -> oneshot::Receiver<Infallible>;
+    fn start(self: Box<Self>, node: NodeHandle, environment: &Environment) -> oneshot::Receiver<Infallible>;
 }
 
 struct Start<A: Actor> {
@@ -213,11 +189,7 @@ struct Start<A: Actor> {
 
 impl<A: Actor<Context = Context<A>>> Start<A> {
     fn proxy(&self, shards: &Arc<dyn Shards>) -> MailboxProxy<A> {
-        MailboxProxy {
-            state: Arc::clone(&self.state),
-            shards: Arc::clone(shards),
-            address: self.mailbox.address(),
-        }
+        MailboxProxy { state: Arc::clone(&self.state), shards: Arc::clone(shards), address: self.mailbox.address() }
     }
 }
 
@@ -243,11 +215,7 @@ where
         Inspection::new(self.proxy(shards), self.parts.show)
     }
 
-    fn start(
-        self: Box<Self>,
-        node: NodeHandle,
-        environment: &Environment,
-    ) -> oneshot::Receiver<Infallible> {
+    fn start(self: Box<Self>, node: NodeHandle, environment: &Environment) -> oneshot::Receiver<Infallible> {
         let proxy = self.proxy(&environment.shards);
         let (started, made) = oneshot::channel();
         let failpoint = environment.supervision.failpoint(self.state.name);

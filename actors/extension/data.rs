@@ -52,34 +52,18 @@ impl Data {
     /// Returns a clone with a different timeout per request.
     pub fn within(&self, timeout: Duration) -> Self {
         let timeout = timeout.min(REQUEST_TIMEOUT_MAX);
-        Self {
-            timeout,
-            ..self.clone()
-        }
+        Self { timeout, ..self.clone() }
     }
 
     /// Reads a key.
     pub async fn get(&self, bucket: &str, key: Bytes) -> Result<Got, RequestError> {
         let (bucket, context) = (bucket.to_owned(), Bytes::new());
         let options = QuorumOptions::default();
-        self.send_get(Get {
-            bucket,
-            key,
-            context,
-            options,
-            element: None,
-        })
-        .await
+        self.send_get(Get { bucket, key, context, options, element: None }).await
     }
 
     /// Writes a key. Pass the context of the values to replace, or an empty context for a blind write.
-    pub async fn put(
-        &self,
-        bucket: &str,
-        key: Bytes,
-        value: Bytes,
-        context: Bytes,
-    ) -> Result<PutDone, RequestError> {
+    pub async fn put(&self, bucket: &str, key: Bytes, value: Bytes, context: Bytes) -> Result<PutDone, RequestError> {
         self.send_put(Put {
             issued: None,
             bucket: bucket.to_owned(),
@@ -98,12 +82,7 @@ impl Data {
     }
 
     /// Deletes the values of a key that the context covers.
-    pub async fn delete(
-        &self,
-        bucket: &str,
-        key: Bytes,
-        context: Bytes,
-    ) -> Result<Deleted, RequestError> {
+    pub async fn delete(&self, bucket: &str, key: Bytes, context: Bytes) -> Result<Deleted, RequestError> {
         self.send_delete(Delete {
             issued: None,
             bucket: bucket.to_owned(),
@@ -117,28 +96,12 @@ impl Data {
     }
 
     /// Lists a page of a bucket's keys.
-    pub async fn list(
-        &self,
-        bucket: &str,
-        cursor: Bytes,
-        limit: u32,
-    ) -> Result<Listed, RequestError> {
+    pub async fn list(&self, bucket: &str, cursor: Bytes, limit: u32) -> Result<Listed, RequestError> {
         let credit = self.credit()?;
         let bucket = bucket.to_owned();
-        let list = List {
-            bucket,
-            cursor,
-            limit,
-        };
+        let list = List { bucket, cursor, limit };
         let (ring, clock) = (self.shards.ring.current(), Arc::clone(&self.shards.clock));
-        let page = list_page(
-            ring,
-            self.peers.clone(),
-            clock,
-            self.secret.clone(),
-            list,
-            self.timeout,
-        );
+        let page = list_page(ring, self.peers.clone(), clock, self.secret.clone(), list, self.timeout);
         let page = tokio::time::timeout(self.timeout, page);
         let (sender, reply) = oneshot::channel();
         actix_rt::spawn(async move {
@@ -164,11 +127,7 @@ impl Data {
 
     /// Deletes from a key, with all options.
     pub async fn send_delete(&self, delete: Delete) -> Result<Deleted, RequestError> {
-        decoded(
-            self.request(KeyRequest::Delete(delete))
-                .await?
-                .into_deleted(),
-        )
+        decoded(self.request(KeyRequest::Delete(delete)).await?.into_deleted())
     }
 
     /// Returns a context that covers exactly the values of an accepted record. A put with this context replaces these

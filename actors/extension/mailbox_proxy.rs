@@ -24,11 +24,7 @@ pub(super) struct MailboxProxy<A: Actor> {
 
 impl<A: Actor> Clone for MailboxProxy<A> {
     fn clone(&self) -> Self {
-        Self {
-            state: Arc::clone(&self.state),
-            shards: Arc::clone(&self.shards),
-            address: self.address.clone(),
-        }
+        Self { state: Arc::clone(&self.state), shards: Arc::clone(&self.shards), address: self.address.clone() }
     }
 }
 

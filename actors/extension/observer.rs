@@ -28,10 +28,7 @@ pub(crate) struct ObserverFeed {
 
 impl ObserverFeed {
     pub(super) fn new(records_max: usize) -> Arc<Self> {
-        Arc::new(Self {
-            feed: Mutex::new(Feed::new(records_max)),
-            news: Notify::new(),
-        })
+        Arc::new(Self { feed: Mutex::new(Feed::new(records_max)), news: Notify::new() })
     }
 
     /// Locks the feed. Callers hold the lock only to move a few pointers.
@@ -146,10 +143,7 @@ mod tests {
     }
 
     fn accepted() -> Accepted {
-        let slice = SliceId {
-            partition: PartitionId(0),
-            n: 3,
-        };
+        let slice = SliceId { partition: PartitionId(0), n: 3 };
         Accepted {
             shard: ShardId(0),
             stored: StoredKey::new(slice, KeyHash(0), BucketId(1), b"key"),

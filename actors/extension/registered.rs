@@ -36,10 +36,7 @@ impl Registered {
         let answered = extensions.iter().flat_map(|known| known.answered.clone());
         let asked = extensions.iter().flat_map(|known| known.asked.clone());
         let kinds = Kinds::check(answered, asked)?;
-        let extensions = extensions
-            .iter()
-            .map(|extension| extension.prepared(config))
-            .collect::<Result<_, _>>()?;
+        let extensions = extensions.iter().map(|extension| extension.prepared(config)).collect::<Result<_, _>>()?;
         let kinds = Arc::new(kinds);
         Ok(Self { kinds, extensions })
     }
@@ -64,17 +61,11 @@ impl Registered {
     /// Reads the states of the extensions for the status of the node.
     pub fn inspections(&self, shards: &Arc<dyn Shards>) -> Vec<Inspection> {
         let extensions = self.extensions.iter();
-        extensions
-            .map(|extension| extension.inspection(shards))
-            .collect()
+        extensions.map(|extension| extension.inspection(shards)).collect()
     }
 
     /// Starts the actors in order, and waits for their start until a timeout.
-    pub async fn start(
-        self,
-        environment: &Environment,
-        node: impl Fn(ExtensionStore) -> NodeHandle,
-    ) {
+    pub async fn start(self, environment: &Environment, node: impl Fn(ExtensionStore) -> NodeHandle) {
         // All extensions share one permit for range reads, so only one range is read at a time, as for listings.
         let reads = Arc::new(Semaphore::new(1));
         let extensions = self.extensions.into_iter().enumerate();
@@ -93,10 +84,7 @@ impl Extension {
         let settings = config.extensions.get(self.name);
         let state = RuntimeState::new(config.node.id, self.name);
         let prepared = (self.prepare)(state, settings.cloned().unwrap_or_default());
-        prepared.map_err(|cause| ConfigError::Extension {
-            key: format!("[extensions.{}]", self.name),
-            cause,
-        })
+        prepared.map_err(|cause| ConfigError::Extension { key: format!("[extensions.{}]", self.name), cause })
     }
 }
 

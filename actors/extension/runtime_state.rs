@@ -75,19 +75,14 @@ impl RuntimeState {
                 delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
                 cause: cause.clone(),
             }),
-            Phase::Ended { cause } => Some(ExtensionState::Ended {
-                cause: cause.clone(),
-            }),
+            Phase::Ended { cause } => Some(ExtensionState::Ended { cause: cause.clone() }),
         }
     }
 
     /// Takes a slot for a request of `bytes` bytes, if the quota allows. Dropping the slot returns it to the quota.
     pub(super) fn slot(self: &Arc<Self>, bytes: usize) -> Option<Slot> {
         let taken = self.quota().take(bytes);
-        taken.then(|| Slot {
-            state: Arc::clone(self),
-            bytes,
-        })
+        taken.then(|| Slot { state: Arc::clone(self), bytes })
     }
 
     pub(super) fn restarts(&self) -> u64 {
@@ -106,10 +101,7 @@ impl RuntimeState {
             self.lost.store(true, Ordering::Relaxed);
             self.waker.wake();
         }
-        RequestError::CallLost {
-            node: self.node,
-            extension: self.name.to_owned(),
-        }
+        RequestError::CallLost { node: self.node, extension: self.name.to_owned() }
     }
 
     /// Whether this incarnation must end because of a lost message. Wakes `waker` when a message is lost.

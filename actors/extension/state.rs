@@ -77,11 +77,7 @@ impl Inspection {
                 let _ = state.map(|state| reply.send(state));
             });
         };
-        Self {
-            runtime,
-            inspect: Box::new(inspect),
-            permit: Arc::new(Semaphore::new(1)),
-        }
+        Self { runtime, inspect: Box::new(inspect), permit: Arc::new(Semaphore::new(1)) }
     }
 
     /// The extension's name and restart count, read without a message to the actor.
@@ -95,11 +91,7 @@ impl Inspection {
             Some(state) => state,
             None => self.inspect().await,
         };
-        ExtensionStatus {
-            name: self.runtime.name.to_owned(),
-            restarts: self.runtime.restarts(),
-            state,
-        }
+        ExtensionStatus { name: self.runtime.name.to_owned(), restarts: self.runtime.restarts(), state }
     }
 
     async fn inspect(&self) -> ExtensionState {

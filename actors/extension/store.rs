@@ -8,13 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use cartwheel::limits::{
-    EXTENSION_BATCH_BYTES_MAX, EXTENSION_WRITE_BYTES_MAX, EXTENSION_WRITES_MAX, RANGE_BYTES_MAX,
-};
+use cartwheel::limits::{EXTENSION_BATCH_BYTES_MAX, EXTENSION_WRITE_BYTES_MAX, EXTENSION_WRITES_MAX, RANGE_BYTES_MAX};
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, ReadPriority,
-    ReplicaStore, StoreError, Submission, Ticket,
+    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, ReadPriority, ReplicaStore,
+    StoreError, Submission, Ticket,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -142,17 +140,12 @@ impl ExtensionStore {
         let credit = Credit::of(&self.reads, 1).await?;
         let (reply, received) = oneshot::channel();
         let ticket = self.in_flight.add(Reply::Range(reply), credit);
-        self.store
-            .load_range(self.shard, ticket, range, ReadPriority::Foreground);
+        self.store.load_range(self.shard, ticket, range, ReadPriority::Foreground);
         Ok(received.await.map_err(|_| ExtensionStoreError::Closed)??)
     }
 
     /// Writes changes and waits until the changes have the requested durability.
-    pub async fn write(
-        &self,
-        changes: Changes,
-        durability: Durability,
-    ) -> Result<(), ExtensionStoreError> {
+    pub async fn write(&self, changes: Changes, durability: Durability) -> Result<(), ExtensionStoreError> {
         let batch = changes.batch(self.family);
         let (len, limit) = (batch.bytes(), EXTENSION_BATCH_BYTES_MAX);
         if len > limit {
@@ -162,12 +155,7 @@ impl ExtensionStore {
         credit.join(Credit::of(&self.written_bytes, len).await?);
         let (reply, received) = oneshot::channel();
         let ticket = self.in_flight.add(Reply::Commit(reply), credit);
-        self.store.submit(Submission {
-            shard: self.shard,
-            ticket,
-            batch,
-            durability,
-        });
+        self.store.submit(Submission { shard: self.shard, ticket, batch, durability });
         Ok(received.await.map_err(|_| ExtensionStoreError::Closed)??)
     }
 }

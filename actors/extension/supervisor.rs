@@ -39,9 +39,7 @@ struct EndMarker(Arc<RuntimeState>);
 
 impl Drop for EndMarker {
     fn drop(&mut self) {
-        self.0.ended_unless_known(
-            "the extension's thread has stopped, or its supervisor has panicked",
-        );
+        self.0.ended_unless_known("the extension's thread has stopped, or its supervisor has panicked");
     }
 }
 
@@ -119,11 +117,7 @@ where
         }
     }
 
-    fn poll(
-        &self,
-        actor: &mut ContextFut<A, Context<A>>,
-        task: &mut std::task::Context<'_>,
-    ) -> Poll<Exit> {
+    fn poll(&self, actor: &mut ContextFut<A, Context<A>>, task: &mut std::task::Context<'_>) -> Poll<Exit> {
         if self.state.is_over(task.waker()) {
             let cause = "a future of the actor panicked".to_owned();
             return Poll::Ready(Exit::Failed(cause));
@@ -136,12 +130,7 @@ where
     }
 
     /// Starts the next incarnation of the actor in a new `LocalSet`. Returns false if the actor is not restarted.
-    async fn restart(
-        &mut self,
-        actor: &mut ContextFut<A, Context<A>>,
-        tasks: &LocalSet,
-        exit: Exit,
-    ) -> bool {
+    async fn restart(&mut self, actor: &mut ContextFut<A, Context<A>>, tasks: &LocalSet, exit: Exit) -> bool {
         let mut failure = match exit {
             Exit::Failed(cause) => Some(cause),
             Exit::Planned => {

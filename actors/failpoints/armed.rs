@@ -27,11 +27,7 @@ struct Trigger {
 }
 
 impl Trigger {
-    const NONE: Self = Self {
-        step: Step::ReplicaCommands,
-        left: 0,
-        fired: false,
-    };
+    const NONE: Self = Self { step: Step::ReplicaCommands, left: 0, fired: false };
 }
 
 /// Counts one step of the polled actor, and panics if the actor's trigger has reached this step.

@@ -10,15 +10,13 @@ use tokio::sync::oneshot;
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor,
-    TransferActor, cleanup, expire, scrub, sweep_deleted_buckets,
+    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup, expire,
+    scrub, sweep_deleted_buckets,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
 use crate::runtime::{Mailbox, RangeReader, SharedStats};
-use crate::shard::{
-    CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers,
-};
+use crate::shard::{CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers};
 
 impl NodeParts {
     /// Starts all actors except `ClockWatch`.
@@ -53,11 +51,7 @@ impl NodeParts {
         supervision.start("scheduler", mailboxes.scheduler, scheduler);
         supervision.start("transfer", Mailbox::new(), TransferActor::new(node()));
         supervision.start("hint store", mailboxes.hints, HintStoreActor::new(node()));
-        supervision.start(
-            "anti-entropy",
-            mailboxes.anti_entropy,
-            AntiEntropyActor::new(node(), gc.clone()),
-        );
+        supervision.start("anti-entropy", mailboxes.anti_entropy, AntiEntropyActor::new(node(), gc.clone()));
         supervision.start("gc", mailboxes.gc, GcActor::new(node()));
         self.start_job("cleanup", cleanup);
         self.start_job("deleted buckets", sweep_deleted_buckets);
@@ -67,11 +61,8 @@ impl NodeParts {
         Ok(())
     }
 
-    fn start_job<Run>(
-        &self,
-        name: &'static str,
-        run: impl Fn(Arc<NodeContext>) -> Run + Unpin + 'static,
-    ) where
+    fn start_job<Run>(&self, name: &'static str, run: impl Fn(Arc<NodeContext>) -> Run + Unpin + 'static)
+    where
         Run: Future<Output = ()> + 'static,
     {
         let node = Arc::clone(&self.background);
@@ -117,10 +108,7 @@ impl NodeParts {
     ) -> oneshot::Receiver<()> {
         let replica_parts = self.replica_parts(shard, &mailboxes);
         let coordinator_parts = self.coordinator_parts(shard, &mailboxes, starts);
-        let ShardMailboxes {
-            replica,
-            coordinator,
-        } = mailboxes;
+        let ShardMailboxes { replica, coordinator } = mailboxes;
         let supervision = Arc::clone(&self.supervision);
         let (sender, started) = oneshot::channel();
         let start = move || {

@@ -21,10 +21,7 @@ impl NodeParts {
             is_sole_founder: config.is_sole_founder(),
             is_complete: store_state.is_complete,
             has_lost: store_state.has_lost,
-            knows_others: gossip
-                .list()
-                .active()
-                .any(|member| member.node != config.node.id),
+            knows_others: gossip.list().active().any(|member| member.node != config.node.id),
             has_seed: config.seeds().next().is_some(),
         };
         let start_as = facts.start_as(self.options.bootstrap)?;
@@ -39,10 +36,7 @@ impl NodeParts {
     /// Saves the store state before accepting writes or members, or a restart would assume that the store lost data.
     pub async fn found_cluster(&self) {
         // A store failure shuts the node down.
-        if matches!(
-            self.buckets.ring_actor.send(SaveStoreState).await,
-            Ok(Ok(()))
-        ) {
+        if matches!(self.buckets.ring_actor.send(SaveStoreState).await, Ok(Ok(()))) {
             self.services.rebuild.end();
             tracing::info!("this node has founded a cluster");
         }

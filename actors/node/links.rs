@@ -25,9 +25,7 @@ impl NodeParts {
                 reconnect_min: millis(config.links.reconnect_min_ms),
                 reconnect_max: millis(config.links.reconnect_max_ms),
             },
-            configured: founding
-                .map(|member| (member.id, member.bridge.clone()))
-                .collect(),
+            configured: founding.map(|member| (member.id, member.bridge.clone())).collect(),
             named: NamedBySeeds::new(),
             ring: self.ring.clone(),
             start: self.link_start(),
@@ -74,15 +72,9 @@ impl NodeParts {
 
     fn link_parts(&self) -> LinkParts {
         let coordinators = self.services.shards.coordinators.iter().cloned();
-        let (ring, members, has_tls) = (
-            self.ring.clone(),
-            self.members.clone(),
-            self.services.auth.is_on,
-        );
+        let (ring, members, has_tls) = (self.ring.clone(), self.members.clone(), self.services.auth.is_on);
         LinkParts {
-            is_revoked: Arc::new(move |peer| {
-                has_tls && ring.read().has_left(peer, members.current().list())
-            }),
+            is_revoked: Arc::new(move |peer| has_tls && ring.read().has_left(peer, members.current().list())),
             rebuild: Arc::clone(&self.services.rebuild),
             runtime: self.options.runtime.clone(),
             coordinators: coordinators.map(|actor| actor.recipient()).collect(),

@@ -84,10 +84,7 @@ impl Node {
     pub async fn drain(&self) {
         let sessions = self.drain.close().await;
         if sessions > 0 {
-            tracing::warn!(
-                sessions,
-                "the node stops although connections have requests in flight"
-            );
+            tracing::warn!(sessions, "the node stops although connections have requests in flight");
         }
     }
 
@@ -114,9 +111,7 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     if start_as == StartAs::Founder {
         parts.found_cluster().await;
     }
-    extensions
-        .start(&parts.environment(), |store| parts.handle(store))
-        .await;
+    extensions.start(&parts.environment(), |store| parts.handle(store)).await;
     let config = &parts.options.config;
     if parts.services.auth.is_on {
         // Learn which nodes have left before their certificates can open a link. A failed exchange is repeated later.
@@ -159,12 +154,7 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
 
 impl NodeParts {
     async fn open(&self, address: &str) -> Result<Box<dyn Listener>, StartError> {
-        let opened = self
-            .options
-            .runtime
-            .network
-            .listen(address.to_owned())
-            .await;
+        let opened = self.options.runtime.network.listen(address.to_owned()).await;
         let listener = opened.map_err(|error| {
             let address = address.to_owned();
             StartError::Listen { address, error }
@@ -184,18 +174,9 @@ impl NodeParts {
             ListenerKind::Client => clients.connections_max as usize,
             ListenerKind::Bridge => BRIDGE_CONNECTIONS_MAX,
         };
-        let limits = ConnectionLimits {
-            connections_max,
-            idle_timeout: millis(clients.idle_timeout_ms),
-        };
+        let limits = ConnectionLimits { connections_max, idle_timeout: millis(clients.idle_timeout_ms) };
         let services: &Arc<Services> = &self.services;
-        Acceptor::new(
-            services,
-            &self.options.runtime.shards,
-            listener_kind,
-            limits,
-        )
-        .start(listener);
+        Acceptor::new(services, &self.options.runtime.shards, listener_kind, limits).start(listener);
     }
 }
 

@@ -17,13 +17,12 @@ use cartwheel::util::RestartRule;
 use super::routes::Routes;
 use super::{NodeOptions, StartError, millis};
 use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, NodeContext, Published, SchedulerActor,
-    SchedulerHandle,
+    AntiEntropyActor, GcActor, HintStoreActor, NodeContext, Published, SchedulerActor, SchedulerHandle,
 };
 use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers};
 use crate::cluster::{
-    ClusterClock, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor,
-    first_gossip, first_ring,
+    ClusterClock, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor, first_gossip,
+    first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers, Registered};
 use crate::runtime::{Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
@@ -52,10 +51,7 @@ pub struct ShardMailboxes {
 
 impl Mailboxes {
     pub fn new(shards: u16) -> Self {
-        let shard = |_| ShardMailboxes {
-            replica: Mailbox::new(),
-            coordinator: Mailbox::new(),
-        };
+        let shard = |_| ShardMailboxes { replica: Mailbox::new(), coordinator: Mailbox::new() };
         Self {
             ring: Mailbox::new(),
             ranges: Mailbox::new(),
@@ -89,11 +85,7 @@ pub struct NodeParts {
 
 impl NodeParts {
     /// Connects the parts of a node.
-    pub fn new(
-        options: NodeOptions,
-        mailboxes: &Mailboxes,
-        extensions: &Registered,
-    ) -> Result<Self, StartError> {
+    pub fn new(options: NodeOptions, mailboxes: &Mailboxes, extensions: &Registered) -> Result<Self, StartError> {
         let config = &options.config;
         let incarnation = IncarnationId(options.runtime.entropy.fork().next_u64());
         let identity = PeerIdentity::new(config, options.store, incarnation);
@@ -193,26 +185,17 @@ impl NodeParts {
     }
 }
 
-fn members(
-    options: &NodeOptions,
-    incarnation: IncarnationId,
-    mailboxes: &Mailboxes,
-) -> Result<Members, StoreError> {
+fn members(options: &NodeOptions, incarnation: IncarnationId, mailboxes: &Mailboxes) -> Result<Members, StoreError> {
     let now = options.runtime.clock.now();
     let mut gossip = first_gossip(&options.config, incarnation, now);
     gossip.merge(stored_members(options)?);
-    Ok(Members {
-        snapshot: Snapshot::new(gossip),
-        actor: mailboxes.gossip.address(),
-    })
+    Ok(Members { snapshot: Snapshot::new(gossip), actor: mailboxes.gossip.address() })
 }
 
 /// The member list saved before the last shutdown.
 fn stored_members(options: &NodeOptions) -> Result<Vec<Member>, StoreError> {
     let (store, key) = (&*options.runtime.store, MemberList::KEY);
-    let members = read_metadata(store, key, "list of members", |stored| {
-        MemberList::parse(stored)
-    })?;
+    let members = read_metadata(store, key, "list of members", |stored| MemberList::parse(stored))?;
     Ok(members.unwrap_or_default())
 }
 
@@ -231,27 +214,16 @@ fn authenticator(
     shards: &ShardDispatcher,
     rebuild: &Arc<StoreRebuild>,
 ) -> Authenticator {
-    let users = UserSource::new(
-        shards.node,
-        shards.unknown.buckets.clone(),
-        Arc::clone(rebuild),
-    );
+    let users = UserSource::new(shards.node, shards.unknown.buckets.clone(), Arc::clone(rebuild));
     Authenticator::new(runtime.tls.is_some(), users, Arc::clone(&runtime.entropy))
 }
 
 fn layout_source(peers: &Peers, ring: &Snapshot<Ring>, mailboxes: &Mailboxes) -> LayoutSource {
-    LayoutSource {
-        peers: peers.clone(),
-        ring: ring.clone(),
-        ring_actor: mailboxes.ring.address(),
-    }
+    LayoutSource { peers: peers.clone(), ring: ring.clone(), ring_actor: mailboxes.ring.address() }
 }
 
 fn cluster_clock(options: &NodeOptions, offsets: &Snapshot<Option<ClockOffsets>>) -> ClusterClock {
-    ClusterClock {
-        clock: Arc::clone(&options.runtime.clock),
-        offsets: offsets.clone(),
-    }
+    ClusterClock { clock: Arc::clone(&options.runtime.clock), offsets: offsets.clone() }
 }
 
 fn supervision(options: &NodeOptions) -> Arc<Supervision> {
@@ -266,30 +238,17 @@ fn supervision(options: &NodeOptions) -> Arc<Supervision> {
     })
 }
 
-fn dispatcher(
-    options: &NodeOptions,
-    mailboxes: &Mailboxes,
-    ring: &Snapshot<Ring>,
-) -> ShardDispatcher {
+fn dispatcher(options: &NodeOptions, mailboxes: &Mailboxes, ring: &Snapshot<Ring>) -> ShardDispatcher {
     let shards = mailboxes.shards.iter();
-    let buckets = KnownBuckets {
-        ring: ring.clone(),
-        ask: mailboxes.layout_sync.address().recipient(),
-    };
+    let buckets = KnownBuckets { ring: ring.clone(), ask: mailboxes.layout_sync.address().recipient() };
     ShardDispatcher {
         node: options.config.node.id,
         ring: ring.clone(),
         unknown: UnknownBuckets::new(buckets, Arc::clone(&options.runtime.clock)),
         clock: Arc::clone(&options.runtime.clock),
         request_timeout: millis(options.config.coordination.request_timeout_ms),
-        coordinators: shards
-            .clone()
-            .map(|shard| shard.coordinator.address())
-            .collect(),
-        replicas: shards
-            .clone()
-            .map(|shard| shard.replica.address())
-            .collect(),
+        coordinators: shards.clone().map(|shard| shard.coordinator.address()).collect(),
+        replicas: shards.clone().map(|shard| shard.replica.address()).collect(),
         replica_states: shards.clone().map(|_| Arc::default()).collect(),
         stats: shards.map(|_| Arc::default()).collect(),
     }
@@ -312,19 +271,12 @@ fn background(
         peers: peers.clone(),
         members: members.clone(),
         scheduler: SchedulerHandle(mailboxes.scheduler.address()),
-        reader: StoreReader {
-            node,
-            actor: mailboxes.ranges.address(),
-            priority: ReadPriority::Background,
-        },
+        reader: StoreReader { node, actor: mailboxes.ranges.address(), priority: ReadPriority::Background },
         store: Arc::downgrade(&options.runtime.store),
         rebuild: Arc::clone(rebuild),
         ring_actor: mailboxes.ring.address(),
         entropy: Arc::clone(&options.runtime.entropy),
-        published: Published {
-            hint_quota: Snapshot::new(quota),
-            ..Published::default()
-        },
+        published: Published { hint_quota: Snapshot::new(quota), ..Published::default() },
     })
 }
 

@@ -11,8 +11,7 @@ use super::NodeOptions;
 use super::parts::Mailboxes;
 use crate::admin::survey_routes;
 use crate::admin::{
-    BackupAdmin, LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes,
-    ring_routes,
+    BackupAdmin, LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes, ring_routes,
 };
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
@@ -70,8 +69,7 @@ impl Routes<'_> {
         ClockWatch::routes(&mut router, self.cluster_clock.clone());
         let cold = TABLE.iter().filter(|entry| entry.path == Path::Cold);
         router.check(cold.map(|entry| entry.kind))?;
-        self.extensions
-            .routes(&self.options.runtime.shards, &mut router);
+        self.extensions.routes(&self.options.runtime.shards, &mut router);
         Ok(router)
     }
 

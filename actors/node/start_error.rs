@@ -10,10 +10,7 @@ use crate::extension::ExtensionError;
 pub enum StartError {
     /// A listener can't be opened.
     #[error("can't listen on {address}: {error}")]
-    Listen {
-        address: String,
-        error: std::io::Error,
-    },
+    Listen { address: String, error: std::io::Error },
     #[error(transparent)]
     Handler(#[from] MissingHandler),
     #[error(transparent)]

@@ -20,9 +20,7 @@ impl MonotonicClock {
     /// A clock whose monotonic time starts at zero now.
     #[allow(clippy::disallowed_methods)] // The only code that reads the time.
     pub fn new() -> Self {
-        Self {
-            zero: std::time::Instant::now(),
-        }
+        Self { zero: std::time::Instant::now() }
     }
 }
 

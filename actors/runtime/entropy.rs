@@ -28,9 +28,7 @@ impl Entropy for OsEntropy {
     fn next_u64(&mut self) -> u64 {
         // Without randomness no origin can be created, and the node is unsafe. The supervisors restart the actor after
         // this panic until the restart budget is spent, which ends the node.
-        SysRng
-            .try_next_u64()
-            .expect("the operating system gives random numbers")
+        SysRng.try_next_u64().expect("the operating system gives random numbers")
     }
 }
 
@@ -43,18 +41,13 @@ pub struct SeededEntropy {
 impl SeededEntropy {
     /// A source that derives from `seed`.
     pub fn new(seed: u64) -> Self {
-        Self {
-            seeds: Mutex::new(SmallRng::seed_from_u64(seed)),
-        }
+        Self { seeds: Mutex::new(SmallRng::seed_from_u64(seed)) }
     }
 }
 
 impl EntropySource for SeededEntropy {
     fn fork(&self) -> Box<dyn Entropy + Send> {
-        let mut seeds = self
-            .seeds
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut seeds = self.seeds.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         Box::new(Seeded(SmallRng::seed_from_u64(seeds.next_u64())))
     }
 }

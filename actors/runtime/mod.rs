@@ -51,11 +51,7 @@ pub struct Runtime {
 
 impl Runtime {
     /// Connects to a node. With TLS, fails unless its certificate is that of a node, and of `expected` if given.
-    pub(crate) async fn connect(
-        &self,
-        address: &str,
-        expected: Option<NodeId>,
-    ) -> std::io::Result<Box<dyn Stream>> {
+    pub(crate) async fn connect(&self, address: &str, expected: Option<NodeId>) -> std::io::Result<Box<dyn Stream>> {
         let stream = self.network.connect(address.to_owned()).await?;
         match &self.tls {
             Some(tls) => tls.connect(stream, expected).await,

@@ -20,9 +20,7 @@ impl Passwords {
         let (params, salt) = (Params::DEFAULT, Salt::new(&salt).ok()?);
         let (m, t, p) = (params.m_cost(), params.t_cost(), params.p_cost());
         let output = self.compute(password, salt, params).await?;
-        Some(PasswordHash(format!(
-            "$argon2id$v=19$m={m},t={t},p={p}${salt}${output}"
-        )))
+        Some(PasswordHash(format!("$argon2id$v=19$m={m},t={t},p={p}${salt}${output}")))
     }
 
     /// Whether the password has this hash. Without a hash the check takes as long, and fails.
@@ -39,28 +37,13 @@ impl Passwords {
         self.compute(password, salt, params).await == Some(expected)
     }
 
-    async fn compute(
-        &self,
-        Password(password): Password,
-        salt: Salt,
-        params: Params,
-    ) -> Option<Output> {
+    async fn compute(&self, Password(password): Password, salt: Salt, params: Params) -> Option<Output> {
         // The thread holds the lock, because it continues if the caller stops waiting.
         let mut memory = Arc::clone(&self.0).lock_owned().await;
         let work = tokio::task::spawn_blocking(move || {
             memory.resize(params.block_count(), Block::default());
-            let (argon2, mut output) = (
-                Argon2::new(Algorithm::Argon2id, Version::V0x13, params),
-                [0; 32],
-            );
-            argon2
-                .hash_password_into_with_memory(
-                    password.as_bytes(),
-                    &salt,
-                    &mut output,
-                    &mut memory[..],
-                )
-                .ok()?;
+            let (argon2, mut output) = (Argon2::new(Algorithm::Argon2id, Version::V0x13, params), [0; 32]);
+            argon2.hash_password_into_with_memory(password.as_bytes(), &salt, &mut output, &mut memory[..]).ok()?;
             Output::new(&output).ok()
         });
         work.await.ok()?
@@ -77,14 +60,8 @@ mod tests {
     async fn a_hash_is_standard_argon2id_and_fits_only_its_password() {
         let (passwords, password) = (Passwords::default(), |text: &str| Password(text.to_owned()));
         let hash = passwords.hash(password("right"), [7; 16]).await.unwrap();
-        Argon2::default()
-            .verify_password(b"right", &phc::PasswordHash::new(&hash.0).unwrap())
-            .unwrap();
-        assert!(
-            passwords
-                .verify(password("right"), Some(hash.clone()))
-                .await
-        );
+        Argon2::default().verify_password(b"right", &phc::PasswordHash::new(&hash.0).unwrap()).unwrap();
+        assert!(passwords.verify(password("right"), Some(hash.clone())).await);
         assert!(!passwords.verify(password("wrong"), Some(hash)).await);
         assert!(!passwords.verify(password("right"), None).await);
     }

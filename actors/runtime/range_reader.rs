@@ -9,9 +9,7 @@ use std::sync::Arc;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, Supervised};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::store::{
-    Completion, Range, RangeRead, ReadPriority, ReplicaStore, StoreError, Ticket,
-};
+use cartwheel::store::{Completion, Range, RangeRead, ReadPriority, ReplicaStore, StoreError, Ticket};
 use tokio::sync::oneshot;
 
 use super::{Completions, Sink};
@@ -36,14 +34,7 @@ struct Waiting {
 
 impl RangeReader {
     pub fn new(node: NodeId, store: Arc<dyn ReplicaStore>) -> Self {
-        Self {
-            node,
-            store,
-            in_flight: None,
-            for_clients: VecDeque::new(),
-            for_jobs: VecDeque::new(),
-            next_ticket: 1,
-        }
+        Self { node, store, in_flight: None, for_clients: VecDeque::new(), for_jobs: VecDeque::new(), next_ticket: 1 }
     }
 
     fn read_next(&mut self) {
@@ -115,10 +106,7 @@ pub struct StoreReader {
 impl StoreReader {
     /// A reader for ranges that client requests wait for.
     pub fn foreground(&self) -> Self {
-        Self {
-            priority: ReadPriority::Foreground,
-            ..self.clone()
-        }
+        Self { priority: ReadPriority::Foreground, ..self.clone() }
     }
 
     pub async fn read(&self, range: Range) -> Result<RangeRead, RequestError> {
@@ -138,21 +126,13 @@ struct ReadRange {
 impl Handler<ReadRange> for RangeReader {
     type Result = ResponseFuture<Result<RangeRead, RequestError>>;
 
-    fn handle(
-        &mut self,
-        ReadRange { range, priority }: ReadRange,
-        _: &mut Self::Context,
-    ) -> Self::Result {
+    fn handle(&mut self, ReadRange { range, priority }: ReadRange, _: &mut Self::Context) -> Self::Result {
         let (reply, read) = oneshot::channel();
         let queue = match priority {
             ReadPriority::Foreground => &mut self.for_clients,
             ReadPriority::Background => &mut self.for_jobs,
         };
-        queue.push_back(Waiting {
-            range,
-            priority,
-            reply,
-        });
+        queue.push_back(Waiting { range, priority, reply });
         self.read_next();
         let node = self.node;
         Box::pin(async move {

@@ -35,10 +35,7 @@ struct Arbiters<K> {
 
 impl<K> Default for Arbiters<K> {
     fn default() -> Self {
-        Self {
-            running: BTreeMap::new(),
-            stopped: false,
-        }
+        Self { running: BTreeMap::new(), stopped: false }
     }
 }
 
@@ -63,10 +60,7 @@ fn run_on<K: Ord>(arbiters: &Mutex<Arbiters<K>>, key: K, work: Box<dyn FnOnce() 
         // The threads have stopped, so the work is dropped, like work that was still queued.
         return;
     }
-    let arbiter = arbiters
-        .running
-        .entry(key)
-        .or_insert_with(|| Arbiter::new().handle());
+    let arbiter = arbiters.running.entry(key).or_insert_with(|| Arbiter::new().handle());
     arbiter.spawn_fn(work);
 }
 

@@ -116,9 +116,7 @@ impl StoreRebuild {
     /// Records that the store is no longer empty. Called when a record is queued, before a peer gets the record.
     pub fn note_queued(&self) {
         // All shards share the flag, so check it first to avoid repeated writes.
-        if !self.has_records.load(Ordering::Relaxed)
-            && !failpoints::is_planted(PlantedBug::CallTheQueuedEmpty)
-        {
+        if !self.has_records.load(Ordering::Relaxed) && !failpoints::is_planted(PlantedBug::CallTheQueuedEmpty) {
             self.has_records.store(true, Ordering::Relaxed);
         }
     }
@@ -128,11 +126,7 @@ impl StoreRebuild {
         if !self.is_rebuilding() {
             return RebuildState::Complete;
         }
-        if self.has_records.load(Ordering::Relaxed) {
-            RebuildState::Partial
-        } else {
-            RebuildState::Empty
-        }
+        if self.has_records.load(Ordering::Relaxed) { RebuildState::Partial } else { RebuildState::Empty }
     }
 
     /// Notes that a peer has connected.
@@ -146,8 +140,7 @@ impl StoreRebuild {
             return;
         }
         let nodes = list.iter().map(|member| member.node);
-        self.completeness.lock().progress.removed =
-            nodes.filter(|node| list.is_lost(*node)).collect();
+        self.completeness.lock().progress.removed = nodes.filter(|node| list.is_lost(*node)).collect();
     }
 
     /// Notes the end of an exchange.
@@ -180,13 +173,9 @@ impl StoreRebuild {
     /// The progress of the rebuild; `None` if the store is marked complete, or has no slices. Until the mark, a slice
     /// that is not missing may go missing again: a peer of a new cluster may reconnect with its first records.
     pub fn describe(&self) -> Option<RebuildStatus> {
-        let slices = self
-            .is_rebuilding()
-            .then(|| self.ring.current().slices_of(self.node, self.node).len())?;
-        (slices > 0).then(|| RebuildStatus {
-            missing_slices: self.count(SliceState::Missing) as u64,
-            slices: slices as u64,
-        })
+        let slices = self.is_rebuilding().then(|| self.ring.current().slices_of(self.node, self.node).len())?;
+        (slices > 0)
+            .then(|| RebuildStatus { missing_slices: self.count(SliceState::Missing) as u64, slices: slices as u64 })
     }
 
     /// The longest delay until the next exchange; `None` unless the store is rebuilding.
@@ -213,9 +202,7 @@ impl StoreRebuild {
 
     /// Marks the store of a newly founded cluster complete, with effect once the store state is saved.
     pub fn found_cluster(&self) {
-        self.change(|store| {
-            (store.store_state.is_complete, store.store_state.has_lost) = (true, false)
-        });
+        self.change(|store| (store.store_state.is_complete, store.store_state.has_lost) = (true, false));
     }
 
     /// Records that the store has lost writes, although no peer has reported the loss yet.
@@ -234,8 +221,7 @@ impl StoreRebuild {
     fn change<T>(&self, change: impl FnOnce(&mut Completeness) -> T) -> T {
         let mut completeness = self.completeness.lock();
         let outcome = change(&mut completeness);
-        self.is_rebuilding
-            .store(completeness.is_rebuilding(), Ordering::Relaxed);
+        self.is_rebuilding.store(completeness.is_rebuilding(), Ordering::Relaxed);
         outcome
     }
 }

@@ -74,11 +74,7 @@ impl Acceptor {
 
     /// Accepts connections while the caller's event loop runs.
     pub fn start(self, listener: Box<dyn Listener>) {
-        actix_rt::spawn(sweep(
-            Arc::clone(&self.table),
-            Arc::clone(&self.services),
-            self.limits.idle_timeout,
-        ));
+        actix_rt::spawn(sweep(Arc::clone(&self.table), Arc::clone(&self.services), self.limits.idle_timeout));
         actix_rt::spawn(self.run(listener));
     }
 
@@ -101,13 +97,7 @@ impl Acceptor {
         }
     }
 
-    fn take(
-        &self,
-        arriving: Box<dyn Arriving>,
-        permit: OwnedSemaphorePermit,
-        turn: u64,
-        notices: &mut Notices,
-    ) {
+    fn take(&self, arriving: Box<dyn Arriving>, permit: OwnedSemaphorePermit, turn: u64, notices: &mut Notices) {
         let now = self.services.shards.clock.now();
         let state = Arc::new(ConnectionState::default());
         let address = ClientAddress::from(arriving.address());
@@ -131,24 +121,14 @@ impl Acceptor {
                     replaced.replace();
                 }
                 let table = Arc::clone(&self.table);
-                let slot = Slot {
-                    table,
-                    id,
-                    _permit: permit,
-                };
+                let slot = Slot { table, id, _permit: permit };
                 self.serve(arriving, state, slot, turn);
             }
             None => self.refuse(arriving, permit, turn),
         }
     }
 
-    fn serve(
-        &self,
-        arriving: Box<dyn Arriving>,
-        state: Arc<ConnectionState>,
-        slot: Slot,
-        turn: u64,
-    ) {
+    fn serve(&self, arriving: Box<dyn Arriving>, state: Arc<ConnectionState>, slot: Slot, turn: u64) {
         let (services, listener_kind) = (Arc::clone(&self.services), self.listener_kind);
         self.on_shard(turn, arriving, async move |stream, address| {
             serve(services, stream, address, listener_kind, state).await;

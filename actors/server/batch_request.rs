@@ -17,10 +17,8 @@ fn check_items(frame: &Frame) -> Result<(), RequestError> {
         return Ok(());
     }
     let counted = decode(frame.kind, &frame.body);
-    let CountedBatch { items } = counted.map_err(|error| RequestError::Malformed {
-        kind: frame.kind.0,
-        cause: error.cause,
-    })?;
+    let CountedBatch { items } =
+        counted.map_err(|error| RequestError::Malformed { kind: frame.kind.0, cause: error.cause })?;
     check_len(items.len())
 }
 
@@ -37,17 +35,11 @@ pub fn key_requests(frame: &Frame) -> Result<Vec<KeyRequest>, RequestError> {
     check_items(frame)?;
     let (kind, body) = (frame.kind, &frame.body);
     let key_requests: Result<Vec<KeyRequest>, _> = match kind {
-        GetBatch::KIND => decode(kind, body)
-            .map(|GetBatch { items }| items.into_iter().map(KeyRequest::Get).collect()),
-        PutBatch::KIND => decode(kind, body)
-            .map(|PutBatch { items }| items.into_iter().map(KeyRequest::Put).collect()),
-        _ => decode(kind, body)
-            .map(|DeleteBatch { items }| items.into_iter().map(KeyRequest::Delete).collect()),
+        GetBatch::KIND => decode(kind, body).map(|GetBatch { items }| items.into_iter().map(KeyRequest::Get).collect()),
+        PutBatch::KIND => decode(kind, body).map(|PutBatch { items }| items.into_iter().map(KeyRequest::Put).collect()),
+        _ => decode(kind, body).map(|DeleteBatch { items }| items.into_iter().map(KeyRequest::Delete).collect()),
     };
-    let key_requests = key_requests.map_err(|error| RequestError::Malformed {
-        kind: kind.0,
-        cause: error.cause,
-    })?;
+    let key_requests = key_requests.map_err(|error| RequestError::Malformed { kind: kind.0, cause: error.cause })?;
     check_len(key_requests.len())?;
     Ok(key_requests)
 }
@@ -65,13 +57,8 @@ mod tests {
         let mut body = vec![0x91, 0xdd];
         body.extend_from_slice(&500_000_u32.to_be_bytes());
         body.resize(body.len() + 500_000, 0xc0);
-        let frame = Frame {
-            kind: GetBatch::KIND,
-            flags: Flags::REQUEST,
-            call: 1,
-            remaining_ms: 0,
-            body: Bytes::from(body),
-        };
+        let frame =
+            Frame { kind: GetBatch::KIND, flags: Flags::REQUEST, call: 1, remaining_ms: 0, body: Bytes::from(body) };
         let (items, limit) = (500_000, BATCH_ITEMS_MAX as u64);
         let refused = RequestError::BatchTooLong { items, limit };
         assert_eq!(key_requests(&frame).err(), Some(refused));

@@ -40,12 +40,7 @@ pub async fn serve_client(
     state.set_client(&outbox, services.shards.clock.now());
     // The push can't fail, because a new outbox is open.
     let _ = outbox.push(welcome);
-    let session = Session {
-        services,
-        caller,
-        outbox: Arc::clone(&outbox),
-        state,
-    };
+    let session = Session { services, caller, outbox: Arc::clone(&outbox), state };
     session.run(reader, write).await;
     let in_flight = outbox.requests_in_flight().0 > 0;
     if in_flight && failpoints::is_planted(PlantedBug::WaitForTheDead) {
@@ -65,13 +60,7 @@ impl Session {
         let drain = &self.services.drain;
         let _open = drain.add(ListenerKind::Client, &self.state);
         if drain.is_closing(ListenerKind::Client) {
-            return end_session(
-                self.node(),
-                &self.outbox,
-                &mut reader,
-                write_out(&self.outbox, write),
-            )
-            .await;
+            return end_session(self.node(), &self.outbox, &mut reader, write_out(&self.outbox, write)).await;
         }
         let read = async {
             let mut frames = Vec::new();
@@ -121,9 +110,7 @@ impl Session {
 
     /// Ends a connection that was evicted for a new connection, and sends the client an error.
     async fn end_replaced(&self, written: impl Future<Output = ()>) {
-        let _ = self
-            .outbox
-            .push(&last_frame(self.services.limit_error(ListenerKind::Client)));
+        let _ = self.outbox.push(&last_frame(self.services.limit_error(ListenerKind::Client)));
         self.outbox.close();
         let _ = tokio::time::timeout(REPLACED_TIMEOUT, written).await;
     }
@@ -133,9 +120,8 @@ impl Session {
         loop {
             let (requests, bytes) = self.outbox.requests_in_flight();
             let bytes = bytes + self.outbox.unwritten();
-            let spent = requests >= SESSION_REQUESTS_MAX
-                || bytes >= SESSION_BYTES_MAX
-                || self.outbox.is_over_its_share();
+            let spent =
+                requests >= SESSION_REQUESTS_MAX || bytes >= SESSION_BYTES_MAX || self.outbox.is_over_its_share();
             if !spent || self.outbox.is_closed() {
                 return;
             }
@@ -190,13 +176,7 @@ impl Session {
         reply_to.reply(Err(unknown(frame.kind)));
     }
 
-    fn request(
-        &self,
-        reply_to: ReplyTo,
-        key_request: KeyRequest,
-        frame: &Frame,
-        requests: &mut RequestBatch<'_>,
-    ) {
+    fn request(&self, reply_to: ReplyTo, key_request: KeyRequest, frame: &Frame, requests: &mut RequestBatch<'_>) {
         let (kind, bucket) = key_request.needed_role();
         if let Err(error) = self.services.auth.authorize(&self.caller, kind, bucket) {
             return reply_to.reply(Err(error));

@@ -61,9 +61,7 @@ impl Connection for ConnectionState {
                 self.active(now);
                 Activity::Busy
             }
-            Some(PeerKind::Client(_)) => {
-                Activity::Idle(Moment::from_micros(self.active.load(Ordering::Relaxed)))
-            }
+            Some(PeerKind::Client(_)) => Activity::Idle(Moment::from_micros(self.active.load(Ordering::Relaxed))),
         }
     }
 }

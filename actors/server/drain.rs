@@ -64,15 +64,8 @@ impl Drain {
     }
 
     /// Adds a session, which a drain tells through [`ConnectionState::replaced`]. Check [`Self::is_closing`] afterwards.
-    pub(super) fn add(
-        &self,
-        listener_kind: ListenerKind,
-        state: &Arc<ConnectionState>,
-    ) -> Arc<Session> {
-        let (session, mut sessions) = (
-            Arc::new(Session(Arc::clone(state))),
-            self.of(listener_kind).1.lock(),
-        );
+    pub(super) fn add(&self, listener_kind: ListenerKind, state: &Arc<ConnectionState>) -> Arc<Session> {
+        let (session, mut sessions) = (Arc::new(Session(Arc::clone(state))), self.of(listener_kind).1.lock());
         if sessions.len() == sessions.capacity() {
             sessions.retain(|session| session.strong_count() > 0);
             let len = sessions.len();
@@ -84,32 +77,21 @@ impl Drain {
 
     /// Ends the sessions of clients, and then those of peers. Returns how many sessions did not end in time.
     pub async fn close(&self) -> usize {
-        self.close_sessions(ListenerKind::Client).await
-            + self.close_sessions(ListenerKind::Bridge).await
+        self.close_sessions(ListenerKind::Client).await + self.close_sessions(ListenerKind::Bridge).await
     }
 
     async fn close_sessions(&self, listener_kind: ListenerKind) -> usize {
         let (stage, sessions) = self.of(listener_kind);
         self.enter(stage);
         let sessions = sessions.lock().clone();
-        sessions
-            .iter()
-            .filter_map(Weak::upgrade)
-            .for_each(|session| session.0.replace());
-        let open = || {
-            sessions
-                .iter()
-                .filter(|session| session.strong_count() > 0)
-                .count()
-        };
+        sessions.iter().filter_map(Weak::upgrade).for_each(|session| session.0.replace());
+        let open = || sessions.iter().filter(|session| session.strong_count() > 0).count();
         let ended = async {
             while open() > 0 {
                 sleep(POLL).await;
             }
         };
-        timeout(SESSIONS_TIMEOUT, ended)
-            .await
-            .map_or_else(|_| open(), |()| 0)
+        timeout(SESSIONS_TIMEOUT, ended).await.map_or_else(|_| open(), |()| 0)
     }
 
     fn of(&self, listener_kind: ListenerKind) -> (Stage, &Sessions) {
@@ -121,10 +103,7 @@ impl Drain {
 }
 
 pub fn stopping(node: NodeId) -> RequestError {
-    RequestError::NotServing {
-        node,
-        cause: "it is stopping".to_owned(),
-    }
+    RequestError::NotServing { node, cause: "it is stopping".to_owned() }
 }
 
 /// Ends a session that reads no more requests. `written` writes the outbox until the outbox is closed.
@@ -136,10 +115,7 @@ pub(super) async fn end_session(
 ) {
     let answered = async {
         // A long reply is sent in chunks, which the last frame would overtake.
-        while outbox.is_busy()
-            && !outbox.is_closed()
-            && !failpoints::is_planted(PlantedBug::DrainWithoutWaiting)
-        {
+        while outbox.is_busy() && !outbox.is_closed() && !failpoints::is_planted(PlantedBug::DrainWithoutWaiting) {
             sleep(POLL).await;
         }
         // The push fails only if the connection is closed already.

@@ -37,11 +37,7 @@ pub struct Gateway {
 
 impl Gateway {
     pub(crate) fn new(services: Arc<Services>, sources: VitalSources) -> Self {
-        Self {
-            services,
-            sources,
-            credits: Arc::new(Semaphore::new(REQUESTS_MAX)),
-        }
+        Self { services, sources, credits: Arc::new(Semaphore::new(REQUESTS_MAX)) }
     }
 
     pub fn node(&self) -> NodeId {
@@ -89,20 +85,13 @@ impl Gateway {
     }
 
     /// Checks that the caller may send a message of this kind. The methods that send messages check this too.
-    pub fn authorize(
-        &self,
-        caller: &Caller,
-        kind: Kind,
-        bucket: Option<&str>,
-    ) -> Result<(), RequestError> {
+    pub fn authorize(&self, caller: &Caller, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
         self.services.auth.authorize(caller, kind, bucket)
     }
 
     /// Logs a command that [`Self::authorize`] has refused, if it is an administrative one.
     pub fn audit_refusal(&self, caller: &Caller, kind: Kind, error: &RequestError) {
-        let is_admin = kind
-            .entry()
-            .is_some_and(|entry| entry.path == cartwheel::message::Path::Cold);
+        let is_admin = kind.entry().is_some_and(|entry| entry.path == cartwheel::message::Path::Cold);
         if let Some(command) = audited(kind, &[]).filter(|_| is_admin) {
             caller.audit_outcome(&command, Some(error));
         }
@@ -112,21 +101,11 @@ impl Gateway {
     pub fn identify(&self, caller: &Caller) -> (Option<String>, Vec<Grant>) {
         let ring = self.services.shards.ring.read();
         match &caller.principal {
-            Principal::Anonymous => (
-                None,
-                vec![Grant {
-                    bucket: ALL_BUCKETS.to_owned(),
-                    role: Role::Admin,
-                }],
-            ),
+            Principal::Anonymous => (None, vec![Grant { bucket: ALL_BUCKETS.to_owned(), role: Role::Admin }]),
             Principal::Node(node) => (Some(node.to_string()), Vec::new()),
-            Principal::User { name, .. } => (
-                Some(name.clone()),
-                ring.users()
-                    .get(name)
-                    .map(|user| user.grants())
-                    .unwrap_or_default(),
-            ),
+            Principal::User { name, .. } => {
+                (Some(name.clone()), ring.users().get(name).map(|user| user.grants()).unwrap_or_default())
+            }
         }
     }
 
@@ -138,10 +117,7 @@ impl Gateway {
         message: &M,
         timeout_ms: u32,
     ) -> Result<M::Reply, RequestError> {
-        let reply = self
-            .services
-            .handle_client(caller, M::KIND, encode(message), timeout_ms, true)
-            .await?;
+        let reply = self.services.handle_client(caller, M::KIND, encode(message), timeout_ms, true).await?;
         decode(M::KIND, &reply).map_err(RequestError::bad_reply)
     }
 
@@ -156,8 +132,7 @@ impl Gateway {
     where
         M: Message<Reply: 'static> + 'static,
     {
-        self.authorize(caller, M::KIND, None)
-            .map_err(CallError::Refused)?;
+        self.authorize(caller, M::KIND, None).map_err(CallError::Refused)?;
         if let Some(command) = audited(M::KIND, &encode(&message)) {
             caller.audit(&command, &format!("sent to {node}"));
         }
@@ -175,15 +150,11 @@ impl Gateway {
         let (kind, bucket) = key_request.needed_role();
         self.authorize(caller, kind, bucket)?;
         // This may be the first attempt, which must not be acknowledged if it has lost: the caller must see `Outranked`.
-        let is_lww = |ring: &Ring| {
-            ring.bucket(key_request.bucket())
-                .is_ok_and(|own| own.conflict == ConflictRule::Lww)
-        };
+        let is_lww = |ring: &Ring| ring.bucket(key_request.bucket()).is_ok_and(|own| own.conflict == ConflictRule::Lww);
         let repeated = repeated && !is_lww(&self.services.shards.ring.read());
         let credit = Arc::clone(&self.credits).try_acquire_owned();
         let credit = credit.map_err(|_| RequestError::overloaded())?;
-        let ((sender, reply), shards, node) =
-            (oneshot::channel(), &self.services.shards, self.node());
+        let ((sender, reply), shards, node) = (oneshot::channel(), &self.services.shards, self.node());
         let mut requests = shards.requests();
         requests.push(ClientRequest {
             client: ReplyTo::local(node, sender, credit),
@@ -219,10 +190,7 @@ impl Gateway {
         context: &[u8],
         shorten: fn(Context) -> Context,
     ) -> Option<Bytes> {
-        let (secret, bucket) = (
-            &self.services.secret,
-            self.services.shards.ring.read().bucket(bucket).ok()?.id,
-        );
+        let (secret, bucket) = (&self.services.secret, self.services.shards.ring.read().bucket(bucket).ok()?.id);
         Some(shorten(Context::open(context, secret, bucket, key).ok()?).seal(secret, bucket, key))
     }
 

@@ -50,15 +50,10 @@ pub async fn serve(
     };
     let (read, write) = tokio::io::split(stream);
     let reader = match listener_kind {
-        ListenerKind::Client => {
-            FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished)
-        }
+        ListenerKind::Client => FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished),
         ListenerKind::Bridge => FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX),
     };
-    let handshake = timeout_at(
-        deadline,
-        shake_hands(&services, reader, listener_kind, (address, &security)),
-    );
+    let handshake = timeout_at(deadline, shake_hands(&services, reader, listener_kind, (address, &security)));
     let handshake = tokio::select! {
         biased;
         () = state.replaced() => return end_with(services.limit_error(listener_kind), write).await,
@@ -117,22 +112,17 @@ async fn shake_hands(
     };
     match peer_kind {
         PeerKind::Client(_) => Handshake::Client(reader, caller, welcome(None)),
-        PeerKind::Node {
-            node: peer,
-            incarnation,
-            address,
-            state,
-            remembered,
-            ..
-        } => match check_duplicate(services, peer, incarnation, address).await {
-            Err(error) => Handshake::Refused(reader, refusal(error)),
-            Ok(()) => {
-                services.rebuild.heard(peer, state);
-                // Check for a rollback of the store before this node serves any read from this peer.
-                services.rebuild.check_age(peer, remembered);
-                Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
+        PeerKind::Node { node: peer, incarnation, address, state, remembered, .. } => {
+            match check_duplicate(services, peer, incarnation, address).await {
+                Err(error) => Handshake::Refused(reader, refusal(error)),
+                Ok(()) => {
+                    services.rebuild.heard(peer, state);
+                    // Check for a rollback of the store before this node serves any read from this peer.
+                    services.rebuild.check_age(peer, remembered);
+                    Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
+                }
             }
-        },
+        }
     }
 }
 
@@ -145,13 +135,7 @@ async fn authenticate(
     let hello = read_hello(first)?;
     if let PeerKind::Node { node, .. } = hello.peer_kind {
         services.auth.check_peer(address, security, node)?;
-        if services.auth.is_on
-            && services
-                .shards
-                .ring
-                .read()
-                .has_left(node, services.members.current().list())
-        {
+        if services.auth.is_on && services.shards.ring.read().has_left(node, services.members.current().list()) {
             let error = RequestError::Decommissioned { node };
             services.auth.refuse_certificate(address, &error);
             return Err(error);
@@ -195,11 +179,7 @@ async fn check_duplicate(
         return Ok(());
     };
     if link.is_responsive().await {
-        let error = RequestError::DuplicateNode {
-            node: peer,
-            serving: link.address(),
-            refused: address,
-        };
+        let error = RequestError::DuplicateNode { node: peer, serving: link.address(), refused: address };
         tracing::error!(%error, "refused a duplicate node");
         return Err(error);
     }

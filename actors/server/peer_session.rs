@@ -10,8 +10,7 @@ use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::replica::{
-    Address, Forward, ForwardItem, Forwarded, ForwardedItem, ReplicaGet, ReplicaGot, ReplicaPut,
-    ReplicaStored,
+    Address, Forward, ForwardItem, Forwarded, ForwardedItem, ReplicaGet, ReplicaGot, ReplicaPut, ReplicaStored,
 };
 use cartwheel::message::{Message, Path, Sender, decode, encode};
 use cartwheel::node::{IncarnationId, NodeId, OperationId};
@@ -44,10 +43,7 @@ pub async fn serve_peer(
     services.sync_buckets(peer);
     let outbox = Arc::new(Outbox::between_nodes());
     services.peer_connections.add(peer, incarnation, &outbox);
-    let at_address = services
-        .peers
-        .link(peer)
-        .and_then(|link| link.incarnation());
+    let at_address = services.peers.link(peer).and_then(|link| link.incarnation());
     if at_address.is_some_and(|other| other != incarnation) {
         // The peer was admitted while nothing replied at its address, but another process replies there now.
         return;
@@ -79,13 +75,7 @@ pub async fn serve_peer(
         }
         () = &mut written => return,
     }
-    end_session(
-        session.services.identity.node,
-        &outbox,
-        &mut reader,
-        written,
-    )
-    .await;
+    end_session(session.services.identity.node, &outbox, &mut reader, written).await;
     outbox.close();
 }
 
@@ -126,22 +116,9 @@ impl PeerSession {
     /// A node that has left keeps the links of its last process, which may still be draining, and no others.
     fn is_shut_out(&self, ring: &Ring) -> bool {
         let gossip = self.services.members.current();
-        let last = || {
-            Some(
-                gossip
-                    .list()
-                    .get(self.peer)?
-                    .published
-                    .as_ref()?
-                    .version
-                    .life
-                    .incarnation,
-            )
-        };
+        let last = || Some(gossip.list().get(self.peer)?.published.as_ref()?.version.life.incarnation);
         is_shut_out(self.peer, ring.layout(), gossip.list())
-            || self.services.auth.is_on
-                && ring.has_left(self.peer, gossip.list())
-                && last() != Some(self.incarnation)
+            || self.services.auth.is_on && ring.has_left(self.peer, gossip.list()) && last() != Some(self.incarnation)
     }
 
     fn puts(&self, frame: &Frame, ring: &Ring, commands: &mut CommandBatch<'_>) {
@@ -172,12 +149,7 @@ impl PeerSession {
         if !failed.is_empty() {
             self.sync_if_unknown(failed.iter().map(|(_, error)| error));
             let (view, stored) = (ring.layout().view(), Vec::new());
-            self.reply::<ReplicaPut>(&ReplicaStored {
-                outranked: Vec::new(),
-                view,
-                stored,
-                failed,
-            });
+            self.reply::<ReplicaPut>(&ReplicaStored { outranked: Vec::new(), view, stored, failed });
         }
     }
 
@@ -189,9 +161,7 @@ impl PeerSession {
         for item in items {
             match self.target(ring, &item.address, is_late || item.fallback) {
                 // A rebuilding node refuses the read, because the node may own the key in the peer's layout.
-                Ok(target)
-                    if is_late && !self.owns(&target) && self.services.rebuild.is_rebuilding() =>
-                {
+                Ok(target) if is_late && !self.owns(&target) && self.services.rebuild.is_rebuilding() => {
                     failed.push((item.operation, ReplicaError::Rebuilding));
                 }
                 Ok(target) => {
@@ -207,9 +177,7 @@ impl PeerSession {
             self.sync_if_unknown(failed.iter().map(|(_, error)| error));
             let view = ring.layout().view();
             let failed = failed.into_iter();
-            let items = failed
-                .map(|(operation, error)| (operation, RecordReply::Failed(error)))
-                .collect();
+            let items = failed.map(|(operation, error)| (operation, RecordReply::Failed(error))).collect();
             self.reply::<ReplicaGet>(&ReplicaGot { view, items });
         }
     }
@@ -222,44 +190,23 @@ impl PeerSession {
     }
 
     /// Locates a record that this node owns, or holds as a fallback.
-    fn target(
-        &self,
-        ring: &Ring,
-        address: &Address,
-        fallback: bool,
-    ) -> Result<Target, ReplicaError> {
-        let bucket = ring
-            .bucket_of(address.bucket)
-            .ok_or(ReplicaError::UnknownBucket)?;
+    fn target(&self, ring: &Ring, address: &Address, fallback: bool) -> Result<Target, ReplicaError> {
+        let bucket = ring.bucket_of(address.bucket).ok_or(ReplicaError::UnknownBucket)?;
         let target = ring.target(bucket, &address.key);
-        if fallback || self.owns(&target) {
-            Ok(target)
-        } else {
-            Err(ReplicaError::NotOwner)
-        }
+        if fallback || self.owns(&target) { Ok(target) } else { Err(ReplicaError::NotOwner) }
     }
 
     fn owns(&self, target: &Target) -> bool {
         target.owners().contains(&self.services.identity.node)
     }
 
-    fn command(
-        &self,
-        operation: OperationId,
-        target: &Target,
-        synced: bool,
-        action: Action,
-    ) -> Command<Requester> {
+    fn command(&self, operation: OperationId, target: &Target, synced: bool, action: Action) -> Command<Requester> {
         Command {
             requester: Requester::Peer(Arc::clone(&self.outbox)),
             operation,
             key: target.stored.clone(),
             rule: target.bucket.conflict,
-            durability: if synced {
-                Durability::Synced
-            } else {
-                Durability::Buffered
-            },
+            durability: if synced { Durability::Synced } else { Durability::Buffered },
             stands_in_for: None,
             action,
         }
@@ -273,10 +220,7 @@ impl PeerSession {
         for item in items {
             match self.forwarded(&item, age_ms) {
                 Ok(request) => requests.push(request),
-                Err(error) => refused.push(ForwardedItem {
-                    operation: item.operation,
-                    outcome: Err(error),
-                }),
+                Err(error) => refused.push(ForwardedItem { operation: item.operation, outcome: Err(error) }),
             }
         }
         if !refused.is_empty() {
@@ -284,11 +228,7 @@ impl PeerSession {
         }
     }
 
-    fn forwarded(
-        &self,
-        item: &ForwardItem,
-        age_ms: u64,
-    ) -> Result<ClientRequest<ReplyTo>, RequestError> {
+    fn forwarded(&self, item: &ForwardItem, age_ms: u64) -> Result<ClientRequest<ReplyTo>, RequestError> {
         let key_request = KeyRequest::decode(item.kind, &item.body)?;
         if key_request.is_write() {
             check_forwarded_write(age_ms, Duration::from_millis(item.remaining_ms.into()))?;
@@ -331,12 +271,7 @@ impl PeerSession {
             return;
         };
         actix_rt::spawn(async move {
-            let handled = services.handle(
-                frame.kind,
-                frame.body,
-                services.envelope(frame.remaining_ms),
-                len_max,
-            );
+            let handled = services.handle(frame.kind, frame.body, services.envelope(frame.remaining_ms), len_max);
             let outcome = handled.await;
             // Release the credit before replying, because the peer may send its next call at once.
             drop(credit);
@@ -360,8 +295,6 @@ impl PeerSession {
 
     fn reply<M: Message>(&self, reply: &M::Reply) {
         // A closed connection needs no reply.
-        let _ = self
-            .outbox
-            .push(&reply_frame(M::KIND, 0, Ok(encode(reply))));
+        let _ = self.outbox.push(&reply_frame(M::KIND, 0, Ok(encode(reply))));
     }
 }

@@ -53,12 +53,7 @@ pub async fn dismiss(
 }
 
 /// Refuses a connection over the connection limit, with an error in reply to the connection's `Hello`.
-pub async fn refuse(
-    services: &Services,
-    listener_kind: ListenerKind,
-    stream: Box<dyn Stream>,
-    address: IpAddr,
-) {
+pub async fn refuse(services: &Services, listener_kind: ListenerKind, stream: Box<dyn Stream>, address: IpAddr) {
     let refusing = async {
         let Some(Accepted { stream, .. }) = services.secure(stream, address).await else {
             return;
@@ -66,11 +61,7 @@ pub async fn refuse(
         let (read, write) = tokio::io::split(stream);
         let mut reader = FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished);
         if let Ok(first) = reader.first_frame().await {
-            let refusal = reply_frame(
-                Hello::KIND,
-                first.call,
-                Err(services.limit_error(listener_kind)),
-            );
+            let refusal = reply_frame(Hello::KIND, first.call, Err(services.limit_error(listener_kind)));
             refuse_with(services, &refusal, &mut reader, write).await;
         }
     };
@@ -92,9 +83,7 @@ impl Services {
     /// The error for a connection that is refused or evicted at the connection limit.
     pub fn limit_error(&self, listener_kind: ListenerKind) -> RequestError {
         match listener_kind {
-            ListenerKind::Client => RequestError::TooManyConnections {
-                limit: u64::from(self.connections_max),
-            },
+            ListenerKind::Client => RequestError::TooManyConnections { limit: u64::from(self.connections_max) },
             ListenerKind::Bridge => RequestError::NotServing {
                 node: self.identity.node,
                 cause: format!("connection limit for nodes reached ({BRIDGE_CONNECTIONS_MAX})"),

@@ -70,9 +70,7 @@ impl Services {
             return Some(Accepted::plaintext(stream));
         };
         let accepted = tls.accept(stream).await;
-        accepted
-            .inspect_err(|error| self.auth.audit_handshake(address, error))
-            .ok()
+        accepted.inspect_err(|error| self.auth.audit_handshake(address, error)).ok()
     }
 
     /// Handles a client's request for the node itself, if the client may send it. Commands go to the audit log.
@@ -90,27 +88,14 @@ impl Services {
         let outcome = match authorized {
             Ok(()) => {
                 // Log before the command runs: the node may not live to log the outcome.
-                command
-                    .iter()
-                    .for_each(|command| caller.audit(command, "received"));
-                let authority = Some(Authority {
-                    principal: caller.principal.clone(),
-                    kind,
-                    bucket,
-                });
-                let envelope = Envelope {
-                    is_repeated,
-                    authority,
-                    ..self.envelope(remaining_ms)
-                };
-                self.handle(kind, body, envelope, CLIENT_REPLY_LEN_MAX)
-                    .await
+                command.iter().for_each(|command| caller.audit(command, "received"));
+                let authority = Some(Authority { principal: caller.principal.clone(), kind, bucket });
+                let envelope = Envelope { is_repeated, authority, ..self.envelope(remaining_ms) };
+                self.handle(kind, body, envelope, CLIENT_REPLY_LEN_MAX).await
             }
             Err(error) => Err(error),
         };
-        command
-            .iter()
-            .for_each(|command| caller.audit_outcome(command, outcome.as_ref().err()));
+        command.iter().for_each(|command| caller.audit_outcome(command, outcome.as_ref().err()));
         outcome
     }
     pub fn envelope(&self, remaining_ms: u32) -> Envelope {
@@ -157,10 +142,7 @@ pub const PEER_REPLY_LEN_MAX: usize = MESSAGE_LEN_MAX - HEADER_LEN;
 /// Refuses a reply over the size limit. Only an extension can produce such a reply.
 fn unless_too_large(body: Bytes, limit: usize) -> Result<Bytes, RequestError> {
     if body.len() > limit {
-        return Err(RequestError::AnswerTooLarge {
-            len: body.len() as u64,
-            limit: limit as u64,
-        });
+        return Err(RequestError::AnswerTooLarge { len: body.len() as u64, limit: limit as u64 });
     }
     Ok(body)
 }

@@ -42,28 +42,10 @@ impl Vitals {
         Self {
             view: shards.ring.read().layout().view(),
             is_restoring: shards.ring.read().restoring().is_some(),
-            last_backup_ms: shards
-                .ring
-                .read()
-                .layout()
-                .state()
-                .epoch
-                .metadata
-                .last_backup_ms,
-            store: sources
-                .store
-                .upgrade()
-                .map(|store| store.stats())
-                .unwrap_or_default(),
-            proof_age: shards
-                .clock
-                .now()
-                .since(sources.proven.read().unwrap_or(sources.started)),
-            record_cache_bytes: shards
-                .stats
-                .iter()
-                .map(|stats| stats.lock().cached_bytes as u64)
-                .sum(),
+            last_backup_ms: shards.ring.read().layout().state().epoch.metadata.last_backup_ms,
+            store: sources.store.upgrade().map(|store| store.stats()).unwrap_or_default(),
+            proof_age: shards.clock.now().since(sources.proven.read().unwrap_or(sources.started)),
+            record_cache_bytes: shards.stats.iter().map(|stats| stats.lock().cached_bytes as u64).sum(),
             unread_bytes: services.unread.bytes() as u64,
             unfinished_bytes: services.unfinished.bytes() as u64,
             auth: *services.auth.stats.lock(),
@@ -74,8 +56,5 @@ impl Vitals {
 
 pub(super) fn shards_run(Services { shards, .. }: &Services) -> bool {
     let (now, blocked) = (shards.clock.now(), Duration::from_millis(BLOCKED_MS));
-    shards
-        .stats
-        .iter()
-        .all(|stats| now.since(stats.lock().reported) < blocked)
+    shards.stats.iter().all(|stats| now.since(stats.lock().reported) < blocked)
 }

@@ -112,10 +112,7 @@ impl CoordinatorActor {
     }
 
     fn sweep_every(&mut self, period: Duration, context: &mut Context<Self>) {
-        if let Some(earlier) = self
-            .sweeps
-            .replace(context.run_interval(period, Self::sweep))
-        {
+        if let Some(earlier) = self.sweeps.replace(context.run_interval(period, Self::sweep)) {
             context.cancel_future(earlier);
         }
     }
@@ -184,10 +181,7 @@ impl CoordinatorActor {
     fn flush(&mut self, context: &mut Context<Self>) {
         self.flushing = false;
         if !self.local.is_empty() {
-            post(
-                &self.parts.replica,
-                Commands(std::mem::take(&mut self.local)),
-            );
+            post(&self.parts.replica, Commands(std::mem::take(&mut self.local)));
         }
         let view = self.parts.ring.read().layout().view();
         let sent = self.parts.cluster_clock.now();
@@ -279,15 +273,10 @@ impl Handler<HandOff> for CoordinatorActor {
     type Result = ();
 
     fn handle(&mut self, handoff: HandOff, context: &mut Self::Context) {
-        let HandOff {
-            reply_to,
-            missed,
-            deadline,
-        } = handoff;
+        let HandOff { reply_to, missed, deadline } = handoff;
         let now = self.parts.clock.now();
         self.parts.ring.update(self.machine.ring_mut());
-        self.machine
-            .hand_off(reply_to, *missed, now, deadline, &mut self.effects);
+        self.machine.hand_off(reply_to, *missed, now, deadline, &mut self.effects);
         self.carry_out(context);
     }
 }
@@ -303,8 +292,7 @@ impl Handler<RepairLocal> for CoordinatorActor {
     fn handle(&mut self, RepairLocal(reply_to, target): RepairLocal, context: &mut Self::Context) {
         let now = self.parts.clock.now();
         self.parts.ring.update(self.machine.ring_mut());
-        self.machine
-            .repair_local(reply_to, *target, now, &mut self.effects);
+        self.machine.repair_local(reply_to, *target, now, &mut self.effects);
         self.carry_out(context);
     }
 }
@@ -323,8 +311,7 @@ impl Handler<LocalReplies> for CoordinatorActor {
         self.parts.ring.update(self.machine.ring_mut());
         for (operation, reply) in replies {
             step(Step::CoordinatorReplies);
-            self.machine
-                .on_local(operation, reply, now, &mut self.effects);
+            self.machine.on_local(operation, reply, now, &mut self.effects);
         }
         self.carry_out(context);
     }
@@ -376,8 +363,7 @@ impl Handler<PeerEvent> for CoordinatorActor {
                 for (operation, reply) in got.items {
                     step(Step::CoordinatorReplies);
                     let effects = &mut self.effects;
-                    self.machine
-                        .on_got(peer, got.view, operation, reply, now, effects);
+                    self.machine.on_got(peer, got.view, operation, reply, now, effects);
                 }
             }
             PeerEvent::Forwarded(peer, Forwarded { items }) => {
@@ -385,8 +371,7 @@ impl Handler<PeerEvent> for CoordinatorActor {
                     step(Step::CoordinatorReplies);
                     let outcome = item.outcome.map(ClientReply::Encoded);
                     let effects = &mut self.effects;
-                    self.machine
-                        .on_forwarded(peer, item.operation, outcome, now, effects);
+                    self.machine.on_forwarded(peer, item.operation, outcome, now, effects);
                 }
             }
         }
@@ -398,20 +383,15 @@ impl CoordinatorActor {
     fn stored(&mut self, peer: NodeId, reply: ReplicaStored) {
         let (now, view) = (self.parts.clock.now(), reply.view);
         for (operation, stamp) in reply.outranked {
-            self.machine
-                .on_outranked(peer, operation, stamp, now, &mut self.effects);
+            self.machine.on_outranked(peer, operation, stamp, now, &mut self.effects);
         }
-        let stored = reply
-            .stored
-            .into_iter()
-            .map(|operation| (operation, Ok(())));
+        let stored = reply.stored.into_iter().map(|operation| (operation, Ok(())));
         let failed = reply.failed.into_iter();
         let failed = failed.map(|(operation, error): (_, ReplicaError)| (operation, Err(error)));
         for (operation, outcome) in stored.chain(failed) {
             step(Step::CoordinatorReplies);
             let effects = &mut self.effects;
-            self.machine
-                .on_stored(peer, view, operation, outcome, now, effects);
+            self.machine.on_stored(peer, view, operation, outcome, now, effects);
         }
     }
 }

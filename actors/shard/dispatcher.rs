@@ -63,11 +63,7 @@ impl ShardDispatcher {
     /// Delivers a record to an owner that has missed a write. The caller's credits limit the deliveries in flight.
     pub fn hand_off(&self, reply_to: ReplyTo, missed: Missed, deadline: Moment) {
         let shard = missed.target.shard(self.shards()).index();
-        let handoff = HandOff {
-            reply_to,
-            missed: Box::new(missed),
-            deadline,
-        };
+        let handoff = HandOff { reply_to, missed: Box::new(missed), deadline };
         post(&self.coordinators[shard], handoff);
     }
 
@@ -85,10 +81,7 @@ impl ShardDispatcher {
     /// Repairs a corrupt record of this node. The caller's credits limit the repairs in flight.
     pub fn repair_local(&self, reply_to: ReplyTo, target: Target) {
         let shard = target.shard(self.shards()).index();
-        post(
-            &self.coordinators[shard],
-            RepairLocal(reply_to, Box::new(target)),
-        );
+        post(&self.coordinators[shard], RepairLocal(reply_to, Box::new(target)));
     }
 
     pub fn requests(&self) -> RequestBatch<'_> {
@@ -101,10 +94,7 @@ impl ShardDispatcher {
     }
 
     pub fn commands(&self) -> CommandBatch<'_> {
-        CommandBatch {
-            dispatcher: self,
-            by_shard: self.replicas.iter().map(|_| Vec::new()).collect(),
-        }
+        CommandBatch { dispatcher: self, by_shard: self.replicas.iter().map(|_| Vec::new()).collect() }
     }
 }
 
@@ -121,10 +111,7 @@ impl RequestBatch<'_> {
     /// Adds a request to the shard of its key.
     pub fn push(&mut self, request: ClientRequest<ReplyTo>) {
         let (key_request, shards) = (&request.key_request, self.dispatcher.shards());
-        match self
-            .ring
-            .shard_of(key_request.bucket(), key_request.key(), shards)
-        {
+        match self.ring.shard_of(key_request.bucket(), key_request.key(), shards) {
             Some(shard) => self.by_shard[shard.index()].push(request),
             None => self.unknown.push(request),
         }
@@ -137,11 +124,7 @@ impl RequestBatch<'_> {
                 post(coordinator, Requests(requests));
             }
         }
-        let Self {
-            dispatcher,
-            unknown,
-            ..
-        } = self;
+        let Self { dispatcher, unknown, .. } = self;
         for request in unknown {
             let coordinators = &dispatcher.coordinators;
             dispatcher.unknown.send_later(coordinators, request);

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use cartwheel::layout::View;
 use cartwheel::message::Message;
-use cartwheel::message::replica::{
-    Forward, ForwardItem, ReplicaGet, ReplicaGetItem, ReplicaPut, ReplicaPutItem,
-};
+use cartwheel::message::replica::{Forward, ForwardItem, ReplicaGet, ReplicaGetItem, ReplicaPut, ReplicaPutItem};
 use cartwheel::node::NodeId;
 use cartwheel::time::WallTime;
 
@@ -71,19 +69,10 @@ impl PeerBatch {
         let gets = std::mem::take(&mut self.gets);
         let forwards = std::mem::take(&mut self.forwards);
         let put_len = |item: &ReplicaPutItem| item.record.len() + item.address.key.len();
-        send_packed(link, puts, put_len, |items| ReplicaPut {
-            view,
-            sent,
-            items,
-        })?;
+        send_packed(link, puts, put_len, |items| ReplicaPut { view, sent, items })?;
         let get_len = |item: &ReplicaGetItem| item.address.key.len();
         send_packed(link, gets, get_len, |items| ReplicaGet { view, items })?;
-        send_packed(
-            link,
-            forwards,
-            |item| item.body.len(),
-            |items| Forward { sent, items },
-        )
+        send_packed(link, forwards, |item| item.body.len(), |items| Forward { sent, items })
     }
 }
 

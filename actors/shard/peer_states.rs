@@ -15,13 +15,7 @@ impl PeerStates {
         let mut overview = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let news = overview.take(shard, peer, health);
         drop(overview);
-        if let Some(Health {
-            state,
-            cause,
-            outages,
-            ..
-        }) = news
-        {
+        if let Some(Health { state, cause, outages, .. }) = news {
             tracing::info!(%peer, %state, %cause, outages, "a peer's state has changed");
         }
     }

@@ -6,9 +6,7 @@
 
 use std::sync::{Arc, Weak};
 
-use actix::{
-    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Supervised, WrapFuture,
-};
+use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Supervised, WrapFuture};
 use cartwheel::entropy::Entropy;
 use cartwheel::extension::Accepted;
 use cartwheel::failpoints::{self, PlantedBug};
@@ -18,9 +16,7 @@ use cartwheel::merkle::LeafLoad;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::{Action, BulkStep, Command, Effect, Replica, ReplicaError};
 use cartwheel::ring::Ring;
-use cartwheel::store::{
-    Batch, Completion, DiskPressure, DiskUsage, Durability, Family, ReadPriority, Submission,
-};
+use cartwheel::store::{Batch, Completion, DiskPressure, DiskUsage, Durability, Family, ReadPriority, Submission};
 use cartwheel::version::ContextSecret;
 use tokio::sync::mpsc;
 
@@ -115,16 +111,11 @@ impl ReplicaActor {
 
     fn attach(&self, context: &mut Context<Self>) {
         let sink = Sink(context.address());
-        self.parts
-            .runtime
-            .store
-            .attach(self.parts.shard, Arc::new(sink));
+        self.parts.runtime.store.attach(self.parts.shard, Arc::new(sink));
     }
 
     fn execute(&mut self, commands: Vec<Command<Requester>>) {
-        commands
-            .iter()
-            .for_each(|command| self.remember(&command.requester));
+        commands.iter().for_each(|command| self.remember(&command.requester));
         if let Some(startup) = &mut self.startup {
             return startup.waiting.extend(commands);
         }
@@ -148,8 +139,7 @@ impl ReplicaActor {
                 continue;
             }
             let store = &*self.parts.runtime.store;
-            self.machine
-                .execute(command, store, &mut *self.entropy, &mut self.effects);
+            self.machine.execute(command, store, &mut *self.entropy, &mut self.effects);
         }
     }
 
@@ -158,13 +148,7 @@ impl ReplicaActor {
         let Action::Bulk(_, step) = &command.action else {
             return true;
         };
-        let is_owner = self
-            .parts
-            .ring
-            .read()
-            .placement(command.key.slice())
-            .owners()
-            .contains(&self.parts.node);
+        let is_owner = self.parts.ring.read().placement(command.key.slice()).owners().contains(&self.parts.node);
         match **step {
             BulkStep::Ingest(_) => {
                 self.parts.rebuild.note_queued();
@@ -182,13 +166,9 @@ impl ReplicaActor {
         self.machine.update_disk(disk);
         match DiskUsage::reaches(disk, DiskPressure::Low) {
             Some(_) => self.machine.update_hints(now, &Arc::default()),
-            None => self
-                .machine
-                .update_hints(now, &self.parts.hint_quota.read()),
+            None => self.machine.update_hints(now, &self.parts.hint_quota.read()),
         }
-        self.parts
-            .gc_watermark
-            .update(self.machine.gc_watermark_mut());
+        self.parts.gc_watermark.update(self.machine.gc_watermark_mut());
     }
 
     /// Handles a completion during the replica's startup.
@@ -266,17 +246,9 @@ impl ReplicaActor {
             match effect {
                 Effect::Submit(submission) => self.parts.runtime.store.submit(submission),
                 Effect::Load { ticket, key } => loads.push((ticket, key.as_bytes().clone())),
-                Effect::Accepted { key, record } => accepted.push(Accepted {
-                    shard,
-                    stored: key,
-                    encoded: record,
-                }),
+                Effect::Accepted { key, record } => accepted.push(Accepted { shard, stored: key, encoded: record }),
                 Effect::Lost(key) => lost.push(key),
-                Effect::Reply {
-                    requester,
-                    operation,
-                    reply,
-                } => replies.push(requester, operation, reply),
+                Effect::Reply { requester, operation, reply } => replies.push(requester, operation, reply),
             }
         }
         if !loads.is_empty() {
@@ -296,9 +268,7 @@ impl ReplicaActor {
 
     fn report(&self) {
         let has_unwritten = self.machine.unwritten() > 0;
-        self.parts
-            .state
-            .publish(self.machine.origin(), has_unwritten);
+        self.parts.state.publish(self.machine.origin(), has_unwritten);
         if has_unwritten {
             self.parts.rebuild.note_queued();
         }
@@ -318,8 +288,7 @@ impl ReplicaActor {
     fn resume(&mut self, context: &mut Context<Self>) {
         self.resuming = false;
         let store = &*self.parts.runtime.store;
-        self.machine
-            .resume(store, &mut *self.entropy, &mut self.effects);
+        self.machine.resume(store, &mut *self.entropy, &mut self.effects);
         self.flush_soon(context);
     }
 }
@@ -327,11 +296,7 @@ impl ReplicaActor {
 fn machine(parts: &ReplicaParts, entropy: &mut dyn Entropy) -> Replica<Requester> {
     let secret = parts.secret.clone();
     let machine = Replica::new(parts.shard, secret, parts.cache_bytes, entropy);
-    if parts.observers.is_empty() {
-        machine
-    } else {
-        machine.observed()
-    }
+    if parts.observers.is_empty() { machine } else { machine.observed() }
 }
 
 impl Actor for ReplicaActor {
@@ -358,10 +323,7 @@ impl Supervised for ReplicaActor {
     fn restarting(&mut self, _: &mut Self::Context) {
         // The replies to peers are lost, so close the peers' links to fail their requests.
         let peers = std::mem::take(&mut self.peers);
-        peers
-            .iter()
-            .filter_map(Weak::upgrade)
-            .for_each(|outbox| outbox.close());
+        peers.iter().filter_map(Weak::upgrade).for_each(|outbox| outbox.close());
         let earlier = std::mem::replace(self, Self::new(self.parts.clone()));
         if failpoints::is_planted(PlantedBug::KeepTheQueue) {
             self.machine = earlier.machine;
@@ -390,8 +352,7 @@ impl Handler<Completions> for ReplicaActor {
             } else {
                 // The replica ignores tickets from before its restart.
                 let effects = &mut self.effects;
-                self.machine
-                    .complete(completion, &mut *self.entropy, effects);
+                self.machine.complete(completion, &mut *self.entropy, effects);
             }
         }
         self.flush_soon(context);

@@ -63,10 +63,7 @@ impl ReplicaReplies {
     }
 
     fn peer(&mut self, outbox: Arc<Outbox>) -> &mut PeerReplies {
-        let known = self
-            .peers
-            .iter()
-            .position(|peer| Arc::ptr_eq(&peer.outbox, &outbox));
+        let known = self.peers.iter().position(|peer| Arc::ptr_eq(&peer.outbox, &outbox));
         let at = known.unwrap_or_else(|| {
             self.peers.push(PeerReplies::to(outbox));
             self.peers.len() - 1
@@ -79,23 +76,10 @@ impl ReplicaReplies {
         if !self.local.is_empty() {
             post(coordinator, LocalReplies(self.local));
         }
-        for PeerReplies {
-            outbox,
-            stored,
-            failed,
-            outranked,
-            got,
-            ..
-        } in self.peers
-        {
+        for PeerReplies { outbox, stored, failed, outranked, got, .. } in self.peers {
             step(Step::ReplicaReplies);
             if !(stored.is_empty() && failed.is_empty() && outranked.is_empty()) {
-                let body = encode(&ReplicaStored {
-                    view,
-                    stored,
-                    failed,
-                    outranked,
-                });
+                let body = encode(&ReplicaStored { view, stored, failed, outranked });
                 push(&outbox, ReplicaPut::KIND, body);
             }
             for items in packed(got, reply_len) {
@@ -108,14 +92,7 @@ impl ReplicaReplies {
 
 impl PeerReplies {
     fn to(outbox: Arc<Outbox>) -> Self {
-        Self {
-            outbox,
-            stored: Vec::new(),
-            failed: Vec::new(),
-            outranked: Vec::new(),
-            got: Vec::new(),
-            bytes: 0,
-        }
+        Self { outbox, stored: Vec::new(), failed: Vec::new(), outranked: Vec::new(), got: Vec::new(), bytes: 0 }
     }
 
     fn got(&mut self, operation: OperationId, reply: RecordReply) {
@@ -156,12 +133,7 @@ fn push(outbox: &Outbox, kind: Kind, body: bytes::Bytes) {
 mod tests {
     use super::*;
 
-    const ID: OperationId = OperationId {
-        shard: 0,
-        start: 0,
-        slot: 0,
-        generation: 0,
-    };
+    const ID: OperationId = OperationId { shard: 0, start: 0, slot: 0, generation: 0 };
 
     /// A peer with more unread replies than its credits cover.
     fn full() -> (PeerReplies, usize) {

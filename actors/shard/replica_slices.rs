@@ -69,10 +69,7 @@ impl Handler<ReadSlices> for ReplicaActor {
             let sum = machine.sums(&[TreeNode::root(slice)]).pop().flatten();
             (slice, sum, machine.clock(slice))
         };
-        Some(SlicesRead {
-            origin: machine.origin(),
-            slices: slices.into_iter().map(read).collect(),
-        })
+        Some(SlicesRead { origin: machine.origin(), slices: slices.into_iter().map(read).collect() })
     }
 }
 
@@ -80,12 +77,7 @@ impl ShardDispatcher {
     /// For each Merkle leaf of a slice, the bits of the buckets that may have a record there: all, while a replica starts.
     pub async fn read_buckets(&self, slice: SliceId) -> Vec<u32> {
         let replica = &self.replicas[shard_of(slice.partition, self.shards()).index()];
-        replica
-            .send(ReadBuckets(slice))
-            .await
-            .ok()
-            .flatten()
-            .unwrap_or_else(|| vec![u32::MAX; LEAVES.into()])
+        replica.send(ReadBuckets(slice)).await.ok().flatten().unwrap_or_else(|| vec![u32::MAX; LEAVES.into()])
     }
     /// Reads the root hashes and clocks of slices, shard by shard.
     pub async fn read_slices(&self, slices: &[SliceId]) -> Result<Vec<SlicesRead>, RequestError> {

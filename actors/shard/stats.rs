@@ -34,8 +34,7 @@ impl ShardStats {
         self.operations = machine.operations();
         let peers = machine.peers();
         self.in_flight.clear();
-        self.in_flight
-            .extend(peers.map(|(peer, credits)| (peer, credits.in_flight())));
+        self.in_flight.extend(peers.map(|(peer, credits)| (peer, credits.in_flight())));
     }
 
     /// Copies the stats of the replica.

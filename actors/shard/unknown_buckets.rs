@@ -30,19 +30,11 @@ pub struct UnknownBuckets {
 impl UnknownBuckets {
     pub fn new(buckets: KnownBuckets, clock: Arc<dyn Clock>) -> Self {
         let free = Arc::new(Semaphore::new(UNKNOWN_BUCKET_BYTES_MAX));
-        Self {
-            buckets,
-            clock,
-            free,
-        }
+        Self { buckets, clock, free }
     }
 
     /// Asks the peers for a request's bucket, and afterwards dispatches the request to its shard.
-    pub fn send_later(
-        &self,
-        coordinators: &[Addr<CoordinatorActor>],
-        request: ClientRequest<ReplyTo>,
-    ) {
+    pub fn send_later(&self, coordinators: &[Addr<CoordinatorActor>], request: ClientRequest<ReplyTo>) {
         let len = UNKNOWN_BUCKET_REQUEST_LEN + request.key_request.len();
         let len = u32::try_from(len).unwrap_or(u32::MAX);
         let Ok(held) = Arc::clone(&self.free).try_acquire_many_owned(len) else {
@@ -70,11 +62,7 @@ impl UnknownBuckets {
 
 fn send(coordinators: &[Addr<CoordinatorActor>], ring: &Ring, request: ClientRequest<ReplyTo>) {
     let (key_request, shards) = (&request.key_request, u16::try_from(coordinators.len()));
-    let shard = ring.shard_of(
-        key_request.bucket(),
-        key_request.key(),
-        shards.unwrap_or(u16::MAX),
-    );
+    let shard = ring.shard_of(key_request.bucket(), key_request.key(), shards.unwrap_or(u16::MAX));
     // Any shard can refuse a request for a bucket that does not exist.
     let coordinator = &coordinators[shard.unwrap_or(ShardId(0)).index()];
     post(coordinator, Requests(vec![request]));
@@ -113,14 +101,8 @@ mod tests {
     }
 
     fn unknown() -> UnknownBuckets {
-        let ring = Ring::new(
-            Arc::new(Layout::first(Vec::new(), 0)),
-            [Bucket::default_bucket(1)],
-        );
-        let buckets = KnownBuckets {
-            ring: Snapshot::new(ring),
-            ask: Silent.start().recipient(),
-        };
+        let ring = Ring::new(Arc::new(Layout::first(Vec::new(), 0)), [Bucket::default_bucket(1)]);
+        let buckets = KnownBuckets { ring: Snapshot::new(ring), ask: Silent.start().recipient() };
         UnknownBuckets::new(buckets, Arc::new(MonotonicClock::default()))
     }
 

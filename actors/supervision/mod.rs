@@ -120,9 +120,7 @@ impl<A: Actor<Context = Context<A>> + Supervised> Future for Supervisor<A> {
 
     fn poll(mut self: Pin<&mut Self>, task: &mut std::task::Context<'_>) -> Poll<()> {
         loop {
-            let Self {
-                actor, failpoint, ..
-            } = &mut *self;
+            let Self { actor, failpoint, .. } = &mut *self;
             let end = ready!(poll(actor, failpoint, task));
             if let End::Panicked { reason, .. } = end {
                 tracing::error!(actor = self.name, panic = reason, "actor panicked");

@@ -78,10 +78,7 @@ impl Slots {
     /// Refuses an outcome that would make the batch's reply too large; the client must read the key in another batch.
     /// The first outcome always fits, so each batch returns at least one value. Only reads and errors that carry values
     /// are refused, never acknowledged writes.
-    fn unless_too_large(
-        &mut self,
-        outcome: Result<Bytes, RequestError>,
-    ) -> Result<Bytes, RequestError> {
+    fn unless_too_large(&mut self, outcome: Result<Bytes, RequestError>) -> Result<Bytes, RequestError> {
         let bytes = match &outcome {
             Ok(reply) if self.reads => reply.len(),
             Ok(_) => 0,
@@ -144,13 +141,7 @@ mod tests {
 
     #[test]
     fn an_outcome_that_no_longer_fits_the_reply_is_refused() {
-        let mut slots = Slots {
-            outcomes: Vec::new(),
-            missing: 0,
-            reads: true,
-            bytes: 0,
-            reply_to: None,
-        };
+        let mut slots = Slots { outcomes: Vec::new(), missing: 0, reads: true, bytes: 0, reply_to: None };
         let large = Bytes::from(vec![0; CLIENT_FRAME_LEN_MAX as usize + 1]);
         assert_eq!(slots.unless_too_large(Ok(large.clone())), Ok(large));
         let refused = RequestError::AnswerTooLarge {
@@ -165,21 +156,14 @@ mod tests {
             siblings: 1,
             bytes: 5,
             bytes_max: 4,
-            values: vec![Sibling {
-                value: Bytes::from_static(b"value"),
-                attributes: None,
-                expires_ms: None,
-            }],
+            values: vec![Sibling { value: Bytes::from_static(b"value"), attributes: None, expires_ms: None }],
             context: Bytes::new(),
         };
         let refused = RequestError::AnswerTooLarge {
             len: u64::from(CLIENT_FRAME_LEN_MAX) + 6,
             limit: u64::from(CLIENT_FRAME_LEN_MAX),
         };
-        assert_eq!(
-            slots.unless_too_large(Err(with_values.clone())),
-            Err(refused)
-        );
+        assert_eq!(slots.unless_too_large(Err(with_values.clone())), Err(refused));
         slots.reads = false;
         let written = Bytes::from_static(b"written");
         assert_eq!(slots.unless_too_large(Ok(written.clone())), Ok(written));
@@ -189,10 +173,7 @@ mod tests {
 
     #[test]
     fn joined_bodies_decode_as_the_outcomes_of_the_batch() {
-        let done = PutDone {
-            context: Bytes::from_static(b"seen"),
-            explain: None,
-        };
+        let done = PutDone { context: Bytes::from_static(b"seen"), explain: None };
         for len in [1, 15, 16, 300] {
             let mut outcomes = vec![Ok(encode(&done)); len];
             outcomes[0] = Err(RequestError::ContextRequired);

@@ -27,11 +27,7 @@ impl Default for ByteBudget {
 impl ByteBudget {
     /// A budget of `bytes_max`, plus `share` for each connection.
     pub fn new(bytes_max: usize, share: usize) -> Self {
-        Self {
-            bytes: AtomicUsize::new(0),
-            bytes_max,
-            share,
-        }
+        Self { bytes: AtomicUsize::new(0), bytes_max, share }
     }
 
     /// The bytes that connections hold above their shares.
@@ -50,10 +46,7 @@ pub(crate) struct Part {
 
 impl Part {
     pub fn of(all: &Arc<ByteBudget>) -> Self {
-        Self {
-            all: Arc::clone(all),
-            counted: AtomicUsize::new(0),
-        }
+        Self { all: Arc::clone(all), counted: AtomicUsize::new(0) }
     }
 
     /// Sets the bytes that the connection holds. An amount within the connection's share, the usual case, touches no

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
 use cartwheel::limits::{
-    CHUNK_STREAMS_MAX, HALF_FRAME_TIMEOUT, HELLO_FRAME_LEN_MAX, MESSAGE_LEN_MAX,
-    SESSION_REQUESTS_MAX,
+    CHUNK_STREAMS_MAX, HALF_FRAME_TIMEOUT, HELLO_FRAME_LEN_MAX, MESSAGE_LEN_MAX, SESSION_REQUESTS_MAX,
 };
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{Begun, Frame, FrameError, Parsed};
@@ -75,14 +74,10 @@ pub enum ReadError {
         bytes: usize,
     },
     /// The budget for unfinished requests is spent. The frame is dropped, and the connection stays usable.
-    #[error(
-        "the frame of call {call} is dropped: too many bytes of unfinished requests on this node"
-    )]
+    #[error("the frame of call {call} is dropped: too many bytes of unfinished requests on this node")]
     OverBudget { kind: Kind, call: u64 },
     /// The incomplete chunked messages exceed the limit of their number or of their bytes.
-    #[error(
-        "too many chunks: {streams} streams (limit {CHUNK_STREAMS_MAX}), {bytes} bytes (limit {bytes_max})"
-    )]
+    #[error("too many chunks: {streams} streams (limit {CHUNK_STREAMS_MAX}), {bytes} bytes (limit {bytes_max})")]
     Chunk {
         /// The number of incomplete messages.
         streams: usize,
@@ -100,10 +95,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Reads a client's connection. Frames are not chunked, and incomplete frames count against `unfinished`.
     pub fn from_client(source: R, limit: u32, unfinished: &Arc<ByteBudget>) -> Self {
         let unfinished = Some(Part::of(unfinished));
-        Self {
-            unfinished,
-            ..Self::new(source, limit, None)
-        }
+        Self { unfinished, ..Self::new(source, limit, None) }
     }
 
     /// Reads a peer's connection: long frames come in chunks.
@@ -113,11 +105,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Reads a connection with chunked frames, and holds at most `bytes_max` of chunks.
     pub fn joining(source: R, limit: u32, bytes_max: usize) -> Self {
-        let chunks = Chunks {
-            streams: BTreeMap::new(),
-            bytes: 0,
-            bytes_max,
-        };
+        let chunks = Chunks { streams: BTreeMap::new(), bytes: 0, bytes_max };
         Self::new(source, limit, Some(chunks))
     }
 
@@ -205,9 +193,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let deadline = *deadline.get_or_insert_with(began);
         match timeout_at(deadline, self.read()).await {
             Ok(read) => read,
-            Err(_elapsed) => Err(ReadError::Unfinished {
-                bytes: self.buffer.len(),
-            }),
+            Err(_elapsed) => Err(ReadError::Unfinished { bytes: self.buffer.len() }),
         }
     }
 
@@ -260,11 +246,7 @@ impl Chunks {
         self.bytes += chunk.body.len();
         let (streams, bytes, bytes_max) = (self.streams.len(), self.bytes, self.bytes_max);
         if streams > CHUNK_STREAMS_MAX || bytes > bytes_max {
-            return Err(ReadError::Chunk {
-                streams,
-                bytes,
-                bytes_max,
-            });
+            return Err(ReadError::Chunk { streams, bytes, bytes_max });
         }
         if !chunk.flags.is_last_chunk() {
             return Ok(None);
@@ -293,13 +275,8 @@ mod tests {
     fn encoded(calls: u64, len: usize) -> BytesMut {
         let mut bytes = BytesMut::new();
         for call in 0..calls {
-            let frame = Frame {
-                kind: Kind(16),
-                flags: Flags::REQUEST,
-                call,
-                remaining_ms: 0,
-                body: Bytes::from(vec![7; len]),
-            };
+            let frame =
+                Frame { kind: Kind(16), flags: Flags::REQUEST, call, remaining_ms: 0, body: Bytes::from(vec![7; len]) };
             frame.encode(&mut bytes);
         }
         bytes
@@ -330,18 +307,8 @@ mod tests {
         let mut chunks = BytesMut::new();
         while !whole.is_empty() {
             let body = whole.split_to(whole.len().min(READ_LEN)).freeze();
-            let flags = if whole.is_empty() {
-                Flags::LAST_CHUNK
-            } else {
-                Flags::CHUNK
-            };
-            let chunk = Frame {
-                kind: Kind(0),
-                flags,
-                call: 1,
-                remaining_ms: 0,
-                body,
-            };
+            let flags = if whole.is_empty() { Flags::LAST_CHUNK } else { Flags::CHUNK };
+            let chunk = Frame { kind: Kind(0), flags, call: 1, remaining_ms: 0, body };
             chunk.encode(&mut chunks);
         }
         let mut reader = FrameReader::from_node(&b""[..], 2 * READ_LEN as u32);

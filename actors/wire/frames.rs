@@ -7,13 +7,7 @@ use cartwheel::message::{Kind, encode};
 
 /// Builds a request frame. Batches use the call id 0, since their items carry their own ids.
 pub fn request_frame(kind: Kind, call: u64, remaining_ms: u32, body: Bytes) -> Frame {
-    Frame {
-        kind,
-        flags: Flags::REQUEST,
-        call,
-        remaining_ms,
-        body,
-    }
+    Frame { kind, flags: Flags::REQUEST, call, remaining_ms, body }
 }
 
 /// A reply frame: the encoded reply, or an error.
@@ -22,11 +16,5 @@ pub fn reply_frame(kind: Kind, call: u64, outcome: Result<Bytes, RequestError>) 
         Ok(body) => (Flags::REPLY, body),
         Err(error) => (Flags::ERROR, encode(&error)),
     };
-    Frame {
-        kind,
-        flags,
-        call,
-        remaining_ms: 0,
-        body,
-    }
+    Frame { kind, flags, call, remaining_ms: 0, body }
 }

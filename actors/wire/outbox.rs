@@ -241,11 +241,7 @@ impl Outbox {
 fn chunk(stream: u64, body: Bytes, last: bool) -> Frame {
     Frame {
         kind: CHUNK_KIND,
-        flags: if last {
-            Flags::LAST_CHUNK
-        } else {
-            Flags::CHUNK
-        },
+        flags: if last { Flags::LAST_CHUNK } else { Flags::CHUNK },
         call: stream,
         remaining_ms: 0,
         body,
@@ -271,11 +267,7 @@ mod tests {
 
     /// Sends frames of these lengths, in chunks, and returns the calls in the order received. Each end
     /// joins the given number of chunks.
-    fn sent(
-        lens: &[usize],
-        outbox_joins: usize,
-        reader_joins: usize,
-    ) -> Result<Vec<u64>, ReadError> {
+    fn sent(lens: &[usize], outbox_joins: usize, reader_joins: usize) -> Result<Vec<u64>, ReadError> {
         let outbox = Outbox::new(Some(outbox_joins * CHUNK_LEN), None);
         for (call, chunks) in lens.iter().enumerate() {
             outbox.push(&frame(call as u64, *chunks)).unwrap();

@@ -17,10 +17,7 @@ pub fn packed<T>(items: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     for item in items {
         let cost = len(&item) + ITEM_OVERHEAD;
         match batches.last_mut() {
-            Some(batch)
-                if batch.len() < REPLICA_BATCH_ITEMS_MAX
-                    && bytes + cost <= REPLICA_BATCH_LEN_MAX =>
-            {
+            Some(batch) if batch.len() < REPLICA_BATCH_ITEMS_MAX && bytes + cost <= REPLICA_BATCH_LEN_MAX => {
                 bytes += cost;
                 batch.push(item);
             }
@@ -39,17 +36,12 @@ mod tests {
 
     #[test]
     fn batches_are_capped_in_count_and_bytes_and_keep_the_order() {
-        let lens: Vec<usize> = (0..1000)
-            .map(|at| if at == 500 { 1 << 20 } else { at })
-            .collect();
+        let lens: Vec<usize> = (0..1000).map(|at| if at == 500 { 1 << 20 } else { at }).collect();
         let batches = packed(lens.clone(), |len| *len);
         for batch in &batches {
             let bytes: usize = batch.iter().map(|len| len + ITEM_OVERHEAD).sum();
             assert!(batch.len() <= REPLICA_BATCH_ITEMS_MAX);
-            assert!(
-                batch.len() == 1 || bytes <= REPLICA_BATCH_LEN_MAX,
-                "{bytes}"
-            );
+            assert!(batch.len() == 1 || bytes <= REPLICA_BATCH_LEN_MAX, "{bytes}");
         }
         assert_eq!(batches.concat(), lens);
     }

@@ -51,12 +51,7 @@ enum Destination {
 impl ReplyTo {
     /// A handle that replies on a client's connection. The request holds `bytes` of the connection's credits.
     pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
-        let target = Some(Destination::Client {
-            outbox,
-            kind,
-            call,
-            bytes,
-        });
+        let target = Some(Destination::Client { outbox, kind, call, bytes });
         Self { node, target }
     }
 
@@ -68,11 +63,7 @@ impl ReplyTo {
 
     /// A handle that replies to a request that another node has forwarded.
     pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
-        let target = Some(Destination::Peer {
-            outbox,
-            kind,
-            operation,
-        });
+        let target = Some(Destination::Peer { outbox, kind, operation });
         Self { node, target }
     }
 
@@ -103,17 +94,9 @@ impl ReplyTo {
     }
 
     /// Sends the reply. A reply to another node is added to the current burst's batch for that node.
-    pub fn reply_in(
-        mut self,
-        burst: &mut ForwardedReplies,
-        outcome: Result<ClientReply, RequestError>,
-    ) {
+    pub fn reply_in(mut self, burst: &mut ForwardedReplies, outcome: Result<ClientReply, RequestError>) {
         match self.target.take() {
-            Some(Destination::Peer {
-                outbox,
-                kind,
-                operation,
-            }) => {
+            Some(Destination::Peer { outbox, kind, operation }) => {
                 let outcome = unless_full(&outbox, kind, encoded(outcome));
                 burst.push(outbox, ForwardedItem { operation, outcome });
             }
@@ -134,12 +117,7 @@ impl Drop for ReplyTo {
 impl Destination {
     fn reply(self, outcome: Result<ClientReply, RequestError>) {
         match self {
-            Self::Client {
-                outbox,
-                kind,
-                call,
-                bytes,
-            } => {
+            Self::Client { outbox, kind, call, bytes } => {
                 let outcome = unless_full(&outbox, kind, encoded(outcome));
                 // A closed connection gets no reply, but the request's credits are still released.
                 let _ = outbox.push(&reply_frame(kind, call, outcome).in_epoch(outbox.epoch()));
@@ -152,11 +130,7 @@ impl Destination {
                 // The sender may have stopped waiting.
                 let _ = sender.send(outcome);
             }
-            Self::Peer {
-                outbox,
-                kind,
-                operation,
-            } => {
+            Self::Peer { outbox, kind, operation } => {
                 let outcome = unless_full(&outbox, kind, encoded(outcome));
                 send_forwarded(&outbox, vec![ForwardedItem { operation, outcome }]);
             }
@@ -171,11 +145,7 @@ fn encoded(outcome: Result<ClientReply, RequestError>) -> Result<Bytes, RequestE
 /// Replaces a large reply by `Overloaded` while the receiver, client or node, has too many unread bytes. An
 /// acknowledged write is never replaced, however long its reply, because `Overloaded` tells the client that the request
 /// was not started.
-fn unless_full(
-    outbox: &Outbox,
-    kind: Kind,
-    outcome: Result<Bytes, RequestError>,
-) -> Result<Bytes, RequestError> {
+fn unless_full(outbox: &Outbox, kind: Kind, outcome: Result<Bytes, RequestError>) -> Result<Bytes, RequestError> {
     let large = match &outcome {
         Ok(body) => body.len() > CONTEXT_LEN_MAX * 2 && !is_write(kind),
         Err(error) => error.values_len() > CONTEXT_LEN_MAX * 2,
@@ -187,8 +157,7 @@ fn unless_full(
 }
 
 fn is_write(kind: Kind) -> bool {
-    kind.entry()
-        .is_some_and(|entry| entry.access == Access::Write)
+    kind.entry().is_some_and(|entry| entry.access == Access::Write)
 }
 
 #[cfg(test)]

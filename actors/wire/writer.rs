@@ -31,10 +31,7 @@ async fn write_within(outbox: &Outbox, mut write: impl AsyncWrite + Unpin, stall
                 _ => return outbox.close(),
             }
         }
-        if !matches!(
-            tokio::time::timeout(stalled, write.flush()).await,
-            Ok(Ok(()))
-        ) {
+        if !matches!(tokio::time::timeout(stalled, write.flush()).await, Ok(Ok(()))) {
             return outbox.close();
         }
         outbox.wrote(len);
@@ -59,13 +56,8 @@ mod tests {
 
     fn outbox(len: usize) -> Outbox {
         let outbox = Outbox::to_client(&Arc::default());
-        let frame = Frame {
-            kind: Kind(16),
-            flags: Flags::REPLY,
-            call: 1,
-            remaining_ms: 0,
-            body: Bytes::from(vec![7; len]),
-        };
+        let frame =
+            Frame { kind: Kind(16), flags: Flags::REPLY, call: 1, remaining_ms: 0, body: Bytes::from(vec![7; len]) };
         outbox.push(&frame).unwrap();
         outbox
     }

@@ -41,11 +41,7 @@ pub struct Outcome {
 
 impl Load {
     pub const fn new(request: &'static str, connections: usize, depth: usize) -> Self {
-        Self {
-            request,
-            connections,
-            depth,
-        }
+        Self { request, connections, depth }
     }
 
     pub async fn run(self, store: &Store, duration: Duration) -> Result<Outcome, Box<dyn Error>> {
@@ -85,11 +81,7 @@ impl Load {
             }
             let key = key(random.random_range(0..KEYS));
             match self.request {
-                "put" => {
-                    connection
-                        .put(&key, &random.random::<[u8; VALUE_LEN]>())
-                        .await?
-                }
+                "put" => connection.put(&key, &random.random::<[u8; VALUE_LEN]>()).await?,
                 _ => _ = connection.get(&key).await?,
             }
             latencies.record(began.elapsed().as_micros() as u64)?;

@@ -21,12 +21,8 @@ use report::Report;
 use stores::Store;
 
 /// The loads, and how they are called in the report.
-const LOADS: [Load; 4] = [
-    Load::new("put", 6, 64),
-    Load::new("get", 6, 64),
-    Load::new("put", 50, 1),
-    Load::new("get", 50, 1),
-];
+const LOADS: [Load; 4] =
+    [Load::new("put", 6, 64), Load::new("get", 6, 64), Load::new("put", 50, 1), Load::new("get", 50, 1)];
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -60,20 +56,13 @@ async fn start(cartwheel: &Path, directory: &Path) -> Result<Vec<Store>, Box<dyn
     for plan in stores::plans(cartwheel) {
         match plan.is_installed() {
             true => running.push(plan.start(directory).await?),
-            false => println!(
-                "{} is skipped: `apt install {}` installs it",
-                plan.name, plan.package
-            ),
+            false => println!("{} is skipped: `apt install {}` installs it", plan.name, plan.package),
         }
     }
     Ok(running)
 }
 
-async fn measure(
-    store: &mut Store,
-    load: Load,
-    duration: Duration,
-) -> Result<Outcome, Box<dyn Error>> {
+async fn measure(store: &mut Store, load: Load, duration: Duration) -> Result<Outcome, Box<dyn Error>> {
     let before = store.processes.cpu()?;
     let mut outcome = load.run(store, duration).await?;
     outcome.cpu = store.processes.cpu()?.saturating_sub(before);
@@ -81,14 +70,9 @@ async fn measure(
     Ok(outcome)
 }
 
-fn setting<T: FromStr<Err: Error + 'static>>(
-    name: &str,
-    otherwise: T,
-) -> Result<T, Box<dyn Error>> {
+fn setting<T: FromStr<Err: Error + 'static>>(name: &str, otherwise: T) -> Result<T, Box<dyn Error>> {
     match env::var(name).ok().filter(|value| !value.is_empty()) {
-        Some(value) => value
-            .parse()
-            .map_err(|error| format!("{name}={value} is not a whole number: {error}").into()),
+        Some(value) => value.parse().map_err(|error| format!("{name}={value} is not a whole number: {error}").into()),
         None => Ok(otherwise),
     }
 }

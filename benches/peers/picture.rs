@@ -35,11 +35,7 @@ pub fn svg(report: &Report) -> String {
 
 /// Draws panels side by side, and returns where they end.
 fn row(svg: &mut String, report: &Report, columns: &[Column], mut top: f64) -> f64 {
-    let panels = || {
-        (0..)
-            .map(|at| LEFT + PANEL_WIDTH * f64::from(at))
-            .zip(columns)
-    };
+    let panels = || (0..).map(|at| LEFT + PANEL_WIDTH * f64::from(at)).zip(columns);
     top += HEADING;
     for (left, (heading, ..)) in panels() {
         let heading = format!("<tspan font-weight='bold'>{heading}</tspan>");
@@ -61,13 +57,7 @@ fn group(svg: &mut String, report: &Report, load: Load, column: Column, (x, mut 
     let most = figures.fold(f64::MIN_POSITIVE, f64::max);
     for (store, colour) in report.stores().iter().zip(COLOURS) {
         let width = BAR_WIDTH_MAX * figure(store) / most;
-        bar(
-            svg,
-            (x, y),
-            width,
-            colour,
-            &report.cell(store, load, column),
-        );
+        bar(svg, (x, y), width, colour, &report.cell(store, load, column));
         y += BAR;
     }
 }
@@ -76,10 +66,7 @@ fn group(svg: &mut String, report: &Report, load: Load, column: Column, (x, mut 
 
 fn bar(svg: &mut String, (x, y): (f64, f64), width: f64, colour: &str, label: &str) {
     let height = BAR - 2.0;
-    let _ = writeln!(
-        svg,
-        "<rect x='{x}' y='{y:.1}' width='{width:.1}' height='{height}' fill='{colour}'/>"
-    );
+    let _ = writeln!(svg, "<rect x='{x}' y='{y:.1}' width='{width:.1}' height='{height}' fill='{colour}'/>");
     text(svg, x + width + 6.0, y + 11.0, label);
 }
 

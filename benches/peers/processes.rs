@@ -14,24 +14,15 @@ pub struct Processes(Vec<Child>);
 
 impl Processes {
     pub fn start(&mut self, command: &mut Command) -> Result<(), Box<dyn Error>> {
-        let quiet = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
+        let quiet = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         self.0.push(quiet.spawn()?);
         Ok(())
     }
 
     /// User and system time of all of them.
     pub fn cpu(&self) -> Result<Duration, Box<dyn Error>> {
-        let ticks = self
-            .stats()?
-            .iter()
-            .map(|stat| stat.utime + stat.stime)
-            .sum::<u64>();
-        Ok(Duration::from_secs_f64(
-            ticks as f64 / procfs::ticks_per_second() as f64,
-        ))
+        let ticks = self.stats()?.iter().map(|stat| stat.utime + stat.stime).sum::<u64>();
+        Ok(Duration::from_secs_f64(ticks as f64 / procfs::ticks_per_second() as f64))
     }
 
     /// The resident memory of all of them.
@@ -44,9 +35,7 @@ impl Processes {
         let own: Vec<_> = self.0.iter().map(|child| child.id() as i32).collect();
         // A process may end while it is read.
         let all = all_processes()?.filter_map(|process| process.as_ref().ok().and_then(stat));
-        Ok(all
-            .filter(|stat| own.contains(&stat.pid) || own.contains(&stat.ppid))
-            .collect())
+        Ok(all.filter(|stat| own.contains(&stat.pid) || own.contains(&stat.ppid)).collect())
     }
 }
 

@@ -31,18 +31,12 @@ impl Report {
         if !self.stores.contains(&store) {
             self.stores.push(store);
         }
-        self.outcomes
-            .entry((load, store))
-            .or_default()
-            .push(outcome);
+        self.outcomes.entry((load, store)).or_default().push(outcome);
     }
 
     /// The median of a figure.
     pub fn median(&self, store: &'static str, load: Load, figure: Figure) -> f64 {
-        let outcomes = self
-            .outcomes
-            .get(&(load, store))
-            .map_or(&[][..], Vec::as_slice);
+        let outcomes = self.outcomes.get(&(load, store)).map_or(&[][..], Vec::as_slice);
         let mut figures: Vec<_> = outcomes.iter().map(figure).collect();
         figures.sort_by(f64::total_cmp);
         let (low, high) = (figures.len().saturating_sub(1) / 2, figures.len() / 2);
@@ -76,18 +70,10 @@ impl Report {
     }
 
     fn row(&self, table: &mut String, store: &'static str, load: Load) {
-        let Load {
-            request,
-            connections,
-            depth,
-        } = load;
+        let Load { request, connections, depth } = load;
         let cells = COLUMNS.map(|column| self.cell(store, load, column));
         // A string takes every write.
-        let _ = writeln!(
-            table,
-            "| {request} {connections} × {depth} | {store} | {} |",
-            cells.join(" | ")
-        );
+        let _ = writeln!(table, "| {request} {connections} × {depth} | {store} | {} |", cells.join(" | "));
     }
 }
 

@@ -57,22 +57,10 @@ pub fn plans(cartwheel: &Path) -> [Plan; 4] {
         plan(name, "redis-server", program, port, Kind::Redis { fsync })
     };
     [
-        plan(
-            "Cartwheel, 3 nodes, 2 synced",
-            "",
-            cartwheel.as_os_str(),
-            7800,
-            Kind::Cartwheel,
-        ),
+        plan("Cartwheel, 3 nodes, 2 synced", "", cartwheel.as_os_str(), 7800, Kind::Cartwheel),
         redis("Redis, 1 node, synced each second", 7850, "everysec"),
         redis("Redis, 1 node, synced", 7851, "always"),
-        plan(
-            "etcd, 3 nodes, 2 synced",
-            "etcd-server protobuf-compiler",
-            OsStr::new("etcd"),
-            7860,
-            Kind::Etcd,
-        ),
+        plan("etcd, 3 nodes, 2 synced", "etcd-server protobuf-compiler", OsStr::new("etcd"), 7860, Kind::Etcd),
     ]
 }
 
@@ -92,12 +80,7 @@ impl Plan {
         for command in &mut self.commands(&directory, &mut endpoints) {
             processes.start(command)?;
         }
-        let store = Store {
-            name: self.name,
-            processes,
-            endpoints,
-            kind: self.kind,
-        };
+        let store = Store { name: self.name, processes, endpoints, kind: self.kind };
         fill(&store.first_connection().await?).await?;
         Ok(store)
     }
@@ -108,41 +91,21 @@ impl Plan {
             Kind::Redis { .. } => (1, 1),
             Kind::Etcd => (3, 2),
         };
-        let ports: Vec<_> = (0..nodes)
-            .map(|node| self.first_port + node * step)
-            .collect();
+        let ports: Vec<_> = (0..nodes).map(|node| self.first_port + node * step).collect();
         endpoints.extend(ports.iter().map(|port| format!("127.0.0.1:{port}")));
         let mut command = Command::new(&self.program);
         match self.kind {
             Kind::Cartwheel => {
-                command.args([
-                    "dev",
-                    "--nodes",
-                    "3",
-                    "--port",
-                    &ports[0].to_string(),
-                    "--data",
-                ]);
+                command.args(["dev", "--nodes", "3", "--port", &ports[0].to_string(), "--data"]);
                 command.arg(directory.join("nodes"));
             }
             Kind::Redis { fsync } => {
                 command.args(["--port", &ports[0].to_string(), "--bind", "127.0.0.1"]);
-                command.args([
-                    "--save",
-                    "",
-                    "--appendonly",
-                    "yes",
-                    "--appendfsync",
-                    fsync,
-                    "--dir",
-                ]);
+                command.args(["--save", "", "--appendonly", "yes", "--appendfsync", fsync, "--dir"]);
                 command.arg(directory);
             }
             Kind::Etcd => {
-                return ports
-                    .iter()
-                    .map(|port| self.etcd(directory, *port, &ports))
-                    .collect();
+                return ports.iter().map(|port| self.etcd(directory, *port, &ports)).collect();
             }
         }
         vec![command]
@@ -156,21 +119,9 @@ impl Plan {
         let members = members.collect::<Vec<_>>().join(",");
         let mut command = Command::new(&self.program);
         command.args(["--name", &port.to_string(), "--initial-cluster", &members]);
-        command.args([
-            "--listen-client-urls",
-            &client,
-            "--advertise-client-urls",
-            &client,
-        ]);
-        command.args([
-            "--listen-peer-urls",
-            &peer,
-            "--initial-advertise-peer-urls",
-            &peer,
-        ]);
-        command
-            .arg("--data-dir")
-            .arg(directory.join(port.to_string()));
+        command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+        command.arg("--data-dir").arg(directory.join(port.to_string()));
         command
     }
 }

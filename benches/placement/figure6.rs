@@ -45,8 +45,7 @@ pub fn rows() -> Result<Vec<Row>, ClaimError> {
                 load(&ranges, loads, random)
             })
         }),
-        claim: KEYS
-            .map(|keys| out_of_balance(keys, skew, |random, loads| load(&claimed, loads, random))),
+        claim: KEYS.map(|keys| out_of_balance(keys, skew, |random, loads| load(&claimed, loads, random))),
     };
     Ok(SKEWS.into_iter().map(row).collect())
 }
@@ -55,10 +54,7 @@ pub fn rows() -> Result<Vec<Row>, ClaimError> {
 fn out_of_balance(keys: usize, skew: f64, load: impl Fn(&mut Random, &[f64]) -> Vec<f64>) -> f64 {
     let weights: Vec<_> = (1..=keys).map(|rank| (rank as f64).powf(-skew)).collect();
     let sum: f64 = weights.iter().sum();
-    let popular: Vec<_> = weights[..POPULAR]
-        .iter()
-        .map(|weight| weight / sum)
-        .collect();
+    let popular: Vec<_> = weights[..POPULAR].iter().map(|weight| weight / sum).collect();
     let mean = OWNERS as f64 / NODES as f64;
     let window = |seed| {
         let loads = load(&mut Random(seed), &popular);
@@ -76,10 +72,7 @@ fn load(ranges: &[Range], popular: &[f64], random: &mut Random) -> Vec<f64> {
     for part in popular {
         let hash = random.place();
         let range = ranges.partition_point(|range| range.end <= hash);
-        ranges[range]
-            .owners
-            .iter()
-            .for_each(|owner| loads[*owner] += part);
+        ranges[range].owners.iter().for_each(|owner| loads[*owner] += part);
     }
     loads
 }

@@ -59,20 +59,10 @@ pub fn sizes() -> impl Iterator<Item = usize> {
 pub fn curves() -> Result<Vec<Curve>, ClaimError> {
     let claimed = |size| Ok(efficiency(&strategies::claimed(NODES, size / OWNERS)?));
     Ok(vec![
-        curve("strategy 1", PAPER[0], |tokens, random| {
-            strategies::random_tokens(NODES, tokens, random)
-        }),
-        curve("strategy 2", PAPER[1], |tokens, random| {
-            strategies::equal_ranges(NODES, tokens, RANGES, random)
-        }),
-        curve("strategy 3", PAPER[2], |tokens, random| {
-            strategies::equal_shares(NODES, tokens, random)
-        }),
-        Curve {
-            name: "the claim",
-            points: sizes().map(claimed).collect::<Result<_, _>>()?,
-            paper: None,
-        },
+        curve("strategy 1", PAPER[0], |tokens, random| strategies::random_tokens(NODES, tokens, random)),
+        curve("strategy 2", PAPER[1], |tokens, random| strategies::equal_ranges(NODES, tokens, RANGES, random)),
+        curve("strategy 3", PAPER[2], |tokens, random| strategies::equal_shares(NODES, tokens, random)),
+        Curve { name: "the claim", points: sizes().map(claimed).collect::<Result<_, _>>()?, paper: None },
     ])
 }
 
@@ -86,20 +76,12 @@ pub fn powers_of_two() -> Result<Vec<(usize, f64)>, ClaimError> {
     (6..=12).step_by(2).map(point).collect()
 }
 
-fn curve(
-    name: &'static str,
-    paper: [f64; 10],
-    place: impl Fn(usize, &mut Random) -> Vec<Range>,
-) -> Curve {
+fn curve(name: &'static str, paper: [f64; 10], place: impl Fn(usize, &mut Random) -> Vec<Range>) -> Curve {
     let point = |tokens| {
         let run = |seed| efficiency(&place(tokens, &mut Random(seed)));
         (0..RUNS).map(run).sum::<f64>() / RUNS as f64
     };
-    Curve {
-        name,
-        points: TOKENS.into_iter().map(point).collect(),
-        paper: Some(paper),
-    }
+    Curve { name, points: TOKENS.into_iter().map(point).collect(), paper: Some(paper) }
 }
 
 fn efficiency(ranges: &[Range]) -> f64 {

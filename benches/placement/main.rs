@@ -26,19 +26,14 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     println!("\nThe plot is {}", path.display());
     let off: Vec<_> = curves.iter().filter(|curve| !curve.holds()).collect();
     for curve in &off {
-        eprintln!(
-            "figure 8: points of {} are not where they should be",
-            curve.name
-        );
+        eprintln!("figure 8: points of {} are not where they should be", curve.name);
     }
     Ok(ExitCode::from(u8::from(!off.is_empty())))
 }
 
 fn print_figure8(curves: &[Curve]) {
     let sizes: Vec<_> = figure8::sizes().map(|size| size.to_string()).collect();
-    println!(
-        "Figure 8: mean load by highest load, 30 nodes, 3 owners, by size of the membership data\n"
-    );
+    println!("Figure 8: mean load by highest load, 30 nodes, 3 owners, by size of the membership data\n");
     println!("| | {} |", sizes.join(" | "));
     println!("|---|{}", "---|".repeat(sizes.len()));
     for curve in curves {
@@ -64,9 +59,7 @@ fn print_powers_of_two() -> Result<(), Box<dyn Error>> {
 }
 
 fn print_figure6() -> Result<(), Box<dyn Error>> {
-    println!(
-        "\nFigure 6: nodes over 15 % from the mean load, of 9, at an eighth of the peak and at the peak\n"
-    );
+    println!("\nFigure 6: nodes over 15 % from the mean load, of 9, at an eighth of the peak and at the peak\n");
     println!("| skew of the keys | strategy 1 | the claim | the paper |\n|---|---|---|---|");
     let percent = |[low, peak]: [f64; 2]| format!("{:.1} %, {:.1} %", 100.0 * low, 100.0 * peak);
     for row in figure6::rows()? {

@@ -24,12 +24,7 @@ pub fn svg(curves: &[Curve]) -> String {
     for (at, (curve, colour)) in curves.iter().zip(COLOURS).enumerate() {
         line(&mut svg, curve, colour);
         let y = y(0.6) + 20.0 * at as f64;
-        text(
-            &mut svg,
-            640.0,
-            y,
-            &format!("<tspan fill='{colour}'>{}</tspan>", curve.name),
-        );
+        text(&mut svg, 640.0, y, &format!("<tspan fill='{colour}'>{}</tspan>", curve.name));
     }
     svg + "</svg>\n"
 }
@@ -38,10 +33,7 @@ fn axes(svg: &mut String) {
     for tenth in 4..=10 {
         let value = f64::from(tenth) / 10.0;
         let y = y(value);
-        put(
-            svg,
-            &format!("<path d='M{LEFT} {y}H{}' stroke='#ddd'/>", x(9)),
-        );
+        put(svg, &format!("<path d='M{LEFT} {y}H{}' stroke='#ddd'/>", x(9)));
         text(svg, LEFT - 30.0, y + 4.0, &format!("{value:.1}"));
     }
     for (at, size) in figure8::sizes().enumerate() {
@@ -60,16 +52,10 @@ fn line(svg: &mut String, curve: &Curve, colour: &str) {
     let place = |(at, value): (usize, &f64)| format!("{:.1},{:.1}", x(at), y(*value));
     let points: Vec<_> = curve.points.iter().enumerate().map(place).collect();
     let points = points.join(" ");
-    put(
-        svg,
-        &format!("<polyline points='{points}' fill='none' stroke='{colour}' stroke-width='2'/>"),
-    );
+    put(svg, &format!("<polyline points='{points}' fill='none' stroke='{colour}' stroke-width='2'/>"));
     for (at, value) in curve.paper.iter().flatten().enumerate() {
         let (x, y) = (x(at), y(*value));
-        put(
-            svg,
-            &format!("<circle cx='{x:.1}' cy='{y:.1}' r='4' fill='none' stroke='{colour}'/>"),
-        );
+        put(svg, &format!("<circle cx='{x:.1}' cy='{y:.1}' r='4' fill='none' stroke='{colour}'/>"));
     }
 }
 

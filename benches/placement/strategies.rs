@@ -22,14 +22,8 @@ pub struct Range {
 pub fn random_tokens(nodes: usize, tokens: usize, random: &mut Random) -> Vec<Range> {
     let ring = ring(nodes, tokens, random);
     let order: Vec<_> = ring.iter().map(|(_, node)| *node).collect();
-    let range = |(at, (end, _)): (usize, &(f64, usize))| Range {
-        end: *end,
-        owners: walk(&order, at),
-    };
-    let last = Range {
-        end: 1.0,
-        owners: walk(&order, 0),
-    };
+    let range = |(at, (end, _)): (usize, &(f64, usize))| Range { end: *end, owners: walk(&order, at) };
+    let last = Range { end: 1.0, owners: walk(&order, 0) };
     ring.iter().enumerate().map(range).chain([last]).collect()
 }
 
@@ -45,9 +39,7 @@ pub fn equal_ranges(nodes: usize, tokens: usize, ranges: usize, random: &mut Ran
 
 /// Strategy 3: equal ranges, of which each node has as many as any other, at random.
 pub fn equal_shares(nodes: usize, tokens: usize, random: &mut Random) -> Vec<Range> {
-    let mut order: Vec<_> = (0..nodes)
-        .flat_map(|node| iter::repeat_n(node, tokens))
-        .collect();
+    let mut order: Vec<_> = (0..nodes).flat_map(|node| iter::repeat_n(node, tokens)).collect();
     random.shuffle(&mut order);
     equal(order.len(), |range| walk(&order, range))
 }
@@ -63,23 +55,10 @@ pub fn claimed(nodes: usize, partitions: usize) -> Result<Vec<Range>, ClaimError
 }
 
 /// The next layout of a cluster of equal nodes.
-pub fn layout(
-    nodes: usize,
-    partitions: usize,
-    current: &[Vec<NodeId>],
-) -> Result<Vec<Vec<NodeId>>, ClaimError> {
-    let candidate = |node: usize| Candidate {
-        node: NodeId(node as u64),
-        capacity: 1,
-        zone: String::new(),
-    };
+pub fn layout(nodes: usize, partitions: usize, current: &[Vec<NodeId>]) -> Result<Vec<Vec<NodeId>>, ClaimError> {
+    let candidate = |node: usize| Candidate { node: NodeId(node as u64), capacity: 1, zone: String::new() };
     let candidates: Vec<_> = (0..nodes).map(candidate).collect();
-    claim(&ClaimRequest {
-        partitions,
-        depth: OWNERS,
-        candidates: &candidates,
-        current,
-    })
+    claim(&ClaimRequest { partitions, depth: OWNERS, candidates: &candidates, current })
 }
 
 /// The part of all requests that each node gets, if all keys are asked for alike.
@@ -87,20 +66,14 @@ pub fn loads(nodes: usize, ranges: &[Range]) -> Vec<f64> {
     let mut loads = vec![0.0; nodes];
     let mut start = 0.0;
     for range in ranges {
-        range
-            .owners
-            .iter()
-            .for_each(|owner| loads[*owner] += range.end - start);
+        range.owners.iter().for_each(|owner| loads[*owner] += range.end - start);
         start = range.end;
     }
     loads
 }
 
 fn equal(ranges: usize, owners: impl Fn(usize) -> Vec<usize>) -> Vec<Range> {
-    let range = |range: usize| Range {
-        end: (range + 1) as f64 / ranges as f64,
-        owners: owners(range),
-    };
+    let range = |range: usize| Range { end: (range + 1) as f64 / ranges as f64, owners: owners(range) };
     (0..ranges).map(range).collect()
 }
 

@@ -24,15 +24,9 @@ impl Directory {
     /// Creates a missing directory if that is allowed, but never its parent, which may be a disk that is not mounted.
     pub fn open(root: &Path, is_new_allowed: bool) -> io::Result<Self> {
         if is_new_allowed && !root.exists() {
-            let parent = root
-                .parent()
-                .filter(|parent| *parent != Path::new(""))
-                .unwrap_or(Path::new("."));
+            let parent = root.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
             let missing = |cause| {
-                io::Error::other(format!(
-                    "{}: {cause}; mount the disk, or create that directory",
-                    parent.display()
-                ))
+                io::Error::other(format!("{}: {cause}; mount the disk, or create that directory", parent.display()))
             };
             let parent = File::open(parent).map_err(missing)?;
             DirBuilder::new().mode(0o700).create(root)?;
@@ -68,9 +62,7 @@ impl Storage for Directory {
     }
 
     fn write(&self, file: &str, bytes: Bytes) -> LocalBoxFuture<'_, io::Result<u64>> {
-        self.blocking(file, move |root, file| {
-            write(root, file, &bytes).map(|()| bytes.len() as u64)
-        })
+        self.blocking(file, move |root, file| write(root, file, &bytes).map(|()| bytes.len() as u64))
     }
 
     fn remove(&self, file: &str) -> LocalBoxFuture<'_, io::Result<()>> {
@@ -89,12 +81,7 @@ fn read(root: &Path, file: &str) -> io::Result<Vec<u8>> {
     let (folder, name) = file.rsplit_once('/').unwrap_or(("", file));
     // Opening a named pipe would block.
     let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
-    let mut file = File::from(openat(
-        open_folder(root, folder, false)?,
-        name,
-        flags,
-        Mode::empty(),
-    )?);
+    let mut file = File::from(openat(open_folder(root, folder, false)?, name, flags, Mode::empty())?);
     let (metadata, mut bytes) = (file.metadata()?, Vec::new());
     if !metadata.is_file() || metadata.len() > FILE_LEN_MAX {
         return Err(io::Error::new(
@@ -107,17 +94,9 @@ fn read(root: &Path, file: &str) -> io::Result<Vec<u8>> {
 
 fn write(root: &Path, file: &str, bytes: &[u8]) -> io::Result<()> {
     let (folder, name) = file.rsplit_once('/').unwrap_or(("", file));
-    let (folder, partial) = (
-        open_folder(root, folder, true)?,
-        format!("{name}.{:08x}.partial", rand::random::<u32>()),
-    );
+    let (folder, partial) = (open_folder(root, folder, true)?, format!("{name}.{:08x}.partial", rand::random::<u32>()));
     let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
-    let mut file = File::from(openat(
-        &folder,
-        &*partial,
-        flags,
-        Mode::S_IRUSR | Mode::S_IWUSR,
-    )?);
+    let mut file = File::from(openat(&folder, &*partial, flags, Mode::S_IRUSR | Mode::S_IWUSR)?);
     file.write_all(bytes)?;
     file.sync_all()?;
     renameat(&folder, &*partial, &folder, name)?;
@@ -132,11 +111,7 @@ fn remove(root: &Path, file: &str) -> io::Result<()> {
     folder.sync_all()?;
     if let Some((parent, name)) = path.rsplit_once('/') {
         // Only an empty folder is removed, so an error is the usual outcome.
-        let _ = unlinkat(
-            open_folder(root, parent, false)?,
-            name,
-            UnlinkatFlags::RemoveDir,
-        );
+        let _ = unlinkat(open_folder(root, parent, false)?, name, UnlinkatFlags::RemoveDir);
     }
     Ok(())
 }
@@ -170,9 +145,7 @@ fn open_folder(root: &Path, path: &str, creates: bool) -> io::Result<File> {
         let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
         folder = match openat(&folder, name, flags, Mode::empty()) {
             Err(Errno::ENOTDIR | Errno::ELOOP) => {
-                return Err(io::Error::other(format!(
-                    "{name} is a symbolic link or a file, and must be a directory"
-                )));
+                return Err(io::Error::other(format!("{name} is a symbolic link or a file, and must be a directory")));
             }
             opened => opened?.into(),
         };

@@ -36,17 +36,9 @@ struct Key {
 
 /// Writes a new key file, and never replaces one.
 pub fn create_key(path: &Path) -> io::Result<()> {
-    let mut file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
     let key = pq::Identity::generate().to_string();
-    writeln!(
-        file,
-        "# The key of Cartwheel backups. Without it, they can't be restored.\n{}",
-        key.expose_secret()
-    )?;
+    writeln!(file, "# The key of Cartwheel backups. Without it, they can't be restored.\n{}", key.expose_secret())?;
     file.sync_all()?;
     File::open(path.with_file_name("."))?.sync_all()
 }
@@ -54,40 +46,21 @@ pub fn create_key(path: &Path) -> io::Result<()> {
 impl Encrypted {
     pub fn open(storage: Rc<dyn Storage>, key_file: &Path) -> io::Result<Self> {
         let text = fs::read_to_string(key_file)?;
-        let lines: Vec<&str> = text
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty() && !line.starts_with('#'))
-            .collect();
-        let identity: Option<pq::Identity> = <[&str; 1]>::try_from(lines)
-            .ok()
-            .and_then(|[line]| line.parse().ok());
-        let identity = identity
-            .ok_or_else(|| io::Error::other("it must hold one key of `cartwheel backup key`"))?;
-        let authentication = hmac::Key::new(
-            hmac::HMAC_SHA256,
-            identity.to_string().expose_secret().as_bytes(),
-        );
+        let lines: Vec<&str> =
+            text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+        let identity: Option<pq::Identity> = <[&str; 1]>::try_from(lines).ok().and_then(|[line]| line.parse().ok());
+        let identity = identity.ok_or_else(|| io::Error::other("it must hold one key of `cartwheel backup key`"))?;
+        let authentication = hmac::Key::new(hmac::HMAC_SHA256, identity.to_string().expose_secret().as_bytes());
         Ok(Self {
             storage,
-            key: Arc::new(Key {
-                recipient: identity.to_public(),
-                identity,
-                authentication,
-            }),
+            key: Arc::new(Key { recipient: identity.to_public(), identity, authentication }),
             has_opened: Cell::new(false),
         })
     }
 
     async fn open_file(&self, file: &str) -> io::Result<Bytes> {
-        let (sealed, key, file) = (
-            self.storage.read(file).await?,
-            Arc::clone(&self.key),
-            file.to_owned(),
-        );
-        spawn_blocking(move || key.open(&file, &sealed))
-            .await?
-            .inspect(|_| self.has_opened.set(true))
+        let (sealed, key, file) = (self.storage.read(file).await?, Arc::clone(&self.key), file.to_owned());
+        spawn_blocking(move || key.open(&file, &sealed)).await?.inspect(|_| self.has_opened.set(true))
     }
 
     async fn has_right_key(&self) -> io::Result<bool> {
@@ -105,9 +78,7 @@ impl Storage for Encrypted {
         Box::pin(async move {
             match self.open_file(file).await {
                 // With a wrong key all manifests would be damaged: skipped by a backup, and free to be deleted.
-                Err(error)
-                    if error.kind() == ErrorKind::InvalidData && !self.has_right_key().await? =>
-                {
+                Err(error) if error.kind() == ErrorKind::InvalidData && !self.has_right_key().await? => {
                     Err(io::Error::other(
                         "no manifest here decrypts with this key: give the key of this target, or none if the target is not encrypted",
                     ))
@@ -120,9 +91,7 @@ impl Storage for Encrypted {
     fn write<'a>(&'a self, file: &'a str, bytes: Bytes) -> LocalBoxFuture<'a, io::Result<u64>> {
         Box::pin(async move {
             let (key, name) = (Arc::clone(&self.key), file.to_owned());
-            self.storage
-                .write(file, spawn_blocking(move || key.seal(&name, bytes)).await??)
-                .await
+            self.storage.write(file, spawn_blocking(move || key.seal(&name, bytes)).await??).await
         })
     }
 
@@ -140,25 +109,19 @@ impl Key {
         let tag = self.tag(file, &bytes);
         let mut plaintext = Vec::from(bytes);
         plaintext.extend_from_slice(tag.as_ref());
-        Ok(age::encrypt(&self.recipient, &plaintext)
-            .map_err(io::Error::other)?
-            .into())
+        Ok(age::encrypt(&self.recipient, &plaintext).map_err(io::Error::other)?.into())
     }
 
     fn open(&self, file: &str, sealed: &[u8]) -> io::Result<Bytes> {
         let plaintext = age::decrypt(&self.identity, sealed);
-        let mut content = Bytes::from(
-            plaintext.map_err(|_| io::Error::new(ErrorKind::InvalidData, "it does not decrypt"))?,
-        );
+        let mut content =
+            Bytes::from(plaintext.map_err(|_| io::Error::new(ErrorKind::InvalidData, "it does not decrypt"))?);
         let tag = content.split_off(content.len().saturating_sub(TAG_LEN));
         // Comparing the tags of the two tags takes constant time.
         let expected = hmac::sign(&self.authentication, self.tag(file, &content).as_ref());
         match hmac::verify(&self.authentication, &tag, expected.as_ref()) {
             Ok(()) => Ok(content),
-            Err(_) => Err(io::Error::new(
-                ErrorKind::InvalidData,
-                "it was not written under this name with this key",
-            )),
+            Err(_) => Err(io::Error::new(ErrorKind::InvalidData, "it was not written under this name with this key")),
         }
     }
 

@@ -40,24 +40,17 @@ impl Location {
         })?;
         if let Some(path) = &self.key_file {
             let encrypted = encrypted::Encrypted::open(storage, path);
-            storage = Rc::new(encrypted.map_err(|cause| Failure::File {
-                action: "read",
-                path: path.clone(),
-                cause,
-            })?);
+            storage =
+                Rc::new(encrypted.map_err(|cause| Failure::File { action: "read", path: path.clone(), cause })?);
         }
-        Ok(Repository::new(
-            &self.target,
-            storage,
-            Rc::new(terminal::Terminal::default()),
-        ))
+        Ok(Repository::new(&self.target, storage, Rc::new(terminal::Terminal::default())))
     }
 
     fn storage(&self, is_new_allowed: bool) -> io::Result<Rc<dyn Storage>> {
         match self.target.split_once("://") {
-            None if !self.target.is_empty() && !self.target.starts_with("s3:") => Ok(Rc::new(
-                directory::Directory::open(self.target.as_ref(), is_new_allowed)?,
-            )),
+            None if !self.target.is_empty() && !self.target.starts_with("s3:") => {
+                Ok(Rc::new(directory::Directory::open(self.target.as_ref(), is_new_allowed)?))
+            }
             Some(("s3", rest)) => Ok(Rc::new(s3::S3::open(rest)?)),
             _ => Err(io::Error::other("give a directory, or s3://BUCKET/PREFIX")),
         }
@@ -71,17 +64,8 @@ pub async fn on_cluster<T>(
 ) -> Result<T, Failure> {
     let client = target.connect().await?;
     // The credentials are loaded by now, so the builder can't fail.
-    let builder = || {
-        target
-            .builder(&target.endpoints)
-            .unwrap_or_else(|_| cartwheel_client::Client::builder())
-    };
-    Ok(work(&cartwheel_backup::Target {
-        client: &client,
-        builder: &builder,
-        timeout: target.timeout(),
-    })
-    .await?)
+    let builder = || target.builder(&target.endpoints).unwrap_or_else(|_| cartwheel_client::Client::builder());
+    Ok(work(&cartwheel_backup::Target { client: &client, builder: &builder, timeout: target.timeout() }).await?)
 }
 
 /// Parses the value of `--rate`.

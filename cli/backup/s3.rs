@@ -21,42 +21,22 @@ impl S3 {
     pub fn open(location: &str) -> io::Result<Self> {
         let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
         // The connector retries.
-        let once = RetryConfig {
-            max_retries: 0,
-            ..RetryConfig::default()
-        };
-        let store = AmazonS3Builder::from_env()
-            .with_bucket_name(bucket)
-            .with_retry(once)
-            .with_http_connector(PatientConnector);
+        let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        let store =
+            AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(once).with_http_connector(PatientConnector);
         check_names(&store)?;
-        Ok(Self(PrefixStore::new(
-            store.build().map_err(plain)?,
-            Path::parse(prefix).map_err(io::Error::other)?,
-        )))
+        Ok(Self(PrefixStore::new(store.build().map_err(plain)?, Path::parse(prefix).map_err(io::Error::other)?)))
     }
 }
 
 impl Storage for S3 {
     fn read<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<Bytes>> {
-        Box::pin(async move {
-            self.0
-                .get(&file.into())
-                .and_then(GetResult::bytes)
-                .await
-                .map_err(plain)
-        })
+        Box::pin(async move { self.0.get(&file.into()).and_then(GetResult::bytes).await.map_err(plain) })
     }
 
     fn write<'a>(&'a self, file: &'a str, bytes: Bytes) -> LocalBoxFuture<'a, io::Result<u64>> {
         let len = bytes.len() as u64;
-        Box::pin(async move {
-            self.0
-                .put(&file.into(), bytes.into())
-                .await
-                .map(|_| len)
-                .map_err(plain)
-        })
+        Box::pin(async move { self.0.put(&file.into(), bytes.into()).await.map(|_| len).map_err(plain) })
     }
 
     fn remove<'a>(&'a self, file: &'a str) -> LocalBoxFuture<'a, io::Result<()>> {
@@ -69,10 +49,7 @@ impl Storage for S3 {
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> LocalBoxFuture<'a, io::Result<Files>> {
-        let files = self
-            .0
-            .list(Some(&folder.into()))
-            .map_ok(|file| (file.location.to_string(), file.size));
+        let files = self.0.list(Some(&folder.into())).map_ok(|file| (file.location.to_string(), file.size));
         Box::pin(async move { files.try_collect().await.map_err(plain) })
     }
 }
@@ -91,15 +68,11 @@ fn plain(error: object_store::Error) -> io::Error {
 /// object_store 0.14.2 panics when it signs a request whose URL is invalid.
 fn check_names(store: &AmazonS3Builder) -> io::Result<()> {
     let is_made_of = |text: &str, signs: &str| {
-        !text.is_empty()
-            && text
-                .chars()
-                .all(|own| own.is_ascii_alphanumeric() || signs.contains(own))
+        !text.is_empty() && text.chars().all(|own| own.is_ascii_alphanumeric() || signs.contains(own))
     };
     let is_url = |text: &str| {
         Url::parse(text).is_ok_and(|url| {
-            text.starts_with(&format!("{}://", url.scheme()))
-                && ["http", "https"].contains(&url.scheme())
+            text.starts_with(&format!("{}://", url.scheme())) && ["http", "https"].contains(&url.scheme())
         })
     };
     let value = |key| store.get_config_value(&key);
@@ -108,18 +81,14 @@ fn check_names(store: &AmazonS3Builder) -> io::Result<()> {
         .filter_map(value)
         .any(|url| !is_url(&url) || !is_made_of(&url, "-._~:/[]%"))
     {
-        return Err(io::Error::other(
-            "AWS_ENDPOINT must be a URL, such as https://s3.example.com",
-        ));
+        return Err(io::Error::other("AWS_ENDPOINT must be a URL, such as https://s3.example.com"));
     }
     if [AmazonS3ConfigKey::Bucket, AmazonS3ConfigKey::Region]
         .into_iter()
         .filter_map(value)
         .any(|name| !is_made_of(&name, "-._"))
     {
-        return Err(io::Error::other(
-            "the bucket and AWS_REGION must be names of letters, digits, '-', '.' and '_'",
-        ));
+        return Err(io::Error::other("the bucket and AWS_REGION must be names of letters, digits, '-', '.' and '_'"));
     }
     Ok(())
 }

@@ -55,35 +55,18 @@ enum AttemptError {
 impl HttpConnector for PatientConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         // An error means that the process has a default provider already.
-        #[allow(
-            deprecated,
-            reason = "ring lacks post-quantum key exchange, but is the provider of all our TLS"
-        )]
+        #[allow(deprecated, reason = "ring lacks post-quantum key exchange, but is the provider of all our TLS")]
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let allowed = options
-            .get_config_value(&ClientConfigKey::AllowHttp)
-            .unwrap_or_default();
+        let allowed = options.get_config_value(&ClientConfigKey::AllowHttp).unwrap_or_default();
         let allows_http = ["true", "1", "yes", "y", "on"].contains(&&*allowed.to_lowercase());
-        let builder = || {
-            reqwest::Client::builder()
-                .connect_timeout(CONNECT_TIMEOUT)
-                .http1_only()
-                .https_only(!allows_http)
-        };
-        let client = builder().build().or_else(|error| {
-            if allows_http {
-                builder().tls_certs_only([]).build()
-            } else {
-                Err(error)
-            }
-        });
+        let builder =
+            || reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT).http1_only().https_only(!allows_http);
+        let client = builder()
+            .build()
+            .or_else(|error| if allows_http { builder().tls_certs_only([]).build() } else { Err(error) });
         let client = client.map_err(|error| object_store::Error::Generic {
             store: "S3",
-            source: format!(
-                "{}: install the package ca-certificates, or set SSL_CERT_FILE",
-                root_cause(&error)
-            )
-            .into(),
+            source: format!("{}: install the package ca-certificates, or set SSL_CERT_FILE", root_cause(&error)).into(),
         })?;
         Ok(HttpClient::new(PatientClient {
             client,
@@ -97,20 +80,11 @@ impl HttpConnector for PatientConnector {
 #[async_trait::async_trait]
 impl HttpService for PatientClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let server = request
-            .uri()
-            .authority()
-            .map_or("S3", |authority| authority.as_str());
-        let failed = |cause: String| {
-            HttpError::new(
-                HttpErrorKind::Unknown,
-                io::Error::other(format!("{server}: {cause}")),
-            )
-        };
+        let server = request.uri().authority().map_or("S3", |authority| authority.as_str());
+        let failed =
+            |cause: String| HttpError::new(HttpErrorKind::Unknown, io::Error::other(format!("{server}: {cause}")));
         if request.uri().scheme_str() == Some("http") && !self.allows_http {
-            return Err(failed(
-                "the endpoint has no TLS: use https, or set AWS_ALLOW_HTTP=true".to_owned(),
-            ));
+            return Err(failed("the endpoint has no TLS: use https, or set AWS_ALLOW_HTTP=true".to_owned()));
         }
         let (mut first_failure, mut backoff) = (None, BACKOFF_MIN);
         loop {
@@ -119,21 +93,11 @@ impl HttpService for PatientClient {
                 Err(AttemptError::Lasting(cause)) => return Err(failed(cause)),
                 Err(AttemptError::Transient(cause)) => cause,
             };
-            let limit = if self.has_answered.load(Ordering::Relaxed) {
-                RETRY_TIME
-            } else {
-                FIRST_CONTACT_TIME
-            };
+            let limit = if self.has_answered.load(Ordering::Relaxed) { RETRY_TIME } else { FIRST_CONTACT_TIME };
             if first_failure.get_or_insert_with(Instant::now).elapsed() >= limit {
-                return Err(failed(format!(
-                    "{cause}, also after retries for {} s",
-                    limit.as_secs()
-                )));
+                return Err(failed(format!("{cause}, also after retries for {} s", limit.as_secs())));
             }
-            self.note(&format!(
-                "{server}: {cause}; retrying for up to {} s",
-                limit.as_secs()
-            ));
+            self.note(&format!("{server}: {cause}; retrying for up to {} s", limit.as_secs()));
             sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
             backoff = BACKOFF_MAX.min(backoff * 2);
         }
@@ -151,21 +115,10 @@ impl PatientClient {
         }
     }
 
-    async fn exchange(
-        &self,
-        request: HttpRequest,
-        progress: &Arc<Notify>,
-    ) -> Result<HttpResponse, AttemptError> {
+    async fn exchange(&self, request: HttpRequest, progress: &Arc<Notify>) -> Result<HttpResponse, AttemptError> {
         let (head, body) = request.into_parts();
-        let body = body
-            .collect()
-            .await
-            .map_err(|error| AttemptError::Lasting(error.to_string()))?
-            .to_bytes();
-        let mut request = self
-            .client
-            .request(head.method, head.uri.to_string())
-            .headers(head.headers);
+        let body = body.collect().await.map_err(|error| AttemptError::Lasting(error.to_string()))?.to_bytes();
+        let mut request = self.client.request(head.method, head.uri.to_string()).headers(head.headers);
         if !body.is_empty() {
             request = request.body(watched(body, Arc::clone(progress)));
         }
@@ -177,12 +130,9 @@ impl PatientClient {
             body.extend_from_slice(&chunk);
         }
         // S3 ends an idle upload with status 400.
-        let is_timeout = status == StatusCode::BAD_REQUEST
-            && String::from_utf8_lossy(&body).contains("RequestTimeout");
+        let is_timeout = status == StatusCode::BAD_REQUEST && String::from_utf8_lossy(&body).contains("RequestTimeout");
         if is_timeout || matches!(status.as_u16(), 408 | 429 | 500 | 502..=504) {
-            return Err(AttemptError::Transient(format!(
-                "the server answers {status}"
-            )));
+            return Err(AttemptError::Transient(format!("the server answers {status}")));
         }
         let mut whole = HttpResponse::new(body.into());
         (*whole.status_mut(), *whole.headers_mut()) = (status, response.headers().clone());
@@ -203,34 +153,28 @@ fn watched(body: Bytes, progress: Arc<Notify>) -> Body {
     if body.len() <= CHUNK_LEN {
         return body.into();
     }
-    Body::wrap_stream(
-        stream::iter((0..body.len()).step_by(CHUNK_LEN)).map(move |at| {
-            progress.notify_one();
-            Ok::<_, io::Error>(body.slice(at..body.len().min(at + CHUNK_LEN)))
-        }),
-    )
+    Body::wrap_stream(stream::iter((0..body.len()).step_by(CHUNK_LEN)).map(move |at| {
+        progress.notify_one();
+        Ok::<_, io::Error>(body.slice(at..body.len().min(at + CHUNK_LEN)))
+    }))
 }
 
 impl From<reqwest::Error> for AttemptError {
     fn from(error: reqwest::Error) -> Self {
         match root_cause(&error) {
             // An IO error hides the type of the TLS error in it.
-            cause if cause.contains("certificate") => Self::Lasting(format!(
-                "{cause}: check AWS_ENDPOINT, or name the server's CA in SSL_CERT_FILE"
-            )),
+            cause if cause.contains("certificate") => {
+                Self::Lasting(format!("{cause}: check AWS_ENDPOINT, or name the server's CA in SSL_CERT_FILE"))
+            }
             cause if error.is_builder() => Self::Lasting(format!("{cause}: check AWS_ENDPOINT")),
-            _ if error.is_timeout() && error.is_connect() => Self::Transient(format!(
-                "no connection within {} s",
-                CONNECT_TIMEOUT.as_secs()
-            )),
+            _ if error.is_timeout() && error.is_connect() => {
+                Self::Transient(format!("no connection within {} s", CONNECT_TIMEOUT.as_secs()))
+            }
             cause => Self::Transient(cause),
         }
     }
 }
 
 pub fn root_cause(error: &dyn Error) -> String {
-    iter::successors(Some(error), |&error| error.source())
-        .last()
-        .unwrap_or(error)
-        .to_string()
+    iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error).to_string()
 }

@@ -41,8 +41,6 @@ impl Host for Terminal {
 
 fn new_bar(action: &'static str, steps: usize) -> ProgressBar {
     let style = ProgressStyle::with_template("{prefix} {bar:30} {percent}% {msg}, {eta} left");
-    let bar = ProgressBar::new(steps as u64)
-        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-    bar.with_prefix(action)
-        .with_finish(ProgressFinish::AndClear)
+    let bar = ProgressBar::new(steps as u64).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    bar.with_prefix(action).with_finish(ProgressFinish::AndClear)
 }

@@ -39,12 +39,7 @@ async fn delete_prefix(client: &Client, policy: &Policy, prefix: &str) -> Result
     let bucket = client.bucket(&policy.name);
     let keys = match policy.ordered {
         true => bucket.scan().prefix(prefix).keys(),
-        false => bucket
-            .keys()
-            .try_filter(|key| ready(key.starts_with(prefix.as_bytes())))
-            .boxed(),
+        false => bucket.keys().try_filter(|key| ready(key.starts_with(prefix.as_bytes()))).boxed(),
     };
-    delete_keys(&bucket, keys, &RequestOptions::default())
-        .await
-        .map(drop)
+    delete_keys(&bucket, keys, &RequestOptions::default()).await.map(drop)
 }

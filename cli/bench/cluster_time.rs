@@ -20,11 +20,7 @@ impl Nodes {
     /// Connects to every member that replies within the timeout.
     pub async fn of(client: &Client, target: &Target) -> Result<Self, Error> {
         let members = client.ring().await?.members.into_iter();
-        let clients = members.map(async |member| {
-            target
-                .connect_member(&member.client, target.timeout())
-                .await
-        });
+        let clients = members.map(async |member| target.connect_member(&member.client, target.timeout()).await);
         let clients = join_all(clients).await;
         let clients = clients.into_iter().map(Result::ok).collect();
         Ok(Self { clients })
@@ -60,8 +56,7 @@ impl NodesStatus {
     /// The distinct file systems of the nodes' data directories.
     pub fn file_systems(&self) -> Vec<String> {
         let answers = self.answers.iter().flatten();
-        let mut file_systems: Vec<String> =
-            answers.map(|status| status.file_system.clone()).collect();
+        let mut file_systems: Vec<String> = answers.map(|status| status.file_system.clone()).collect();
         file_systems.sort();
         file_systems.dedup();
         file_systems

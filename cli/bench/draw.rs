@@ -67,10 +67,7 @@ mod tests {
         assert!(near(times[1], first / 2_f64.powf(0.99)), "{}", times[1]);
         let (low, high) = times.split_at(100);
         assert!(low.iter().sum::<usize>() > high.iter().sum());
-        assert!(
-            high.iter().any(|times| *times > 0),
-            "high ranks are drawn too"
-        );
+        assert!(high.iter().any(|times| *times > 0), "high ranks are drawn too");
     }
 
     #[test]

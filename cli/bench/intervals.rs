@@ -30,11 +30,7 @@ pub struct Intervals {
 impl Intervals {
     pub fn new(log: Option<&Path>, prints: bool) -> Result<Self, Failure> {
         let create = |path: &Path| {
-            File::create(path).map_err(|cause| Failure::File {
-                action: "create",
-                path: path.to_owned(),
-                cause,
-            })
+            File::create(path).map_err(|cause| Failure::File { action: "create", path: path.to_owned(), cause })
         };
         let log = log.map(create).transpose()?;
         Ok(Self { log, prints })

@@ -37,13 +37,7 @@ impl KeySpace {
     /// Creates `count` keys (at least one) with this prefix. With a theta, low-numbered keys are used more often.
     pub fn new(prefix: String, count: u64, theta: Option<f64>) -> Self {
         let count = count.max(1);
-        Self {
-            prefix,
-            run: rand::random(),
-            count,
-            theta,
-            draw: Draw::new(count, theta),
-        }
+        Self { prefix, run: rand::random(), count, theta, draw: Draw::new(count, theta) }
     }
 
     pub fn prefix(&self) -> &str {
@@ -124,8 +118,7 @@ impl OwnKeys {
 
     /// A recently inserted key. With a skew, newer keys are picked more often.
     pub fn latest(&self, random: &mut SmallRng) -> u64 {
-        self.at(self.count + self.added - 1 - self.draw.next(random))
-            .1
+        self.at(self.count + self.added - 1 - self.draw.next(random)).1
     }
 
     fn at(&self, place: u64) -> (usize, u64) {

@@ -88,9 +88,7 @@ impl Mix {
 
     /// Whether the mix includes any of the wanted operations.
     pub fn has(&self, wanted: &[Operation]) -> bool {
-        self.shares
-            .iter()
-            .any(|(operation, _)| wanted.contains(operation))
+        self.shares.iter().any(|(operation, _)| wanted.contains(operation))
     }
 }
 
@@ -101,12 +99,7 @@ impl From<WorkloadKind> for Mix {
             WorkloadKind::Get => ("get", &[(Get, 100)]),
             WorkloadKind::Mixed => ("mixed", &[(Put, 50), (Get, 50)]),
         };
-        Self {
-            name,
-            shares,
-            reads_latest: false,
-            theta: None,
-        }
+        Self { name, shares, reads_latest: false, theta: None }
     }
 }
 
@@ -120,12 +113,7 @@ impl From<Ycsb> for Mix {
             Ycsb::E => ("ycsb e", &[(Scan, 95), (Insert, 5)]),
             Ycsb::F => ("ycsb f", &[(Get, 50), (Modify, 50)]),
         };
-        Self {
-            name,
-            shares,
-            reads_latest: workload == Ycsb::D,
-            theta: Some(YCSB_THETA),
-        }
+        Self { name, shares, reads_latest: workload == Ycsb::D, theta: Some(YCSB_THETA) }
     }
 }
 
@@ -151,10 +139,7 @@ mod tests {
 
     #[test]
     fn the_shares_of_every_mix_are_a_hundred() {
-        let plain = WorkloadKind::value_variants()
-            .iter()
-            .copied()
-            .map(Mix::from);
+        let plain = WorkloadKind::value_variants().iter().copied().map(Mix::from);
         let ycsb = Ycsb::value_variants().iter().copied().map(Mix::from);
         for mix in plain.chain(ycsb) {
             let sum: u32 = mix.shares.iter().map(|(_, share)| share).sum();

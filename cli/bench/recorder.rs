@@ -18,10 +18,7 @@ pub struct Recorder {
 impl Recorder {
     pub fn succeeded(&mut self, operation: Operation, latency: Duration) {
         self.interval.record(latency);
-        self.by_operation
-            .entry(operation)
-            .or_default()
-            .record(latency);
+        self.by_operation.entry(operation).or_default().record(latency);
     }
 
     /// Counts a failed operation by the name of its error.

@@ -70,12 +70,7 @@ pub struct Measured {
 }
 
 impl Report {
-    pub fn new(
-        workload: &Workload,
-        policy: &Policy,
-        recorder: &Recorder,
-        measured: Measured,
-    ) -> Self {
+    pub fn new(workload: &Workload, policy: &Policy, recorder: &Recorder, measured: Measured) -> Self {
         let latencies = recorder.all();
         let operations = latencies.count();
         let by_operation = recorder.by_operation().iter();
@@ -116,10 +111,7 @@ impl Report {
 
     pub fn as_text(&self) -> String {
         let mut table = output::table(&["figure", "value"]);
-        table.add_row([
-            "operations/s",
-            &format!("{:.0}", self.operations_per_second),
-        ]);
+        table.add_row(["operations/s", &format!("{:.0}", self.operations_per_second)]);
         for (name, latency) in [
             ("p50 ms", self.p50_ms),
             ("p90 ms", self.p90_ms),
@@ -132,10 +124,7 @@ impl Report {
         }
         if self.by_operation.len() > 1 {
             for (kind, part) in &self.by_operation {
-                let figures = format!(
-                    "{:.3} / {:.3} / {:.3}",
-                    part.p50_ms, part.p99_ms, part.p999_ms
-                );
+                let figures = format!("{:.3} / {:.3} / {:.3}", part.p50_ms, part.p99_ms, part.p999_ms);
                 table.add_row([format!("  {kind}: p50 / p99 / p99.9 ms"), figures]);
             }
         }
@@ -153,15 +142,7 @@ impl Report {
     }
 
     fn title(&self) -> String {
-        let Self {
-            workload,
-            value_size,
-            keys,
-            bucket,
-            connections,
-            depth,
-            ..
-        } = self;
+        let Self { workload, value_size, keys, bucket, connections, depth, .. } = self;
         let direct = if self.direct { " to the owners" } else { "" };
         let rate = self.rate.map(|rate| format!(" at {rate}/s"));
         let zipf = self.zipf.map(|theta| format!(" (zipf {theta})"));
@@ -255,24 +236,15 @@ mod tests {
         assert_eq!(json["errors_by_kind"]["NotFound"], 1);
         assert_eq!(json["client_cpu_us_per_op"], 5.0);
         assert_eq!(json["server_cpu_us_per_op"], 12.5);
-        assert_eq!(
-            (&json["durability"], &json["file_system"]),
-            (&"synced".into(), &"ext4".into())
-        );
+        assert_eq!((&json["durability"], &json["file_system"]), (&"synced".into(), &"ext4".into()));
         for name in ["p50_ms", "p99_ms", "p999_ms", "p9999_ms"] {
             let latency = json[name].as_f64().unwrap();
             assert!((1.99..2.01).contains(&latency), "{name}: {latency}");
         }
-        assert_eq!(
-            (&json["zipf"], &json["bucket"]),
-            (&0.99.into(), &"default".into())
-        );
+        assert_eq!((&json["zipf"], &json["bucket"]), (&0.99.into(), &"default".into()));
         let text = report.as_text();
         assert!(text.contains("server cpu µs/op"), "{text}");
-        assert!(
-            text.contains("10 keys (zipf 0.99) in the bucket default"),
-            "{text}"
-        );
+        assert!(text.contains("10 keys (zipf 0.99) in the bucket default"), "{text}");
     }
 
     #[test]

@@ -40,21 +40,8 @@ pub async fn run(
         // An interrupted run leaves its bucket behind, so the user needs its name.
         note(&format!("created the bucket {}", policy.name));
     }
-    let report = load_and_measure(
-        target,
-        workload,
-        (&client, &policy),
-        &space,
-        intervals,
-        &note,
-    )
-    .await;
-    note(
-        &workload
-            .cleanup
-            .perform(&client, &policy, space.prefix())
-            .await,
-    );
+    let report = load_and_measure(target, workload, (&client, &policy), &space, intervals, &note).await;
+    note(&workload.cleanup.perform(&client, &policy, space.prefix()).await);
     report
 }
 
@@ -70,10 +57,7 @@ async fn load_and_measure(
     let nodes = Nodes::of(client, target).await?;
     let mut workers = workers(target, workload, space).await?;
     if workload.loads_first() {
-        let verb = workload
-            .names
-            .as_ref()
-            .map_or("writing", |_| "finding or writing");
+        let verb = workload.names.as_ref().map_or("writing", |_| "finding or writing");
         note(&format!("{verb} {} keys", workload.keys));
         load_all(workload, space, &mut workers).await?;
     }
@@ -100,9 +84,9 @@ async fn load_and_measure(
 async fn bucket(client: &Client, workload: &Workload) -> Result<Policy, Failure> {
     let is_own = workload.bucket == OWN_BUCKET || workload.cleanup == Cleanup::Bucket;
     match policy(client, &workload.bucket).await {
-        Err(error) if is_own && is_unknown(&error) => Ok(client
-            .create_bucket(default_policy(&workload.bucket))
-            .await?),
+        Err(error) if is_own && is_unknown(&error) => {
+            Ok(client.create_bucket(default_policy(&workload.bucket)).await?)
+        }
         known => Ok(known?),
     }
 }
@@ -112,11 +96,7 @@ fn check_values(workload: &Workload, policy: &Policy) -> Result<(), UsageError> 
     let (len, limit) = (workload.values.len(), policy.value_len_max);
     match u32::try_from(len).is_ok_and(|len| len <= limit) {
         true => Ok(()),
-        false => Err(UsageError::LongValues {
-            len,
-            limit,
-            bucket: policy.name.clone(),
-        }),
+        false => Err(UsageError::LongValues { len, limit, bucket: policy.name.clone() }),
     }
 }
 
@@ -125,13 +105,8 @@ fn is_unknown(error: &Error) -> bool {
 }
 
 /// Creates the workers, with one connection per `depth` workers.
-async fn workers(
-    target: &Target,
-    workload: &Workload,
-    space: &KeySpace,
-) -> Result<Vec<Worker>, Failure> {
-    let connections =
-        (0..workload.connections).map(|number| connection(target, number, workload.direct));
+async fn workers(target: &Target, workload: &Workload, space: &KeySpace) -> Result<Vec<Worker>, Failure> {
+    let connections = (0..workload.connections).map(|number| connection(target, number, workload.direct));
     let clients = try_join_all(connections).await?;
     let total = workload.workers();
     let workers = (0..total).zip(clients.iter().cycle());
@@ -155,11 +130,7 @@ async fn connection(target: &Target, number: u32, direct: bool) -> Result<Client
     Ok(builder.build().await?)
 }
 
-async fn load_all(
-    workload: &Workload,
-    space: &KeySpace,
-    workers: &mut [Worker],
-) -> Result<(), Failure> {
+async fn load_all(workload: &Workload, space: &KeySpace, workers: &mut [Worker]) -> Result<(), Failure> {
     let total = workload.workers();
     let loads = (0..total).zip(workers.iter_mut());
     let loads = loads.map(async |(number, worker)| {
@@ -178,12 +149,8 @@ async fn measure(
 ) -> Result<(Recorder, Duration), Failure> {
     let recorder = RefCell::new(Recorder::default());
     let schedule = Schedule::starting_now(workload.length, workload.rate);
-    let pacer = schedule
-        .pace()
-        .map_err(|cause| Failure::Runtime { cause })?;
-    let loops = workers
-        .into_iter()
-        .map(|worker| worker.work(workload, &schedule, &recorder));
+    let pacer = schedule.pace().map_err(|cause| Failure::Runtime { cause })?;
+    let loops = workers.into_iter().map(|worker| worker.work(workload, &schedule, &recorder));
     let reports = intervals.report(&schedule, &recorder);
     // Opt out of tokio's cooperative budget: with thousands of workers in one task, some would wait for seconds.
     let (_, reported) = tokio::task::unconstrained(join(join_all(loops), reports)).await;

@@ -32,16 +32,8 @@ struct Rate {
 impl Schedule {
     pub fn starting_now(length: Duration, per_second: Option<f64>) -> Self {
         let start = Instant::now();
-        let rate = |per_second| Rate {
-            per_second,
-            next: AtomicU64::new(0),
-            due: Semaphore::new(0),
-        };
-        Self {
-            start,
-            end: start + length,
-            rate: per_second.map(rate).map(Arc::new),
-        }
+        let rate = |per_second| Rate { per_second, next: AtomicU64::new(0), due: Semaphore::new(0) };
+        Self { start, end: start + length, rate: per_second.map(rate).map(Arc::new) }
     }
 
     pub fn elapsed(&self) -> Duration {
@@ -71,9 +63,7 @@ impl Schedule {
         };
         let (start, end) = (self.start, self.end);
         let pacer = thread::Builder::new().name("pacer".to_owned());
-        pacer
-            .spawn(move || rate.release_until(start, end))
-            .map(Some)
+        pacer.spawn(move || rate.release_until(start, end)).map(Some)
     }
 }
 
@@ -88,8 +78,7 @@ impl Rate {
         loop {
             let now = Instant::now().min(end);
             let due = self.due_before(now - start);
-            self.due
-                .add_permits(usize::try_from(due - released).unwrap_or(0));
+            self.due.add_permits(usize::try_from(due - released).unwrap_or(0));
             released = due;
             if now == end {
                 self.due.close();
@@ -107,11 +96,7 @@ impl Rate {
     }
 
     /// Number of operations due within this time from the start.
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a positive number far below 2^52"
-    )]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive number far below 2^52")]
     fn due_before(&self, elapsed: Duration) -> u64 {
         (elapsed.as_secs_f64() * self.per_second).ceil() as u64
     }

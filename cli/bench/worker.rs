@@ -32,23 +32,11 @@ pub struct Worker {
 impl Worker {
     /// Creates a worker that writes only its own share of the keys, but reads any key.
     pub fn new(bucket: Bucket, space: KeySpace, own: OwnKeys) -> Self {
-        Self {
-            bucket,
-            random: space.random(own.first()),
-            space,
-            own,
-            contexts: Vec::new(),
-            cursor: Bytes::new(),
-        }
+        Self { bucket, random: space.random(own.first()), space, own, contexts: Vec::new(), cursor: Bytes::new() }
     }
 
     /// Starts operations until the end of the run.
-    pub async fn work(
-        mut self,
-        workload: &Workload,
-        schedule: &Schedule,
-        recorder: &RefCell<Recorder>,
-    ) {
+    pub async fn work(mut self, workload: &Workload, schedule: &Schedule, recorder: &RefCell<Recorder>) {
         while let Some(meant) = schedule.next().await {
             let operation = workload.mix.operation(&mut self.random);
             let outcome = self.perform(operation, workload).await;
@@ -114,12 +102,7 @@ impl Worker {
         Ok(())
     }
 
-    async fn write(
-        &mut self,
-        number: u64,
-        context: Context,
-        workload: &Workload,
-    ) -> Result<Context, String> {
+    async fn write(&mut self, number: u64, context: Context, workload: &Workload) -> Result<Context, String> {
         let value = workload.values.any(&mut self.random);
         let put = self.bucket.put(self.space.name(number), value);
         let written = put.context(context).send().await;
@@ -166,15 +149,9 @@ mod tests {
 
     #[test]
     fn a_refused_operation_is_counted_by_its_request_error() {
-        let refused = Error::Refused {
-            refusal: RequestError::Overloaded { retry_after_ms: 1 },
-            attempts: Vec::new(),
-        };
+        let refused = Error::Refused { refusal: RequestError::Overloaded { retry_after_ms: 1 }, attempts: Vec::new() };
         assert_eq!(kind_of(&refused), "Overloaded");
-        let late = Error::TimedOut {
-            after: Duration::from_secs(1),
-            attempts: Vec::new(),
-        };
+        let late = Error::TimedOut { after: Duration::from_secs(1), attempts: Vec::new() };
         assert_eq!(kind_of(&late), "TimedOut");
         assert_eq!(kind_of(&Error::NoEndpoints), "NoEndpoints");
     }

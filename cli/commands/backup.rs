@@ -5,9 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
-use cartwheel_backup::{
-    BackupError, BackupOptions, PruneOptions, Pruned, Repository, Summary, Totals,
-};
+use cartwheel_backup::{BackupError, BackupOptions, PruneOptions, Pruned, Repository, Summary, Totals};
 use clap::{Args, Subcommand, ValueHint};
 use serde::Serialize;
 
@@ -107,28 +105,16 @@ pub struct Report {
 impl Report {
     pub fn new(summary: Summary, totals: Totals, began: Instant) -> Self {
         let seconds = began.elapsed().as_secs_f64();
-        Self {
-            summary,
-            totals,
-            seconds,
-        }
+        Self { summary, totals, seconds }
     }
 
     pub fn as_text(&self, verb: &str) -> String {
-        let Self {
-            summary: Summary { backup, state, .. },
-            totals,
-            seconds,
-        } = self;
-        let (records, bytes, rate) = (
-            output::counted(totals.records, "record"),
-            size(totals.bytes),
-            totals.bytes as f64 / 1e6 / seconds,
-        );
-        let reused = (totals.reused_bytes > 0)
-            .then(|| format!(", and reused {}", size(totals.reused_bytes)));
-        let skipped = (totals.skipped_records > 0)
-            .then(|| format!("; {} more were stored already", totals.skipped_records));
+        let Self { summary: Summary { backup, state, .. }, totals, seconds } = self;
+        let (records, bytes, rate) =
+            (output::counted(totals.records, "record"), size(totals.bytes), totals.bytes as f64 / 1e6 / seconds);
+        let reused = (totals.reused_bytes > 0).then(|| format!(", and reused {}", size(totals.reused_bytes)));
+        let skipped =
+            (totals.skipped_records > 0).then(|| format!("; {} more were stored already", totals.skipped_records));
         output::wrapped(&format!(
             "Backup {backup} ({state}): {verb} {records}, {bytes}, in {seconds:.1} s ({rate:.1} MB/s){}.",
             reused.or(skipped).unwrap_or_default()
@@ -142,31 +128,14 @@ impl Backup {
             match self.command {
                 Command::Create(create) => create.run(target, format).await,
                 Command::List { location } => list(&location.open(false)?, format).await,
-                Command::Verify { location, backup } => {
-                    verify(&location.open(false)?, backup.as_deref(), format).await
+                Command::Verify { location, backup } => verify(&location.open(false)?, backup.as_deref(), format).await,
+                Command::Prune { location, keep, no_verify, dry_run } => {
+                    let options = PruneOptions { keep, verifies: !no_verify, is_dry_run: dry_run };
+                    show_pruned(&cartwheel_backup::prune(&location.open(false)?, options).await?, dry_run, format)
                 }
-                Command::Prune {
-                    location,
-                    keep,
-                    no_verify,
-                    dry_run,
-                } => {
-                    let options = PruneOptions {
-                        keep,
-                        verifies: !no_verify,
-                        is_dry_run: dry_run,
-                    };
-                    show_pruned(
-                        &cartwheel_backup::prune(&location.open(false)?, options).await?,
-                        dry_run,
-                        format,
-                    )
+                Command::Delete { location, id } => {
+                    show_pruned(&cartwheel_backup::delete(&location.open(false)?, &id).await?, false, format)
                 }
-                Command::Delete { location, id } => show_pruned(
-                    &cartwheel_backup::delete(&location.open(false)?, &id).await?,
-                    false,
-                    format,
-                ),
                 Command::Key { file } => create_key(file, format),
             }
         })
@@ -182,25 +151,16 @@ impl Create {
             is_best_effort: self.best_effort,
             prepare_timeout: Duration::from_secs(self.prepare_timeout),
         };
-        let (manifest, totals) = backup::on_cluster(target, async |cluster| {
-            cartwheel_backup::create(cluster, &repository, &options).await
-        })
-        .await?;
-        Ok(output::show(
-            format,
-            &Report::new(manifest.summary(), totals, began),
-            |report| report.as_text("copied"),
-        )?)
+        let (manifest, totals) =
+            backup::on_cluster(target, async |cluster| cartwheel_backup::create(cluster, &repository, &options).await)
+                .await?;
+        Ok(output::show(format, &Report::new(manifest.summary(), totals, began), |report| report.as_text("copied"))?)
     }
 }
 
 fn create_key(path: PathBuf, format: Option<Format>) -> Result<(), Failure> {
     let file = path.display().to_string();
-    backup::create_key(&path).map_err(|cause| Failure::File {
-        action: "create",
-        path,
-        cause,
-    })?;
+    backup::create_key(&path).map_err(|cause| Failure::File { action: "create", path, cause })?;
     Ok(output::show(format, &file, |file| {
         output::wrapped(&format!(
             "The key is in {file}. Keep a copy away from the cluster and its backups: without the key, no backup can be restored."
@@ -208,11 +168,7 @@ fn create_key(path: PathBuf, format: Option<Format>) -> Result<(), Failure> {
     })?)
 }
 
-async fn verify(
-    repository: &Repository,
-    id: Option<&str>,
-    format: Option<Format>,
-) -> Result<(), Failure> {
+async fn verify(repository: &Repository, id: Option<&str>, format: Option<Format>) -> Result<(), Failure> {
     let manifest = repository.finished(id).await?;
     cartwheel_backup::verify(repository, &manifest, None).await?;
     Ok(output::show(format, &manifest.summary(), |own| {
@@ -231,10 +187,9 @@ async fn list(repository: &Repository, format: Option<Format>) -> Result<(), Fai
     let (marked, mut backups, mut outcome) = (repository.marked().await?, Vec::new(), Ok(()));
     for backup in repository.backups().await? {
         match repository.manifest(&backup).await {
-            Ok(manifest) if manifest.uses_any(&marked) => backups.push(Summary {
-                state: "damaged",
-                ..manifest.summary()
-            }),
+            Ok(manifest) if manifest.uses_any(&marked) => {
+                backups.push(Summary { state: "damaged", ..manifest.summary() })
+            }
             Ok(manifest) => backups.push(manifest.summary()),
             Err(error @ BackupError::Damaged { .. }) => {
                 output::note(&error.to_string());
@@ -258,30 +213,16 @@ async fn list(repository: &Repository, format: Option<Format>) -> Result<(), Fai
 }
 
 fn show_pruned(pruned: &Pruned, is_dry_run: bool, format: Option<Format>) -> Result<(), Failure> {
-    let [remove, keep, free] = if is_dry_run {
-        ["Would remove", "keep", "free"]
-    } else {
-        ["Removed", "kept", "freed"]
-    };
-    Ok(output::show(
-        format,
-        pruned,
-        |Pruned {
-             kept,
-             removed,
-             freed_bytes,
-         }| {
-            let totals = format!(
-                "{remove} {}, {keep} {}, and {free} {}.",
-                output::counted(removed.len(), "backup"),
-                kept.len(),
-                size(*freed_bytes)
-            );
-            removed
-                .iter()
-                .fold(totals, |text, id| format!("{text}\n- {id}"))
-        },
-    )?)
+    let [remove, keep, free] = if is_dry_run { ["Would remove", "keep", "free"] } else { ["Removed", "kept", "freed"] };
+    Ok(output::show(format, pruned, |Pruned { kept, removed, freed_bytes }| {
+        let totals = format!(
+            "{remove} {}, {keep} {}, and {free} {}.",
+            output::counted(removed.len(), "backup"),
+            kept.len(),
+            size(*freed_bytes)
+        );
+        removed.iter().fold(totals, |text, id| format!("{text}\n- {id}"))
+    })?)
 }
 
 pub fn size(bytes: u64) -> String {

@@ -112,10 +112,7 @@ impl Bench {
             (Some(bucket), true) => (bucket, Cleanup::Nothing),
             (Some(bucket), false) => (bucket, Cleanup::Keys),
             (None, true) => (bench::OWN_BUCKET.to_owned(), Cleanup::Nothing),
-            (None, false) => (
-                format!("{}-{:08x}", bench::OWN_BUCKET, rand::random::<u32>()),
-                Cleanup::Bucket,
-            ),
+            (None, false) => (format!("{}-{:08x}", bench::OWN_BUCKET, rand::random::<u32>()), Cleanup::Bucket),
         };
         let workload = Workload {
             bucket,

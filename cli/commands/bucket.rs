@@ -158,9 +158,7 @@ impl Action {
     /// Refuses an update without a change, and asks for the confirmation of a deletion.
     fn check(&self) -> Result<(), UsageError> {
         match self {
-            Self::Update(update) if update.changes() == BucketUpdate::default() => {
-                Err(UsageError::EmptyUpdate)
-            }
+            Self::Update(update) if update.changes() == BucketUpdate::default() => Err(UsageError::EmptyUpdate),
             Self::Truncate(Doomed { name, confirmation }) => {
                 confirmation.ask(&format!("all keys of the bucket {name}"), name)
             }
@@ -239,10 +237,7 @@ async fn create_bucket(client: &Client, wanted: Policy) -> Result<Policy, Failur
     }
     // A bucket that is not active yet is not listed: return the original error in that case.
     let there = policy(client, &wanted.name).await.map_err(|_| error)?;
-    Err(Failure::BucketDiffers {
-        differences: differences(&there, &wanted),
-        name: wanted.name,
-    })
+    Err(Failure::BucketDiffers { differences: differences(&there, &wanted), name: wanted.name })
 }
 
 impl From<Conflict> for ConflictRule {

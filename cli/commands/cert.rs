@@ -67,11 +67,7 @@ struct Signing {
 impl Cert {
     pub fn run(self, format: Option<Format>) -> Result<(), Failure> {
         let directory = match self.command {
-            Command::Node {
-                node,
-                hosts,
-                signing: Signing { ca, dir, days },
-            } => {
+            Command::Node { node, hosts, signing: Signing { ca, dir, days } } => {
                 let directory = dir.unwrap_or_else(|| node.to_string().into());
                 Authority::open(&ca)?.sign_node(node, &hosts, days, &directory)?;
                 directory
@@ -79,10 +75,7 @@ impl Cert {
             Command::Client { name, .. } if !is_plain_name(&name) || node_of(&name).is_some() => {
                 return Err(UsageError::UserName { name }.into());
             }
-            Command::Client {
-                name,
-                signing: Signing { ca, dir, days },
-            } => {
+            Command::Client { name, signing: Signing { ca, dir, days } } => {
                 let directory = dir.unwrap_or_else(|| name.clone().into());
                 Authority::open(&ca)?.sign_client(&name, days, &directory)?;
                 directory
@@ -90,8 +83,6 @@ impl Cert {
             Command::Ca { dir } => Authority::create(&dir).map(|_| dir)?,
         };
         let directory = directory.display().to_string();
-        Ok(output::show(format, &directory, |directory| {
-            format!("The certificate and its key are in {directory}")
-        })?)
+        Ok(output::show(format, &directory, |directory| format!("The certificate and its key are in {directory}"))?)
     }
 }

@@ -178,10 +178,7 @@ impl From<Replace> for StagedChange {
 }
 
 pub fn node(word: &str) -> Result<NodeId, ParseIntError> {
-    word.strip_prefix("node-")
-        .unwrap_or(word)
-        .parse()
-        .map(NodeId)
+    word.strip_prefix("node-").unwrap_or(word).parse().map(NodeId)
 }
 
 impl Cluster {
@@ -194,32 +191,21 @@ impl Cluster {
         };
         connection::block_on(async {
             let client = target.connect().await?;
-            let show =
-                async |cluster: ClusterDescription| show(target, &client, cluster, format).await;
+            let show = async |cluster: ClusterDescription| show(target, &client, cluster, format).await;
             match action {
                 Action::Status => show(client.cluster().await?).await,
-                Action::Join(Nodes { nodes }) => {
-                    show(change(&client, nodes, MemberState::Active).await?).await
-                }
-                Action::Leave(Nodes { nodes }) => {
-                    show(change(&client, nodes, MemberState::Leaving).await?).await
-                }
+                Action::Join(Nodes { nodes }) => show(change(&client, nodes, MemberState::Active).await?).await,
+                Action::Leave(Nodes { nodes }) => show(change(&client, nodes, MemberState::Leaving).await?).await,
                 Action::Remove(remove) => show(remove.run(&client).await?).await,
                 Action::Replace(replace) => show(client.stage_layout(replace.into()).await?).await,
                 Action::Set(setting) => show(client.stage_layout(setting.into()).await?).await,
                 Action::Clear => show(client.stage_layout(StagedChange::Clear).await?).await,
                 Action::History => {
                     let history = client.layout_history().await?;
-                    Ok(output::show(format, &history, |history| {
-                        history_as_text(history)
-                    })?)
+                    Ok(output::show(format, &history, |history| history_as_text(history))?)
                 }
                 Action::Plan(Force { force }) => {
-                    let plan = if force {
-                        client.plan_forced_layout().await?
-                    } else {
-                        client.plan_layout().await?
-                    };
+                    let plan = if force { client.plan_forced_layout().await? } else { client.plan_layout().await? };
                     show_plan(&client, &plan, format).await
                 }
                 Action::Commit(commit) => commit.run(target, &client, format).await,
@@ -230,12 +216,7 @@ impl Cluster {
 }
 
 impl Commit {
-    async fn run(
-        self,
-        target: &Target,
-        client: &Client,
-        format: Option<Format>,
-    ) -> Result<(), Failure> {
+    async fn run(self, target: &Target, client: &Client, format: Option<Format>) -> Result<(), Failure> {
         let plan = if !self.without.is_empty() {
             client.commit_layout_without(self.without).await?
         } else if self.force.force {
@@ -273,11 +254,7 @@ pub async fn move_data(client: &Client, format: Option<Format>) -> Result<(), Fa
 }
 
 /// Changes the state of members. The layout follows with the next commit.
-pub async fn change(
-    client: &Client,
-    nodes: Vec<NodeId>,
-    state: MemberState,
-) -> Result<ClusterDescription, Failure> {
+pub async fn change(client: &Client, nodes: Vec<NodeId>, state: MemberState) -> Result<ClusterDescription, Failure> {
     let change = async |node| client.change_member(MemberChange { node, state }).await;
     change_each(client, nodes, state, change).await
 }
@@ -327,9 +304,7 @@ async fn show(
     Ok(output::show(format, &cluster, cluster_as_text)?)
 }
 
-const HEADINGS: [&str; 8] = [
-    "node", "state", "up", "clients", "nodes", "zone", "capacity", "epoch",
-];
+const HEADINGS: [&str; 8] = ["node", "state", "up", "clients", "nodes", "zone", "capacity", "epoch"];
 
 fn cluster_as_text(cluster: &ClusterDescription) -> String {
     let mut table = output::table(&HEADINGS);
@@ -347,10 +322,7 @@ fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
         up(member).to_owned(),
         or_dash(&member.client),
         or_dash(&member.bridge),
-        with_staged(
-            or_dash(&member.zone),
-            member.staged_zone.as_deref().map(or_dash),
-        ),
+        with_staged(or_dash(&member.zone), member.staged_zone.as_deref().map(or_dash)),
         with_staged(member.capacity, member.staged_capacity),
         member.view.epoch.to_string(),
     ]
@@ -411,9 +383,6 @@ mod tests {
         let mut member = progress::tests::member(1, true);
         member.staged_zone = Some("rack-2".to_owned());
         member.staged_capacity = Some(2);
-        assert_eq!(
-            cells(&member)[5..7],
-            ["- (staged: rack-2)", "1 (staged: 2)"]
-        );
+        assert_eq!(cells(&member)[5..7], ["- (staged: rack-2)", "1 (staged: 2)"]);
     }
 }

@@ -31,11 +31,7 @@ fn script(shell: Shell) -> Vec<u8> {
 fn without_needless_files(command: Command) -> Command {
     command
         .mut_args(|arg| {
-            if is_path(&arg) || !arg.get_action().takes_values() {
-                arg
-            } else {
-                arg.value_hint(ValueHint::Other)
-            }
+            if is_path(&arg) || !arg.get_action().takes_values() { arg } else { arg.value_hint(ValueHint::Other) }
         })
         .mut_subcommands(without_needless_files)
 }
@@ -95,9 +91,6 @@ mod tests {
         ] {
             assert!(script.contains(path), "{path}");
         }
-        assert!(
-            !script.contains("_default"),
-            "a value without a completion hint"
-        );
+        assert!(!script.contains("_default"), "a value without a completion hint");
     }
 }

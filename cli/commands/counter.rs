@@ -46,9 +46,7 @@ impl Counter {
         let Action::Add(add) = self.action;
         connection::block_on(async {
             let bucket = target.connect().await?.bucket(&add.bucket);
-            let request = bucket
-                .counter(tokens::word(add.key.clone()))
-                .add(add.number);
+            let request = bucket.counter(tokens::word(add.key.clone())).add(add.number);
             let request = add.options.increment(add.expiry.increment(request));
             request.send().await.map(drop).map_err(Failure::Write)
         })

@@ -27,8 +27,6 @@ impl Counters {
             member.silence().inspect(|line| output::note(line));
             nodes.extend(member.reply);
         }
-        Ok(output::show(format, &nodes, |nodes| {
-            cartwheel_http::counters_as_text(nodes)
-        })?)
+        Ok(output::show(format, &nodes, |nodes| cartwheel_http::counters_as_text(nodes))?)
     }
 }

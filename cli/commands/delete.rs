@@ -66,21 +66,13 @@ impl Delete {
         }
     }
 
-    fn delete_prefix(
-        &self,
-        prefix: &[u8],
-        target: &Target,
-        format: Option<Format>,
-    ) -> Result<(), Failure> {
+    fn delete_prefix(&self, prefix: &[u8], target: &Target, format: Option<Format>) -> Result<(), Failure> {
         // An unset shell variable must not empty the bucket.
         if prefix.is_empty() {
             return Err(UsageError::EmptyPrefix.into());
         }
         let (name, shown) = (&self.bucket, output::readable(prefix));
-        self.confirmation.ask(
-            &format!("all keys of the bucket {name} that begin with {shown}"),
-            name,
-        )?;
+        self.confirmation.ask(&format!("all keys of the bucket {name} that begin with {shown}"), name)?;
         let deleted = connection::block_on(async {
             let bucket = target.connect().await?.bucket(name);
             delete_keys(&bucket, bucket.scan().prefix(prefix).keys(), &self.options).await
@@ -105,10 +97,6 @@ impl Delete {
 
     async fn read(&self, bucket: &Bucket, key: &Bytes) -> Result<Context, Failure> {
         let object = self.options.read(bucket.get(key)).send().await?;
-        if object.is_absent() {
-            Err(Failure::not_found(self.bucket.clone(), key, None))
-        } else {
-            Ok(object.context)
-        }
+        if object.is_absent() { Err(Failure::not_found(self.bucket.clone(), key, None)) } else { Ok(object.context) }
     }
 }

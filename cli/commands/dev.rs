@@ -16,9 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::configuration::{self, Setting, Sources};
 use crate::failure::Failure;
-use crate::local_cluster::{
-    self, DataLock, Identity, NODES_MAX, NodeProcess, OWN_SETTINGS, Plan, Relays, Roster,
-};
+use crate::local_cluster::{self, DataLock, Identity, NODES_MAX, NodeProcess, OWN_SETTINGS, Plan, Relays, Roster};
 use crate::node::{StopReason, Stopping};
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;
@@ -155,12 +153,7 @@ impl Dev {
     }
 
     /// Locks the data directory, after checking for conflicts with other processes and before writing anything.
-    async fn claim(
-        &self,
-        data: &Path,
-        port: u16,
-        draft: &Plan,
-    ) -> Result<(DataLock, Plan), Failure> {
+    async fn claim(&self, data: &Path, port: u16, draft: &Plan) -> Result<(DataLock, Plan), Failure> {
         // Check the lock before the ports: the lock's holder may use the ports too, and the lock error is clearer.
         DataLock::look(data)?;
         local_cluster::wait_for_orphans(draft).await?;
@@ -222,11 +215,7 @@ async fn all_serve(cluster: ClusterId, nodes: &mut [NodeProcess]) -> Result<(), 
     Ok(())
 }
 
-async fn serves(
-    cluster: ClusterId,
-    process: &mut NodeProcess,
-    started: &[NodeId],
-) -> Result<(), Failure> {
+async fn serves(cluster: ClusterId, process: &mut NodeProcess, started: &[NodeId]) -> Result<(), Failure> {
     let (name, endpoint) = (process.node.name(), process.node.client.clone());
     tokio::select! {
         biased;
@@ -311,9 +300,5 @@ fn note_stop(reason: &StopReason) -> Result<(), Failure> {
 }
 
 fn unusable(path: &Path, cause: io::Error) -> Failure {
-    Failure::File {
-        action: "use",
-        path: path.to_owned(),
-        cause,
-    }
+    Failure::File { action: "use", path: path.to_owned(), cause }
 }

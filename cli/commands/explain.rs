@@ -71,19 +71,11 @@ impl Explain {
             report.tombstones = connection::block_on(ask_owners(target, &self.bucket, &key))?;
         }
         output::show(format, &report, as_text)?;
-        if is_absent {
-            Err(Failure::not_found(self.bucket, &key, format))
-        } else {
-            Ok(())
-        }
+        if is_absent { Err(Failure::not_found(self.bucket, &key, format)) } else { Ok(()) }
     }
 
     /// Sends the request. Returns the explain events, and whether a read found no value.
-    async fn ask(
-        &self,
-        target: &Target,
-        key: &Bytes,
-    ) -> Result<(Option<Box<Account>>, bool), Failure> {
+    async fn ask(&self, target: &Target, key: &Bytes) -> Result<(Option<Box<Account>>, bool), Failure> {
         let bucket = target.connect().await?.bucket(&self.bucket);
         match &self.put {
             None => {
@@ -142,9 +134,7 @@ fn parts(step: ExplainStep) -> (&'static str, Vec<Dot>, Option<String>) {
         ExplainStep::Stored => ("stored the record", vec![], None),
         ExplainStep::Minted(dot) => ("minted the dot", vec![dot], None),
         ExplainStep::AlreadyWritten(dot) => ("had already written it", vec![dot], None),
-        ExplainStep::StandsInFor(owner) => {
-            ("fallback for an owner", vec![], Some(owner.to_string()))
-        }
+        ExplainStep::StandsInFor(owner) => ("fallback for an owner", vec![], Some(owner.to_string())),
         ExplainStep::Failed(reason) => ("failed", vec![], Some(reason)),
     }
 }

@@ -13,8 +13,8 @@ use crate::failure::Failure;
 use crate::import_export::ItemValue;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
-    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, Named, Outcome, Place, Placed,
-    Progress, STANDARD_STREAM, Shape, Sink, Summary,
+    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, Named, Outcome, Place, Placed, Progress, STANDARD_STREAM,
+    Shape, Sink, Summary,
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
@@ -73,9 +73,7 @@ impl Export {
         let bucket = client.bucket(&self.bucket);
         let mut sink = Sink::open(&self.path, self.shape())?;
         let mut progress = Progress::start(self.failures_max, || None);
-        let ended = self
-            .export_to(&mut sink, (&bucket, policy.ttl_ms > 0), &mut progress)
-            .await;
+        let ended = self.export_to(&mut sink, (&bucket, policy.ttl_ms > 0), &mut progress).await;
         let mut summary = progress.finish();
         // Finish the output only if the listing succeeded, so that a partial file never looks complete. If all items
         // failed, leave no output, since the next export needs a new or empty directory.
@@ -84,11 +82,7 @@ impl Export {
             summary.beside = finished.map_err(|cause| self.broken(cause))?;
         }
         let partitions = ended?;
-        let complete = if partitions.is_empty() {
-            Ok(())
-        } else {
-            Err(Failure::Incomplete { r, partitions })
-        };
+        let complete = if partitions.is_empty() { Ok(()) } else { Err(Failure::Incomplete { r, partitions }) };
         Ok((summary, complete))
     }
 
@@ -105,8 +99,7 @@ impl Export {
             // A partition that spans several pages is reported once per page.
             incomplete.dedup();
             let place = sink.place();
-            let placed =
-                stream::iter(page.keys).map(|key| placed(place.clone(), bucket, has_ttl, key));
+            let placed = stream::iter(page.keys).map(|key| placed(place.clone(), bucket, has_ttl, key));
             let placed = placed.buffer_unordered(self.concurrency.into());
             let written = write_page(sink, placed, progress).await;
             if !written.map_err(|cause| self.broken(cause))? {
@@ -127,45 +120,24 @@ impl Export {
             false => self.path.clone(),
         };
         let action = "export to";
-        Failure::File {
-            action,
-            path,
-            cause,
-        }
+        Failure::File { action, path, cause }
     }
 }
 
 /// Reads a key, and writes its file or prepares its JSON lines.
-async fn placed(
-    place: Place,
-    bucket: &Bucket,
-    has_ttl: bool,
-    key: Bytes,
-) -> Result<Placed, Outcome> {
+async fn placed(place: Place, bucket: &Bucket, has_ttl: bool, key: Bytes) -> Result<Placed, Outcome> {
     let name = output::readable(&key);
     let object = match bucket.get(&key).send().await {
         Ok(object) if object.from_fallbacks => {
-            return Err(Outcome::Failed(Named::new(
-                name,
-                "no owner of the key has replied",
-            )));
+            return Err(Outcome::Failed(Named::new(name, "no owner of the key has replied")));
         }
         Ok(object) if object.is_absent() => return Err(Outcome::Gone),
         Ok(object) => object,
         Err(error) => return Err(Outcome::Failed(Named::new(name, error))),
     };
-    let values = object
-        .values
-        .into_iter()
-        .map(|value| ItemValue::from(value).without_default_expiry(has_ttl))
-        .collect();
-    let placed = place
-        .put(Item {
-            name: name.clone(),
-            key,
-            values,
-        })
-        .await;
+    let values =
+        object.values.into_iter().map(|value| ItemValue::from(value).without_default_expiry(has_ttl)).collect();
+    let placed = place.put(Item { name: name.clone(), key, values }).await;
     placed.map_err(|cause| Outcome::Failed(Named::new(name, cause)))
 }
 

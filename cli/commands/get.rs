@@ -60,20 +60,11 @@ impl Get {
             None if value_type == ValueType::Bytes => print_values(&object)?,
             None => print_lines(&object)?,
         }
-        if object.is_absent() {
-            Err(Failure::not_found(self.bucket, &key, format))
-        } else {
-            Ok(())
-        }
+        if object.is_absent() { Err(Failure::not_found(self.bucket, &key, format)) } else { Ok(()) }
     }
 
     /// Reads the key, and the type of its values if the output depends on the type.
-    async fn read(
-        &self,
-        target: &Target,
-        key: &[u8],
-        format: Option<Format>,
-    ) -> Result<(Object, ValueType), Failure> {
+    async fn read(&self, target: &Target, key: &[u8], format: Option<Format>) -> Result<(Object, ValueType), Failure> {
         let client = target.connect().await?;
         let request = client.bucket(&self.bucket).get(key);
         let object = self.options.read(request).send().await?;
@@ -93,15 +84,9 @@ fn report(object: &Object) -> Report {
     };
     Report {
         from_fallbacks: object.from_fallbacks,
-        expires_ms: values
-            .clone()
-            .map(|value| value.expires.map(ms_of))
-            .collect(),
+        expires_ms: values.clone().map(|value| value.expires.map(ms_of)).collect(),
         content_types: values.clone().map(content_type).collect(),
-        metadata: values
-            .clone()
-            .map(|value| value.attributes.metadata.clone())
-            .collect(),
+        metadata: values.clone().map(|value| value.attributes.metadata.clone()).collect(),
         values: values.map(|value| tokens::base64(&value.bytes)).collect(),
         context: tokens::token(&object.context),
     }
@@ -122,23 +107,14 @@ fn as_table(object: &Object) -> String {
 
 fn as_text(time: SystemTime) -> String {
     match OffsetDateTime::from_unix_timestamp((ms_of(time) / 1000).cast_signed()) {
-        Ok(time) => format!(
-            "{} {:02}:{:02}:{:02} UTC",
-            time.date(),
-            time.hour(),
-            time.minute(),
-            time.second()
-        ),
+        Ok(time) => format!("{} {:02}:{:02}:{:02} UTC", time.date(), time.hour(), time.minute(), time.second()),
         Err(_) => "after the year 9999".to_owned(),
     }
 }
 
 /// Prints the elements of a set, or the total of a counter.
 fn print_lines(object: &Object) -> io::Result<()> {
-    let lines = object
-        .values
-        .iter()
-        .map(|value| output::readable(&value.bytes) + "\n");
+    let lines = object.values.iter().map(|value| output::readable(&value.bytes) + "\n");
     output::raw(lines.collect::<String>().as_bytes())
 }
 
@@ -159,9 +135,7 @@ fn print_values(object: &Object) -> Result<(), Failure> {
     }
     if count > 1 {
         let token = tokens::token(&object.context);
-        output::note(&format!(
-            "to replace all {count}: put with --context {token}"
-        ));
+        output::note(&format!("to replace all {count}: put with --context {token}"));
     }
     Ok(())
 }

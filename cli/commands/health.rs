@@ -48,33 +48,22 @@ impl Health {
         Ok(shown?)
     }
 
-    fn check_stop(
-        &self,
-        node: NodeId,
-        target: &Target,
-        format: Option<Format>,
-    ) -> Result<(), Failure> {
+    fn check_stop(&self, node: NodeId, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let verdict = connection::block_on(async {
-            let (mut verdict, mut noted) =
-                (Survey::take(target, None).await?.stop(node)?, Vec::new());
+            let (mut verdict, mut noted) = (Survey::take(target, None).await?.stop(node)?, Vec::new());
             while self.wait && !verdict.is_safe && !verdict.is_permanent {
                 if verdict.reasons != noted {
                     output::note(&format!("waiting: {}", verdict.reasons.join("; ")));
                 }
                 tokio::time::sleep(POLL).await;
                 noted = verdict.reasons;
-                verdict = connection::patiently(async || Survey::take(target, None).await)
-                    .await?
-                    .stop(node)?;
+                verdict = connection::patiently(async || Survey::take(target, None).await).await?.stop(node)?;
             }
             Ok(verdict)
         })?;
         let shown = output::show(format, &verdict, |verdict| match verdict.is_safe {
             true => format!("{node} is safe to stop"),
-            false => format!(
-                "{node} is not safe to stop:\n- {}",
-                verdict.reasons.join("\n- ")
-            ),
+            false => format!("{node} is not safe to stop:\n- {}", verdict.reasons.join("\n- ")),
         });
         match verdict.is_safe {
             true => Ok(shown?),

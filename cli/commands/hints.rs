@@ -52,16 +52,7 @@ impl Hints {
     }
 }
 
-const HEADINGS: [&str; 8] = [
-    "node",
-    "for owner",
-    "hints",
-    "bytes",
-    "oldest",
-    "delivered",
-    "per second",
-    "time left",
-];
+const HEADINGS: [&str; 8] = ["node", "for owner", "hints", "bytes", "oldest", "delivered", "per second", "time left"];
 
 fn as_text(members: &[Member]) -> String {
     let mut table = output::table(&HEADINGS);
@@ -123,17 +114,8 @@ mod tests {
 
     fn member(counted_ms: Option<u64>, owners: Vec<HintsForOwner>) -> Member {
         let node = NodeId(1);
-        let hints = HintsDescription {
-            node,
-            counted_ms,
-            owners,
-        };
-        Member {
-            node,
-            client: "127.0.0.1:7400".to_owned(),
-            reply: Some(hints),
-            error: None,
-        }
+        let hints = HintsDescription { node, counted_ms, owners };
+        Member { node, client: "127.0.0.1:7400".to_owned(), reply: Some(hints), error: None }
     }
 
     #[test]
@@ -149,13 +131,7 @@ mod tests {
             dirty_slices: 12,
         };
         let text = as_text(&[member(Some(10), vec![owner])]);
-        let expected = [
-            "600",
-            "2 minutes",
-            "200",
-            "3 seconds",
-            "overflow: 12 slices of owner node-3",
-        ];
+        let expected = ["600", "2 minutes", "200", "3 seconds", "overflow: 12 slices of owner node-3"];
         for part in expected {
             assert!(text.contains(part), "{part} in {text}");
         }
@@ -165,9 +141,6 @@ mod tests {
     fn a_node_that_still_counts_says_so() {
         assert_eq!(as_text(&[member(Some(10), vec![])]), "no hints");
         let text = as_text(&[member(None, vec![])]);
-        assert!(
-            text.ends_with("1: the hints are still being counted"),
-            "{text}"
-        );
+        assert!(text.ends_with("1: the hints are still being counted"), "{text}");
     }
 }

@@ -14,9 +14,8 @@ use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
-    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, ImportId, Item, Journal, JournalError,
-    Outcome, Position, Progress, Reading, STANDARD_STREAM, Shape, Source, StartError, Summary,
-    Turn, Turns, Writer,
+    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, ImportId, Item, Journal, JournalError, Outcome, Position,
+    Progress, Reading, STANDARD_STREAM, Shape, Source, StartError, Summary, Turn, Turns, Writer,
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
@@ -120,11 +119,7 @@ impl Import {
 
     fn shape(&self) -> Shape {
         let by_path = || {
-            if self.path.as_os_str() == STANDARD_STREAM {
-                Shape::Jsonl
-            } else {
-                Shape::of_existing(&self.path)
-            }
+            if self.path.as_os_str() == STANDARD_STREAM { Shape::Jsonl } else { Shape::of_existing(&self.path) }
         };
         self.format.unwrap_or_else(by_path)
     }
@@ -170,11 +165,7 @@ impl Import {
     }
 
     fn unreadable(&self, cause: io::Error) -> Failure {
-        Failure::File {
-            action: "read",
-            path: self.path.clone(),
-            cause,
-        }
+        Failure::File { action: "read", path: self.path.clone(), cause }
     }
 
     /// Imports all items and streams their outcomes. With a journal the outcomes are in source order; without a journal
@@ -215,11 +206,7 @@ fn finished<W: Future>(
     concurrency: usize,
     in_order: bool,
 ) -> impl Stream<Item = W::Output> {
-    if in_order {
-        work.buffered(concurrency).left_stream()
-    } else {
-        work.buffer_unordered(concurrency).right_stream()
-    }
+    if in_order { work.buffered(concurrency).left_stream() } else { work.buffer_unordered(concurrency).right_stream() }
 }
 
 async fn count(

@@ -3,9 +3,7 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use cartwheel_client::{
-    Client, JobChange, JobDescription, JobKind, JobState, JobsDescription, NodeId,
-};
+use cartwheel_client::{Client, JobChange, JobDescription, JobKind, JobState, JobsDescription, NodeId};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use indicatif::HumanDuration;
@@ -52,12 +50,7 @@ struct Kind {
 }
 
 fn kinds() -> impl TypedValueParser<Value = JobKind> {
-    let named = |name: String| {
-        JobKind::ALL
-            .into_iter()
-            .find(|kind| kind.name() == name)
-            .ok_or("unknown job")
-    };
+    let named = |name: String| JobKind::ALL.into_iter().find(|kind| kind.name() == name).ok_or("unknown job");
     PossibleValuesParser::new(JobKind::ALL.map(JobKind::name)).try_map(named)
 }
 
@@ -65,15 +58,11 @@ fn rate(word: &str) -> Result<JobChange, String> {
     if word == "off" {
         return Ok(JobChange::Unthrottle);
     }
-    let bytes = word
-        .strip_suffix("/s")
-        .unwrap_or(word)
-        .parse::<bytesize::ByteSize>();
+    let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<bytesize::ByteSize>();
     // The parser saturates.
     let bytes = bytes.ok().filter(|bytes| bytes.as_u64() < u64::MAX);
     let bytes = bytes.ok_or("expected bytes per second, such as 20MB, or `off`")?;
-    let limit = NonZeroU64::new(bytes.as_u64())
-        .ok_or("use `jobs pause` to stop a job, or `off` for no limit")?;
+    let limit = NonZeroU64::new(bytes.as_u64()).ok_or("use `jobs pause` to stop a job, or `off` for no limit")?;
     Ok(JobChange::Throttle(limit))
 }
 
@@ -88,12 +77,9 @@ impl Jobs {
             if let Some((kind, change)) = change {
                 target.connect().await?.change_jobs(kind, change).await?;
             }
-            let mut members =
-                members::ask_each_and_joining(target, async |client: Client| client.jobs().await)
-                    .await?;
+            let mut members = members::ask_each_and_joining(target, async |client: Client| client.jobs().await).await?;
             for node in members.iter_mut().flat_map(|member| &mut member.reply) {
-                node.jobs
-                    .retain(|job| change.is_none_or(|(kind, _)| job.kind == kind));
+                node.jobs.retain(|job| change.is_none_or(|(kind, _)| job.kind == kind));
             }
             Ok(output::show(format, &members, |members| as_text(members))?)
         })
@@ -104,25 +90,14 @@ fn rate_as_text(bytes: u64) -> String {
     format!("{}/s", bytesize::ByteSize(bytes).display().si())
 }
 
-const HEADINGS: [&str; 8] = [
-    "node",
-    "job",
-    "state",
-    "done",
-    "MB/s",
-    "limit",
-    "ETA",
-    "waits for",
-];
+const HEADINGS: [&str; 8] = ["node", "job", "state", "done", "MB/s", "limit", "ETA", "waits for"];
 
 fn as_text(members: &[NodeReply<JobsDescription>]) -> String {
     let mut table = output::table(&HEADINGS);
     for node in members.iter().flat_map(|member| &member.reply) {
         table.add_rows(node.jobs.iter().map(|job| cells(node.node, job)));
     }
-    let lines = [table.trim_fmt()]
-        .into_iter()
-        .chain(members.iter().filter_map(NodeReply::silence));
+    let lines = [table.trim_fmt()].into_iter().chain(members.iter().filter_map(NodeReply::silence));
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -139,10 +114,7 @@ fn cells(node: NodeId, job: &JobDescription) -> [String; HEADINGS.len()] {
         or_dash(percent.map(|percent| format!("{percent}%"))),
         or_dash(is_active.then(|| megabytes(job.bytes_per_second))),
         or_dash(job.limit.map(rate_as_text)),
-        or_dash(
-            job.eta_ms
-                .map(|eta| format!("{:#}", HumanDuration(Duration::from_millis(eta)))),
-        ),
+        or_dash(job.eta_ms.map(|eta| format!("{:#}", HumanDuration(Duration::from_millis(eta))))),
         or_dash(job.waits_for.clone()),
     ]
 }

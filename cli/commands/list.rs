@@ -89,9 +89,7 @@ impl List {
             let client = target.connect().await?;
             let policy = policy(&client, &self.bucket).await?;
             let in_order = policy.ordered || self.range != Range::default();
-            let listing = self
-                .list(&client.bucket(&self.bucket), in_order, format)
-                .await?;
+            let listing = self.list(&client.bucket(&self.bucket), in_order, format).await?;
             self.show(&listing, format)?;
             let partitions = listing.incomplete;
             if partitions.is_empty() {
@@ -103,31 +101,15 @@ impl List {
     }
 
     /// Fetches all pages. Lines are printed page by page, since there may be millions.
-    async fn list(
-        &self,
-        bucket: &Bucket,
-        in_order: bool,
-        format: Option<Format>,
-    ) -> Result<Listing, Failure> {
+    async fn list(&self, bucket: &Bucket, in_order: bool, format: Option<Format>) -> Result<Listing, Failure> {
         let mut listing = Listing::default();
         let mut cursor = self.cursor.clone().unwrap_or_default();
         let mut left = self.limit.unwrap_or(u64::MAX);
-        let most = if self.values {
-            ENTRIES_MAX
-        } else {
-            LIST_LIMIT_MAX
-        };
+        let most = if self.values { ENTRIES_MAX } else { LIST_LIMIT_MAX };
         loop {
             let limit = u32::try_from(left).unwrap_or(u32::MAX).min(most);
             let page = match in_order {
-                true => {
-                    self.range
-                        .scan(bucket)
-                        .cursor(cursor)
-                        .limit(limit)
-                        .page()
-                        .await?
-                }
+                true => self.range.scan(bucket).cursor(cursor).limit(limit).page().await?,
                 false => unordered_page(bucket, cursor, limit).await?,
             };
             let entries = self.entries(bucket, page.keys).await?;
@@ -152,13 +134,7 @@ impl List {
         if !self.values {
             return Ok(keys.into_iter().map(|key| (key, Vec::new())).collect());
         }
-        let values = |object: Object| {
-            object
-                .values
-                .into_iter()
-                .map(|value| value.bytes)
-                .collect::<Vec<_>>()
-        };
+        let values = |object: Object| object.values.into_iter().map(|value| value.bytes).collect::<Vec<_>>();
         let entries = bucket.get_batch(keys).entries().await?.into_iter();
         Ok(entries.map(|(key, object)| (key, values(object))).collect())
     }
@@ -167,22 +143,11 @@ impl List {
     fn show(&self, listing: &Listing, format: Option<Format>) -> Result<(), Failure> {
         let next = listing.next.as_deref().map(tokens::base64);
         if format == Some(Format::Json) {
-            let encoded = |(_, values): &Entry| {
-                values
-                    .iter()
-                    .map(|value| tokens::base64(value))
-                    .collect::<Vec<_>>()
-            };
+            let encoded = |(_, values): &Entry| values.iter().map(|value| tokens::base64(value)).collect::<Vec<_>>();
             let prefixes = listing.prefixes.iter().map(|prefix| JsonKey(prefix));
             output::json(&Report {
-                keys: listing
-                    .entries
-                    .iter()
-                    .map(|(key, _)| JsonKey(key))
-                    .collect(),
-                values: self
-                    .values
-                    .then(|| listing.entries.iter().map(encoded).collect()),
+                keys: listing.entries.iter().map(|(key, _)| JsonKey(key)).collect(),
+                values: self.values.then(|| listing.entries.iter().map(encoded).collect()),
                 prefixes: self.range.delimiter.is_some().then(|| prefixes.collect()),
                 next,
                 incomplete: &listing.incomplete,
@@ -197,10 +162,7 @@ impl List {
 impl Range {
     fn scan(&self, bucket: &Bucket) -> Scan {
         let bytes = |word: &Option<OsString>| tokens::word(word.clone().unwrap_or_default());
-        let scan = bucket
-            .scan()
-            .prefix(bytes(&self.prefix))
-            .delimiter(bytes(&self.delimiter));
+        let scan = bucket.scan().prefix(bytes(&self.prefix)).delimiter(bytes(&self.delimiter));
         let scan = scan.start(bytes(&self.start)).end(bytes(&self.end));
         if self.reverse { scan.reverse() } else { scan }
     }
@@ -217,12 +179,7 @@ impl Listing {
 
 async fn unordered_page(bucket: &Bucket, cursor: Bytes, limit: u32) -> Result<ScanPage, Error> {
     let page = bucket.list().cursor(cursor).limit(limit).page().await?;
-    Ok(ScanPage {
-        keys: page.keys,
-        prefixes: Vec::new(),
-        next: page.next,
-        incomplete: page.incomplete,
-    })
+    Ok(ScanPage { keys: page.keys, prefixes: Vec::new(), next: page.next, incomplete: page.incomplete })
 }
 
 /// The lines of a page, with its common prefixes in their places among the keys.
@@ -235,9 +192,7 @@ fn lines(mut entries: Vec<Entry>, prefixes: Vec<Bytes>, reverse: bool) -> String
         }
     }
     let line = |(key, values): &Entry| {
-        let cells = std::iter::once(key)
-            .chain(values)
-            .map(|cell| output::readable(cell));
+        let cells = std::iter::once(key).chain(values).map(|cell| output::readable(cell));
         cells.collect::<Vec<_>>().join("\t") + "\n"
     };
     entries.iter().map(line).collect()

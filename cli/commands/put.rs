@@ -116,19 +116,12 @@ fn read(source: impl Read, path: &Path) -> Result<Bytes, Failure> {
     let read = source.take(limit + 1).read_to_end(&mut value);
     read.map_err(|cause| cannot_read(path, cause))?;
     if value.len() as u64 > limit {
-        Err(Failure::EndlessValue {
-            path: path.to_owned(),
-            limit,
-        })
+        Err(Failure::EndlessValue { path: path.to_owned(), limit })
     } else {
         Ok(value.into())
     }
 }
 
 fn cannot_read(path: &Path, cause: io::Error) -> Failure {
-    Failure::File {
-        action: "read",
-        path: path.to_owned(),
-        cause,
-    }
+    Failure::File { action: "read", path: path.to_owned(), cause }
 }

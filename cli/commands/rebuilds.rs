@@ -23,21 +23,13 @@ pub fn named(target: &Target, failure: Failure) -> Failure {
         return failure;
     };
     let messages: Vec<String> = rebuilds.iter().map(Cause::message).collect();
-    Failure::DuringRebuild {
-        failure: Box::new(failure),
-        rebuilds: messages.join("; "),
-        advice,
-    }
+    Failure::DuringRebuild { failure: Box::new(failure), rebuilds: messages.join("; "), advice }
 }
 
 /// Whether the request failed because too few owners replied.
 fn lacks_owners(failure: &Failure) -> bool {
-    let lacked = |attempt: &Attempt| {
-        matches!(
-            attempt.cause,
-            AttemptError::Refused(RequestError::QuorumUnreachable { .. })
-        )
-    };
+    let lacked =
+        |attempt: &Attempt| matches!(attempt.cause, AttemptError::Refused(RequestError::QuorumUnreachable { .. }));
     match failure {
         Failure::Request(error) | Failure::Write(error) | Failure::Element { error, .. } => {
             error.attempts().iter().any(lacked)

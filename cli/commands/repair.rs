@@ -62,9 +62,7 @@ struct Report {
 impl Repair {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let report = connection::block_on(self.ask(target))?;
-        Ok(output::show(format, &report, |report| {
-            report.as_text(self.slices)
-        })?)
+        Ok(output::show(format, &report, |report| report.as_text(self.slices))?)
     }
 
     async fn ask(&self, target: &Target) -> Result<Report, Failure> {
@@ -75,15 +73,12 @@ impl Repair {
             if report.is_paused() {
                 return Err(UsageError::WaitForPause.into());
             }
-            let news = report
-                .obstacles()
-                .filter(|(between, _)| told.insert(*between));
+            let news = report.obstacles().filter(|(between, _)| told.insert(*between));
             news.for_each(|(_, obstacle)| output::note(&format!("waiting: {obstacle}")));
             tokio::time::sleep(POLL).await;
             // Measure before the request, so that the ages in the replies refer to a later time than `waited`.
             waited = began.elapsed();
-            report = connection::patiently(async || Report::ask(target, Change::Status, n).await)
-                .await?;
+            report = connection::patiently(async || Report::ask(target, Change::Status, n).await).await?;
         }
         Ok(report)
     }
@@ -116,10 +111,7 @@ impl Report {
     }
 
     fn is_paused(&self) -> bool {
-        self.members
-            .iter()
-            .flat_map(|member| &member.reply)
-            .any(|repair| repair.is_paused)
+        self.members.iter().flat_map(|member| &member.reply).any(|repair| repair.is_paused)
     }
 
     fn is_equal_within(&self, time: Duration) -> bool {
@@ -133,10 +125,7 @@ impl Report {
             let node = member.node;
             let peers = member.reply.iter().flat_map(|repair| &repair.peers);
             let failed = peers.filter_map(move |PeerRepair { peer, error, .. }| {
-                Some((
-                    (node, *peer),
-                    format!("{node} with {peer}: {}", error.as_ref()?),
-                ))
+                Some(((node, *peer), format!("{node} with {peer}: {}", error.as_ref()?)))
             });
             failed.chain(note(member).map(|note| ((node, node), note)))
         })
@@ -144,20 +133,12 @@ impl Report {
 
     fn as_text(&self, with_slices: bool) -> String {
         let slices = with_slices.then(|| self.equality.table());
-        let parts = slices
-            .into_iter()
-            .chain([as_text(&self.members), self.equality.summary()]);
+        let parts = slices.into_iter().chain([as_text(&self.members), self.equality.summary()]);
         parts.collect::<Vec<_>>().join("\n")
     }
 }
 
-const HEADINGS: [&str; 5] = [
-    "node",
-    "peer",
-    "caught up as of",
-    "received",
-    "last exchange",
-];
+const HEADINGS: [&str; 5] = ["node", "peer", "caught up as of", "received", "last exchange"];
 
 fn as_text(members: &[Member]) -> String {
     let mut table = output::table(&HEADINGS);
@@ -199,21 +180,20 @@ fn note(member: &Member) -> Option<String> {
     if let Some(error) = error {
         return Some(format!("{node}: {error}"));
     }
-    let RepairDescription {
-        is_paused,
-        missing_slices,
-        unreadable,
-        ..
-    } = member.reply.as_ref()?;
+    let RepairDescription { is_paused, missing_slices, unreadable, .. } = member.reply.as_ref()?;
     let pause = is_paused.then(|| format!("{node}: paused; run `cartwheel jobs resume repair`"));
     let rebuild = (*missing_slices > 0).then(|| {
-        format!("{node}: its store is rebuilding: {missing_slices} slices must be fetched from other owners before it \
-                 serves reads of them; `cartwheel jobs` shows the progress")
+        format!(
+            "{node}: its store is rebuilding: {missing_slices} slices must be fetched from other owners before it \
+                 serves reads of them; `cartwheel jobs` shows the progress"
+        )
     });
     let damage = (!unreadable.is_empty()).then(|| {
         let partitions = unreadable.len();
-        format!("{node}: its files are damaged in {partitions} partition(s): check its disk, and start it with an \
-                 empty directory if the other nodes are intact")
+        format!(
+            "{node}: its files are damaged in {partitions} partition(s): check its disk, and start it with an \
+                 empty directory if the other nodes are intact"
+        )
     });
     let notes: Vec<String> = pause.into_iter().chain(rebuild).chain(damage).collect();
     (!notes.is_empty()).then(|| notes.join("\n"))
@@ -239,18 +219,10 @@ mod tests {
             missing_slices: 12,
             slices: Vec::new(),
             unreadable: vec![17],
-            peers: vec![
-                peer(2, Some(3000), None),
-                peer(3, None, Some("the link is down")),
-                peer(4, None, None),
-            ],
+            peers: vec![peer(2, Some(3000), None), peer(3, None, Some("the link is down")), peer(4, None, None)],
         };
-        let member = |repair| Member {
-            node: NodeId(1),
-            client: "127.0.0.1:7400".to_owned(),
-            reply: Some(repair),
-            error: None,
-        };
+        let member =
+            |repair| Member { node: NodeId(1), client: "127.0.0.1:7400".to_owned(), reply: Some(repair), error: None };
         let healthy = RepairDescription {
             is_paused: false,
             is_rebuilding: false,

@@ -68,9 +68,7 @@ impl Restore {
             let (began, repository) = (Instant::now(), self.location.open(false)?);
             let manifest = repository.finished(self.backup.as_deref()).await?;
             if manifest.is_best_effort {
-                output::note(
-                    "This is a best-effort backup: it may lack writes and deletes that were acknowledged.",
-                );
+                output::note("This is a best-effort backup: it may lack writes and deletes that were acknowledged.");
             }
             let restored = backup::on_cluster(target, async |cluster| match &self.bucket {
                 Some(name) => {
@@ -85,32 +83,18 @@ impl Restore {
                 }
                 None => restore(cluster, &repository, &manifest, &options).await,
             });
-            let Restored {
-                totals,
-                gaps,
-                users,
-            } = restored.await?;
+            let Restored { totals, gaps, users } = restored.await?;
             let mut summary = manifest.summary();
             if !gaps.is_empty() {
                 summary.state = "partial";
             }
-            Ok(RestoreReport {
-                report: Report::new(summary, totals, began),
-                added_users: users,
-                missing: gaps,
-            })
+            Ok(RestoreReport { report: Report::new(summary, totals, began), added_users: users, missing: gaps })
         })?;
         Ok(output::show(format, &report, as_text)?)
     }
 }
 
-fn as_text(
-    RestoreReport {
-        report,
-        added_users,
-        missing,
-    }: &RestoreReport,
-) -> String {
+fn as_text(RestoreReport { report, added_users, missing }: &RestoreReport) -> String {
     let mut lines = vec![report.as_text("restored")];
     if !added_users.is_empty() {
         let names: Vec<&str> = added_users.iter().map(|user| &*user.name).collect();

@@ -71,28 +71,16 @@ impl From<Located> for Place {
             client: member.client,
             bridge: member.bridge,
         });
-        Self {
-            hash: format!("{:016x}", located.hash),
-            partition: located.partition,
-            owners: owners.collect(),
-        }
+        Self { hash: format!("{:016x}", located.hash), partition: located.partition, owners: owners.collect() }
     }
 }
 
 fn place_as_text(place: &Place) -> String {
     let mut table = output::table(&["owner", "node", "clients", "nodes"]);
     for (index, owner) in place.owners.iter().enumerate() {
-        table.add_row([
-            (index + 1).to_string(),
-            owner.node.to_string(),
-            owner.client.clone(),
-            owner.bridge.clone(),
-        ]);
+        table.add_row([(index + 1).to_string(), owner.node.to_string(), owner.client.clone(), owner.bridge.clone()]);
     }
-    format!(
-        "hash {}, partition {}\n{table}",
-        place.hash, place.partition
-    )
+    format!("hash {}, partition {}\n{table}", place.hash, place.partition)
 }
 
 fn ring_as_text(ring: &RingDescription, n: u8) -> String {
@@ -107,10 +95,7 @@ fn ring_as_text(ring: &RingDescription, n: u8) -> String {
             shares.first(member.node).to_string(),
         ]);
     }
-    format!(
-        "epoch {}, {} partitions\n{table}",
-        ring.epoch, ring.partitions
-    )
+    format!("epoch {}, {} partitions\n{table}", ring.epoch, ring.partitions)
 }
 
 /// Per node: the number of partitions that it owns, and the number for which it is the first owner.
@@ -122,10 +107,7 @@ struct Shares {
 impl Shares {
     /// The first n nodes of a preference list are owners, and the other nodes are fallbacks.
     fn of(owners: &[Vec<NodeId>], n: u8) -> Self {
-        let mut shares = Self {
-            owned: BTreeMap::new(),
-            first: BTreeMap::new(),
-        };
+        let mut shares = Self { owned: BTreeMap::new(), first: BTreeMap::new() };
         for list in owners {
             for node in list.iter().take(n.into()) {
                 *shares.owned.entry(*node).or_default() += 1;

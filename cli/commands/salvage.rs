@@ -61,12 +61,7 @@ pub struct Salvage {
 }
 
 impl Salvage {
-    pub fn run(
-        self,
-        target: &Target,
-        format: Option<Format>,
-        extensions: &[Extension],
-    ) -> Result<(), Failure> {
+    pub fn run(self, target: &Target, format: Option<Format>, extensions: &[Extension]) -> Result<(), Failure> {
         let (config, memory, _) = node::load(self.sources()?, extensions, node::Asking::Once)?;
         let store = LostStore::open(&config, memory, self.accept_lost_writes)?;
         let ((buckets, deleted), mut report) = (store.buckets()?, Report::new(format));
@@ -74,8 +69,7 @@ impl Salvage {
             let mut offers = self.connect(target, &config).await?;
             offers.deleted.extend(deleted);
             for partition in (0..=u16::MAX).take(config.ring.partitions as usize) {
-                self.offer_partition((&store, &buckets), partition, &offers, &mut report)
-                    .await?;
+                self.offer_partition((&store, &buckets), partition, &offers, &mut report).await?;
             }
             report.finish()
         })
@@ -92,11 +86,7 @@ impl Salvage {
     }
 
     async fn connect(&self, target: &Target, config: &Config) -> Result<Offers, Failure> {
-        let client = target
-            .builder(&target.endpoints)?
-            .cluster(config.cluster.id)
-            .build()
-            .await?;
+        let client = target.builder(&target.endpoints)?.cluster(config.cluster.id).build().await?;
         if self.write {
             check_lost(&client, config).await?;
         }
@@ -128,64 +118,33 @@ impl Salvage {
             let page = match store.page(partition, &after) {
                 Ok(page) => page,
                 Err(error) => {
-                    return report.add(&Line::failed(format!(
-                        "the rest of partition {partition}: {error}"
-                    )));
+                    return report.add(&Line::failed(format!("the rest of partition {partition}: {error}")));
                 }
             };
             let Some((last, _)) = page.last() else {
                 return Ok(());
             };
             let lines = join_all(page.iter().map(|entry| self.offer(entry, buckets, offers))).await;
-            lines
-                .iter()
-                .flatten()
-                .try_for_each(|line| report.add(line))?;
+            lines.iter().flatten().try_for_each(|line| report.add(line))?;
             after = last.clone();
         }
     }
 
     /// Skips keys outside the chosen bucket and prefix.
-    async fn offer(
-        &self,
-        (stored, record): &(Bytes, Bytes),
-        buckets: &[Bucket],
-        offers: &Offers,
-    ) -> Option<Line> {
+    async fn offer(&self, (stored, record): &(Bytes, Bytes), buckets: &[Bucket], offers: &Offers) -> Option<Line> {
         let parsed = StoredKey::parse(stored.clone()).ok();
-        if parsed
-            .as_ref()
-            .is_some_and(|key| offers.deleted.contains(&key.bucket()))
-        {
-            return Some(Line {
-                is_of_deleted_bucket: true,
-                ..Line::default()
-            });
+        if parsed.as_ref().is_some_and(|key| offers.deleted.contains(&key.bucket())) {
+            return Some(Line { is_of_deleted_bucket: true, ..Line::default() });
         }
-        let locate = |key: StoredKey| {
-            Some((
-                buckets.iter().find(|bucket| bucket.id == key.bucket())?,
-                key.key(),
-            ))
-        };
+        let locate = |key: StoredKey| Some((buckets.iter().find(|bucket| bucket.id == key.bucket())?, key.key()));
         let Some((bucket, key)) = parsed.and_then(locate) else {
-            return Some(Line::failed(format!(
-                "the store does not know the bucket of {}",
-                output::readable(stored)
-            )));
+            return Some(Line::failed(format!("the store does not know the bucket of {}", output::readable(stored))));
         };
-        let is_other = self
-            .bucket
-            .as_ref()
-            .is_some_and(|chosen| *chosen != bucket.name);
+        let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket.name);
         if is_other || !key.starts_with(self.prefix.as_bytes()) {
             return None;
         }
-        let mut line = Line {
-            bucket: bucket.name.clone(),
-            key: output::readable(&key),
-            ..Line::default()
-        };
+        let mut line = Line { bucket: bucket.name.clone(), key: output::readable(&key), ..Line::default() };
         let outcome = offers.offer(bucket, &key, record, &mut line.offered).await;
         line.error = outcome.err().map(|error| error.to_string());
         Some(line)
@@ -195,13 +154,8 @@ impl Salvage {
 /// Refuses a node that is still a member: on its return the node would hand off the salvaged values a second time.
 async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
     let (node, members) = (config.node.id, client.cluster().await?.members);
-    if members
-        .iter()
-        .any(|member| member.node == node && member.state != MemberState::Removed)
-    {
-        let cause = format!(
-            "{node} was not force-removed: start it, and it transfers its records by itself"
-        );
+    if members.iter().any(|member| member.node == node && member.state != MemberState::Removed) {
+        let cause = format!("{node} was not force-removed: start it, and it transfers its records by itself");
         return Err(refused(config.node.data_dir.as_ref(), cause));
     }
     Ok(())

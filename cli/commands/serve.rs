@@ -22,8 +22,8 @@ use crate::configuration::{self, ConfigurationError, Setting, Sources};
 use crate::failure::Failure;
 use crate::node::FirstContact;
 use crate::node::{
-    Asking, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles,
-    divide_open_files, load, restart, start_logs,
+    Asking, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles, divide_open_files, load, restart,
+    start_logs,
 };
 use crate::output::{self, Format};
 
@@ -85,10 +85,7 @@ impl Serve {
         let (mut config, memory, contact) = load(self.sources()?, &extensions, Asking::Patiently)?;
         let tls_files = TlsFiles::load(&config.tls, Some(config.node.id))?;
         let tls = tls_files.as_ref().map(|files| Arc::clone(&files.tls));
-        tls_files
-            .into_iter()
-            .try_for_each(TlsFiles::watch)
-            .map_err(ServeError::from)?;
+        tls_files.into_iter().try_for_each(TlsFiles::watch).map_err(ServeError::from)?;
         let clients = config.clients.connections_max;
         let http = HttpServer::connections_max(clients);
         let files = divide_open_files(&FileNeeds {
@@ -100,13 +97,7 @@ impl Serve {
         config.clients.connections_max = files.connections.saturating_sub(http).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
-        let store = NodeStore::open(
-            &config,
-            memory,
-            &extensions,
-            open_files_max,
-            accept_lost_writes,
-        )?;
+        let store = NodeStore::open(&config, memory, &extensions, open_files_max, accept_lost_writes)?;
         if let (Some(contact), NodeStore::Rocks(_)) = (contact, &store) {
             contact.save()?;
         }
@@ -167,17 +158,9 @@ impl Serve {
         let host = Arc::new(Host::new(store.file_system(&config)));
         if self.config.as_ref().is_some_and(|file| file.is_file()) {
             let serve = self.clone();
-            host.watch(move || serve.sources().is_ok_and(FirstContact::would_load))
-                .map_err(ServeError::from)?;
+            host.watch(move || serve.sources().is_ok_and(FirstContact::would_load)).map_err(ServeError::from)?;
         }
-        let mut options = options(
-            config,
-            memory,
-            extensions,
-            (store, host),
-            bootstrap,
-            &stopping,
-        );
+        let mut options = options(config, memory, extensions, (store, host), bootstrap, &stopping);
         options.runtime.tls = tls;
         let shards = Arc::clone(&options.runtime.shards);
         let reason = until_stopped(options, memory, &mut stopping, format).await;
@@ -194,20 +177,15 @@ async fn until_stopped(
     stopping: &mut Stopping,
     format: Option<Format>,
 ) -> Result<StopReason, Failure> {
-    let (id, grace) = (
-        options.config.node.id,
-        Duration::from_millis(options.config.listen.drain_ms.into()),
-    );
+    let (id, grace) = (options.config.node.id, Duration::from_millis(options.config.listen.drain_ms.into()));
     // Probes are answered while the node starts, which can take as long as its seeds are down.
-    let http = HttpServer::start(&options.config, memory, options.runtime.tls.clone())
-        .map_err(ServeError::from)?;
+    let http = HttpServer::start(&options.config, memory, options.runtime.tls.clone()).map_err(ServeError::from)?;
     let node = tokio::select! {
         biased;
         started = node::start(options) => started.map_err(ServeError::from)?,
         reason = stopping.reason() => return Ok(reason),
     };
-    http.iter()
-        .for_each(|http| http.serve(node.gateway.clone()));
+    http.iter().for_each(|http| http.serve(node.gateway.clone()));
     announce(id.0, &node, http.as_ref().map(HttpServer::url), format)?;
     notify_systemd(NotifyState::Ready);
     let reason = tokio::select! {
@@ -287,12 +265,7 @@ fn shards(config: &Config) -> u16 {
     }
 }
 
-fn announce(
-    id: u64,
-    node: &Node,
-    http: Option<String>,
-    format: Option<Format>,
-) -> Result<(), Failure> {
+fn announce(id: u64, node: &Node, http: Option<String>, format: Option<Format>) -> Result<(), Failure> {
     let serving = Serving {
         node: id,
         client: node.client_address.clone(),
@@ -301,17 +274,8 @@ fn announce(
         process_id: std::process::id(),
     };
     Ok(output::show(format, &serving, |serving| {
-        let Serving {
-            node,
-            client,
-            bridge,
-            ..
-        } = serving;
-        let console = serving
-            .http
-            .as_ref()
-            .map(|url| format!("; console and metrics at {url}"))
-            .unwrap_or_default();
+        let Serving { node, client, bridge, .. } = serving;
+        let console = serving.http.as_ref().map(|url| format!("; console and metrics at {url}")).unwrap_or_default();
         format!("node-{node} serves clients on {client} and nodes on {bridge}{console}")
     })?)
 }

@@ -53,9 +53,7 @@ impl Set {
             let set = bucket.set(tokens::word(elements.key.clone()));
             for (done, element) in elements.words.iter().cloned().map(tokens::word).enumerate() {
                 let sent = match &self.action {
-                    Action::Add { expiry, .. } => {
-                        elements.options.put(expiry.put(set.add(element))).await
-                    }
+                    Action::Add { expiry, .. } => elements.options.put(expiry.put(set.add(element))).await,
                     Action::Remove(_) => elements.options.remove(set.remove(element)).await,
                 };
                 sent.map_err(|error| match done {

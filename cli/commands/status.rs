@@ -5,8 +5,7 @@ use std::time::Duration;
 use cartwheel::failure::PeerState;
 use cartwheel::health::Health;
 use cartwheel::message::client::{
-    ClockStatus, ExtensionState, ExtensionStatus, PeerStatus, RebuildStatus, ShardStatus,
-    StatusDescription,
+    ClockStatus, ExtensionState, ExtensionStatus, PeerStatus, RebuildStatus, ShardStatus, StatusDescription,
 };
 use cartwheel::node::NodeId;
 use cartwheel::store::DiskUsage;
@@ -69,9 +68,7 @@ impl Status {
         let survey = connection::block_on(Survey::take(target, Some(RATE_WINDOW)))?;
         let health = survey.health();
         let members: Vec<_> = survey.members.into_iter().map(Member::from).collect();
-        Ok(output::show(format, &members, |members| {
-            as_text(&health, members)
-        })?)
+        Ok(output::show(format, &members, |members| as_text(&health, members))?)
     }
 }
 
@@ -113,22 +110,11 @@ impl From<StatusDescription> for NodeStatus {
 /// A shard that has not reported for this long counts as blocked: shards normally report every few milliseconds.
 const SILENT_MS: u64 = 1000;
 
-const HEADINGS: [&str; 8] = [
-    "node",
-    "address",
-    "zone",
-    "state",
-    "data",
-    "free disk",
-    "req/s",
-    "version",
-];
+const HEADINGS: [&str; 8] = ["node", "address", "zone", "state", "data", "free disk", "req/s", "version"];
 
 fn as_text(health: &Health, members: &[Member]) -> String {
     let causes = health.causes.iter();
-    let mut notes: Vec<String> = causes
-        .map(|cause| format!("- {}", cause.message()))
-        .collect();
+    let mut notes: Vec<String> = causes.map(|cause| format!("- {}", cause.message())).collect();
     notes.extend(clock_line(members));
     for member in members {
         notes.extend(rebuild_line(member));
@@ -197,26 +183,15 @@ fn fault_line(member: &Member) -> Option<String> {
     let status = member.status.as_ref()?;
     let corrupt: u64 = status.shards.iter().map(|shard| shard.corrupt).sum();
     let (node, restarts) = (member.node, status.restarts);
-    (corrupt > 0 || restarts > 0).then(|| {
-        format!(
-            "{node}: {restarts} restarts of actors and {corrupt} corrupt records since its start"
-        )
-    })
+    (corrupt > 0 || restarts > 0)
+        .then(|| format!("{node}: {restarts} restarts of actors and {corrupt} corrupt records since its start"))
 }
 
 fn rebuild_line(member: &Member) -> Option<String> {
-    let RebuildStatus {
-        missing_slices,
-        slices,
-    } = member
-        .status
-        .as_ref()?
-        .rebuild
-        .filter(|rebuild| rebuild.missing_slices > 0)?;
+    let RebuildStatus { missing_slices, slices } =
+        member.status.as_ref()?.rebuild.filter(|rebuild| rebuild.missing_slices > 0)?;
     let node = member.node;
-    Some(format!(
-        "{node}: the rebuild lacks {missing_slices} of {slices} slices; `cartwheel jobs` shows its progress"
-    ))
+    Some(format!("{node}: the rebuild lacks {missing_slices} of {slices} slices; `cartwheel jobs` shows its progress"))
 }
 
 /// One line for each blocked shard of a member.
@@ -260,9 +235,7 @@ fn extension_lines(member: &Member) -> Vec<String> {
 fn shown(state: &ExtensionState) -> String {
     match state {
         ExtensionState::Shown(values) => {
-            let shown = values
-                .iter()
-                .map(|(name, value)| format!(" {name} {value}"));
+            let shown = values.iter().map(|(name, value)| format!(" {name} {value}"));
             shown.collect::<Vec<_>>().join(",")
         }
         ExtensionState::Silent => " no reply".to_owned(),

@@ -97,23 +97,13 @@ impl Command {
     fn change(self) -> Result<Option<(String, UserEdit)>, Failure> {
         let (change, name) = match self {
             Self::List => return Ok(None),
-            Self::Add {
-                name,
-                certificate,
-                role,
-                bucket,
-            } => {
+            Self::Add { name, certificate, role, bucket } => {
                 let password = (!certificate).then(|| new_password(&name)).transpose()?;
                 let grants = role.map(|role| grant(role, bucket)).into_iter().collect();
                 (UserEdit::Add { password, grants }, name)
             }
             Self::Grant { name, role, bucket } => (UserEdit::Grant(grant(role, bucket)), name),
-            Self::Revoke { name, bucket } => (
-                UserEdit::Revoke {
-                    bucket: or_all(bucket),
-                },
-                name,
-            ),
+            Self::Revoke { name, bucket } => (UserEdit::Revoke { bucket: or_all(bucket) }, name),
             Self::Passwd { name } => (UserEdit::Password(new_password(&name)?), name),
             Self::Delete { name } => (UserEdit::Delete, name),
         };
@@ -128,10 +118,7 @@ fn grant(role: RoleName, bucket: Option<String>) -> Grant {
         RoleName::Admin => Role::Admin,
         RoleName::Backup => Role::Backup,
     };
-    Grant {
-        bucket: or_all(bucket),
-        role,
-    }
+    Grant { bucket: or_all(bucket), role }
 }
 
 fn or_all(bucket: Option<String>) -> String {
@@ -143,30 +130,10 @@ fn as_text(users: &[UserDescription]) -> String {
         return "This cluster has no TLS, and so no users: every client is an admin.".to_owned();
     }
     let mut table = output::table(&["user", "login", "roles"]);
-    for UserDescription {
-        name,
-        has_password,
-        grants,
-    } in users
-    {
-        let roles: Vec<String> = grants
-            .iter()
-            .map(|Grant { bucket, role }| format!("{role} on {bucket}"))
-            .collect();
-        let roles = if roles.is_empty() {
-            "monitoring only".to_owned()
-        } else {
-            roles.join(", ")
-        };
-        table.add_row([
-            name.as_str(),
-            if *has_password {
-                "password"
-            } else {
-                "certificate"
-            },
-            &roles,
-        ]);
+    for UserDescription { name, has_password, grants } in users {
+        let roles: Vec<String> = grants.iter().map(|Grant { bucket, role }| format!("{role} on {bucket}")).collect();
+        let roles = if roles.is_empty() { "monitoring only".to_owned() } else { roles.join(", ") };
+        table.add_row([name.as_str(), if *has_password { "password" } else { "certificate" }, &roles]);
     }
     table.trim_fmt()
 }

@@ -102,11 +102,7 @@ impl Drop for FileTree {
 
 /// Removes empty directories, the deepest first, so that their parents become empty too.
 fn remove_empty_folders(root: &Path) {
-    for entry in WalkDir::new(root)
-        .contents_first(true)
-        .into_iter()
-        .flatten()
-    {
+    for entry in WalkDir::new(root).contents_first(true).into_iter().flatten() {
         let _ = fs::remove_dir(entry.path());
     }
 }
@@ -117,9 +113,7 @@ mod tests {
 
     fn files(root: &Path) -> Vec<(PathBuf, String)> {
         let entries = WalkDir::new(root).sort_by_file_name().into_iter();
-        let files = entries
-            .flatten()
-            .filter(|entry| entry.file_type().is_file());
+        let files = entries.flatten().filter(|entry| entry.file_type().is_file());
         let file = |entry: walkdir::DirEntry| {
             let path = entry.path().strip_prefix(root).unwrap();
             (path.to_owned(), fs::read_to_string(entry.path()).unwrap())
@@ -133,20 +127,10 @@ mod tests {
         let root = place.path().join("new");
         let tree = FileTree::open(&root).unwrap();
         let long = "k".repeat(1024);
-        for (key, is_file) in [
-            ("a/b", true),
-            ("c", true),
-            ("../out", false),
-            ("c", false),
-            ("c/d", false),
-            ("a", false),
-            (&long, false),
-        ] {
-            assert_eq!(
-                tree.write(key.as_bytes(), b"text").unwrap(),
-                is_file,
-                "{key}"
-            );
+        for (key, is_file) in
+            [("a/b", true), ("c", true), ("../out", false), ("c", false), ("c/d", false), ("a", false), (&long, false)]
+        {
+            assert_eq!(tree.write(key.as_bytes(), b"text").unwrap(), is_file, "{key}");
         }
         drop(tree);
         let text = || "text".to_owned();

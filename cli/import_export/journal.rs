@@ -37,17 +37,9 @@ pub struct ImportId {
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     #[error("{} is not an import journal: {cause}", .path.display())]
-    NoJournal {
-        path: PathBuf,
-        cause: serde_json::Error,
-    },
+    NoJournal { path: PathBuf, cause: serde_json::Error },
     #[error("{} is the journal of another import: its {what} is {found:?}, not {wanted:?}", .path.display())]
-    OtherImport {
-        path: PathBuf,
-        what: &'static str,
-        found: String,
-        wanted: String,
-    },
+    OtherImport { path: PathBuf, what: &'static str, found: String, wanted: String },
     #[error("{} does not match this source: its first {lines} lines differ from the lines that \
              were imported", .path.display())]
     OtherLines { path: PathBuf, lines: u64 },
@@ -83,12 +75,7 @@ impl Journal {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Content { import, done: None },
             Err(cause) => return Err(unusable(path, cause)),
         };
-        Ok(Self {
-            path: path.to_owned(),
-            content,
-            written: None,
-            held: false,
-        })
+        Ok(Self { path: path.to_owned(), content, written: None, held: false })
     }
 
     /// The source position up to which all items were imported or skipped.
@@ -136,12 +123,9 @@ impl Content {
         })?;
         match content.import.difference(import) {
             None => Ok(content),
-            Some((what, found, wanted)) => Err(JournalError::OtherImport {
-                path: path.to_owned(),
-                what,
-                found,
-                wanted,
-            }),
+            Some((what, found, wanted)) => {
+                Err(JournalError::OtherImport { path: path.to_owned(), what, found, wanted })
+            }
         }
     }
 }
@@ -168,11 +152,7 @@ impl ImportId {
 }
 
 fn unusable(path: &Path, cause: io::Error) -> Failure {
-    Failure::File {
-        action: "keep the journal in",
-        path: path.to_owned(),
-        cause,
-    }
+    Failure::File { action: "keep the journal in", path: path.to_owned(), cause }
 }
 
 #[cfg(test)]
@@ -202,12 +182,7 @@ mod tests {
         assert_eq!(journal.position(), None);
         let done = Outcome::Transferred { bytes: 1 };
         let failed = Outcome::Failed(Named::new("c", "timed out"));
-        for (outcome, path) in [
-            (&done, "a"),
-            (&Outcome::Unchanged, "b"),
-            (&failed, "c"),
-            (&done, "d"),
-        ] {
+        for (outcome, path) in [(&done, "a"), (&Outcome::Unchanged, "b"), (&failed, "c"), (&done, "d")] {
             journal.note(outcome, position(path)).unwrap();
         }
         journal.write().unwrap();
@@ -241,41 +216,11 @@ mod tests {
         let text = || "x".to_owned();
         let own = import;
         for (other, what) in [
-            (
-                ImportId {
-                    bucket: text(),
-                    ..own()
-                },
-                "its bucket is \"default\", not \"x\"",
-            ),
-            (
-                ImportId {
-                    source: text(),
-                    ..own()
-                },
-                "its source is \"/tree\", not \"x\"",
-            ),
-            (
-                ImportId {
-                    prefix: text(),
-                    ..own()
-                },
-                "its prefix is \"\", not \"x\"",
-            ),
-            (
-                ImportId {
-                    cluster: text(),
-                    ..own()
-                },
-                "its cluster is \"07\", not \"x\"",
-            ),
-            (
-                ImportId {
-                    format: Shape::Jsonl,
-                    ..own()
-                },
-                "its format is \"tree\", not \"jsonl\"",
-            ),
+            (ImportId { bucket: text(), ..own() }, "its bucket is \"default\", not \"x\""),
+            (ImportId { source: text(), ..own() }, "its source is \"/tree\", not \"x\""),
+            (ImportId { prefix: text(), ..own() }, "its prefix is \"\", not \"x\""),
+            (ImportId { cluster: text(), ..own() }, "its cluster is \"07\", not \"x\""),
+            (ImportId { format: Shape::Jsonl, ..own() }, "its format is \"tree\", not \"jsonl\""),
         ] {
             let refusal = Journal::open(&path, other).err().unwrap().to_string();
             assert!(refusal.ends_with(what), "{refusal}");

@@ -54,10 +54,7 @@ pub enum BadLine {
     #[error("{field} and {field}_base64 are given: give one of them")]
     Twice { field: &'static str },
     #[error("{field}_base64 is not base64: {cause}")]
-    Base64 {
-        field: &'static str,
-        cause: base64::DecodeError,
-    },
+    Base64 { field: &'static str, cause: base64::DecodeError },
     #[error("longer than {LINE_LEN_MAX} bytes")]
     TooLong,
 }
@@ -86,21 +83,13 @@ impl Entry {
         let mut line = Line::parse(line)?;
         let key = bytes("key", line.key.take(), line.key_base64.take())?;
         let value = bytes("value", line.value.take(), line.value_base64.take())?;
-        Ok(Self {
-            key,
-            value: line.into_value(value),
-        })
+        Ok(Self { key, value: line.into_value(value) })
     }
 
     /// The entry as a line, with its newline.
     pub fn to_line(&self) -> Result<Vec<u8>, serde_json::Error> {
         let (value, value_base64) = text(&self.value.bytes);
-        Line {
-            value,
-            value_base64,
-            ..Line::about(&self.key, &self.value)
-        }
-        .to_bytes()
+        Line { value, value_base64, ..Line::about(&self.key, &self.value) }.to_bytes()
     }
 }
 
@@ -135,35 +124,13 @@ impl Line {
 
     fn about(key: &[u8], value: &ItemValue) -> Self {
         let (key, key_base64) = text(key);
-        let ItemValue {
-            bytes: _,
-            attributes:
-                Attributes {
-                    content_type,
-                    metadata,
-                },
-            expires_ms,
-        } = value.clone();
-        Self {
-            key,
-            key_base64,
-            content_type,
-            metadata,
-            expires_ms,
-            ..Self::default()
-        }
+        let ItemValue { bytes: _, attributes: Attributes { content_type, metadata }, expires_ms } = value.clone();
+        Self { key, key_base64, content_type, metadata, expires_ms, ..Self::default() }
     }
 
     fn into_value(self, bytes: Vec<u8>) -> ItemValue {
-        let attributes = Attributes {
-            content_type: self.content_type,
-            metadata: self.metadata,
-        };
-        ItemValue {
-            bytes: bytes.into(),
-            attributes,
-            expires_ms: self.expires_ms,
-        }
+        let attributes = Attributes { content_type: self.content_type, metadata: self.metadata };
+        ItemValue { bytes: bytes.into(), attributes, expires_ms: self.expires_ms }
     }
 
     fn to_bytes(&self) -> Result<Vec<u8>, serde_json::Error> {
@@ -173,11 +140,7 @@ impl Line {
     }
 }
 
-fn bytes(
-    field: &'static str,
-    text: Option<String>,
-    base64: Option<String>,
-) -> Result<Vec<u8>, BadLine> {
+fn bytes(field: &'static str, text: Option<String>, base64: Option<String>) -> Result<Vec<u8>, BadLine> {
     match (text, base64) {
         (Some(text), None) => Ok(text.into_bytes()),
         (None, Some(base64)) => {
@@ -210,14 +173,8 @@ mod tests {
     use super::*;
 
     fn entry(key: &[u8], value: &[u8], content_type: &str) -> Entry {
-        let line = Line {
-            content_type: content_type.to_owned(),
-            ..Line::default()
-        };
-        Entry {
-            key: key.to_vec(),
-            value: line.into_value(value.to_vec()),
-        }
+        let line = Line { content_type: content_type.to_owned(), ..Line::default() };
+        Entry { key: key.to_vec(), value: line.into_value(value.to_vec()) }
     }
 
     fn binary_or_text() -> impl Strategy<Value = Vec<u8>> {
@@ -264,11 +221,7 @@ mod tests {
         let entries: Vec<Entry> = entries.collect();
         assert_eq!(entries[0], entry(b"cart:1001", b"two apples", ""));
         let mut image = entry(&[0xff], &[0, 1, 2], "image/png");
-        image
-            .value
-            .attributes
-            .metadata
-            .push(("by".to_owned(), "ann".to_owned()));
+        image.value.attributes.metadata.push(("by".to_owned(), "ann".to_owned()));
         assert_eq!(entries[1], image);
         assert_eq!(entries[2].value.expires_ms, Some(1_798_761_600_000));
     }
@@ -276,24 +229,15 @@ mod tests {
     #[test]
     fn the_error_of_a_bad_line_names_the_problem() {
         let cases = [
-            (
-                "{\"key\":\"a\"}",
-                "value is missing: give value as text, or value_base64",
-            ),
+            ("{\"key\":\"a\"}", "value is missing: give value as text, or value_base64"),
             ("{\"value\":\"a\"}", "key is missing"),
             (
                 "{\"key\":\"a\",\"value\":7}",
                 "not an object of key or key_base64, value or value_base64, content_type, metadata, expires_ms: \
                  invalid type: integer `7`, expected a string at column 20",
             ),
-            (
-                "{\"key\":\"a\",\"key_base64\":\"YQ==\",\"value\":\"\"}",
-                "key and key_base64 are given",
-            ),
-            (
-                "{\"key\":\"a\",\"value_base64\":\"*\"}",
-                "value_base64 is not base64",
-            ),
+            ("{\"key\":\"a\",\"key_base64\":\"YQ==\",\"value\":\"\"}", "key and key_base64 are given"),
+            ("{\"key\":\"a\",\"value_base64\":\"*\"}", "value_base64 is not base64"),
             ("{\"key\":\"a\",\"vaule\":\"b\"}", "not an object of key"),
             ("{\"key\":\"a\"", "not an object of key"),
             ("[]", "not an object in braces"),

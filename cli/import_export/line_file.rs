@@ -39,9 +39,7 @@ impl LineFile {
         let unfinished = PathBuf::from(unfinished);
         let file = NewFile::create(unfinished.clone()).map_err(|cause| match cause.kind() {
             ErrorKind::AlreadyExists => io::Error::other(NoPlace::Unfinished { unfinished }),
-            ErrorKind::NotFound => io::Error::other(NoPlace::NoFolder {
-                folder: folder_of(path).to_owned(),
-            }),
+            ErrorKind::NotFound => io::Error::other(NoPlace::NoFolder { folder: folder_of(path).to_owned() }),
             _ => cause,
         })?;
         Ok(Self::File(path.to_owned(), BufWriter::new(file)))

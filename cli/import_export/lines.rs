@@ -47,14 +47,7 @@ enum RawLine {
 
 impl<R: BufRead> Lines<R> {
     pub fn new(from: R, prefix: String) -> Self {
-        Self {
-            from,
-            prefix,
-            beside_tree: false,
-            number: 0,
-            digest: Xxh3::new(),
-            pending: None,
-        }
+        Self { from, prefix, beside_tree: false, number: 0, digest: Xxh3::new(), pending: None }
     }
 
     /// Marks the input as the `DIR.rest.jsonl` file of a directory tree.
@@ -136,25 +129,16 @@ impl<R: BufRead> Lines<R> {
 
     fn take_pending(&mut self) -> Option<Reading> {
         let (item, position) = self.pending.take()?;
-        Some(Reading {
-            item: Ok(item),
-            position: Some(position),
-        })
+        Some(Reading { item: Ok(item), position: Some(position) })
     }
 
     fn failed(&self, cause: impl ToString) -> Reading {
         let named = Named::new(format!("line {}", self.number), cause);
-        Reading {
-            item: Err(Outcome::Failed(named)),
-            position: None,
-        }
+        Reading { item: Err(Outcome::Failed(named)), position: None }
     }
 
     fn position(&self) -> Position {
-        Position::Lines {
-            count: self.number,
-            digest: self.digest.digest128(),
-        }
+        Position::Lines { count: self.number, digest: self.digest.digest128() }
     }
 
     fn next_line(&mut self) -> Line {
@@ -295,8 +279,7 @@ mod tests {
 
     #[test]
     fn a_bad_line_is_named_by_its_number_and_the_others_are_read() {
-        let items =
-            read("{\"key\":\"a\",\"value\":\"1\"}\n\nnonsense\n{\"key\":\"b\",\"value\":\"2\"}\n");
+        let items = read("{\"key\":\"a\",\"value\":\"1\"}\n\nnonsense\n{\"key\":\"b\",\"value\":\"2\"}\n");
         assert_eq!(names(&items), ["a x1", "line 3 failed", "b x1"]);
     }
 

@@ -16,31 +16,18 @@ impl Writer {
         let mut wanted = elements(item.values.into_iter());
         let mut held = match self.blind {
             true => BTreeMap::new(),
-            false => elements(
-                self.bucket
-                    .get(&item.key)
-                    .await?
-                    .values
-                    .into_iter()
-                    .map(ItemValue::from),
-            ),
+            false => elements(self.bucket.get(&item.key).await?.values.into_iter().map(ItemValue::from)),
         };
         if self.only_missing && !held.is_empty() {
             return Ok(false);
         }
-        wanted.retain(|element, own| {
-            held.remove(element)
-                .is_none_or(|held| !own.expires_as(&held, self.has_ttl))
-        });
+        wanted.retain(|element, own| held.remove(element).is_none_or(|held| !own.expires_as(&held, self.has_ttl)));
         // Remove first, so that a full set has room for the new elements.
         for element in held.keys() {
             self.bucket.set(&item.key).remove(element).await?;
         }
         for element in wanted.values() {
-            element
-                .clone()
-                .put(&self.bucket, &item.key, ValueType::Set)
-                .await?;
+            element.clone().put(&self.bucket, &item.key, ValueType::Set).await?;
         }
         Ok(!held.is_empty() || !wanted.is_empty())
     }
@@ -49,27 +36,15 @@ impl Writer {
     ///
     /// Increments go to owners alone, and all owners are read: otherwise a repeated import could miss an increment whose
     /// reply was lost, and count it twice.
-    pub(super) async fn replace_counter(
-        &self,
-        key: &[u8],
-        wanted: i64,
-        value: &ItemValue,
-    ) -> Result<bool, Error> {
+    pub(super) async fn replace_counter(&self, key: &[u8], wanted: i64, value: &ItemValue) -> Result<bool, Error> {
         let object = self.bucket.get(key).r(QuorumKind::All).strict().await?;
         let mut values: Vec<ItemValue> = object.values.into_iter().map(ItemValue::from).collect();
         if self.only_missing && !values.is_empty() {
             return Ok(false);
         }
         // A counter keeps the expiry of its first increment.
-        if values
-            .pop_if(|held| !value.expires_as(held, self.has_ttl))
-            .is_some()
-        {
-            self.bucket
-                .delete(key, object.context)
-                .w(QuorumKind::All)
-                .strict()
-                .await?;
+        if values.pop_if(|held| !value.expires_as(held, self.has_ttl)).is_some() {
+            self.bucket.delete(key, object.context).w(QuorumKind::All).strict().await?;
         }
         let (held, wanted) = (total(&values), i128::from(wanted));
         if held == Some(wanted) {

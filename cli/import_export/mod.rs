@@ -85,19 +85,11 @@ impl Shape {
 
     /// Refuses the tree format for standard input or output, which can only carry JSON lines.
     pub fn check(self, path: &Path) -> Result<(), UsageError> {
-        if self == Self::Tree && path.as_os_str() == STANDARD_STREAM {
-            Err(UsageError::TreeOfStream)
-        } else {
-            Ok(())
-        }
+        if self == Self::Tree && path.as_os_str() == STANDARD_STREAM { Err(UsageError::TreeOfStream) } else { Ok(()) }
     }
 
     /// The format of an existing file or directory.
     pub fn of_existing(path: &Path) -> Self {
-        if path.is_dir() {
-            Self::Tree
-        } else {
-            Self::Jsonl
-        }
+        if path.is_dir() { Self::Tree } else { Self::Jsonl }
     }
 }

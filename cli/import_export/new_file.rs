@@ -13,10 +13,7 @@ pub struct NewFile {
 impl NewFile {
     /// Creates a file with a temporary name.
     pub fn create(unfinished: PathBuf) -> io::Result<Self> {
-        Ok(Self {
-            file: File::create_new(&unfinished)?,
-            unfinished: Some(unfinished),
-        })
+        Ok(Self { file: File::create_new(&unfinished)?, unfinished: Some(unfinished) })
     }
 
     /// Syncs the content, which must be on disk before the file is renamed.

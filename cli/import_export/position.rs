@@ -88,10 +88,7 @@ mod tests {
     #[test]
     fn a_written_position_is_parsed_to_the_same_position() {
         let positions = [
-            Position::Lines {
-                count: 7,
-                digest: u128::MAX - 1,
-            },
+            Position::Lines { count: 7, digest: u128::MAX - 1 },
             Position::Path("a/größe".into()),
             Position::Path(OsStr::from_bytes(b"a/\xff").into()),
         ];

@@ -21,21 +21,10 @@ impl Progress {
         let seen = io::stderr().is_terminal();
         let bar = match seen.then(count).flatten() {
             _ if !seen => ProgressBar::hidden(),
-            Some(items) => styled(
-                ProgressBar::new(items),
-                "{bar:30} {pos}/{len} {per_sec}, {eta} left",
-            ),
-            None => styled(
-                ProgressBar::new_spinner(),
-                "{spinner} {pos} done, {per_sec}",
-            ),
+            Some(items) => styled(ProgressBar::new(items), "{bar:30} {pos}/{len} {per_sec}, {eta} left"),
+            None => styled(ProgressBar::new_spinner(), "{spinner} {pos} done, {per_sec}"),
         };
-        Self {
-            bar,
-            summary: Summary::default(),
-            failures_max,
-            began: Instant::now(),
-        }
+        Self { bar, summary: Summary::default(), failures_max, began: Instant::now() }
     }
 
     /// Counts an item, and prints a note if it was skipped or failed. Returns whether to continue.

@@ -46,17 +46,9 @@ impl Sink {
     pub fn open(path: &Path, shape: Shape) -> Result<Self, Failure> {
         let opened = match shape {
             Shape::Tree => Self::of_tree(path),
-            Shape::Jsonl => LineFile::open(path).map(|lines| Self {
-                tree: None,
-                lines,
-                beside: None,
-            }),
+            Shape::Jsonl => LineFile::open(path).map(|lines| Self { tree: None, lines, beside: None }),
         };
-        opened.map_err(|cause| Failure::File {
-            action: "export to",
-            path: path.to_owned(),
-            cause,
-        })
+        opened.map_err(|cause| Failure::File { action: "export to", path: path.to_owned(), cause })
     }
 
     fn of_tree(root: &Path) -> io::Result<Self> {
@@ -69,10 +61,7 @@ impl Sink {
         Ok(Self {
             tree: Some(tree),
             lines: LineFile::Later(rest.clone()),
-            beside: Some(Beside {
-                path: output::readable(rest.as_os_str().as_bytes()),
-                items: 0,
-            }),
+            beside: Some(Beside { path: output::readable(rest.as_os_str().as_bytes()), items: 0 }),
         })
     }
 
@@ -119,18 +108,8 @@ impl Place {
 fn put_file(tree: &FileTree, item: &Item) -> io::Result<Vec<u8>> {
     match &item.values[..] {
         [value] if tree.write(&item.key, &value.bytes)? => {
-            let note = FileNote {
-                key: item.key.to_vec(),
-                value: ItemValue {
-                    bytes: Bytes::new(),
-                    ..value.clone()
-                },
-            };
-            Ok(if note.value == ItemValue::default() {
-                Vec::new()
-            } else {
-                note.to_line()?
-            })
+            let note = FileNote { key: item.key.to_vec(), value: ItemValue { bytes: Bytes::new(), ..value.clone() } };
+            Ok(if note.value == ItemValue::default() { Vec::new() } else { note.to_line()? })
         }
         _ => lines_of(item),
     }
@@ -139,10 +118,7 @@ fn put_file(tree: &FileTree, item: &Item) -> io::Result<Vec<u8>> {
 fn lines_of(item: &Item) -> io::Result<Vec<u8>> {
     let mut lines = Vec::new();
     for value in &item.values {
-        let entry = Entry {
-            key: item.key.to_vec(),
-            value: value.clone(),
-        };
+        let entry = Entry { key: item.key.to_vec(), value: value.clone() };
         lines.extend(entry.to_line()?);
     }
     Ok(lines)
@@ -160,17 +136,10 @@ mod tests {
     fn item(key: &'static str, values: &[(&'static str, &str)]) -> Item {
         let value = |(text, content_type): &(&'static str, &str)| ItemValue {
             bytes: text.as_bytes().into(),
-            attributes: Attributes {
-                content_type: (*content_type).to_owned(),
-                metadata: Vec::new(),
-            },
+            attributes: Attributes { content_type: (*content_type).to_owned(), metadata: Vec::new() },
             expires_ms: None,
         };
-        Item {
-            name: key.to_owned(),
-            key: key.as_bytes().into(),
-            values: values.iter().map(value).collect(),
-        }
+        Item { name: key.to_owned(), key: key.as_bytes().into(), values: values.iter().map(value).collect() }
     }
 
     #[tokio::test]

@@ -85,9 +85,7 @@ impl Source {
         check_tree(&self.path)?;
         if self.path.join(tree::UNFINISHED).exists() {
             let path = self.path.display();
-            output::note(&format!(
-                "{path}: an export into it was killed; keys may be missing"
-            ));
+            output::note(&format!("{path}: an export into it was killed; keys may be missing"));
         }
         let rest = tree::rest_of(&self.path)?.filter(|rest| rest.is_file());
         let rest = match (rest, &self.after) {
@@ -139,11 +137,7 @@ impl Source {
         }
     }
 
-    fn read_file(
-        &self,
-        found: Result<FoundFile, NotAFile>,
-        attributes: &FileAttributes,
-    ) -> Result<Item, Outcome> {
+    fn read_file(&self, found: Result<FoundFile, NotAFile>, attributes: &FileAttributes) -> Result<Item, Outcome> {
         let file = found.map_err(|problem| match problem {
             NotAFile::Special { path, what } => {
                 let path = path.strip_prefix(&self.path).unwrap_or(&path);
@@ -192,11 +186,7 @@ enum OtherShape {
 }
 
 fn check_tree(path: &Path) -> io::Result<()> {
-    if std::fs::metadata(path)?.is_dir() {
-        Ok(())
-    } else {
-        Err(io::Error::other(OtherShape::File))
-    }
+    if std::fs::metadata(path)?.is_dir() { Ok(()) } else { Err(io::Error::other(OtherShape::File)) }
 }
 
 fn open(path: &Path) -> io::Result<Box<dyn BufRead + Send>> {

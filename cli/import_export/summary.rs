@@ -100,10 +100,7 @@ impl Summary {
         let items = self.transferred + self.unchanged + self.skipped + self.failed;
         match (self.failed, self.stopped) {
             (0, _) if self.skipped == 0 || may_skip => Ok(()),
-            (0, _) => Err(Failure::TransferSkipped {
-                skipped: self.skipped,
-                items,
-            }),
+            (0, _) => Err(Failure::TransferSkipped { skipped: self.skipped, items }),
             (failed, true) => Err(Failure::TransferStopped { failed }),
             (failed, false) => Err(Failure::Transfer { failed, items }),
         }
@@ -179,10 +176,7 @@ mod tests {
             summary
         };
         let failure = skipped().into_result(false).unwrap_err().to_string();
-        assert!(
-            failure.starts_with("1 of 2 items were skipped"),
-            "{failure}"
-        );
+        assert!(failure.starts_with("1 of 2 items were skipped"), "{failure}");
         assert!(skipped().into_result(true).is_ok());
         let mut failed = skipped();
         failed.count(Outcome::Failed(Named::new("odd", "timed out")));
@@ -195,9 +189,6 @@ mod tests {
         for _ in 0..2 * NAMED_MAX {
             summary.count(Outcome::Failed(Named::new("x", "y")));
         }
-        assert_eq!(
-            (summary.failed, summary.named.len()),
-            (2 * NAMED_MAX as u64, NAMED_MAX)
-        );
+        assert_eq!((summary.failed, summary.named.len()), (2 * NAMED_MAX as u64, NAMED_MAX));
     }
 }

@@ -47,12 +47,8 @@ pub enum Special {
 /// Lists all files below a directory in the order of their names. Links are not followed.
 pub fn walk(root: &Path) -> impl Iterator<Item = Result<FoundFile, NotAFile>> + use<> {
     let root = root.to_owned();
-    let entries = WalkDir::new(&root)
-        .follow_root_links(true)
-        .sort_by_file_name();
-    let entries = entries
-        .into_iter()
-        .filter_entry(|entry| !is_unfinished(entry));
+    let entries = WalkDir::new(&root).follow_root_links(true).sort_by_file_name();
+    let entries = entries.into_iter().filter_entry(|entry| !is_unfinished(entry));
     entries.filter_map(move |entry| match entry {
         Ok(entry) if entry.file_type().is_dir() => None,
         Ok(entry) => Some(found(&root, &entry)),
@@ -67,11 +63,7 @@ fn is_unfinished(entry: &walkdir::DirEntry) -> bool {
 fn found(root: &Path, entry: &walkdir::DirEntry) -> Result<FoundFile, NotAFile> {
     let path = entry.path().to_owned();
     if !entry.file_type().is_file() {
-        let what = if entry.path_is_symlink() {
-            Special::Link
-        } else {
-            Special::Other
-        };
+        let what = if entry.path_is_symlink() { Special::Link } else { Special::Other };
         return Err(NotAFile::Special { path, what });
     }
     let len = entry.metadata().map_err(unreadable)?.len();
@@ -161,14 +153,8 @@ mod tests {
     fn a_key_has_the_path_of_its_file() {
         let root = Path::new("/data");
         assert_eq!(path_of(root, b"a/b.rs"), Some("/data/a/b.rs".into()));
-        assert_eq!(
-            path_of(root, "größe".as_bytes()),
-            Some("/data/größe".into())
-        );
-        assert_eq!(
-            path_of(root, b"a\xff"),
-            Some(root.join(OsStr::from_bytes(b"a\xff")))
-        );
+        assert_eq!(path_of(root, "größe".as_bytes()), Some("/data/größe".into()));
+        assert_eq!(path_of(root, b"a\xff"), Some(root.join(OsStr::from_bytes(b"a\xff"))));
     }
 
     #[test]

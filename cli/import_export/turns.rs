@@ -38,10 +38,7 @@ impl Turns {
             self.last.retain(|_, over| in_flight(over));
         }
         let (over, closed) = channel();
-        Turn {
-            before: self.last.insert(key.clone(), closed),
-            _over: over,
-        }
+        Turn { before: self.last.insert(key.clone(), closed), _over: over }
     }
 }
 

@@ -40,20 +40,12 @@ impl Writer {
         let replaced = match self.value_type {
             ValueType::Bytes => self.replace(item).await,
             ValueType::Set => self.replace_set(item).await,
-            ValueType::Counter => {
-                match total(&item.values).and_then(|total| i64::try_from(total).ok()) {
-                    Some(wanted) => {
-                        self.replace_counter(&item.key, wanted, &item.values[0])
-                            .await
-                    }
-                    None => {
-                        return Outcome::Skipped(Named::new(
-                            name,
-                            "a counter has one value: a signed 64-bit number",
-                        ));
-                    }
+            ValueType::Counter => match total(&item.values).and_then(|total| i64::try_from(total).ok()) {
+                Some(wanted) => self.replace_counter(&item.key, wanted, &item.values[0]).await,
+                None => {
+                    return Outcome::Skipped(Named::new(name, "a counter has one value: a signed 64-bit number"));
                 }
-            }
+            },
         };
         match replaced {
             Ok(true) => Outcome::Transferred { bytes },
@@ -82,21 +74,13 @@ impl Writer {
         }
         // A put can follow while all owners are down, unless it is only for a missing key.
         let get = self.bucket.get(&item.key);
-        let get = if self.only_missing {
-            get
-        } else {
-            get.notfound_ok()
-        };
+        let get = if self.only_missing { get } else { get.notfound_ok() };
         let object = get.send().await?;
         if self.only_missing && !object.is_absent() {
             return Ok(Held::Kept);
         }
         let held = object.values.into_iter().map(ItemValue::from).collect();
-        Ok(if same(held, item.values.clone(), self.has_ttl) {
-            Held::Kept
-        } else {
-            Held::Other(object.context)
-        })
+        Ok(if same(held, item.values.clone(), self.has_ttl) { Held::Kept } else { Held::Other(object.context) })
     }
 }
 
@@ -105,12 +89,7 @@ fn same(mut held: Vec<ItemValue>, mut wanted: Vec<ItemValue>, has_ttl: bool) -> 
     held.sort();
     wanted.sort();
     let is_same = |(held, wanted): (&ItemValue, &ItemValue)| {
-        wanted.expires_as(held, has_ttl)
-            && *held
-                == ItemValue {
-                    expires_ms: held.expires_ms,
-                    ..wanted.clone()
-                }
+        wanted.expires_as(held, has_ttl) && *held == ItemValue { expires_ms: held.expires_ms, ..wanted.clone() }
     };
     held.len() == wanted.len() && held.iter().zip(&wanted).all(is_same)
 }
@@ -118,9 +97,7 @@ fn same(mut held: Vec<ItemValue>, mut wanted: Vec<ItemValue>, has_ttl: bool) -> 
 fn refused(name: String, error: &Error) -> Outcome {
     match error.refusal() {
         Some(RequestError::ValueTooLarge { len, limit }) => too_large(name, *len, *limit),
-        Some(refusal @ RequestError::KeyLength { .. }) => {
-            Outcome::Skipped(Named::new(name, refusal))
-        }
+        Some(refusal @ RequestError::KeyLength { .. }) => Outcome::Skipped(Named::new(name, refusal)),
         _ => Outcome::Failed(Named::new(name, error)),
     }
 }

@@ -31,10 +31,7 @@ impl DataLock {
     /// Takes the lock. The directory need not exist yet.
     pub fn take(data: &Path) -> Result<Self, ClusterFileError> {
         let path = data.join(FILE);
-        let failed = |cause| ClusterFileError::Io {
-            path: path.clone(),
-            cause,
-        };
+        let failed = |cause| ClusterFileError::Io { path: path.clone(), cause };
         let mut file = lock(open(&path).map_err(failed)?, data)?;
         sign(&mut file).map_err(failed)?;
         Ok(Self { _file: file })
@@ -54,10 +51,9 @@ fn open(path: &Path) -> io::Result<File> {
 fn lock(mut file: File, data: &Path) -> Result<File, ClusterFileError> {
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(ClusterFileError::InUse {
-            data: data.to_owned(),
-            process_id: signature(&mut file),
-        }),
+        Err(TryLockError::WouldBlock) => {
+            Err(ClusterFileError::InUse { data: data.to_owned(), process_id: signature(&mut file) })
+        }
         Err(TryLockError::Error(cause)) => {
             let path = data.join(FILE);
             Err(ClusterFileError::Io { path, cause })
@@ -74,11 +70,7 @@ fn sign(file: &mut File) -> io::Result<()> {
 fn signature(file: &mut File) -> String {
     let mut text = String::new();
     let read = file.read_to_string(&mut text);
-    if read.is_ok() && text.parse::<u32>().is_ok() {
-        text
-    } else {
-        "unknown".to_owned()
-    }
+    if read.is_ok() && text.parse::<u32>().is_ok() { text } else { "unknown".to_owned() }
 }
 
 #[cfg(test)]

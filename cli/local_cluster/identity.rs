@@ -34,11 +34,7 @@ fn cluster_id<'de, D: Deserializer<'de>>(input: D) -> Result<ClusterId, D::Error
 pub enum ClusterFileError {
     #[error("{} holds a cluster of {found} nodes, not {wanted}; the number is fixed at creation: use --nodes {found}, \
              or another --data", .path.display())]
-    OtherSize {
-        path: PathBuf,
-        found: u8,
-        wanted: u8,
-    },
+    OtherSize { path: PathBuf, found: u8, wanted: u8 },
     #[error("{} is in use by a running `cartwheel dev`, process {process_id}", .data.display())]
     InUse { data: PathBuf, process_id: String },
     #[error("{node} is running without `cartwheel dev`, on {}", .data.display())]
@@ -52,10 +48,7 @@ pub enum ClusterFileError {
     #[error("node {node} would be the last possible one, or needs ports over 65535")]
     NoRoom { node: u8 },
     #[error("{} is damaged: {cause}", .path.display())]
-    Damaged {
-        path: PathBuf,
-        cause: toml::de::Error,
-    },
+    Damaged { path: PathBuf, cause: toml::de::Error },
     #[error("can't use {}: {cause}", .path.display())]
     Io { path: PathBuf, cause: io::Error },
 }
@@ -63,9 +56,7 @@ pub enum ClusterFileError {
 impl ClusterFileError {
     pub fn advice(&self) -> Option<&'static str> {
         match self {
-            Self::InUse { .. } | Self::NodeRuns { .. } => {
-                Some("Stop it, or choose another directory with --data.")
-            }
+            Self::InUse { .. } | Self::NodeRuns { .. } => Some("Stop it, or choose another directory with --data."),
             _ => None,
         }
     }
@@ -80,15 +71,7 @@ impl Identity {
             None => new.store(data, &path)?,
         };
         let found = identity.nodes;
-        if found == wanted {
-            Ok(identity)
-        } else {
-            Err(ClusterFileError::OtherSize {
-                path,
-                found,
-                wanted,
-            })
-        }
+        if found == wanted { Ok(identity) } else { Err(ClusterFileError::OtherSize { path, found, wanted }) }
     }
 
     /// Reads the identity of a data directory, if it has one.
@@ -107,30 +90,17 @@ impl Identity {
     fn store(self, data: &Path, path: &Path) -> Result<Self, ClusterFileError> {
         let stored = std::fs::create_dir_all(data);
         let stored = stored.and_then(|()| files::replace(path, &self.to_toml()));
-        stored.map_err(|cause| ClusterFileError::Io {
-            path: path.to_owned(),
-            cause,
-        })?;
+        stored.map_err(|cause| ClusterFileError::Io { path: path.to_owned(), cause })?;
         Ok(self)
     }
 
     /// A new identity, not stored yet.
     pub fn random(nodes: u8, port: u16) -> Self {
-        Self {
-            id: ClusterId(rand::random()),
-            secret: format!("{:032x}", rand::random::<u128>()),
-            nodes,
-            port,
-        }
+        Self { id: ClusterId(rand::random()), secret: format!("{:032x}", rand::random::<u128>()), nodes, port }
     }
 
     fn to_toml(&self) -> String {
-        let Self {
-            id,
-            secret,
-            nodes,
-            port,
-        } = self;
+        let Self { id, secret, nodes, port } = self;
         format!(
             "# Created by `cartwheel dev`. The data next to this file can't be read without it.\n\
              id = \"{id}\"\nsecret = \"{secret}\"\nnodes = {nodes}\nport = {port}\n"
@@ -153,10 +123,7 @@ mod tests {
         let kept = Identity::of(&place, Identity::random(3, 7500)).unwrap();
         assert!(made == kept);
         assert_eq!(kept.port, 7400);
-        let mode = std::fs::metadata(place.join(FILE))
-            .unwrap()
-            .permissions()
-            .mode();
+        let mode = std::fs::metadata(place.join(FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
     }
 
@@ -166,10 +133,7 @@ mod tests {
         Identity::of(data.path(), Identity::random(3, 7400)).unwrap();
         let refusal = Identity::of(data.path(), Identity::random(5, 7400));
         let refusal = refusal.err().unwrap().to_string();
-        assert!(
-            refusal.contains("holds a cluster of 3 nodes, not 5"),
-            "{refusal}"
-        );
+        assert!(refusal.contains("holds a cluster of 3 nodes, not 5"), "{refusal}");
     }
 
     #[test]

@@ -27,9 +27,7 @@ pub async fn wait_for_orphans(plan: &Plan) -> Result<(), ClusterFileError> {
             return Err(ClusterFileError::NodeRuns { node, data });
         }
         if !is_reported {
-            output::note(&format!(
-                "{node} of an earlier start is still running: waiting up to {WAIT:?} for it to end"
-            ));
+            output::note(&format!("{node} of an earlier start is still running: waiting up to {WAIT:?} for it to end"));
             is_reported = true;
         }
         sleep(POLL).await;

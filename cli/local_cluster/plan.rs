@@ -73,9 +73,7 @@ impl Plan {
 
     /// The plan of a cluster that another process runs.
     pub fn running(data: &Path) -> Result<Self, ClusterFileError> {
-        let not_running = || ClusterFileError::NotRunning {
-            data: data.to_owned(),
-        };
+        let not_running = || ClusterFileError::NotRunning { data: data.to_owned() };
         let identity = Identity::kept(data)?.ok_or_else(not_running)?;
         if !matches!(DataLock::look(data), Err(ClusterFileError::InUse { .. })) {
             return Err(not_running());
@@ -118,9 +116,7 @@ impl Plan {
             let id = from.id;
             self.founding.iter().filter(move |to| to.id != id)
         };
-        self.founding
-            .iter()
-            .flat_map(move |from| others(from).map(move |to| (from, to)))
+        self.founding.iter().flat_map(move |from| others(from).map(move |to| (from, to)))
     }
 
     /// The file that lists the ids of the running nodes.
@@ -150,11 +146,7 @@ impl Plan {
         let Identity { id, secret, .. } = &self.identity;
         // JSON escapes the same characters as TOML, and in the same way.
         let data = serde_json::Value::from(node.data_dir().to_string_lossy().as_ref());
-        let members: String = self
-            .founding
-            .iter()
-            .map(|other| self.member(node, other))
-            .collect();
+        let members: String = self.founding.iter().map(|other| self.member(node, other)).collect();
         let nodes = u8::try_from(self.nodes.len()).unwrap_or(NODES_MAX);
         let budget = MemoryBudget::default().for_each_of(nodes);
         format!(
@@ -201,9 +193,7 @@ fn first_port(data: &Path, running: u8) -> Option<u16> {
     let config = data.join(name(running)).join("config.toml");
     let config = Config::from_toml(&std::fs::read_to_string(config).ok()?).ok()?;
     let (_, port) = config.client_address().rsplit_once(':')?;
-    port.parse::<u16>()
-        .ok()?
-        .checked_sub(PORT_STEP * u16::from(running - 1))
+    port.parse::<u16>().ok()?.checked_sub(PORT_STEP * u16::from(running - 1))
 }
 
 impl PlannedNode {
@@ -244,12 +234,7 @@ mod tests {
     fn every_node_of_a_plan_has_a_valid_configuration() {
         let data = tempfile::tempdir().unwrap();
         let odd = data.path().join("with \"quotes\" and \\");
-        let plan = Plan::new(
-            &odd,
-            7400,
-            Identity::random(3, 7400),
-            &BTreeSet::from([2, 3, 4]),
-        );
+        let plan = Plan::new(&odd, 7400, Identity::random(3, 7400), &BTreeSet::from([2, 3, 4]));
         let configs = plan.nodes.iter().map(|node| {
             let text = plan.config_of(node);
             Config::from_toml(&text).unwrap_or_else(|error| panic!("{error}\n{text}"))
@@ -257,15 +242,8 @@ mod tests {
         let configs: Vec<Config> = configs.collect();
         assert_eq!(configs[2].client_address(), "127.0.0.1:7430");
         assert_eq!(configs[2].bridge_address(), "127.0.0.1:7431");
-        assert_eq!(
-            Path::new(&configs[0].node.data_dir),
-            odd.join("node-2/data")
-        );
-        assert!(
-            configs
-                .iter()
-                .all(|config| config.cluster == configs[0].cluster)
-        );
+        assert_eq!(Path::new(&configs[0].node.data_dir), odd.join("node-2/data"));
+        assert!(configs.iter().all(|config| config.cluster == configs[0].cluster));
     }
 
     #[test]

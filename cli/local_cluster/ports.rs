@@ -17,9 +17,7 @@ pub struct PortError {
 impl PortError {
     pub fn advice(&self) -> &'static str {
         match self.cause.kind() {
-            io::ErrorKind::AddrInUse => {
-                "Another process uses this port: stop it, or choose other ports with --port."
-            }
+            io::ErrorKind::AddrInUse => "Another process uses this port: stop it, or choose other ports with --port.",
             _ => "Choose other ports with --port.",
         }
     }
@@ -27,10 +25,7 @@ impl PortError {
 
 /// Briefly binds all ports of a plan at the same time, so that a port used twice fails too.
 pub fn probe(plan: &Plan) -> Result<(), PortError> {
-    let addresses = plan
-        .nodes
-        .iter()
-        .flat_map(|node| [&node.client, &node.bridge, &node.http]);
+    let addresses = plan.nodes.iter().flat_map(|node| [&node.client, &node.bridge, &node.http]);
     let taken = addresses.map(|address| {
         TcpListener::bind(address).map_err(|cause| {
             let address = address.clone();

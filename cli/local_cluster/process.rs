@@ -36,12 +36,7 @@ pub enum ProcessError {
     #[error("can't start {node}: {cause}")]
     Start { node: String, cause: io::Error },
     #[error("{node} ended ({status}); last lines of {}:\n{tail}", .log.display())]
-    Ended {
-        node: String,
-        status: ExitStatus,
-        log: PathBuf,
-        tail: String,
-    },
+    Ended { node: String, status: ExitStatus, log: PathBuf, tail: String },
 }
 
 impl ProcessError {
@@ -60,16 +55,9 @@ pub fn is_own(variable: &str) -> bool {
 
 impl NodeProcess {
     /// Starts a node with this configuration file; `settings` override the file.
-    pub fn start(
-        node: &PlannedNode,
-        config: &str,
-        settings: &[Setting],
-    ) -> Result<Self, ProcessError> {
+    pub fn start(node: &PlannedNode, config: &str, settings: &[Setting]) -> Result<Self, ProcessError> {
         let started = Self::spawn(node, config, settings);
-        started.map_err(|cause| ProcessError::Start {
-            node: node.name(),
-            cause,
-        })
+        started.map_err(|cause| ProcessError::Start { node: node.name(), cause })
     }
 
     fn spawn(node: &PlannedNode, config: &str, settings: &[Setting]) -> io::Result<Self> {
@@ -92,10 +80,7 @@ impl NodeProcess {
                 command.env_remove(name);
             }
         }
-        command
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone()?)
-            .stderr(log);
+        command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
         // Each node has its own process group, so Ctrl-C reaches only the parent, which stops the nodes cleanly.
         let mut child = command.process_group(0).spawn()?;
         Ok(Self {

@@ -58,10 +58,7 @@ impl Relays {
     /// Starts a relay for each pair of nodes. `file` lists the nodes and links to cut.
     pub async fn start(plan: &Plan, file: PathBuf) -> io::Result<Self> {
         let (sender, cuts) = watch::channel(Cuts::default());
-        let mut relays = Self {
-            addresses: RelayAddresses::new(),
-            _tasks: JoinSet::new(),
-        };
+        let mut relays = Self { addresses: RelayAddresses::new(), _tasks: JoinSet::new() };
         relays._tasks.spawn(follow(file, sender));
         for (from, to) in plan.pairs() {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -152,10 +149,7 @@ async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut route: Route)
 impl Route {
     fn reversed(&self) -> Self {
         let (from, to) = self.ends;
-        Self {
-            ends: (to, from),
-            cuts: self.cuts.clone(),
-        }
+        Self { ends: (to, from), cuts: self.cuts.clone() }
     }
 
     async fn until_open(&mut self) {
@@ -170,10 +164,7 @@ mod tests {
     use super::*;
 
     fn cuts(off: &[u8], one_way: &[(u8, u8)]) -> Option<Cuts> {
-        Some(Cuts {
-            off: off.iter().copied().collect(),
-            one_way: one_way.iter().copied().collect(),
-        })
+        Some(Cuts { off: off.iter().copied().collect(), one_way: one_way.iter().copied().collect() })
     }
 
     #[test]

@@ -26,22 +26,14 @@ impl Roster {
         let path = || self.path.clone();
         match std::fs::read_to_string(&self.path) {
             Ok(text) => parse(&text).ok_or_else(|| ClusterFileError::Roster { path: path(), text }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Ok((1..=self.founding).collect())
-            }
-            Err(cause) => Err(ClusterFileError::Io {
-                path: path(),
-                cause,
-            }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((1..=self.founding).collect()),
+            Err(cause) => Err(ClusterFileError::Io { path: path(), cause }),
         }
     }
 
     pub fn write(&self, nodes: &BTreeSet<u8>) -> Result<(), ClusterFileError> {
         let written = files::replace(&self.path, &as_text(nodes));
-        written.map_err(|cause| ClusterFileError::Io {
-            path: self.path.clone(),
-            cause,
-        })
+        written.map_err(|cause| ClusterFileError::Io { path: self.path.clone(), cause })
     }
 }
 
@@ -53,8 +45,7 @@ pub fn as_text(nodes: &BTreeSet<u8>) -> String {
 
 fn parse(text: &str) -> Option<BTreeSet<u8>> {
     let ids = text.trim().split(',').map(|id| id.trim().parse().ok());
-    ids.collect::<Option<BTreeSet<u8>>>()
-        .filter(|ids| !ids.contains(&0))
+    ids.collect::<Option<BTreeSet<u8>>>().filter(|ids| !ids.contains(&0))
 }
 
 #[cfg(test)]

@@ -15,9 +15,7 @@ pub fn load(
 ) -> Result<(Config, MemoryParts, Option<FirstContact>), Failure> {
     let contact = FirstContact::complete(&mut sources, asking)?;
     let (config, memory) = validate(&sources, extensions)?;
-    contact
-        .iter()
-        .try_for_each(|contact| contact.check(&config))?;
+    contact.iter().try_for_each(|contact| contact.check(&config))?;
     Ok((config, memory, contact))
 }
 

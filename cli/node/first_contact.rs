@@ -53,25 +53,14 @@ impl FirstContact {
         let Some(seed) = sources.text_of("node", "seed") else {
             return Ok(None);
         };
-        let [ca, certificate, key] = ["ca", "certificate", "key"]
-            .map(|name| sources.text_of("tls", name).unwrap_or_default());
-        let files = TlsFiles::load(
-            &TlsSection {
-                ca,
-                certificate,
-                key,
-            },
-            None,
-        )?;
+        let [ca, certificate, key] =
+            ["ca", "certificate", "key"].map(|name| sources.text_of("tls", name).unwrap_or_default());
+        let files = TlsFiles::load(&TlsSection { ca, certificate, key }, None)?;
         let tls = files.map(|files| Tls::from(files.tls.client_config()));
         let founding = connection::block_on(ask(&seed, tls.as_ref(), asking))?;
         sources.text(Path::new(&seed), &as_toml(&founding))?;
         sources.lower_last();
-        Ok(Some(Self {
-            seed,
-            founding,
-            path,
-        }))
+        Ok(Some(Self { seed, founding, path }))
     }
 
     /// Whether a running node would start again with this configuration. A node without a saved reply asks its seed.
@@ -80,10 +69,7 @@ impl FirstContact {
             return sources.text_of("node", "seed").is_some();
         }
         let are_readable = |Config { tls, .. }: Config| {
-            !tls.is_on()
-                || [tls.ca, tls.certificate, tls.key]
-                    .iter()
-                    .all(|path| std::fs::File::open(path).is_ok())
+            !tls.is_on() || [tls.ca, tls.certificate, tls.key].iter().all(|path| std::fs::File::open(path).is_ok())
         };
         Self::complete(&mut sources, Asking::Once).is_ok() && sources.load().is_ok_and(are_readable)
     }
@@ -99,11 +85,7 @@ impl FirstContact {
     pub fn forget(data_dir: &Path) -> Result<(), Failure> {
         let (action, path) = ("remove", data_dir.join(FILE));
         match std::fs::remove_file(&path) {
-            Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => Err(Failure::File {
-                action,
-                path,
-                cause,
-            }),
+            Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => Err(Failure::File { action, path, cause }),
             _ => Ok(()),
         }
     }
@@ -113,17 +95,11 @@ impl FirstContact {
         let founding = &self.founding;
         let settings = [
             ("cluster.id", cluster.id.to_string() == founding.cluster),
-            (
-                "cluster.secret",
-                cluster.secret.digest(cluster.id) == founding.secret,
-            ),
+            ("cluster.secret", cluster.secret.digest(cluster.id) == founding.secret),
             ("ring.partitions", ring.partitions == founding.partitions),
         ];
         match settings.into_iter().find(|(_, is_same)| !is_same) {
-            Some((key, _)) => Err(ServeError::SeedDiffers {
-                seed: self.seed.clone(),
-                key,
-            }),
+            Some((key, _)) => Err(ServeError::SeedDiffers { seed: self.seed.clone(), key }),
             None => Ok(()),
         }
     }
@@ -131,11 +107,7 @@ impl FirstContact {
     /// Saves the settings. The store must exist already, since a store is created only in an empty directory.
     pub fn save(self) -> Result<(), Failure> {
         let (action, path) = ("write", self.path);
-        files::replace(&path, &as_toml(&self.founding)).map_err(|cause| Failure::File {
-            action,
-            path,
-            cause,
-        })
+        files::replace(&path, &as_toml(&self.founding)).map_err(|cause| Failure::File { action, path, cause })
     }
 }
 
@@ -143,11 +115,7 @@ fn saved_path(sources: &Sources) -> PathBuf {
     Path::new(&sources.text_of("node", "data_dir").unwrap_or_default()).join(FILE)
 }
 
-async fn ask(
-    seeds: &str,
-    tls: Option<&Tls>,
-    asking: Asking,
-) -> Result<FoundingDescription, Failure> {
+async fn ask(seeds: &str, tls: Option<&Tls>, asking: Asking) -> Result<FoundingDescription, Failure> {
     let mut asked = ask_once(seeds, tls).await;
     if asking == Asking::Patiently && is_unanswered(&asked) {
         // The first process of a container ignores signals that it has no handler for.
@@ -175,20 +143,12 @@ async fn ask(
 
 async fn ask_once(seeds: &str, tls: Option<&Tls>) -> Result<FoundingDescription, Error> {
     let builder = Client::builder().endpoints(listed(seeds));
-    let client = tls
-        .cloned()
-        .into_iter()
-        .fold(builder, ClientBuilder::tls)
-        .build()
-        .await?;
+    let client = tls.cloned().into_iter().fold(builder, ClientBuilder::tls).build().await?;
     client.ask(&Founding {}).await
 }
 
 fn is_unanswered(asked: &Result<FoundingDescription, Error>) -> bool {
-    matches!(
-        asked,
-        Err(Error::Unreachable { .. } | Error::TimedOut { .. })
-    )
+    matches!(asked, Err(Error::Unreachable { .. } | Error::TimedOut { .. }))
 }
 
 fn as_toml(founding: &FoundingDescription) -> String {
@@ -202,19 +162,8 @@ fn as_toml(founding: &FoundingDescription) -> String {
 
 /// The setting `members` of the section `[cluster]`.
 pub fn members_as_toml(members: &[MemberDescription]) -> String {
-    let line = |MemberDescription {
-                    node,
-                    client,
-                    bridge,
-                    ..
-                }: &_| {
-        format!(
-            "  {{ id = {}, client = {client:?}, bridge = {bridge:?} }},\n",
-            node.0
-        )
+    let line = |MemberDescription { node, client, bridge, .. }: &_| {
+        format!("  {{ id = {}, client = {client:?}, bridge = {bridge:?} }},\n", node.0)
     };
-    format!(
-        "members = [\n{}]\n",
-        members.iter().map(line).collect::<String>()
-    )
+    format!("members = [\n{}]\n", members.iter().map(line).collect::<String>())
 }

@@ -20,27 +20,17 @@ pub struct Host {
 impl Host {
     /// Takes the file system of the data directory as an argument, since the file system never changes.
     pub fn new(file_system: String) -> Self {
-        Self {
-            file_system,
-            has_bad_configuration: AtomicBool::new(false),
-        }
+        Self { file_system, has_bad_configuration: AtomicBool::new(false) }
     }
 
     /// Checks until the process ends whether the configuration still loads, on a thread of its own: a read may block.
-    pub fn watch(
-        self: &Arc<Self>,
-        would_load: impl Fn() -> bool + Send + 'static,
-    ) -> std::io::Result<()> {
+    pub fn watch(self: &Arc<Self>, would_load: impl Fn() -> bool + Send + 'static) -> std::io::Result<()> {
         let host = Arc::clone(self);
         let watch = move || loop {
             std::thread::sleep(POLL);
-            host.has_bad_configuration
-                .store(!would_load(), Ordering::Relaxed);
+            host.has_bad_configuration.store(!would_load(), Ordering::Relaxed);
         };
-        std::thread::Builder::new()
-            .name("configuration".to_owned())
-            .spawn(watch)
-            .map(drop)
+        std::thread::Builder::new().name("configuration".to_owned()).spawn(watch).map(drop)
     }
 }
 

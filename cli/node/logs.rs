@@ -18,10 +18,7 @@ pub enum LogFormat {
 pub fn start_logs(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
     // No filter turns the audit log off.
-    let filter = "audit=info"
-        .parse()
-        .into_iter()
-        .fold(filter, EnvFilter::add_directive);
+    let filter = "audit=info".parse().into_iter().fold(filter, EnvFilter::add_directive);
     let builder = tracing_subscriber::fmt().with_env_filter(filter);
     let builder = builder.with_writer(io::stderr).with_ansi(false);
     match format {

@@ -19,9 +19,7 @@ pub fn present_memory() -> Result<u64, ServeError> {
 
 /// The total in `/proc/meminfo`.
 fn total(info: &str) -> Option<u64> {
-    let line = info
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let line = info.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kib = line.trim().strip_suffix(" kB")?;
     Some(kib.parse::<u64>().ok()? * 1024)
 }

@@ -16,11 +16,7 @@ pub fn divide_open_files(needs: &FileNeeds) -> Result<FileBudget, ServeError> {
     let (before, hard) = getrlimit(Resource::RLIMIT_NOFILE).map_err(io::Error::from)?;
     let limit = raised(before, hard);
     let budget = needs.divide(limit)?;
-    let FileBudget {
-        connections,
-        store,
-        node,
-    } = budget;
+    let FileBudget { connections, store, node } = budget;
     tracing::info!(
         limit,
         before,

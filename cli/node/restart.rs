@@ -15,16 +15,9 @@ pub fn restart() -> io::Error {
     let words = env::args_os().skip(1);
     let words = words.filter(|word| ONCE.iter().all(|flag| word != flag));
     // The file of the program may have been replaced since the start.
-    let program = if cfg!(target_os = "linux") {
-        Ok("/proc/self/exe".into())
-    } else {
-        env::current_exe()
-    };
+    let program = if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { env::current_exe() };
     match program {
-        Ok(program) => Command::new(program)
-            .arg0(env::args_os().next().unwrap_or_default())
-            .args(words)
-            .exec(),
+        Ok(program) => Command::new(program).arg0(env::args_os().next().unwrap_or_default()).args(words).exec(),
         Err(error) => error,
     }
 }

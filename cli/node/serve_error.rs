@@ -31,10 +31,7 @@ pub enum ServeError {
     Http(#[from] cartwheel_http::ListenError),
     /// The seed did not return the settings of its cluster.
     #[error("can't get the settings of the cluster from the seed {seed}: {cause}")]
-    Seed {
-        seed: String,
-        cause: Box<cartwheel_client::Error>,
-    },
+    Seed { seed: String, cause: Box<cartwheel_client::Error> },
     #[error("{key} differs from the setting on the seed {seed}")]
     SeedDiffers { seed: String, key: &'static str },
     /// The operating system refused a resource.
@@ -81,17 +78,13 @@ impl ServeError {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an \
                  empty directory: the node rebuilds from them before it serves reads."
             }
-            Self::Http(_) => {
-                "Stop the process that uses this port, or set listen.http to another address, or to off."
-            }
+            Self::Http(_) => "Stop the process that uses this port, or set listen.http to another address, or to off.",
             Self::Seed { .. } => "Give the client address of a running node: node.seed, or --seed.",
             Self::SeedDiffers { .. } => "Copy the setting from a node of that cluster.",
             _ if self.lacks_files() => {
                 "Raise the hard limit of open files: `ulimit -Hn`, or LimitNOFILE in a systemd unit."
             }
-            Self::Start(StartError::Listen { error, .. })
-                if error.kind() == io::ErrorKind::AddrInUse =>
-            {
+            Self::Start(StartError::Listen { error, .. }) if error.kind() == io::ErrorKind::AddrInUse => {
                 "Another process uses this port: stop it, or choose another address in cluster.members."
             }
             _ => return None,

@@ -54,11 +54,8 @@ impl NodeStore {
                     return Err(ServeError::StoreOnDisk { path });
                 }
                 let store = Arc::new(MemoryStore::new(MemoryMode::Immediate));
-                let identity = store.open(Identity {
-                    store: new_id,
-                    node: config.node.id,
-                    cluster: config.cluster.id,
-                })?;
+                let identity =
+                    store.open(Identity { store: new_id, node: config.node.id, cluster: config.cluster.id })?;
                 let id = identity.store;
                 Ok(Self::Memory { store, id })
             }
@@ -127,9 +124,7 @@ fn open_once_free(options: &OpenOptions) -> Result<RocksStore, OpenError> {
             Err(OpenError::AlreadyOpen { path }) if began.elapsed() < LOCK_WAIT => {
                 if !is_reported {
                     let path = path.display();
-                    tracing::warn!(
-                        "{path} is open in another process: waiting up to {LOCK_WAIT:?} for it to end"
-                    );
+                    tracing::warn!("{path} is open in another process: waiting up to {LOCK_WAIT:?} for it to end");
                     is_reported = true;
                 }
                 thread::sleep(LOCK_POLL);

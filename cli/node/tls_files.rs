@@ -13,11 +13,7 @@ const POLL: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 pub enum TlsFilesError {
     #[error("can't read {key} = {path:?}: {cause}")]
-    Unreadable {
-        key: &'static str,
-        path: String,
-        cause: std::io::Error,
-    },
+    Unreadable { key: &'static str, path: String, cause: std::io::Error },
     #[error(transparent)]
     Invalid(#[from] TlsError),
 }
@@ -37,11 +33,7 @@ impl TlsFiles {
         let loaded = read(paths)?;
         let tls = Arc::new(Tls::new(&loaded)?);
         node.into_iter().try_for_each(|node| tls.check_node(node))?;
-        Ok(Some(Self {
-            paths: paths.clone(),
-            loaded,
-            tls,
-        }))
+        Ok(Some(Self { paths: paths.clone(), loaded, tls }))
     }
 
     /// Reloads the files until the process ends, on a thread of its own: a read may block.
@@ -58,10 +50,7 @@ impl TlsFiles {
                 logged = error;
             }
         };
-        std::thread::Builder::new()
-            .name("tls-files".to_owned())
-            .spawn(watch)
-            .map(drop)
+        std::thread::Builder::new().name("tls-files".to_owned()).spawn(watch).map(drop)
     }
 
     fn reload(&mut self) -> Result<(), TlsFilesError> {
@@ -77,11 +66,7 @@ impl TlsFiles {
 
 fn read(paths: &TlsSection) -> Result<TlsPem, TlsFilesError> {
     let read = |key, path: &String| {
-        std::fs::read(path).map_err(|cause| TlsFilesError::Unreadable {
-            key,
-            path: path.clone(),
-            cause,
-        })
+        std::fs::read(path).map_err(|cause| TlsFilesError::Unreadable { key, path: path.clone(), cause })
     };
     Ok(TlsPem {
         ca: read("tls.ca", &paths.ca)?,

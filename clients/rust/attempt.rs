@@ -98,11 +98,7 @@ fn count(places: &mut Vec<Place>, attempt: &Attempt) {
 
 impl Place {
     fn of(attempt: &Attempt) -> Self {
-        Self {
-            endpoint: attempt.endpoint.clone(),
-            attempts: 1,
-            duration: attempt.duration,
-        }
+        Self { endpoint: attempt.endpoint.clone(), attempts: 1, duration: attempt.duration }
     }
 }
 
@@ -134,12 +130,7 @@ mod tests {
     use super::*;
 
     fn attempt(endpoint: &str, cause: AttemptError, millis: u64) -> Attempt {
-        Attempt {
-            endpoint: endpoint.into(),
-            cause,
-            duration: Duration::from_millis(millis),
-            in_doubt: false,
-        }
+        Attempt { endpoint: endpoint.into(), cause, duration: Duration::from_millis(millis), in_doubt: false }
     }
 
     #[test]

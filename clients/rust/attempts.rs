@@ -55,12 +55,7 @@ pub(crate) struct Attempts {
 }
 
 impl Attempts {
-    pub(crate) fn new(
-        settings: &Arc<Settings>,
-        effect: Effect,
-        repeated: bool,
-        time: TimeLimit,
-    ) -> Self {
+    pub(crate) fn new(settings: &Arc<Settings>, effect: Effect, repeated: bool, time: TimeLimit) -> Self {
         Self {
             settings: settings.clone(),
             effect,
@@ -77,20 +72,12 @@ impl Attempts {
 
     /// Frame flags for the request's next attempt. Only a write that may have been applied is flagged as repeated.
     pub(crate) fn flags(&self) -> Flags {
-        if self.repeated || Attempt::any_in_doubt(&self.failed) {
-            Flags::REPEATED
-        } else {
-            Flags::REQUEST
-        }
+        if self.repeated || Attempt::any_in_doubt(&self.failed) { Flags::REPEATED } else { Flags::REQUEST }
     }
 
     /// Deadline of an attempt that starts now. The last attempt may use all of the request's remaining time.
     pub(crate) fn attempt_deadline(&self) -> Instant {
-        let attempt = if self.pauses.are_spent() {
-            self.time.timeout
-        } else {
-            self.settings.attempt_timeout
-        };
+        let attempt = if self.pauses.are_spent() { self.time.timeout } else { self.settings.attempt_timeout };
         self.deadline().min(Instant::now() + attempt)
     }
 
@@ -104,11 +91,7 @@ impl Attempts {
             let failed = Listed(&self.failed);
             debug!(%endpoint, "a request got its reply after {failed}");
         }
-        Route {
-            failed: self.failed,
-            endpoint,
-            duration,
-        }
+        Route { failed: self.failed, endpoint, duration }
     }
 
     /// Backs off after a failed attempt, or ends the request with an error that lists all attempts.
@@ -118,12 +101,7 @@ impl Attempts {
         duration: Duration,
         Failure { cause, sent }: Failure,
     ) -> Result<(), Error> {
-        let failed = Attempt {
-            endpoint,
-            cause,
-            duration,
-            in_doubt: sent && self.effect == Effect::Write,
-        };
+        let failed = Attempt { endpoint, cause, duration, in_doubt: sent && self.effect == Effect::Write };
         let pause = match &failed.cause {
             AttemptError::Refused(refusal) => self.pauses.after(refusal),
             // Retry at once: the pool waits for a connection, and the next attempt goes to another node.

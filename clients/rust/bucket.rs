@@ -46,10 +46,7 @@ impl Bucket {
     }
 
     fn target(&self) -> Target {
-        Target {
-            shared: Arc::clone(self.client.shared()),
-            bucket: Arc::clone(&self.name),
-        }
+        Target { shared: Arc::clone(self.client.shared()), bucket: Arc::clone(&self.name) }
     }
 
     /// Reads a key.
@@ -64,11 +61,7 @@ impl Bucket {
 
     /// This bucket with values in an encoding of your own.
     pub fn typed<C>(&self, codec: C) -> Typed<C> {
-        Typed {
-            bucket: self.clone(),
-            codec,
-            ttl: None,
-        }
+        Typed { bucket: self.clone(), codec, ttl: None }
     }
 
     /// Reads a key, merges its siblings, changes the value, and replaces what was read: see [`Typed::update`]. The new
@@ -108,10 +101,7 @@ impl Bucket {
     }
 
     /// Deletes values of several keys, independently.
-    pub fn delete_batch<I: Into<DeleteItem>>(
-        &self,
-        items: impl IntoIterator<Item = I>,
-    ) -> DeleteBatch {
+    pub fn delete_batch<I: Into<DeleteItem>>(&self, items: impl IntoIterator<Item = I>) -> DeleteBatch {
         let items = items.into_iter().map(I::into);
         DeleteBatch::new(self.target(), items.collect())
     }
@@ -143,10 +133,7 @@ impl Bucket {
 
     /// Returns the partition and the owners (preference list) of a key.
     pub async fn locate(&self, key: impl AsRef<[u8]>) -> Result<Located, Error> {
-        let message = Locate {
-            bucket: self.name.to_string(),
-            key: Bytes::copy_from_slice(key.as_ref()),
-        };
+        let message = Locate { bucket: self.name.to_string(), key: Bytes::copy_from_slice(key.as_ref()) };
         let shared = self.client.shared();
         let time = shared.time(None);
         shared.exchange().ask(&message, time).await
@@ -154,10 +141,7 @@ impl Bucket {
 
     /// Asks one node why it has not purged the tombstone of a deleted key.
     pub async fn tombstone(&self, key: impl AsRef<[u8]>) -> Result<TombstoneDescription, Error> {
-        let message = Tombstone {
-            bucket: self.name.to_string(),
-            key: Bytes::copy_from_slice(key.as_ref()),
-        };
+        let message = Tombstone { bucket: self.name.to_string(), key: Bytes::copy_from_slice(key.as_ref()) };
         let shared = self.client.shared();
         let time = shared.time(None);
         shared.exchange().ask(&message, time).await

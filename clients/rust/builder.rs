@@ -146,10 +146,7 @@ impl ClientBuilder {
 
     /// Logs in with a password. [`build`](Self::build) refuses to send a password without TLS.
     pub fn login(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
-        self.login = Some(Login {
-            user: user.into(),
-            password: Password(password.into()),
-        });
+        self.login = Some(Login { user: user.into(), password: Password(password.into()) });
         self
     }
 
@@ -189,11 +186,7 @@ impl ClientBuilder {
             connections: self.connections,
             zone: self.zone,
             given: self.endpoints.clone(),
-            resolved: self
-                .endpoints
-                .iter()
-                .map(|endpoint| vec![Arc::clone(endpoint)])
-                .collect(),
+            resolved: self.endpoints.iter().map(|endpoint| vec![Arc::clone(endpoint)]).collect(),
             endpoints: self.endpoints,
             timeout: self.timeout,
             attempt_timeout: self.attempt_timeout.min(TIMEOUT_MAX),

@@ -8,11 +8,11 @@ use cartwheel_wire::bucket::Bucket as BucketPolicy;
 use cartwheel_wire::layout::EpochRecord;
 use cartwheel_wire::message::Message;
 use cartwheel_wire::message::client::{
-    BucketChange, BucketCreate, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
-    Cluster, ClusterDescription, Counters, CountersDescription, Hints, HintsDescription, Jobs,
-    JobsChange, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange,
-    PlannedLayout, Repair, RepairDescription, RepairNow, RequestError, Ring, RingDescription,
-    StagedChange, Status, StatusDescription, UserChange, UserDescription, UserEdit, UserList,
+    BucketChange, BucketCreate, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate, Cluster,
+    ClusterDescription, Counters, CountersDescription, Hints, HintsDescription, Jobs, JobsChange, LayoutCancel,
+    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairDescription,
+    RepairNow, RequestError, Ring, RingDescription, StagedChange, Status, StatusDescription, UserChange,
+    UserDescription, UserEdit, UserList,
 };
 use cartwheel_wire::node::NodeId;
 use cartwheel_wire::version::RequestId;
@@ -36,9 +36,7 @@ impl Client {
 
     /// Opens the connections and waits until the first is established.
     pub(crate) async fn open(settings: Settings, follows_layout: bool) -> Result<Self, Error> {
-        Ok(Self(Arc::new(
-            Shared::open(settings, follows_layout).await?,
-        )))
+        Ok(Self(Arc::new(Shared::open(settings, follows_layout).await?)))
     }
 
     /// Returns a bucket by name.
@@ -49,13 +47,7 @@ impl Client {
     /// Creates a bucket; a majority of the members must be up. The nodes choose the bucket's id. Creating a bucket that
     /// exists with the same policy succeeds.
     pub async fn create_bucket(&self, policy: BucketPolicy) -> Result<BucketPolicy, Error> {
-        Ok(self
-            .ask(&BucketCreate {
-                bucket: policy,
-                request: self.command_id(),
-            })
-            .await?
-            .bucket)
+        Ok(self.ask(&BucketCreate { bucket: policy, request: self.command_id() }).await?.bucket)
     }
 
     /// Lists all buckets.
@@ -65,15 +57,8 @@ impl Client {
     }
 
     /// Changes the policy of a bucket, and returns the new policy. A majority of the members must be up.
-    pub async fn update_bucket(
-        &self,
-        name: &str,
-        update: BucketUpdate,
-    ) -> Result<BucketPolicy, Error> {
-        named(
-            self.change_bucket(name, BucketEdit::Update(update)).await?,
-            name,
-        )
+    pub async fn update_bucket(&self, name: &str, update: BucketUpdate) -> Result<BucketPolicy, Error> {
+        named(self.change_bucket(name, BucketEdit::Update(update)).await?, name)
     }
 
     /// Deletes all keys of a bucket at once, and returns its policy with its new id. A majority of the members must be
@@ -87,21 +72,9 @@ impl Client {
         self.change_bucket(name, BucketEdit::Delete).await.map(drop)
     }
 
-    async fn change_bucket(
-        &self,
-        name: &str,
-        change: BucketEdit,
-    ) -> Result<Vec<BucketPolicy>, Error> {
+    async fn change_bucket(&self, name: &str, change: BucketEdit) -> Result<Vec<BucketPolicy>, Error> {
         let (name, request) = (name.to_owned(), self.command_id());
-        let buckets = self
-            .ask(&BucketChange {
-                name,
-                id: None,
-                change,
-                request,
-            })
-            .await?
-            .into_iter();
+        let buckets = self.ask(&BucketChange { name, id: None, change, request }).await?.into_iter();
         Ok(buckets.map(|description| description.bucket).collect())
     }
 
@@ -142,17 +115,8 @@ impl Client {
 
     /// Pauses, resumes or throttles a kind of job on all nodes. The change survives restarts, and applies to nodes that
     /// join later. A majority of the members must be up.
-    pub async fn change_jobs(
-        &self,
-        kind: JobKind,
-        change: JobChange,
-    ) -> Result<JobsDescription, Error> {
-        self.ask(&JobsChange {
-            kind,
-            change,
-            request: self.command_id(),
-        })
-        .await
+    pub async fn change_jobs(&self, kind: JobKind, change: JobChange) -> Result<JobsDescription, Error> {
+        self.ask(&JobsChange { kind, change, request: self.command_id() }).await
     }
 
     /// Lists all users; none in a cluster without TLS.
@@ -161,17 +125,8 @@ impl Client {
     }
 
     /// Adds, changes or deletes a user, and returns all users. A majority of the members must be up.
-    pub async fn change_user(
-        &self,
-        name: &str,
-        change: UserEdit,
-    ) -> Result<Vec<UserDescription>, Error> {
-        self.ask(&UserChange {
-            name: name.to_owned(),
-            change,
-            request: self.command_id(),
-        })
-        .await
+    pub async fn change_user(&self, name: &str, change: UserEdit) -> Result<Vec<UserDescription>, Error> {
+        self.ask(&UserChange { name: name.to_owned(), change, request: self.command_id() }).await
     }
 
     /// Returns the members and the owners of the partitions, as seen by the node that replies.
@@ -218,10 +173,7 @@ impl Client {
     /// Cancels the running layout change: the old owners keep the data. Cancelling is refused once reads may have
     /// switched to the new owners, and without a majority of the old members.
     pub async fn cancel_layout(&self) -> Result<ClusterDescription, Error> {
-        self.ask(&LayoutCancel {
-            request: self.command_id(),
-        })
-        .await
+        self.ask(&LayoutCancel { request: self.command_id() }).await
     }
 
     /// Commits the next layout, which starts a rebalance. The commit is refused if a node that gains partitions is
@@ -267,9 +219,7 @@ impl Client {
 fn named(buckets: Vec<BucketPolicy>, name: &str) -> Result<BucketPolicy, Error> {
     let found = buckets.into_iter().find(|bucket| bucket.name == name);
     found.ok_or_else(|| Error::Refused {
-        refusal: RequestError::UnknownBucket {
-            name: name.to_owned(),
-        },
+        refusal: RequestError::UnknownBucket { name: name.to_owned() },
         attempts: Vec::new(),
     })
 }

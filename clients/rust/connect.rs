@@ -40,23 +40,15 @@ pub struct TcpConnect;
 impl Connect for TcpConnect {
     /// A name with several addresses of one family stands for `name:port (address:port)` with each of them.
     fn resolve(&self, endpoint: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
-        let name = endpoint
-            .parse::<SocketAddr>()
-            .is_err()
-            .then(|| endpoint.to_owned())?;
-        Some(Box::pin(async move {
-            Ok(by_address(&name, lookup_host(&name).await?.collect()))
-        }))
+        let name = endpoint.parse::<SocketAddr>().is_err().then(|| endpoint.to_owned())?;
+        Some(Box::pin(async move { Ok(by_address(&name, lookup_host(&name).await?.collect())) }))
     }
 
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>> {
         let endpoint = endpoint.to_owned();
         Box::pin(async move {
             let (read, write) = tcp(endpoint).await?.into_split();
-            Ok(Streams {
-                read: Box::new(read),
-                write: Box::new(write),
-            })
+            Ok(Streams { read: Box::new(read), write: Box::new(write) })
         })
     }
 }
@@ -67,18 +59,12 @@ fn by_address(name: &str, addresses: BTreeSet<SocketAddr>) -> Vec<String> {
     if v4.len().max(v6.len()) < 2 {
         return vec![name.to_owned()];
     }
-    v4.iter()
-        .chain(&v6)
-        .map(|address| format!("{name} ({address})"))
-        .collect()
+    v4.iter().chain(&v6).map(|address| format!("{name} ({address})")).collect()
 }
 
 /// The name of an endpoint with its port, and where to connect to.
 pub(crate) fn name_and_address(endpoint: &str) -> (&str, &str) {
-    endpoint
-        .strip_suffix(')')
-        .and_then(|rest| rest.split_once(" ("))
-        .unwrap_or((endpoint, endpoint))
+    endpoint.strip_suffix(')').and_then(|rest| rest.split_once(" (")).unwrap_or((endpoint, endpoint))
 }
 
 pub(crate) async fn tcp(endpoint: String) -> io::Result<TcpStream> {
@@ -119,9 +105,7 @@ mod tests {
 
     #[test]
     fn each_address_of_a_name_is_an_endpoint_unless_they_are_of_one_machine() {
-        let endpoints = |addresses: [&str; 2]| {
-            by_address("db:7400", addresses.map(|own| own.parse().unwrap()).into())
-        };
+        let endpoints = |addresses: [&str; 2]| by_address("db:7400", addresses.map(|own| own.parse().unwrap()).into());
         assert_eq!(endpoints(["127.0.0.1:7400", "[::1]:7400"]), ["db:7400"]);
         let two = endpoints(["10.0.0.2:7400", "10.0.0.1:7400"]);
         assert_eq!(two, ["db:7400 (10.0.0.1:7400)", "db:7400 (10.0.0.2:7400)"]);

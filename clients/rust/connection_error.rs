@@ -69,30 +69,19 @@ pub enum ConnectionError {
 impl ConnectionError {
     /// The TLS error that an IO error wraps, or else the IO error as `otherwise` wraps it.
     pub(crate) fn of(source: io::Error, otherwise: fn(io::Error) -> Self) -> Self {
-        match source
-            .get_ref()
-            .and_then(|inner| inner.downcast_ref::<rustls::Error>())
-        {
-            Some(cause) => Self::Tls {
-                cause: cause.clone(),
-            },
+        match source.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+            Some(cause) => Self::Tls { cause: cause.clone() },
             None => otherwise(source),
         }
     }
     /// Whether the node is stopping, and has started no request that it has not answered.
     pub(crate) fn is_drained(&self) -> bool {
-        matches!(
-            self,
-            Self::Refused {
-                refusal: RequestError::NotServing { .. }
-            }
-        )
+        matches!(self, Self::Refused { refusal: RequestError::NotServing { .. } })
     }
 
     /// Whether the node has reached its connection limit.
     pub(crate) fn is_node_full(&self) -> bool {
-        let full =
-            |refusal: &RequestError| matches!(refusal, RequestError::TooManyConnections { .. });
+        let full = |refusal: &RequestError| matches!(refusal, RequestError::TooManyConnections { .. });
         matches!(self, Self::Refused { refusal, .. } if full(refusal))
     }
 }

@@ -53,12 +53,7 @@ impl Counter {
     /// Merges the encoded increments of a lost node, as `cartwheel salvage` does.
     #[doc(hidden)]
     pub fn merge(&self, increments: Bytes) -> Put {
-        Put::of_update(
-            self.target.clone(),
-            self.key.clone(),
-            increments,
-            Update::MergeIncrements,
-        )
+        Put::of_update(self.target.clone(), self.key.clone(), increments, Update::MergeIncrements)
     }
 
     /// Reads the total; zero if the key does not exist.
@@ -66,16 +61,12 @@ impl Counter {
     /// Concurrent increments can take a total beyond 64 bits. The error is then [`Error::Codec`], and a
     /// [`get`](crate::Bucket::get) of the key returns the exact total as decimal text.
     pub async fn get(&self) -> Result<i64, Error> {
-        let object = Get::new(self.target.clone(), self.key.clone())
-            .send()
-            .await?;
+        let object = Get::new(self.target.clone(), self.key.clone()).send().await?;
         let Some(text) = object.value()? else {
             return Ok(0);
         };
         let total = String::from_utf8_lossy(text).parse::<i64>();
-        total.map_err(|cause| Error::Codec {
-            cause: Arc::new(cause),
-        })
+        total.map_err(|cause| Error::Codec { cause: Arc::new(cause) })
     }
 }
 
@@ -100,9 +91,6 @@ impl Increment {
 
     /// Sends the increment, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
-        self.put
-            .with_options(self.options, self.timeout)
-            .send()
-            .await
+        self.put.with_options(self.options, self.timeout).send().await
     }
 }

@@ -32,11 +32,9 @@ impl Directory {
         zone: Option<&str>,
     ) -> Self {
         let members = ring.members.iter();
-        let endpoint_of =
-            |client: &str| endpoints.iter().position(|endpoint| **endpoint == *client);
-        let endpoints: BTreeMap<NodeId, usize> = members
-            .filter_map(|member| Some((member.node, endpoint_of(&member.client)?)))
-            .collect();
+        let endpoint_of = |client: &str| endpoints.iter().position(|endpoint| **endpoint == *client);
+        let endpoints: BTreeMap<NodeId, usize> =
+            members.filter_map(|member| Some((member.node, endpoint_of(&member.client)?))).collect();
         let near = ring.members.iter();
         let near = near.filter(|member| zone == Some(&member.zone));
         let near = near.filter_map(|member| endpoints.get(&member.node).copied());
@@ -49,12 +47,8 @@ impl Directory {
             outdated: Notify::new(),
             near: near.collect(),
             partition_bits: u8::try_from(ring.partitions.trailing_zeros()).unwrap_or_default(),
-            nodes: nodes
-                .map(|nodes| nodes.iter().map(number).collect())
-                .collect(),
-            buckets: buckets
-                .map(|bucket| (bucket.name, (bucket.id, usize::from(bucket.n))))
-                .collect(),
+            nodes: nodes.map(|nodes| nodes.iter().map(number).collect()).collect(),
+            buckets: buckets.map(|bucket| (bucket.name, (bucket.id, usize::from(bucket.n)))).collect(),
         }
     }
 
@@ -108,12 +102,7 @@ mod tests {
         };
         let endpoints = ["node-1:7400", "node-2:7400", "other:1", "node-4:7400"];
         let endpoints = endpoints.map(Arc::from);
-        let directory = Directory::new(
-            &ring,
-            [Bucket::default_bucket(3)],
-            &endpoints,
-            Some("south"),
-        );
+        let directory = Directory::new(&ring, [Bucket::default_bucket(3)], &endpoints, Some("south"));
         assert_eq!(directory.near(), [3], "node 3 has no endpoint");
         assert_eq!(directory.owners("default", b"cart"), [3, 0, 1]);
         assert!(directory.owners("carts", b"cart").is_empty());

@@ -66,20 +66,14 @@ impl Endpoints {
             ended: None,
             causes: vec![(Arc::new(ConnectionError::NotAnswered), None); endpoints],
         };
-        Self {
-            settings: settings.clone(),
-            started: Instant::now(),
-            state: Mutex::new(state),
-        }
+        Self { settings: settings.clone(), started: Instant::now(), state: Mutex::new(state) }
     }
 
     /// Picks the connection for a request. The criteria, in order: the endpoint is not down, the request has not tried
     /// it (or tried it longest ago), it is in the client's zone, it is healthier, and it owns the key.
     pub(crate) fn best(&self, failed: &[Attempt], preferred: Preferred<'_>) -> Option<Link> {
         let now = self.now();
-        let State {
-            health, open, turn, ..
-        } = &mut *self.state();
+        let State { health, open, turn, .. } = &mut *self.state();
         let rank = |link: &Link| {
             let name = &self.settings.endpoints[link.endpoint];
             let last_try = failed.iter().rposition(|attempt| attempt.endpoint == *name);
@@ -102,13 +96,7 @@ impl Endpoints {
     }
 
     /// Records the outcome of a request that was sent at `sent`.
-    pub(crate) fn replied<T>(
-        &self,
-        endpoint: usize,
-        kind: Kind,
-        sent: Instant,
-        reply: &Result<T, Failure>,
-    ) {
+    pub(crate) fn replied<T>(&self, endpoint: usize, kind: Kind, sent: Instant, reply: &Result<T, Failure>) {
         let (sent, now) = (self.moment(sent), self.now());
         let entropy = &mut &*self.settings.entropy;
         let health = &mut self.state().health;

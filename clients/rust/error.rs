@@ -118,10 +118,9 @@ impl Error {
             Self::BadAnswer { .. } => ErrorKind::RetryElsewhere,
             Self::IncompleteListing { .. } => ErrorKind::Retry,
             Self::Conflict(_) => ErrorKind::Conflict,
-            Self::RequestTooLong { .. }
-            | Self::Codec { .. }
-            | Self::NoEndpoints
-            | Self::LoginWithoutTls => ErrorKind::FixRequest,
+            Self::RequestTooLong { .. } | Self::Codec { .. } | Self::NoEndpoints | Self::LoginWithoutTls => {
+                ErrorKind::FixRequest
+            }
         }
     }
 

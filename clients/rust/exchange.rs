@@ -45,12 +45,7 @@ impl Exchange {
         let tasks = Arc::new(pool.start());
         let contact = pool.first_contact().await;
         contact.map_err(Error::of)?;
-        Ok(Self {
-            pool,
-            settings,
-            directory: None,
-            _tasks: tasks,
-        })
+        Ok(Self { pool, settings, directory: None, _tasks: tasks })
     }
 
     /// Adds a routing table to these connections, so that requests go to the owners of their keys.
@@ -74,12 +69,7 @@ impl Exchange {
 
     /// Sends a message, with retries, and returns the reply. All attempts have the same body, and so the
     /// same request id.
-    pub(crate) async fn ask<M: Message>(
-        &self,
-        message: &M,
-
-        time: TimeLimit,
-    ) -> Result<M::Reply, Error> {
+    pub(crate) async fn ask<M: Message>(&self, message: &M, time: TimeLimit) -> Result<M::Reply, Error> {
         let asked = self.ask_with_route(message, &[], false, time);
         let (reply, _) = asked.await?;
         Ok(reply)
@@ -97,9 +87,7 @@ impl Exchange {
     ) -> Result<(M::Reply, Route), Error> {
         let effect = Effect::of(M::KIND);
         let attempts = Attempts::new(&self.settings, effect, repeated, time);
-        let (frame, route) = self
-            .send(M::KIND, encode_as(M::KIND, message), owners, attempts)
-            .await?;
+        let (frame, route) = self.send(M::KIND, encode_as(M::KIND, message), owners, attempts).await?;
         match decode(M::KIND, &frame.body) {
             Ok(reply) => Ok((reply, route)),
             Err(cause) => Err(route.bad_answer(cause.into(), effect)),
@@ -151,10 +139,7 @@ async fn call(
     deadline: Instant,
 ) -> Result<Frame, Failure> {
     let frame = connection.call(kind, flags, body, deadline).await?;
-    let bad = |cause| Failure {
-        cause: AttemptError::BadAnswer(cause),
-        sent: true,
-    };
+    let bad = |cause| Failure { cause: AttemptError::BadAnswer(cause), sent: true };
     if frame.kind != kind {
         let (asked, answered) = (kind, frame.kind);
         return Err(bad(BadAnswer::WrongKind { asked, answered }));
@@ -163,8 +148,5 @@ async fn call(
         return Ok(frame);
     }
     let refusal: RequestError = decode(kind, &frame.body).map_err(|cause| bad(cause.into()))?;
-    Err(Failure {
-        sent: refusal.leaves_the_outcome_open(),
-        cause: AttemptError::Refused(refusal),
-    })
+    Err(Failure { sent: refusal.leaves_the_outcome_open(), cause: AttemptError::Refused(refusal) })
 }

@@ -77,12 +77,7 @@ async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     let buckets = exchange.ask(&BucketList {}, time()).await?;
     let endpoints = with_members(&exchange.settings.resolved.concat(), &ring);
     let buckets = buckets.into_iter().map(|description| description.bucket);
-    let directory = Directory::new(
-        &ring,
-        buckets,
-        &endpoints,
-        exchange.settings.zone.as_deref(),
-    );
+    let directory = Directory::new(&ring, buckets, &endpoints, exchange.settings.zone.as_deref());
     let next = match endpoints == exchange.settings.endpoints {
         true => exchange.clone(),
         false => Exchange::open(exchange.settings.with_endpoints(endpoints)).await?,
@@ -95,9 +90,7 @@ async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
 fn with_members(given: &[Arc<str>], ring: &RingDescription) -> Vec<Arc<str>> {
     let mut endpoints = given.to_vec();
     for member in &ring.members {
-        let is_new = endpoints
-            .iter()
-            .all(|endpoint| **endpoint != *member.client);
+        let is_new = endpoints.iter().all(|endpoint| **endpoint != *member.client);
         if is_new && !member.client.is_empty() {
             endpoints.push(member.client.as_str().into());
         }

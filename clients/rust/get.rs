@@ -26,13 +26,7 @@ awaited!(Get => Result<Object, Error>);
 
 impl Get {
     pub(crate) fn new(target: Target, key: Bytes) -> Self {
-        Self {
-            target,
-            key,
-            context: Context::default(),
-            options: QuorumOptions::default(),
-            timeout: None,
-        }
+        Self { target, key, context: Context::default(), options: QuorumOptions::default(), timeout: None }
     }
 
     /// Sets the context of an earlier read or write. The reply's context then also covers that earlier context.

@@ -117,8 +117,8 @@ pub use set::{Remove, Set};
 pub use bytes::Bytes;
 pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};
 pub use cartwheel_wire::counters::{
-    CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
-    ScrubCounters, SiblingCounters,
+    CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters, ScrubCounters,
+    SiblingCounters,
 };
 pub use cartwheel_wire::counters::{LatencyCounters, RefusalCounters, RequestLatencies};
 pub use cartwheel_wire::entropy::Entropy;
@@ -130,18 +130,17 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cartwheel_wire::membership::MemberState;
 pub use cartwheel_wire::message::Message;
 pub use cartwheel_wire::message::client::{
-    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, Grant, Password, Role, UserDescription,
-    UserEdit,
+    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, Grant, Password, Role, UserDescription, UserEdit,
 };
 pub use cartwheel_wire::message::client::{
-    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange,
-    MemberShare, PlanWarning, PlannedLayout, RebuildStatus, Sibling, StagedChange,
+    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange, MemberShare,
+    PlanWarning, PlannedLayout, RebuildStatus, Sibling, StagedChange,
 };
 pub use cartwheel_wire::message::client::{
-    CountersDescription, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription,
-    HintsForOwner, JobChange, JobDescription, JobKind, JobState, JobsDescription, Located,
-    MemberDescription, PeerRepair, PeerStatus, RepairDescription, RequestError, RingDescription,
-    ShardStatus, SliceProof, StatusDescription, TombstoneDescription, TombstoneWait,
+    CountersDescription, ErrorKind, Explain, ExplainEvent, ExplainStep, HintsDescription, HintsForOwner, JobChange,
+    JobDescription, JobKind, JobState, JobsDescription, Located, MemberDescription, PeerRepair, PeerStatus,
+    RepairDescription, RequestError, RingDescription, ShardStatus, SliceProof, StatusDescription, TombstoneDescription,
+    TombstoneWait,
 };
 pub use cartwheel_wire::message::frame::{Flags, FrameError};
 pub use cartwheel_wire::message::hello::VersionRange;

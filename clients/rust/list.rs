@@ -35,22 +35,13 @@ pub struct Page {
 impl From<Listed> for Page {
     fn from(listed: Listed) -> Self {
         let next = Some(listed.next).filter(|next| !next.is_empty());
-        Self {
-            keys: listed.keys,
-            next,
-            incomplete: listed.incomplete,
-        }
+        Self { keys: listed.keys, next, incomplete: listed.incomplete }
     }
 }
 
 impl List {
     pub(crate) fn new(target: Target) -> Self {
-        Self {
-            target,
-            cursor: Bytes::new(),
-            limit: LIST_LIMIT_MAX,
-            timeout: None,
-        }
+        Self { target, cursor: Bytes::new(), limit: LIST_LIMIT_MAX, timeout: None }
     }
 
     /// Sets the cursor to start from, which is the `next` field of an earlier page.
@@ -73,11 +64,8 @@ impl List {
 
     /// Reads one page.
     pub async fn page(&self) -> Result<Page, Error> {
-        let message = ListMessage {
-            bucket: self.target.bucket.to_string(),
-            cursor: self.cursor.clone(),
-            limit: self.limit,
-        };
+        let message =
+            ListMessage { bucket: self.target.bucket.to_string(), cursor: self.cursor.clone(), limit: self.limit };
         let time = self.target.time(self.timeout);
         let listed = self.target.exchange().ask(&message, time).await?;
         Ok(listed.into())
@@ -88,9 +76,7 @@ impl List {
         let keys = try_unfold(self.pages(), |mut pages| async move {
             match pages.try_next().await? {
                 Some(Page { incomplete, .. }) if !incomplete.is_empty() => {
-                    Err(Error::IncompleteListing {
-                        partitions: incomplete,
-                    })
+                    Err(Error::IncompleteListing { partitions: incomplete })
                 }
                 page => Ok(page.map(|page| (futures::stream::iter(page.keys).map(Ok), pages))),
             }

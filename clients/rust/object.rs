@@ -57,9 +57,7 @@ impl From<Sibling> for Value {
         Self {
             bytes: sibling.value,
             attributes: attributes.unwrap_or_default(),
-            expires: sibling
-                .expires_ms
-                .and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms))),
+            expires: sibling.expires_ms.and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms))),
         }
     }
 }
@@ -133,10 +131,6 @@ pub struct Written {
 impl Written {
     pub(crate) fn new(context: Bytes, explain: Option<Box<Explain>>, in_doubt: bool) -> Self {
         let context = Context(context);
-        Self {
-            context,
-            explain,
-            in_doubt,
-        }
+        Self { context, explain, in_doubt }
     }
 }

@@ -19,11 +19,7 @@ pub(crate) struct Pauses {
 
 impl Pauses {
     pub(crate) fn new(settings: &Arc<Settings>) -> Self {
-        Self {
-            left: settings.retries,
-            delays: None,
-            settings: settings.clone(),
-        }
+        Self { left: settings.retries, delays: None, settings: settings.clone() }
     }
 
     pub(crate) fn are_spent(&self) -> bool {
@@ -43,9 +39,7 @@ impl Pauses {
         }
         self.left = self.left.checked_sub(1)?;
         let settings = &self.settings;
-        let delays = self
-            .delays
-            .get_or_insert_with(|| growing(settings.entropy.seed()));
+        let delays = self.delays.get_or_insert_with(|| growing(settings.entropy.seed()));
         let delay = delays.next().unwrap_or_default();
         match refusal {
             // Jitter spreads the retries: an overloaded node would refuse them again if all arrived together.

@@ -109,17 +109,11 @@ impl Pool {
 
     async fn run(&self, endpoint: usize, opened: Opened) -> Arc<ConnectionError> {
         let (connection, began) = (Arc::new(opened.connection), self.endpoints.now());
-        let link = Link {
-            endpoint,
-            connection,
-        };
+        let link = Link { endpoint, connection };
         self.endpoints.opened(link.clone());
         self.changed.notify_waiters();
         let patience = self.settings.attempt_timeout;
-        let cause = link
-            .connection
-            .run(opened.streams, opened.rest, patience)
-            .await;
+        let cause = link.connection.run(opened.streams, opened.rest, patience).await;
         self.endpoints.ended(&link, began, &cause);
         cause
     }
@@ -146,12 +140,7 @@ impl Pool {
         self.wait(&[], Moment::default(), deadline).await
     }
 
-    async fn wait(
-        &self,
-        failed: &[Attempt],
-        since: Moment,
-        deadline: Instant,
-    ) -> Result<Link, Vec<Attempt>> {
+    async fn wait(&self, failed: &[Attempt], since: Moment, deadline: Instant) -> Result<Link, Vec<Attempt>> {
         let found = self.until(|| match self.ready(failed, Preferred::default()) {
             Some(link) => Some(Ok(link)),
             None if self.endpoints.are_away(since) => Some(Err(())),

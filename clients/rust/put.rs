@@ -3,9 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{
-    Condition, Put as PutMessage, PutDone, QuorumOptions, Update,
-};
+use cartwheel_wire::message::client::{Condition, Put as PutMessage, PutDone, QuorumOptions, Update};
 use cartwheel_wire::version::{Attributes, RequestId, write_id};
 
 use crate::error::Error;
@@ -58,19 +56,12 @@ impl Put {
 
     /// An operation on a set or a counter.
     pub(crate) fn of_update(target: Target, key: Bytes, value: Bytes, update: Update) -> Self {
-        Self {
-            update: Some(update),
-            ..Self::new(target, key, value)
-        }
+        Self { update: Some(update), ..Self::new(target, key, value) }
     }
 
     /// Replaces the quorum options and the timeout.
     pub(crate) fn with_options(self, options: QuorumOptions, timeout: Option<Duration>) -> Self {
-        Self {
-            options,
-            timeout,
-            ..self
-        }
+        Self { options, timeout, ..self }
     }
 
     /// Sets the time to live, at least a millisecond. By default a value has the time to live of its bucket.

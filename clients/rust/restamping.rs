@@ -76,9 +76,7 @@ impl Exchange {
                 Err(error) => error.after(failed),
             };
             let refusal = error.refusal().filter(|_| restamps < RESTAMPS_MAX);
-            if !refusal.is_some_and(|refusal| {
-                message.restamp(refusal, error.outcome_is_unknown(), self.clock())
-            }) {
+            if !refusal.is_some_and(|refusal| message.restamp(refusal, error.outcome_is_unknown(), self.clock())) {
                 return Err(error);
             }
             repeated |= error.outcome_is_unknown();

@@ -26,12 +26,7 @@ impl Route {
 
     /// Describes the request's last attempt as failed, when its reply turns out to be an error.
     pub(crate) fn last(&self, cause: AttemptError, in_doubt: bool) -> Attempt {
-        Attempt {
-            endpoint: self.endpoint.clone(),
-            cause,
-            duration: self.duration,
-            in_doubt,
-        }
+        Attempt { endpoint: self.endpoint.clone(), cause, duration: self.duration, in_doubt }
     }
 
     /// The error of a request with an invalid reply.

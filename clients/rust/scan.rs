@@ -56,25 +56,16 @@ impl ScanPage {
     fn complete_keys(self) -> Result<Vec<Bytes>, Error> {
         match self.incomplete.is_empty() {
             true => Ok(self.keys),
-            false => Err(Error::IncompleteListing {
-                partitions: self.incomplete,
-            }),
+            false => Err(Error::IncompleteListing { partitions: self.incomplete }),
         }
     }
 }
 
 impl Scan {
     pub(crate) fn new(target: Target) -> Self {
-        let message = ScanMessage {
-            bucket: target.bucket.to_string(),
-            limit: LIST_LIMIT_MAX,
-            ..ScanMessage::default()
-        };
-        Self {
-            target,
-            message,
-            timeout: None,
-        }
+        let message =
+            ScanMessage { bucket: target.bucket.to_string(), limit: LIST_LIMIT_MAX, ..ScanMessage::default() };
+        Self { target, message, timeout: None }
     }
 
     /// Lists only the keys that begin with a prefix.

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{
-    Delete as DeleteMessage, Deleted, Get as GetMessage, QuorumOptions, Update,
-};
+use cartwheel_wire::message::client::{Delete as DeleteMessage, Deleted, Get as GetMessage, QuorumOptions, Update};
 use cartwheel_wire::version::{RequestId, write_id};
 
 use crate::error::Error;
@@ -49,9 +47,7 @@ impl Set {
     /// Reads the elements in byte order. For other read options, [`get`](crate::Bucket::get) the key: its values are
     /// the elements.
     pub async fn elements(&self) -> Result<Vec<Bytes>, Error> {
-        let object = Get::new(self.target.clone(), self.key.clone())
-            .send()
-            .await?;
+        let object = Get::new(self.target.clone(), self.key.clone()).send().await?;
         Ok(object.values.into_iter().map(|value| value.bytes).collect())
     }
 }
@@ -84,15 +80,9 @@ impl Remove {
     /// Sends the remove, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
         let Set { target, key } = self.set;
-        let (bucket, exchange, time) = (
-            target.bucket.to_string(),
-            target.exchange(),
-            target.time(self.timeout),
-        );
+        let (bucket, exchange, time) = (target.bucket.to_string(), target.exchange(), target.time(self.timeout));
         let owners = exchange.owners(&bucket, &key);
-        let request = self
-            .request_id
-            .map(|given| write_id::of_remove(given, &bucket, &key, &self.element));
+        let request = self.request_id.map(|given| write_id::of_remove(given, &bucket, &key, &self.element));
         let get = GetMessage {
             bucket,
             key,
@@ -113,9 +103,7 @@ impl Remove {
             issued: exchange.clock().issue(),
             condition: None,
         };
-        let (Deleted { context, explain }, route) = exchange
-            .write(delete, owners, request.is_some(), time)
-            .await?;
+        let (Deleted { context, explain }, route) = exchange.write(delete, owners, request.is_some(), time).await?;
         Ok(Written::new(context, explain, route.is_in_doubt()))
     }
 }

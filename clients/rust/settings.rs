@@ -36,42 +36,27 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) fn has_names(&self) -> bool {
-        self.given
-            .iter()
-            .any(|endpoint| self.connect.resolve(endpoint).is_some())
+        self.given.iter().any(|endpoint| self.connect.resolve(endpoint).is_some())
     }
 
     /// These settings with the current addresses of all names; `None` if no address has changed. A name that does not
     /// resolve keeps its addresses.
     pub(crate) async fn resolved_again(&self) -> Option<Self> {
-        let lookups = self
-            .given
-            .iter()
-            .zip(&self.resolved)
-            .map(async |(endpoint, known)| {
-                let Some(lookup) = self.connect.resolve(endpoint) else {
-                    return known.clone();
-                };
-                match timeout(self.handshake.patience, lookup).await {
-                    Ok(Ok(found)) if !found.is_empty() => {
-                        found.into_iter().map(Arc::from).collect()
-                    }
-                    _ => known.clone(),
-                }
-            });
+        let lookups = self.given.iter().zip(&self.resolved).map(async |(endpoint, known)| {
+            let Some(lookup) = self.connect.resolve(endpoint) else {
+                return known.clone();
+            };
+            match timeout(self.handshake.patience, lookup).await {
+                Ok(Ok(found)) if !found.is_empty() => found.into_iter().map(Arc::from).collect(),
+                _ => known.clone(),
+            }
+        });
         let resolved: Vec<Vec<Arc<str>>> = join_all(lookups).await;
-        (resolved != self.resolved).then(|| Self {
-            endpoints: resolved.concat(),
-            resolved,
-            ..self.clone()
-        })
+        (resolved != self.resolved).then(|| Self { endpoints: resolved.concat(), resolved, ..self.clone() })
     }
 
     pub(crate) fn with_endpoints(&self, endpoints: Vec<Arc<str>>) -> Self {
-        Self {
-            endpoints,
-            ..self.clone()
-        }
+        Self { endpoints, ..self.clone() }
     }
 }
 

@@ -32,10 +32,7 @@ impl Shared {
         } else if has_names {
             follower.spawn(follow_names(Arc::clone(&current)));
         }
-        Ok(Self {
-            current,
-            _follower: follower,
-        })
+        Ok(Self { current, _follower: follower })
     }
 
     pub fn exchange(&self) -> Arc<Exchange> {

@@ -17,10 +17,7 @@ pub(crate) const TIMEOUT_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 impl TimeLimit {
     /// Starts the timeout now.
     pub(crate) fn start(timeout: Duration) -> Self {
-        Self {
-            began: Instant::now(),
-            timeout: timeout.min(TIMEOUT_MAX),
-        }
+        Self { began: Instant::now(), timeout: timeout.min(TIMEOUT_MAX) }
     }
 
     pub(crate) fn deadline(&self) -> Instant {

@@ -53,10 +53,8 @@ impl Tls {
     /// Reads `ca.crt` from a directory, and `client.crt` with `client.key` if either exists. `cartwheel cert client`
     /// writes such a directory.
     pub fn from_directory(directory: impl AsRef<Path>) -> Result<Self, TlsError> {
-        let [ca, certificate, key] =
-            ["ca.crt", "client.crt", "client.key"].map(|name| directory.as_ref().join(name));
-        let read =
-            |path: PathBuf| std::fs::read(&path).map_err(|source| TlsError::File { path, source });
+        let [ca, certificate, key] = ["ca.crt", "client.crt", "client.key"].map(|name| directory.as_ref().join(name));
+        let read = |path: PathBuf| std::fs::read(&path).map_err(|source| TlsError::File { path, source });
         match certificate.exists() || key.exists() {
             true => Self::from_pem(&read(ca)?, Some((&read(certificate)?, &read(key)?))),
             false => Self::from_pem(&read(ca)?, None),
@@ -67,29 +65,19 @@ impl Tls {
     pub fn from_pem(ca: &[u8], client: Option<(&[u8], &[u8])>) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
         for ca in certificates("CA certificate", ca)? {
-            roots
-                .add(ca)
-                .map_err(|cause| invalid("CA certificate", cause))?;
+            roots.add(ca).map_err(|cause| invalid("CA certificate", cause))?;
         }
         #[allow(deprecated)]
         // For its lack of post-quantum key exchange: an application can install another provider.
-        let provider = CryptoProvider::get_default()
-            .cloned()
-            .unwrap_or_else(|| Arc::new(ring::default_provider()));
+        let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(ring::default_provider()));
         let builder = ClientConfig::builder_with_provider(provider);
-        let builder = builder
-            .with_safe_default_protocol_versions()
-            .map_err(|cause| invalid("settings", cause))?;
+        let builder = builder.with_safe_default_protocol_versions().map_err(|cause| invalid("settings", cause))?;
         let builder = builder.with_root_certificates(roots);
         let Some((chain, key)) = client else {
             return Ok(Arc::new(builder.with_no_client_auth()).into());
         };
-        let key = PrivateKeyDer::from_pem_slice(key)
-            .map_err(|_| invalid("client key", "no unencrypted key in PEM"))?;
-        let loaded = builder
-            .crypto_provider()
-            .key_provider
-            .load_private_key(key.clone_key());
+        let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| invalid("client key", "no unencrypted key in PEM"))?;
+        let loaded = builder.crypto_provider().key_provider.load_private_key(key.clone_key());
         loaded.map_err(|_| invalid("client key", KEY_ENCODING))?;
         let config = builder.with_client_auth_cert(certificates("client certificate", chain)?, key);
         Ok(Arc::new(config.map_err(|cause| invalid("client key", cause))?).into())
@@ -115,30 +103,19 @@ impl Connect for Tls {
         Box::pin(async move {
             let (name, _) = name_and_address(&endpoint);
             let host = name.rsplit_once(':').map_or(name, |(host, _)| host);
-            let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
-                .map_err(io::Error::other)?;
+            let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
             let stream = BufReader::with_capacity(READ_LEN, tcp(endpoint).await?);
             let (read, write) = tokio::io::split(connector.connect(name, stream).await?);
-            Ok(Streams {
-                read: Box::new(read),
-                write: Box::new(write),
-            })
+            Ok(Streams { read: Box::new(read), write: Box::new(write) })
         })
     }
 }
 
 fn certificates(part: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found = CertificateDer::pem_slice_iter(pem)
-        .collect::<Result<Vec<_>, _>>()
-        .ok();
-    found
-        .filter(|found| !found.is_empty())
-        .ok_or_else(|| invalid(part, "no certificate in PEM"))
+    let found = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().ok();
+    found.filter(|found| !found.is_empty()).ok_or_else(|| invalid(part, "no certificate in PEM"))
 }
 
 fn invalid(part: &'static str, cause: impl ToString) -> TlsError {
-    TlsError::Invalid {
-        part,
-        cause: cause.to_string(),
-    }
+    TlsError::Invalid { part, cause: cause.to_string() }
 }

@@ -59,10 +59,7 @@ impl<C: Codec> Typed<C> {
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<TypedObject<C::Value>, Error> {
         let object = self.bucket.get(key).await?;
         let values = self.decode(object.values.into_iter().map(|value| value.bytes))?;
-        Ok(TypedObject {
-            values,
-            context: object.context,
-        })
+        Ok(TypedObject { values, context: object.context })
     }
 
     /// Replaces the values that `context` covers. With `Context::default()` the value becomes a sibling.
@@ -72,9 +69,7 @@ impl<C: Codec> Typed<C> {
         value: &C::Value,
         context: impl Into<Context>,
     ) -> Result<Written, Error> {
-        let bytes = self.codec.encode(value).map_err(|cause| Error::Codec {
-            cause: cause.into(),
-        })?;
+        let bytes = self.codec.encode(value).map_err(|cause| Error::Codec { cause: cause.into() })?;
         let put = self.bucket.put(key, bytes).context(context);
         let put = put.content_type(C::CONTENT_TYPE);
         match self.ttl {
@@ -96,29 +91,20 @@ impl<C: Codec> Typed<C> {
     ) -> Result<Updated<C::Value>, Error> {
         let key = key.as_ref();
         let mut merge = |mut values: Vec<C::Value>| {
-            if values.len() > 1 {
-                Some(resolve(values))
-            } else {
-                values.pop()
-            }
+            if values.len() > 1 { Some(resolve(values)) } else { values.pop() }
         };
         let (mut refused, mut rounds) = (None, 1..ROUNDS_MAX);
         loop {
-            let error = match self
-                .round(key, refused.take(), &mut merge, &mut change)
-                .await
-            {
+            let error = match self.round(key, refused.take(), &mut merge, &mut change).await {
                 Err(error) if !error.outcome_is_unknown() && rounds.next().is_some() => error,
                 outcome => return outcome,
             };
             match error.refusal() {
                 // The coordinator may have siblings that a read would miss.
-                Some(RequestError::TooManySiblings {
-                    values, context, ..
-                }) => refused = Some(self.siblings(values, context)?),
-                Some(RequestError::RecordTooLarge {
-                    values, context, ..
-                }) => {
+                Some(RequestError::TooManySiblings { values, context, .. }) => {
+                    refused = Some(self.siblings(values, context)?)
+                }
+                Some(RequestError::RecordTooLarge { values, context, .. }) => {
                     let TypedObject { values, context } = self.siblings(values, context)?;
                     self.put(key, &merge(values).ok_or(error)?, context).await?;
                 }
@@ -146,22 +132,13 @@ impl<C: Codec> Typed<C> {
         Ok(Updated { value, context })
     }
 
-    fn siblings(
-        &self,
-        siblings: &[Sibling],
-        context: &Bytes,
-    ) -> Result<TypedObject<C::Value>, Error> {
+    fn siblings(&self, siblings: &[Sibling], context: &Bytes) -> Result<TypedObject<C::Value>, Error> {
         let values = self.decode(siblings.iter().map(|sibling| sibling.value.clone()))?;
-        Ok(TypedObject {
-            values,
-            context: Context::from_bytes(context.clone()),
-        })
+        Ok(TypedObject { values, context: Context::from_bytes(context.clone()) })
     }
 
     fn decode(&self, values: impl Iterator<Item = Bytes>) -> Result<Vec<C::Value>, Error> {
         let values: Result<_, _> = values.map(|bytes| self.codec.decode(bytes)).collect();
-        values.map_err(|cause| Error::Codec {
-            cause: cause.into(),
-        })
+        values.map_err(|cause| Error::Codec { cause: cause.into() })
     }
 }

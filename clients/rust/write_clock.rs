@@ -53,10 +53,7 @@ impl WriteClock {
         let ticks = at.elapsed().as_nanos() * TICKS_PER_MS / 1_000_000;
         let now = then.saturating_add(u64::try_from(ticks).unwrap_or(u64::MAX));
         state.last = Stamp(now.max(state.last.0.saturating_add(1)));
-        Some(Issued {
-            stamp: state.last,
-            is_final: false,
-        })
+        Some(Issued { stamp: state.last, is_final: false })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

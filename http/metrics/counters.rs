@@ -179,12 +179,7 @@ pub const METRICS: [Metric; 27] = [
         kind: MetricType::Gauge,
         samples: |node| disk(node, |disk| disk.free_bytes),
     },
-    Metric {
-        name: "peers",
-        help: "Peers by state, as the node sees them.",
-        kind: MetricType::Gauge,
-        samples: peers,
-    },
+    Metric { name: "peers", help: "Peers by state, as the node sees them.", kind: MetricType::Gauge, samples: peers },
 ];
 
 fn one(value: u64) -> Vec<Sample> {
@@ -205,9 +200,7 @@ fn refusals(node: &CountersDescription) -> Vec<Sample> {
         ("conflict", own.conflict),
         ("not_allowed", own.not_allowed),
     ];
-    kinds
-        .map(|(kind, count)| (vec![("error_kind", kind.to_owned())], count))
-        .to_vec()
+    kinds.map(|(kind, count)| (vec![("error_kind", kind.to_owned())], count)).to_vec()
 }
 
 fn disk(node: &CountersDescription, value: fn(DiskUsage) -> u64) -> Vec<Sample> {
@@ -226,12 +219,7 @@ fn requests(node: &CountersDescription) -> Vec<Sample> {
     let samples = kinds.into_iter().flat_map(|(kind, counters)| {
         outcomes(counters).map(|(outcome, count)| {
             let labels = [("kind", kind), ("outcome", outcome)];
-            (
-                labels
-                    .map(|(name, value)| (name, value.to_owned()))
-                    .to_vec(),
-                count,
-            )
+            (labels.map(|(name, value)| (name, value.to_owned())).to_vec(), count)
         })
     });
     samples.collect()
@@ -264,10 +252,7 @@ fn overloads(node: &CountersDescription) -> Vec<Sample> {
 pub fn by_owner(node: &CountersDescription, value: fn(&HintsForOwner) -> u64) -> Vec<Sample> {
     let mut owners: BTreeMap<_, _> = node.peers.iter().map(|peer| (peer.node, 0)).collect();
     owners.extend(node.hints.iter().map(|hints| (hints.owner, value(hints))));
-    owners
-        .into_iter()
-        .map(|(owner, value)| (vec![("owner", owner.to_string())], value))
-        .collect()
+    owners.into_iter().map(|(owner, value)| (vec![("owner", owner.to_string())], value)).collect()
 }
 
 fn restarts(node: &CountersDescription) -> Vec<Sample> {

@@ -21,11 +21,7 @@ const JOBS_TIMEOUT_MS: u32 = 1000;
 pub fn counters_as_text(nodes: &[CountersDescription]) -> String {
     let mut page = Page::default();
     for node in nodes {
-        NodePage {
-            page: &mut page,
-            node: node.node.to_string(),
-        }
-        .counters(node);
+        NodePage { page: &mut page, node: node.node.to_string() }.counters(node);
     }
     page.into_text()
 }
@@ -33,22 +29,12 @@ pub fn counters_as_text(nodes: &[CountersDescription]) -> String {
 /// All metrics of this node.
 pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
     let (counters, status) = (call.ask(&Counters {}).await?, call.ask(&Status {}).await?);
-    let jobs = call
-        .gateway
-        .ask(&call.caller, &Jobs {}, JOBS_TIMEOUT_MS)
-        .await;
+    let jobs = call.gateway.ask(&call.caller, &Jobs {}, JOBS_TIMEOUT_MS).await;
     let mut page = Page::default();
-    let mut own = NodePage {
-        page: &mut page,
-        node: counters.node.to_string(),
-    };
+    let mut own = NodePage { page: &mut page, node: counters.node.to_string() };
     own.counters(&counters);
     own.status(&status);
-    own.flag(
-        "ready",
-        "1 unless a shard is blocked.",
-        call.gateway.shards_run(),
-    );
+    own.flag("ready", "1 unless a shard is blocked.", call.gateway.shards_run());
     own.jobs(&jobs.map(|own| own.jobs).unwrap_or_default());
     own.vitals(&call.gateway.vitals());
     Ok(page.into_text())
@@ -57,25 +43,14 @@ pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
 impl NodePage<'_> {
     fn counters(&mut self, node: &CountersDescription) {
         for metric in METRICS {
-            let samples = (metric.samples)(node)
-                .into_iter()
-                .map(|(labels, value)| (labels, Value::Whole(value)));
+            let samples = (metric.samples)(node).into_iter().map(|(labels, value)| (labels, Value::Whole(value)));
             self.add(metric.name, metric.help, metric.kind, samples);
         }
         let ages = by_owner(node, |hints| hints.oldest_ms.unwrap_or(0)).into_iter();
         let ages = ages.map(|(labels, age_ms)| (labels, Value::Real(age_ms as f64 / 1e3)));
-        self.add(
-            "hints_oldest_age_seconds",
-            "Age of the oldest hint, by owner.",
-            Gauge,
-            ages,
-        );
+        self.add("hints_oldest_age_seconds", "Age of the oldest hint, by owner.", Gauge, ages);
         let SiblingCounters { reads, values } = node.coordinators.siblings;
-        let siblings = Value::histogram(
-            values as f64,
-            SiblingCounters::BOUNDS.map(|bound| bound as f64),
-            &reads,
-        );
+        let siblings = Value::histogram(values as f64, SiblingCounters::BOUNDS.map(|bound| bound as f64), &reads);
         self.add(
             "read_siblings",
             "Values returned per successful read; more than one means siblings.",
@@ -83,13 +58,8 @@ impl NodePage<'_> {
             [(Vec::new(), siblings)],
         );
         let own = &node.coordinators.latencies;
-        let latencies = [
-            ("get", &own.get),
-            ("put", &own.put),
-            ("delete", &own.delete),
-        ];
-        let latencies = latencies
-            .map(|(kind, counters)| (vec![("kind", kind.to_owned())], Value::seconds(counters)));
+        let latencies = [("get", &own.get), ("put", &own.put), ("delete", &own.delete)];
+        let latencies = latencies.map(|(kind, counters)| (vec![("kind", kind.to_owned())], Value::seconds(counters)));
         self.add(
             "request_duration_seconds",
             "Time from a request's arrival at its shard to its reply.",
@@ -118,11 +88,7 @@ mod tests {
             coordinators,
             replicas: ReplicaCounters::default(),
             scrubbed: None,
-            disk: Some(DiskUsage {
-                data_bytes: 300,
-                free_bytes: 700,
-                reserve_bytes: 100,
-            }),
+            disk: Some(DiskUsage { data_bytes: 300, free_bytes: 700, reserve_bytes: 100 }),
             lists: OutcomeCounters::default(),
             restarts: vec![("hint store".to_owned(), 2)],
             gossip_rounds: 60,
@@ -154,15 +120,10 @@ mod tests {
     #[test]
     fn the_buckets_of_a_histogram_include_those_below() {
         let text = counters_as_text(&[node(1)]);
-        let siblings = text
-            .lines()
-            .filter(|line| line.starts_with("cartwheel_read_siblings"));
+        let siblings = text.lines().filter(|line| line.starts_with("cartwheel_read_siblings"));
         let values = siblings.filter_map(|line| line.rsplit(' ').next());
         let buckets = ["1", "2", "2", "3", "3", "3", "3", "3", "4"];
         let (sum, count) = ("104.0", "4");
-        assert_eq!(
-            Vec::from_iter(values),
-            [&buckets[..], &[sum, count]].concat()
-        );
+        assert_eq!(Vec::from_iter(values), [&buckets[..], &[sum, count]].concat());
     }
 }

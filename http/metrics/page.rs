@@ -32,22 +32,11 @@ pub enum Value {
 impl Value {
     /// `counts` has one more entry than `bounds`.
     pub fn histogram(sum: f64, bounds: impl IntoIterator<Item = f64>, counts: &[u64]) -> Self {
-        Self::Histogram(
-            sum,
-            bounds
-                .into_iter()
-                .chain([f64::MAX])
-                .zip(counts.iter().copied())
-                .collect(),
-        )
+        Self::Histogram(sum, bounds.into_iter().chain([f64::MAX]).zip(counts.iter().copied()).collect())
     }
 
     pub fn seconds(LatencyCounters { counts, sum }: &LatencyCounters) -> Self {
-        Self::histogram(
-            *sum as f64 / 1e6,
-            LatencyCounters::BOUNDS_US.map(|bound| bound as f64 / 1e6),
-            counts,
-        )
+        Self::histogram(*sum as f64 / 1e6, LatencyCounters::BOUNDS_US.map(|bound| bound as f64 / 1e6), counts)
     }
 }
 
@@ -62,12 +51,7 @@ impl Page {
     ) {
         match self.0.iter_mut().find(|family| family.name == name) {
             Some(family) => family.samples.extend(samples),
-            None => self.0.push(Family {
-                name,
-                help,
-                kind,
-                samples: samples.into_iter().collect(),
-            }),
+            None => self.0.push(Family { name, help, kind, samples: samples.into_iter().collect() }),
         }
     }
 
@@ -83,13 +67,7 @@ impl Page {
 
 impl Collector for Page {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for Family {
-            name,
-            help,
-            kind,
-            samples,
-        } in &self.0
-        {
+        for Family { name, help, kind, samples } in &self.0 {
             let mut encoder = encoder.encode_descriptor(name, help, None, *kind)?;
             for (labels, value) in samples {
                 let mut sample = encoder.encode_family(labels)?;
@@ -129,28 +107,17 @@ impl NodePage<'_> {
         kind: MetricType,
         samples: impl IntoIterator<Item = (Vec<Label>, Value)>,
     ) {
-        let samples = samples
-            .into_iter()
-            .map(|(labels, value)| ([vec![("node", self.node.clone())], labels].concat(), value));
+        let samples =
+            samples.into_iter().map(|(labels, value)| ([vec![("node", self.node.clone())], labels].concat(), value));
         self.page.add(name, help, kind, samples);
     }
 
     pub fn gauge(&mut self, name: &'static str, help: &'static str, value: f64) {
-        self.add(
-            name,
-            help,
-            MetricType::Gauge,
-            [(Vec::new(), Value::Real(value))],
-        );
+        self.add(name, help, MetricType::Gauge, [(Vec::new(), Value::Real(value))]);
     }
 
     pub fn flag(&mut self, name: &'static str, help: &'static str, is_set: bool) {
-        self.add(
-            name,
-            help,
-            MetricType::Gauge,
-            [(Vec::new(), Value::Whole(is_set.into()))],
-        );
+        self.add(name, help, MetricType::Gauge, [(Vec::new(), Value::Whole(is_set.into()))]);
     }
 
     pub fn counter(&mut self, name: &'static str, help: &'static str, value: Value) {
@@ -165,9 +132,7 @@ impl NodePage<'_> {
         label: &'static str,
         values: impl IntoIterator<Item = (L, f64)>,
     ) {
-        let samples = values
-            .into_iter()
-            .map(|(own, value)| (vec![(label, own.to_string())], Value::Real(value)));
+        let samples = values.into_iter().map(|(own, value)| (vec![(label, own.to_string())], Value::Real(value)));
         self.add(name, help, MetricType::Gauge, samples);
     }
 }

@@ -16,42 +16,17 @@ impl NodePage<'_> {
             Gauge,
             [(vec![("version", status.version.clone())], Value::Whole(1))],
         );
-        self.gauge(
-            "uptime_seconds",
-            "Time since the node's start.",
-            status.uptime_ms as f64 / 1e3,
-        );
-        self.counter(
-            "cpu_seconds",
-            "User and system time of the process.",
-            Value::Real(status.cpu_us as f64 / 1e6),
-        );
-        self.gauge(
-            "resident_memory_bytes",
-            "Resident memory of the process.",
-            resident_bytes().unwrap_or(0.0),
-        );
-        self.flag(
-            "rebuilding",
-            "1 while the store is rebuilt from the other owners.",
-            status.lacks_slices(),
-        );
+        self.gauge("uptime_seconds", "Time since the node's start.", status.uptime_ms as f64 / 1e3);
+        self.counter("cpu_seconds", "User and system time of the process.", Value::Real(status.cpu_us as f64 / 1e6));
+        self.gauge("resident_memory_bytes", "Resident memory of the process.", resident_bytes().unwrap_or(0.0));
+        self.flag("rebuilding", "1 while the store is rebuilt from the other owners.", status.lacks_slices());
         let (offset_ms, limit_ms) = status.clock.map_or((0.0, 0.0), |clock| {
             (
-                clock.offset_ms as f64
-                    * if clock.is_ahead || clock.offset_ms == 0 {
-                        1.0
-                    } else {
-                        -1.0
-                    },
+                clock.offset_ms as f64 * if clock.is_ahead || clock.offset_ms == 0 { 1.0 } else { -1.0 },
                 clock.limit_ms as f64,
             )
         });
-        self.gauge(
-            "clock_offset_seconds",
-            "How far the node's clock is ahead of the cluster time.",
-            offset_ms / 1e3,
-        );
+        self.gauge("clock_offset_seconds", "How far the node's clock is ahead of the cluster time.", offset_ms / 1e3);
         self.gauge(
             "clock_offset_limit_seconds",
             "The offset over which the node refuses to stamp writes.",
@@ -62,59 +37,32 @@ impl NodePage<'_> {
     pub fn jobs(&mut self, jobs: &[JobDescription]) {
         // Prometheus owns the label `job`.
         let mut add = |name, help, value: fn(&JobDescription) -> f64| {
-            self.gauges(
-                name,
-                help,
-                "task",
-                jobs.iter().map(|job| (job.kind, value(job))),
-            );
+            self.gauges(name, help, "task", jobs.iter().map(|job| (job.kind, value(job))));
         };
-        add(
-            "job_throughput_bytes_per_second",
-            "A job's rate over the last ten seconds.",
-            |job| job.bytes_per_second as f64,
-        );
-        add(
-            "job_eta_seconds",
-            "Time until a job's task is done; 0 if there is none.",
-            |job| job.eta_ms.unwrap_or(0) as f64 / 1e3,
-        );
-        add(
-            "job_paused",
-            "1 while an operator has paused a job.",
-            |job| u8::from(job.state == JobState::Paused).into(),
-        );
+        add("job_throughput_bytes_per_second", "A job's rate over the last ten seconds.", |job| {
+            job.bytes_per_second as f64
+        });
+        add("job_eta_seconds", "Time until a job's task is done; 0 if there is none.", |job| {
+            job.eta_ms.unwrap_or(0) as f64 / 1e3
+        });
+        add("job_paused", "1 while an operator has paused a job.", |job| {
+            u8::from(job.state == JobState::Paused).into()
+        });
     }
 
     pub fn vitals(&mut self, vitals: &Vitals) {
         let Vitals { view, store, .. } = vitals;
-        self.gauge(
-            "layout_epoch",
-            "The epoch of the node's layout.",
-            view.epoch as f64,
-        );
-        self.flag(
-            "layout_changing",
-            "1 while a layout change is in progress.",
-            view.phase != Phase::Stable,
-        );
+        self.gauge("layout_epoch", "The epoch of the node's layout.", view.epoch as f64);
+        self.flag("layout_changing", "1 while a layout change is in progress.", view.phase != Phase::Stable);
         self.flag(
             "restoring",
             "1 while a restore is unfinished, and requests for data are refused.",
             vitals.is_restoring,
         );
         let help = "When the last complete backup of the cluster has ended; zero before the first.";
-        self.gauge(
-            "last_backup_timestamp_seconds",
-            help,
-            vitals.last_backup_ms as f64 / 1000.0,
-        );
+        self.gauge("last_backup_timestamp_seconds", help, vitals.last_backup_ms as f64 / 1000.0);
         let help = "Anti-entropy has proven that the node has every write that the other owners had this long ago.";
-        self.gauge(
-            "repair_proof_age_seconds",
-            help,
-            vitals.proof_age.as_secs_f64(),
-        );
+        self.gauge("repair_proof_age_seconds", help, vitals.proof_age.as_secs_f64());
         let parts = [
             ("memtables", store.memtable_bytes),
             ("block_cache", store.block_cache_bytes),
@@ -123,12 +71,7 @@ impl NodePage<'_> {
             ("unread_replies", vitals.unread_bytes),
             ("unfinished_requests", vitals.unfinished_bytes),
         ];
-        self.gauges(
-            "memory_bytes",
-            "Memory in use, by part.",
-            "part",
-            parts.map(|(part, bytes)| (part, bytes as f64)),
-        );
+        self.gauges("memory_bytes", "Memory in use, by part.", "part", parts.map(|(part, bytes)| (part, bytes as f64)));
         self.store(store);
         self.security(vitals);
     }
@@ -151,16 +94,8 @@ impl NodePage<'_> {
             failed,
         );
         if let Some(tls) = tls {
-            let expiries = [
-                ("node", tls.node_expires as f64),
-                ("ca", tls.ca_expires as f64),
-            ];
-            self.gauges(
-                "certificate_expiry_timestamp_seconds",
-                "When a certificate expires.",
-                "certificate",
-                expiries,
-            );
+            let expiries = [("node", tls.node_expires as f64), ("ca", tls.ca_expires as f64)];
+            self.gauges("certificate_expiry_timestamp_seconds", "When a certificate expires.", "certificate", expiries);
             self.flag(
                 "certificate_reload_failing",
                 "1 while the TLS files on disk can't be used.",
@@ -170,42 +105,21 @@ impl NodePage<'_> {
     }
 
     fn store(&mut self, store: &StoreStats) {
-        let CommitStats {
-            sizes,
-            writes,
-            syncs,
-        } = &store.commits;
-        let sizes = Value::histogram(
-            *writes as f64,
-            CommitStats::BOUNDS.map(|bound| bound as f64),
-            sizes,
-        );
-        self.add(
-            "commit_batch_writes",
-            "Writes per group commit.",
-            Histogram,
-            [(Vec::new(), sizes)],
-        );
+        let CommitStats { sizes, writes, syncs } = &store.commits;
+        let sizes = Value::histogram(*writes as f64, CommitStats::BOUNDS.map(|bound| bound as f64), sizes);
+        self.add("commit_batch_writes", "Writes per group commit.", Histogram, [(Vec::new(), sizes)]);
         self.add(
             "commit_sync_duration_seconds",
             "Duration of the syncs of the write-ahead log.",
             Histogram,
             [(Vec::new(), Value::seconds(syncs))],
         );
-        self.flag(
-            "rocksdb_write_stalled",
-            "1 while RocksDB delays or stops writes.",
-            store.is_stalled,
-        );
+        self.flag("rocksdb_write_stalled", "1 while RocksDB delays or stops writes.", store.is_stalled);
         self.gauges(
             "rocksdb_level_files",
             "Tables, by level.",
             "level",
-            store
-                .level_files
-                .map(|files| files as f64)
-                .into_iter()
-                .enumerate(),
+            store.level_files.map(|files| files as f64).into_iter().enumerate(),
         );
         self.gauge(
             "rocksdb_pending_compaction_bytes",
@@ -218,8 +132,6 @@ impl NodePage<'_> {
 /// `None` on a system other than Linux.
 fn resident_bytes() -> Option<f64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kibibytes = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"))?;
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"))?;
     Some(kibibytes.trim().parse::<f64>().ok()? * 1024.0)
 }

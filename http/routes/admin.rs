@@ -2,9 +2,9 @@
 
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    BucketCreate, BucketDescription, BucketList, Cluster, Counters, Grant, Hints, Jobs, JobsChange,
-    LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange,
-    PlannedLayout, Repair, RepairNow, Ring, Status, UserChange, UserList,
+    BucketCreate, BucketDescription, BucketList, Cluster, Counters, Grant, Hints, Jobs, JobsChange, LayoutCancel,
+    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow, Ring, Status,
+    UserChange, UserList,
 };
 use cartwheel::node::NodeId;
 use hyper::Method;
@@ -71,25 +71,14 @@ pub fn commands() -> Vec<Route> {
             "/api/v1/cluster/members",
             "Stage a bootstrap or a decommission, or force-remove a member",
         ),
-        command::<LayoutStage>(
-            "/api/v1/cluster/stage",
-            "Stage a replacement, a capacity or a zone",
-        ),
-        command::<LayoutCommit>(
-            "/api/v1/cluster/commit",
-            "Commit the staged changes, and start the rebalance",
-        ),
+        command::<LayoutStage>("/api/v1/cluster/stage", "Stage a replacement, a capacity or a zone"),
+        command::<LayoutCommit>("/api/v1/cluster/commit", "Commit the staged changes, and start the rebalance"),
         command::<LayoutCancel>("/api/v1/cluster/cancel", "Cancel the layout change"),
         command::<JobsChange>("/api/v1/jobs", "Pause, resume or throttle a kind of job"),
         command::<UserChange>("/api/v1/users", "Add, change or delete a user"),
-        route::<RepairNow>(
-            Method::POST,
-            "/api/v1/repair",
-            "Start anti-entropy on each member",
-            repair,
-        )
-        .body(Content::json::<RepairNow>())
-        .replies::<Vec<NodeReply<<RepairNow as Message>::Reply>>>(),
+        route::<RepairNow>(Method::POST, "/api/v1/repair", "Start anti-entropy on each member", repair)
+            .body(Content::json::<RepairNow>())
+            .replies::<Vec<NodeReply<<RepairNow as Message>::Reply>>>(),
         route::<BucketCreate>(Method::POST, "/api/v1/buckets", "Create a bucket", create)
             .body(Content::json::<NewBucket>())
             .replies::<BucketDescription>(),
@@ -98,82 +87,43 @@ pub fn commands() -> Vec<Route> {
 
 pub fn queries() -> Vec<Route> {
     let plan: Handler = |call| {
-        Box::pin(async move {
-            call.ok(&call
-                .ask(&LayoutPlan {
-                    force: call.query::<PlanQuery>()?.force,
-                })
-                .await?)
-        })
+        Box::pin(async move { call.ok(&call.ask(&LayoutPlan { force: call.query::<PlanQuery>()?.force }).await?) })
     };
     let whoami: Handler = |call| Box::pin(async move { call.ok(&identity(&call)) });
     vec![
-        route::<Status>(
-            Method::GET,
-            "/api/v1/whoami",
-            "The caller's name and roles",
-            whoami,
-        )
-        .replies::<Identity>(),
+        route::<Status>(Method::GET, "/api/v1/whoami", "The caller's name and roles", whoami).replies::<Identity>(),
         survey!("/api/v1/status", "The status of each member", Status),
         survey!("/api/v1/counters", "The counters of each member", Counters),
         survey!("/api/v1/jobs", "The background jobs of each member", Jobs),
         survey!("/api/v1/hints", "The hints of each member", Hints),
         survey!("/api/v1/repair", "The anti-entropy of each member", Repair),
-        query!(
-            "/api/v1/cluster",
-            "The members, and the progress of a layout change",
-            Cluster
-        ),
-        query!(
-            "/api/v1/cluster/history",
-            "The recent layout changes",
-            LayoutHistory
-        ),
+        query!("/api/v1/cluster", "The members, and the progress of a layout change", Cluster),
+        query!("/api/v1/cluster/history", "The recent layout changes", LayoutHistory),
         query!("/api/v1/ring", "The owners of each partition", Ring),
         query!("/api/v1/buckets", "The buckets", BucketList),
         query!("/api/v1/users", "The users", UserList),
-        route::<LayoutPlan>(
-            Method::GET,
-            "/api/v1/cluster/plan",
-            "The effects of a commit",
-            plan,
-        )
-        .query::<PlanQuery>()
-        .replies::<PlannedLayout>(),
+        route::<LayoutPlan>(Method::GET, "/api/v1/cluster/plan", "The effects of a commit", plan)
+            .query::<PlanQuery>()
+            .replies::<PlannedLayout>(),
     ]
 }
 
-fn route<M: Message>(
-    method: Method,
-    path: &'static str,
-    summary: &'static str,
-    handler: Handler,
-) -> Route {
+fn route<M: Message>(method: Method, path: &'static str, summary: &'static str, handler: Handler) -> Route {
     Route::new(method, path, summary, Action::Guarded(M::KIND, handler))
 }
 
 /// A POST whose body is the message.
-fn command<M: Message<Reply: JsonSchema> + JsonSchema + 'static>(
-    path: &'static str,
-    summary: &'static str,
-) -> Route {
+fn command<M: Message<Reply: JsonSchema> + JsonSchema + 'static>(path: &'static str, summary: &'static str) -> Route {
     let handler: Handler = |mut call| {
         Box::pin(async move {
             let message: M = call.json().await?;
             call.ok(&call.ask(&message).await?)
         })
     };
-    route::<M>(Method::POST, path, summary, handler)
-        .body(Content::json::<M>())
-        .replies::<M::Reply>()
+    route::<M>(Method::POST, path, summary, handler).body(Content::json::<M>()).replies::<M::Reply>()
 }
 
 fn identity(call: &Call<'_>) -> Identity {
     let (user, grants) = call.gateway.identify(&call.caller);
-    Identity {
-        user,
-        node: call.shared.node,
-        grants,
-    }
+    Identity { user, node: call.shared.node, grants }
 }

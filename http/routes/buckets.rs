@@ -2,9 +2,7 @@
 
 use cartwheel::key::BucketId;
 use cartwheel::message::Message;
-use cartwheel::message::client::{
-    BucketChange, BucketDescription, BucketEdit, BucketSize, BucketSizes, BucketUpdate,
-};
+use cartwheel::message::client::{BucketChange, BucketDescription, BucketEdit, BucketSize, BucketSizes, BucketUpdate};
 use hyper::Method;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -25,31 +23,18 @@ struct MeantBucket {
 pub fn routes() -> Vec<Route> {
     let sizes = Action::Guarded(BucketSizes::KIND, |call| Box::pin(sizes(call)));
     vec![
-        change_route(
-            "/api/v1/buckets/{bucket}/update",
-            "Change the policy of a bucket",
-            |call| Box::pin(update(call)),
-        )
-        .body(Content::json::<BucketUpdate>()),
-        change_route(
-            "/api/v1/buckets/{bucket}/truncate",
-            "Delete all keys of a bucket",
-            |call| Box::pin(remove(call, BucketEdit::Truncate)),
-        )
+        change_route("/api/v1/buckets/{bucket}/update", "Change the policy of a bucket", |call| Box::pin(update(call)))
+            .body(Content::json::<BucketUpdate>()),
+        change_route("/api/v1/buckets/{bucket}/truncate", "Delete all keys of a bucket", |call| {
+            Box::pin(remove(call, BucketEdit::Truncate))
+        })
         .body(Content::json::<MeantBucket>()),
-        change_route(
-            "/api/v1/buckets/{bucket}/delete",
-            "Delete a bucket with its keys",
-            |call| Box::pin(remove(call, BucketEdit::Delete)),
-        )
+        change_route("/api/v1/buckets/{bucket}/delete", "Delete a bucket with its keys", |call| {
+            Box::pin(remove(call, BucketEdit::Delete))
+        })
         .body(Content::json::<MeantBucket>()),
-        Route::new(
-            Method::GET,
-            "/api/v1/buckets/sizes",
-            "The estimated keys and bytes of each bucket",
-            sizes,
-        )
-        .replies::<Vec<BucketSize>>(),
+        Route::new(Method::GET, "/api/v1/buckets/sizes", "The estimated keys and bytes of each bucket", sizes)
+            .replies::<Vec<BucketSize>>(),
     ]
 }
 
@@ -72,19 +57,8 @@ async fn remove(mut call: Call<'_>, change: BucketEdit) -> Result<Response, Prob
     send(&call, id, change).await
 }
 
-async fn send(
-    call: &Call<'_>,
-    id: Option<BucketId>,
-    change: BucketEdit,
-) -> Result<Response, Problem> {
+async fn send(call: &Call<'_>, id: Option<BucketId>, change: BucketEdit) -> Result<Response, Problem> {
     let name = call.bucket.clone();
 
-    call.ok(&call
-        .ask(&BucketChange {
-            name,
-            id,
-            change,
-            request: 0,
-        })
-        .await?)
+    call.ok(&call.ask(&BucketChange { name, id, change, request: 0 }).await?)
 }

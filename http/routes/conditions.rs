@@ -36,9 +36,7 @@ pub async fn condition_and_context(
     let (condition, given) = match (call.header(IF_MATCH)?, call.header(IF_NONE_MATCH)?) {
         (None, None) => (None, given),
         (None, Some("*")) if call.head.method == Method::PUT => (Some(Condition::Absent), given),
-        (Some("*"), None)
-            if call.header(CONTEXT)?.is_none() && call.header(IDEMPOTENCY_KEY)?.is_some() =>
-        {
+        (Some("*"), None) if call.header(CONTEXT)?.is_none() && call.header(IDEMPOTENCY_KEY)?.is_some() => {
             return Err(Problem::bad_request(
                 "`If-Match: *` without a context has no Idempotency-Key, since each attempt replaces the values that it finds: send the ETag of a read instead",
             ));
@@ -48,20 +46,11 @@ pub async fn condition_and_context(
             if got.values.is_empty() {
                 return Err(RequestError::ConditionFailed { exists: false }.into());
             }
-            (
-                None,
-                if call.header(CONTEXT)?.is_some() {
-                    given
-                } else {
-                    GivenContext::Whole(got.context)
-                },
-            )
+            (None, if call.header(CONTEXT)?.is_some() { given } else { GivenContext::Whole(got.context) })
         }
         (Some(tag), None) => (Some(Condition::Unchanged), context_in(tag, &given)?),
         _ => {
-            return Err(Problem::bad_request(
-                "If-None-Match must be `*`, on a PUT without If-Match",
-            ));
+            return Err(Problem::bad_request("If-None-Match must be `*`, on a PUT without If-Match"));
         }
     };
     match given {
@@ -70,10 +59,7 @@ pub async fn condition_and_context(
             got if ReadContext::new(call, &query.key(call)?, &got.context).digest() == given => {
                 Ok((condition, got.context))
             }
-            got if condition.is_some() => Err(RequestError::ConditionFailed {
-                exists: !got.values.is_empty(),
-            }
-            .into()),
+            got if condition.is_some() => Err(RequestError::ConditionFailed { exists: !got.values.is_empty() }.into()),
             _ => Err(Problem::new(
                 StatusCode::CONFLICT,
                 "ContextOutdated",
@@ -86,35 +72,20 @@ pub async fn condition_and_context(
 fn context_in(tag: &str, header: &GivenContext) -> Result<GivenContext, Problem> {
     let text = original_tag(tag).and_then(|tag| tag.split('.').next());
     let text = text.ok_or_else(|| {
-        Problem::bad_request(
-            "If-Match must be `*`, or one ETag of an earlier response with its quotes",
-        )
+        Problem::bad_request("If-Match must be `*`, or one ETag of an earlier response with its quotes")
     })?;
     let tagged = GivenContext::parse(text, "If-Match")?;
     match header {
         // The two headers of one response differ if the context is long.
-        GivenContext::Whole(context)
-            if (1..=TAG_LEN_MAX).contains(&context.len()) && *header != tagged =>
-        {
-            Err(Problem::bad_request(
-                "If-Match and Cartwheel-Context differ: send If-Match alone",
-            ))
+        GivenContext::Whole(context) if (1..=TAG_LEN_MAX).contains(&context.len()) && *header != tagged => {
+            Err(Problem::bad_request("If-Match and Cartwheel-Context differ: send If-Match alone"))
         }
         _ => Ok(tagged),
     }
 }
 
 async fn read(call: &Call<'_>, query: &KeyQuery, timeout: &mut Timeout) -> Result<Got, Problem> {
-    let options = QuorumOptions {
-        strict: true,
-        ..query.options().for_read()
-    };
-    let get = Get {
-        bucket: call.bucket.clone(),
-        key: query.key(call)?,
-        context: Bytes::new(),
-        options,
-        element: None,
-    };
+    let options = QuorumOptions { strict: true, ..query.options().for_read() };
+    let get = Get { bucket: call.bucket.clone(), key: query.key(call)?, context: Bytes::new(), options, element: None };
     Ok(timeout.spend(|ms| fetch(call, get, ms)).await?.0)
 }

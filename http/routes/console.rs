@@ -33,30 +33,15 @@ const FILES: &[(&str, &str)] = files!(
 /// These routes list no responses, which keeps them out of the OpenAPI document.
 pub fn routes() -> Vec<Route> {
     vec![
-        Route::new(
-            Method::GET,
-            "/",
-            "The console",
-            Action::Open(|_, _| file(b"index.html")),
-        ),
-        Route::new(
-            Method::GET,
-            "/console/{key}",
-            "A file of the console",
-            Action::Open(|_, name| file(name)),
-        ),
+        Route::new(Method::GET, "/", "The console", Action::Open(|_, _| file(b"index.html"))),
+        Route::new(Method::GET, "/console/{key}", "A file of the console", Action::Open(|_, name| file(name))),
     ]
 }
 
 fn file(wanted: &[u8]) -> Result<Response, Problem> {
     let found = FILES.iter().find(|(name, _)| name.as_bytes() == wanted);
-    let (name, text) = found.ok_or_else(|| {
-        Problem::new(
-            StatusCode::NOT_FOUND,
-            "UnknownPath",
-            "the console has no such file",
-        )
-    })?;
+    let (name, text) =
+        found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "UnknownPath", "the console has no such file"))?;
     let content_type = match name.rsplit('.').next() {
         Some("js") => "text/javascript; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",
@@ -64,8 +49,6 @@ fn file(wanted: &[u8]) -> Result<Response, Problem> {
         _ => "text/html; charset=utf-8",
     };
     let mut response = response(StatusCode::OK, content_type, *text);
-    response
-        .headers_mut()
-        .insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
     Ok(response)
 }

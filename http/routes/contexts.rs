@@ -39,10 +39,7 @@ pub enum GivenContext {
 impl GivenContext {
     /// The header `Cartwheel-Context`; an empty context if there is none.
     pub fn of(call: &Call<'_>) -> Result<Self, Problem> {
-        Self::parse(
-            call.header(CONTEXT)?.unwrap_or_default(),
-            "Cartwheel-Context",
-        )
+        Self::parse(call.header(CONTEXT)?.unwrap_or_default(), "Cartwheel-Context")
     }
 
     pub fn parse(text: &str, header: &str) -> Result<Self, Problem> {
@@ -62,10 +59,7 @@ pub struct ReadContext<'a> {
 
 impl<'a> ReadContext<'a> {
     pub fn new(call: &Call<'_>, key: &[u8], whole: &'a Bytes) -> Self {
-        Self {
-            whole,
-            stable: shortened(call, key, whole, Context::without_dedup_ids),
-        }
+        Self { whole, stable: shortened(call, key, whole, Context::without_dedup_ids) }
     }
 
     pub fn digest(&self) -> String {
@@ -74,16 +68,8 @@ impl<'a> ReadContext<'a> {
 
     /// The entity tag without quotes. The expiry of one of several values changes their number, but no context.
     pub fn tag(&self, values: usize) -> String {
-        let tag = if self.stable.len() <= TAG_LEN_MAX {
-            BASE64_STANDARD.encode(&self.stable)
-        } else {
-            self.digest()
-        };
-        if values == 1 {
-            tag
-        } else {
-            format!("{tag}.{values}")
-        }
+        let tag = if self.stable.len() <= TAG_LEN_MAX { BASE64_STANDARD.encode(&self.stable) } else { self.digest() };
+        if values == 1 { tag } else { format!("{tag}.{values}") }
     }
 
     pub fn add_to(&self, response: Response, tag: Option<&str>) -> Response {
@@ -95,32 +81,20 @@ fn digest(context: &[u8]) -> String {
     format!("{DIGEST_MARK}{:032x}", xxh3_128(context))
 }
 
-fn shortened(
-    call: &Call<'_>,
-    key: &[u8],
-    context: &Bytes,
-    shorten: fn(Context) -> Context,
-) -> Bytes {
-    let shortened = (context.len() > TAG_LEN_MAX)
-        .then(|| call.gateway.shortened(&call.bucket, key, context, shorten));
+fn shortened(call: &Call<'_>, key: &[u8], context: &Bytes, shorten: fn(Context) -> Context) -> Bytes {
+    let shortened = (context.len() > TAG_LEN_MAX).then(|| call.gateway.shortened(&call.bucket, key, context, shorten));
     shortened.flatten().unwrap_or_else(|| context.clone())
 }
 
 /// An entity tag as the node has sent it. Proxies that compress make a tag weak, or append a suffix such as `-gzip`.
 pub fn original_tag(tag: &str) -> Option<&str> {
     let tag = tag.trim();
-    let tag = tag
-        .strip_prefix("W/")
-        .unwrap_or(tag)
-        .strip_prefix('"')?
-        .strip_suffix('"')?;
+    let tag = tag.strip_prefix("W/").unwrap_or(tag).strip_prefix('"')?.strip_suffix('"')?;
     tag.split('-').next().filter(|tag| !tag.contains('"'))
 }
 
 fn with_context(mut response: Response, whole: &[u8], short: &[u8], tag: Option<&str>) -> Response {
-    let fitting = [whole, short]
-        .into_iter()
-        .find(|context| context.len() <= HEADER_LEN_MAX);
+    let fitting = [whole, short].into_iter().find(|context| context.len() <= HEADER_LEN_MAX);
     let text = fitting.map_or_else(|| digest(short), |context| BASE64_STANDARD.encode(context));
     if let Ok(text) = HeaderValue::try_from(text) {
         response.headers_mut().insert(CONTEXT_NAME.clone(), text);
@@ -147,17 +121,9 @@ mod tests {
 
     #[test]
     fn a_tag_is_recognised_behind_a_proxy_that_compresses() {
-        for tag in [
-            r#""AQ+/""#,
-            r#"W/"AQ+/""#,
-            r#""AQ+/-gzip""#,
-            r#" W/"AQ+/-zstd""#,
-        ] {
+        for tag in [r#""AQ+/""#, r#"W/"AQ+/""#, r#""AQ+/-gzip""#, r#" W/"AQ+/-zstd""#] {
             assert_eq!(original_tag(tag), Some("AQ+/"));
         }
-        assert_eq!(
-            (original_tag("AQ+/"), original_tag(r#""a", "b""#)),
-            (None, None)
-        );
+        assert_eq!((original_tag("AQ+/"), original_tag(r#""a", "b""#)), (None, None));
     }
 }

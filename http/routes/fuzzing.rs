@@ -12,23 +12,13 @@ use crate::{dispatch, origin};
 pub fn parse_parameters(text: &str) {
     let mut lines = text.lines();
     if let Some(Ok(uri)) = lines.next().map(str::parse::<Uri>) {
-        std::hint::black_box(
-            ROUTES
-                .iter()
-                .filter_map(|route| route.parameters(uri.path()))
-                .count(),
-        );
+        std::hint::black_box(ROUTES.iter().filter_map(|route| route.parameters(uri.path())).count());
         let query = serde_urlencoded::from_str::<KeyQuery>(uri.query().unwrap_or_default());
         let _ = query.map(|query| query.ttl_ms());
     }
     let headers = [AUTHORIZATION, HOST, ORIGIN].into_iter().zip(&mut lines);
-    let headers: HeaderMap = headers
-        .filter_map(|(name, line)| Some((name, line.parse().ok()?)))
-        .collect();
-    let _ = (
-        dispatch::login(&headers),
-        origin::check(&headers, Some(&[])),
-    );
+    let headers: HeaderMap = headers.filter_map(|(name, line)| Some((name, line.parse().ok()?))).collect();
+    let _ = (dispatch::login(&headers), origin::check(&headers, Some(&[])));
     if let Some(Ok(bucket)) = lines.next().map(serde_json::from_str::<NewBucket>) {
         let _ = bucket.policy().resolved().check(3);
     }

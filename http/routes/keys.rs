@@ -23,9 +23,7 @@ pub const IF_NONE_MATCH: &str = "if-none-match";
 pub const KEY_PATH: &str = "/v1/buckets/{bucket}/keys/{key}";
 
 pub fn routes() -> Vec<Route> {
-    let get = |path, summary, kind, handler| {
-        Route::new(Method::GET, path, summary, Action::Guarded(kind, handler))
-    };
+    let get = |path, summary, kind, handler| Route::new(Method::GET, path, summary, Action::Guarded(kind, handler));
     vec![
         get(KEY_PATH, "Read a key", Get::KIND, |call| {
             Box::pin(read(call))
@@ -70,151 +68,75 @@ pub fn routes() -> Vec<Route> {
 
 /// Reads the key of the path: see [`fetch`].
 async fn get(call: &Call<'_>, query: &KeyQuery, explain: bool) -> Result<(Got, bool), Problem> {
-    let options = QuorumOptions {
-        explain,
-        ..query.options().for_read()
-    };
+    let options = QuorumOptions { explain, ..query.options().for_read() };
     let (context, options) = match GivenContext::of(call)? {
         GivenContext::Whole(context) => (context, options),
         // Without the context, only a strict read of a majority sees what an earlier read has shown.
         GivenContext::Digest(_) if options.r == QuorumKind::All => (Bytes::new(), options),
-        GivenContext::Digest(_) => (
-            Bytes::new(),
-            QuorumOptions {
-                r: QuorumKind::Quorum,
-                strict: true,
-                ..options
-            },
-        ),
+        GivenContext::Digest(_) => (Bytes::new(), QuorumOptions { r: QuorumKind::Quorum, strict: true, ..options }),
     };
-    let get = Get {
-        bucket: call.bucket.clone(),
-        key: query.key(call)?,
-        context,
-        options,
-        element: None,
-    };
+    let get = Get { bucket: call.bucket.clone(), key: query.key(call)?, context, options, element: None };
     fetch(call, get, query.timeout_ms).await
 }
 
 /// Sends a get. A record that is too large for one reply gives some of its siblings, and true.
 pub async fn fetch(call: &Call<'_>, get: Get, timeout_ms: u32) -> Result<(Got, bool), Problem> {
-    match call
-        .gateway
-        .request(&call.caller, KeyRequest::Get(get), false, timeout_ms)
-        .await
-    {
+    match call.gateway.request(&call.caller, KeyRequest::Get(get), false, timeout_ms).await {
         Ok(reply) => Ok((reply.into_got().map_err(RequestError::bad_reply)?, false)),
-        Err(RequestError::RecordTooLarge {
-            values, context, ..
-        }) => Ok((
-            Got {
-                values,
-                context,
-                explain: None,
-                from_fallbacks: false,
-            },
-            true,
-        )),
+        Err(RequestError::RecordTooLarge { values, context, .. }) => {
+            Ok((Got { values, context, explain: None, from_fallbacks: false }, true))
+        }
         Err(error) => Err(error.into()),
     }
 }
 
 async fn read(call: Call<'_>) -> Result<Response, Problem> {
     let query: KeyQuery = call.query()?;
-    let (
-        Got {
-            values, context, ..
-        },
-        has_more,
-    ) = get(&call, &query, false).await?;
+    let (Got { values, context, .. }, has_more) = get(&call, &query, false).await?;
     let headers = ReadContext::new(&call, &query.key(&call)?, &context);
     let tag = (!values.is_empty()).then(|| headers.tag(values.len()));
     let is_known = tag.as_ref().is_some_and(|tag| is_known(&call, tag));
     let value_type = call.gateway.bucket(&call.bucket, 0).await?.value_type;
-    let expires_ms = values
-        .first()
-        .filter(|_| values.len() == 1 && value_type != ValueType::Set)
-        .and_then(|value| value.expires_ms);
+    let expires_ms =
+        values.first().filter(|_| values.len() == 1 && value_type != ValueType::Set).and_then(|value| value.expires_ms);
     let mut response = match &values[..] {
-        [] => {
-            Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response()
-        }
+        [] => Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response(),
         _ if is_known => {
             let mut response = Response::default();
             *response.status_mut() = StatusCode::NOT_MODIFIED;
             response
         }
-        elements if value_type == ValueType::Set && !has_more => {
-            call.ok(&Elements::new(elements, &context))?
-        }
-        [total] if value_type == ValueType::Counter => {
-            response(StatusCode::OK, JSON, total.value.clone())
-        }
-        [
-            Sibling {
-                value, attributes, ..
-            },
-        ] if !has_more => {
-            let mut response = response(
-                StatusCode::OK,
-                "application/octet-stream",
-                call.shared.bodies.hold(value.clone())?,
-            );
-            let content_type = attributes
-                .as_ref()
-                .and_then(|own| HeaderValue::from_str(&own.content_type).ok());
-            if let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty())
-            {
+        elements if value_type == ValueType::Set && !has_more => call.ok(&Elements::new(elements, &context))?,
+        [total] if value_type == ValueType::Counter => response(StatusCode::OK, JSON, total.value.clone()),
+        [Sibling { value, attributes, .. }] if !has_more => {
+            let mut response =
+                response(StatusCode::OK, "application/octet-stream", call.shared.bodies.hold(value.clone())?);
+            let content_type = attributes.as_ref().and_then(|own| HeaderValue::from_str(&own.content_type).ok());
+            if let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty()) {
                 response.headers_mut().insert(CONTENT_TYPE, content_type);
             }
             response
         }
-        _ => call.reply(
-            StatusCode::MULTIPLE_CHOICES,
-            &Values::new(values, &context, None),
-        )?,
+        _ => call.reply(StatusCode::MULTIPLE_CHOICES, &Values::new(values, &context, None))?,
     };
     if let Some(expires_ms) = expires_ms {
-        response
-            .headers_mut()
-            .insert("cartwheel-expires-ms", expires_ms.into());
+        response.headers_mut().insert("cartwheel-expires-ms", expires_ms.into());
     }
     Ok(headers.add_to(response, tag.as_deref()))
 }
 
 /// Whether `If-None-Match` has this entity tag, by the weak comparison of RFC 9110.
 fn is_known(call: &Call<'_>, tag: &str) -> bool {
-    let lists = call
-        .head
-        .headers
-        .get_all(IF_NONE_MATCH)
-        .into_iter()
-        .filter_map(|list| list.to_str().ok());
-    lists
-        .flat_map(|list| list.split(','))
-        .any(|given| given == "*" || original_tag(given) == Some(tag))
+    let lists = call.head.headers.get_all(IF_NONE_MATCH).into_iter().filter_map(|list| list.to_str().ok());
+    lists.flat_map(|list| list.split(',')).any(|given| given == "*" || original_tag(given) == Some(tag))
 }
 
 async fn explain(call: Call<'_>) -> Result<Response, Problem> {
-    let (
-        Got {
-            values,
-            context,
-            explain,
-            ..
-        },
-        _,
-    ) = get(&call, &call.query()?, true).await?;
+    let (Got { values, context, explain, .. }, _) = get(&call, &call.query()?, true).await?;
     call.ok(&Values::new(values, &context, explain))
 }
 
 async fn locate(call: Call<'_>) -> Result<Response, Problem> {
     let key = call.query::<KeyQuery>()?.key(&call)?;
-    call.ok(&call
-        .ask(&Locate {
-            bucket: call.bucket.clone(),
-            key,
-        })
-        .await?)
+    call.ok(&call.ask(&Locate { bucket: call.bucket.clone(), key }).await?)
 }

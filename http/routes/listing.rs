@@ -69,18 +69,8 @@ struct Page {
 
 pub fn routes() -> Vec<Route> {
     let action = Action::Guarded(List::KIND, |call| Box::pin(list(call)));
-    let route = Route::new(
-        Method::GET,
-        "/v1/buckets/{bucket}/keys",
-        "List keys",
-        action,
-    );
-    vec![
-        route
-            .query::<ListQuery>()
-            .replies::<Page>()
-            .named("list_keys"),
-    ]
+    let route = Route::new(Method::GET, "/v1/buckets/{bucket}/keys", "List keys", action);
+    vec![route.query::<ListQuery>().replies::<Page>().named("list_keys")]
 }
 
 impl ListQuery {
@@ -94,11 +84,7 @@ impl ListQuery {
             Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, text.as_bytes(), name),
             None => Ok(Bytes::copy_from_slice(text.as_bytes())),
         };
-        let limit = if self.values {
-            ENTRIES_DEFAULT
-        } else {
-            LIST_LIMIT_MAX
-        };
+        let limit = if self.values { ENTRIES_DEFAULT } else { LIST_LIMIT_MAX };
         Ok(Scan {
             bucket: bucket.to_owned(),
             prefix: bytes(&self.prefix, "the prefix")?,
@@ -106,11 +92,7 @@ impl ListQuery {
             end: bytes(&self.end, "the end")?,
             reverse: self.reverse,
             delimiter: bytes(&self.delimiter, "the delimiter")?,
-            cursor: decoded(
-                &BASE64_URL_SAFE_NO_PAD,
-                self.cursor.as_bytes(),
-                "the cursor",
-            )?,
+            cursor: decoded(&BASE64_URL_SAFE_NO_PAD, self.cursor.as_bytes(), "the cursor")?,
             limit: self.limit.unwrap_or(limit),
         })
     }
@@ -118,12 +100,7 @@ impl ListQuery {
 
 async fn list(call: Call<'_>) -> Result<Response, Problem> {
     let query: ListQuery = call.query()?;
-    let Scanned {
-        keys,
-        prefixes,
-        next,
-        incomplete,
-    } = page(&call, &query).await?;
+    let Scanned { keys, prefixes, next, incomplete } = page(&call, &query).await?;
     let (keys, values) = if query.values {
         let (keys, values) = with_values(&call, &keys).await?;
         (keys, Some(values))
@@ -149,32 +126,13 @@ async fn page(call: &Call<'_>, query: &ListQuery) -> Result<Scanned, Problem> {
     if query.has_range() || bucket.ordered {
         return Ok(call.ask(&scan).await?);
     }
-    let Scan {
-        bucket,
-        cursor,
-        limit,
-        ..
-    } = scan;
-    let listed = call
-        .ask(&List {
-            bucket,
-            cursor,
-            limit,
-        })
-        .await?;
-    Ok(Scanned {
-        keys: listed.keys,
-        prefixes: Vec::new(),
-        next: listed.next,
-        incomplete: listed.incomplete,
-    })
+    let Scan { bucket, cursor, limit, .. } = scan;
+    let listed = call.ask(&List { bucket, cursor, limit }).await?;
+    Ok(Scanned { keys: listed.keys, prefixes: Vec::new(), next: listed.next, incomplete: listed.incomplete })
 }
 
 /// Reads the keys, and leaves out the keys that no longer have a value.
-async fn with_values(
-    call: &Call<'_>,
-    keys: &[Bytes],
-) -> Result<(Vec<Bytes>, Vec<Values>), Problem> {
+async fn with_values(call: &Call<'_>, keys: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Values>), Problem> {
     let (mut found, mut values, mut len) = (Vec::new(), Vec::new(), 0);
     for keys in keys.chunks(GETS_AT_ONCE) {
         let gets = keys.iter().map(|key| Get {
@@ -186,11 +144,7 @@ async fn with_values(
         });
         let replies = try_join_all(gets.map(|get| fetch(call, get, 0))).await?;
         for (key, (got, has_more)) in keys.iter().zip(replies) {
-            len += got
-                .values
-                .iter()
-                .map(|sibling| sibling.value.len())
-                .sum::<usize>();
+            len += got.values.iter().map(|sibling| sibling.value.len()).sum::<usize>();
             if has_more || len > VALUES_LEN_MAX {
                 return Err(too_large());
             }
@@ -204,7 +158,6 @@ async fn with_values(
 }
 
 fn too_large() -> Problem {
-    let detail =
-        format!("the values of the page are over {VALUES_LEN_MAX} bytes: set a lower limit");
+    let detail = format!("the values of the page are over {VALUES_LEN_MAX} bytes: set a lower limit");
     Problem::new(StatusCode::BAD_REQUEST, "PageTooLarge", detail)
 }

@@ -31,12 +31,7 @@ use crate::route::{Action, Content, Route};
 /// The key-value API comes first, since a request is compared with the routes in order.
 pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     let document = Action::Open(|_, _| Ok(response(StatusCode::OK, JSON, OPENAPI.clone())));
-    let document = Route::new(
-        Method::GET,
-        "/api/v1/openapi.json",
-        "This document",
-        document,
-    );
+    let document = Route::new(Method::GET, "/api/v1/openapi.json", "This document", document);
     let document = document.responds(200, "Success.", Content::of(JSON));
     let groups = [
         keys::routes(),

@@ -53,14 +53,7 @@ pub enum Encoding {
 
 impl KeyQuery {
     pub fn options(&self) -> QuorumOptions {
-        let Self {
-            pr,
-            pw,
-            dw,
-            strict,
-            notfound_ok,
-            ..
-        } = *self;
+        let Self { pr, pw, dw, strict, notfound_ok, .. } = *self;
         QuorumOptions {
             r: self.r.unwrap_or_default(),
             w: self.w.unwrap_or_default(),
@@ -88,9 +81,8 @@ impl KeyQuery {
 }
 
 pub fn decoded(engine: &impl Engine, text: &[u8], name: &str) -> Result<Bytes, Problem> {
-    let bytes = engine
-        .decode(text)
-        .map_err(|error| Problem::bad_request(format!("{name} is not valid base64: {error}")))?;
+    let bytes =
+        engine.decode(text).map_err(|error| Problem::bad_request(format!("{name} is not valid base64: {error}")))?;
     Ok(bytes.into())
 }
 
@@ -106,8 +98,6 @@ pub fn time_of(call: &Call<'_>) -> Result<Option<WallTime>, Problem> {
 }
 
 pub fn with_time(mut response: Response, WallTime(time_ms): WallTime) -> Response {
-    response
-        .headers_mut()
-        .insert(TIME_NAME.clone(), time_ms.into());
+    response.headers_mut().insert(TIME_NAME.clone(), time_ms.into());
     response
 }

@@ -15,11 +15,7 @@ pub struct Timeout {
 
 impl Timeout {
     pub fn new(asked_ms: u32, default: Duration) -> Self {
-        Self {
-            asked_ms: asked_ms.min(millis(REQUEST_TIMEOUT_MAX)),
-            default,
-            spent: Duration::ZERO,
-        }
+        Self { asked_ms: asked_ms.min(millis(REQUEST_TIMEOUT_MAX)), default, spent: Duration::ZERO }
     }
 
     /// Runs a wait, which gets the remaining time as its `timeout_ms`.

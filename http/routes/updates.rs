@@ -42,22 +42,21 @@ pub fn routes() -> Vec<Route> {
     let action = Action::Guarded(Put::KIND, |call| Box::pin(post(call)));
     let route = Route::new(Method::POST, KEY_PATH, "Change a set or a counter", action)
         .query::<KeyQuery>()
-        .header(IDEMPOTENCY_KEY, "A unique text: requests with the same text, key and operation are one write. An increment has none.")
+        .header(
+            IDEMPOTENCY_KEY,
+            "A unique text: requests with the same text, key and operation are one write. An increment has none.",
+        )
         .body(Content::json::<Operation>())
-        .responds(204, "Acknowledged.", None).with_key_headers().named("update_key");
+        .responds(204, "Acknowledged.", None)
+        .with_key_headers()
+        .named("update_key");
     vec![route]
 }
 
 async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
-    if call
-        .header(IF_MATCH)?
-        .or(call.header(IF_NONE_MATCH)?)
-        .is_some()
-    {
-        return Err(Problem::bad_request(
-            "an operation on a set or a counter has no condition",
-        ));
+    if call.header(IF_MATCH)?.or(call.header(IF_NONE_MATCH)?).is_some() {
+        return Err(Problem::bad_request("an operation on a set or a counter has no condition"));
     }
     let query: KeyQuery = call.query()?;
     let hint = "the body is exactly one operation: add, remove or increment";
@@ -76,9 +75,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     };
     let (given, is_increment) = (given_id(&call)?, matches!(update, Update::Increment(_)));
     if is_increment && given.is_some() {
-        return Err(Problem::bad_request(
-            "an increment has no Idempotency-Key: a repeated increment counts twice",
-        ));
+        return Err(Problem::bad_request("an increment has no Idempotency-Key: a repeated increment counts twice"));
     }
     let mut put = Put {
         bucket: call.bucket.clone(),
@@ -102,12 +99,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
 }
 
 /// Reads the element's adds, and deletes them unless the client has left meanwhile: it may have added the element again.
-async fn remove(
-    call: &Call<'_>,
-    query: &KeyQuery,
-    element: Bytes,
-    mut timeout: Timeout,
-) -> Result<Response, Problem> {
+async fn remove(call: &Call<'_>, query: &KeyQuery, element: Bytes, mut timeout: Timeout) -> Result<Response, Problem> {
     let (bucket, key) = (call.bucket.clone(), query.key(call)?);
     let request = given_id(call)?.map(|given| write_id::of_remove(given, &bucket, &key, &element));
     let get = Get {

@@ -32,13 +32,8 @@ struct JsonValue {
 
 impl Values {
     pub fn new(siblings: Vec<Sibling>, context: &[u8], explain: Option<Box<Explain>>) -> Self {
-        let value = |Sibling {
-                         value,
-                         attributes,
-                         expires_ms,
-                     }| {
-            let attributes: Box<cartwheel::version::Attributes> =
-                Option::unwrap_or_default(attributes);
+        let value = |Sibling { value, attributes, expires_ms }| {
+            let attributes: Box<cartwheel::version::Attributes> = Option::unwrap_or_default(attributes);
             JsonValue {
                 value: BASE64_STANDARD.encode(value),
                 content_type: attributes.content_type,
@@ -46,11 +41,7 @@ impl Values {
                 expires_ms,
             }
         };
-        Self {
-            values: siblings.into_iter().map(value).collect(),
-            context: BASE64_STANDARD.encode(context),
-            explain,
-        }
+        Self { values: siblings.into_iter().map(value).collect(), context: BASE64_STANDARD.encode(context), explain }
     }
 }
 
@@ -69,14 +60,8 @@ impl Elements {
     pub fn new(elements: &[Sibling], context: &[u8]) -> Self {
         let expiries = elements.iter().map(|element| element.expires_ms);
         Self {
-            expires_ms: expiries
-                .clone()
-                .any(|expiry| expiry.is_some())
-                .then(|| expiries.collect()),
-            elements: elements
-                .iter()
-                .map(|element| JsonKey::new(&element.value))
-                .collect(),
+            expires_ms: expiries.clone().any(|expiry| expiry.is_some()).then(|| expiries.collect()),
+            elements: elements.iter().map(|element| JsonKey::new(&element.value)).collect(),
             context: BASE64_STANDARD.encode(context),
         }
     }
@@ -84,10 +69,7 @@ impl Elements {
 
 /// A key or an element of a set: as text, or in base64 if it is not UTF-8.
 #[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(
-    untagged,
-    expecting = "expected a string, or an object with the field `base64`"
-)]
+#[serde(untagged, expecting = "expected a string, or an object with the field `base64`")]
 pub enum JsonKey {
     Text(String),
     Binary { base64: String },
@@ -102,11 +84,7 @@ impl JsonKey {
     }
 
     pub fn new(key: &[u8]) -> Self {
-        std::str::from_utf8(key).map_or_else(
-            |_| Self::Binary {
-                base64: BASE64_STANDARD.encode(key),
-            },
-            |text| Self::Text(text.to_owned()),
-        )
+        std::str::from_utf8(key)
+            .map_or_else(|_| Self::Binary { base64: BASE64_STANDARD.encode(key) }, |text| Self::Text(text.to_owned()))
     }
 }

@@ -64,12 +64,8 @@ pub fn routes() -> Vec<Route> {
 async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
     check_headers(&call)?;
     let query: KeyQuery = call.query()?;
-    let attributes = |content_type: &str| {
-        Box::new(Attributes {
-            content_type: content_type.to_owned(),
-            metadata: Vec::new(),
-        })
-    };
+    let attributes =
+        |content_type: &str| Box::new(Attributes { content_type: content_type.to_owned(), metadata: Vec::new() });
     let mut timeout = Timeout::new(query.timeout_ms, call.gateway.default_timeout());
     let (condition, context) = condition_and_context(&call, &query, &mut timeout).await?;
     check_time(&call, condition, &mut timeout).await?;
@@ -115,10 +111,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
 /// Refuses headers that would change the meaning of a write if they were ignored.
 pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
     let unsupported = ["if-unmodified-since", "content-range", "content-encoding"];
-    match unsupported
-        .into_iter()
-        .find(|name| call.head.headers.contains_key(*name))
-    {
+    match unsupported.into_iter().find(|name| call.head.headers.contains_key(*name)) {
         Some(name) => Err(Problem::bad_request(format!(
             "the header {name} is not supported: a write has no condition on time, and stores its whole body as it is"
         ))),
@@ -129,11 +122,7 @@ pub fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
 /// A node can't tell how long a write was delayed in a proxy or a network partition, so only the client may choose the
 /// time of arrival as the timestamp. `If-Match` fails after a later write, and needs no timestamp; `If-None-Match`
 /// holds again after a delete.
-async fn check_time(
-    call: &Call<'_>,
-    condition: Option<Condition>,
-    timeout: &mut Timeout,
-) -> Result<(), Problem> {
+async fn check_time(call: &Call<'_>, condition: Option<Condition>, timeout: &mut Timeout) -> Result<(), Problem> {
     // Every write waits for this lookup, so that its stamp is not older than a bucket that the node has just learned of.
     let bucket = timeout.spend(|ms| call.gateway.bucket(&call.bucket, ms));
     let is_lww = bucket.await?.conflict == ConflictRule::Lww;
@@ -153,17 +142,12 @@ async fn check_time(
 
 pub fn issue(call: &Call<'_>) -> Result<Issued, Problem> {
     let time = time_of(call)?.unwrap_or_else(|| call.gateway.time());
-    Ok(Issued {
-        stamp: Stamp::next(time, Stamp::ZERO),
-        is_final: false,
-    })
+    Ok(Issued { stamp: Stamp::next(time, Stamp::ZERO), is_final: false })
 }
 
 /// The request id of an idempotency key. A new timestamp makes a new write, which replicas must not take for a retry.
 pub fn given_id(call: &Call<'_>) -> Result<Option<RequestId>, Problem> {
-    let text = call
-        .header(IDEMPOTENCY_KEY)?
-        .filter(|text| !text.is_empty());
+    let text = call.header(IDEMPOTENCY_KEY)?.filter(|text| !text.is_empty());
     let seed = time_of(call)?.map_or(0, |time| time.0);
     Ok(text.map(|text| RequestId::new(xxh3_128_with_seed(text.as_bytes(), seed))))
 }
@@ -192,8 +176,7 @@ pub async fn write(
         Err(RequestError::Outranked { context, .. }) => {
             make_final(&mut request, context);
             let sent = send(call, &request, true, &mut timeout).await;
-            sent.and_then(|outcome| Ok(outcome?))
-                .map_err(Problem::in_doubt)?
+            sent.and_then(|outcome| Ok(outcome?)).map_err(Problem::in_doubt)?
         }
         outcome => outcome?,
     };
@@ -234,24 +217,14 @@ fn of_client_stamp(error: RequestError) -> Problem {
             "Outranked",
             "a write with a later or the same timestamp has won, perhaps an earlier attempt of this write without an Idempotency-Key: to replace it, write again with the Cartwheel-Time of this response",
         ),
-        RequestError::WrongStamp { .. } => {
-            Problem::new(StatusCode::BAD_REQUEST, "WrongStamp", error.to_string())
-        }
+        RequestError::WrongStamp { .. } => Problem::new(StatusCode::BAD_REQUEST, "WrongStamp", error.to_string()),
         _ => error.into(),
     }
 }
 
 fn make_final(request: &mut KeyRequest, outranking: Bytes) {
-    if let KeyRequest::Put(Put {
-        issued: Some(issued),
-        context,
-        ..
-    })
-    | KeyRequest::Delete(Delete {
-        issued: Some(issued),
-        context,
-        ..
-    }) = request
+    if let KeyRequest::Put(Put { issued: Some(issued), context, .. })
+    | KeyRequest::Delete(Delete { issued: Some(issued), context, .. }) = request
     {
         (issued.is_final, *context) = (true, outranking);
     }

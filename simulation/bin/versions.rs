@@ -6,9 +6,7 @@ use std::io::{self, Write};
 use std::rc::Rc;
 
 use cartwheel_client::BucketPolicy;
-use cartwheel_simulation::{
-    ClientResult, Cluster, FaultKind, Mix, Report, Simulation, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, FaultKind, Mix, Report, Simulation, millis, secs};
 use clap::Parser;
 
 /// The carts that all writers of a run share.
@@ -35,27 +33,19 @@ struct Arguments {
 fn main() -> io::Result<()> {
     let runs = Arguments::parse().runs;
     let mut out = io::stdout().lock();
-    writeln!(
-        out,
-        "| writers | network | reads | 1 version | 2 | 3 | more |"
-    )?;
+    writeln!(out, "| writers | network | reads | 1 version | 2 | 3 | more |")?;
     writeln!(out, "|---|---|---|---|---|---|---|")?;
     for network in ["healthy", "partitions"] {
         for writers in [1, 2, 4, 8] {
             let reads = (1..=runs).map(|seed| reads(seed, writers, network == "partitions"));
-            let reads = reads.fold(Reads::default(), |sum, reads| {
-                [0, 1, 2, 3].map(|at| sum[at] + reads[at])
-            });
+            let reads = reads.fold(Reads::default(), |sum, reads| [0, 1, 2, 3].map(|at| sum[at] + reads[at]));
             let all: u64 = reads.iter().sum();
             let share = |count: u64| format!("{:.3} %", percent(count, all));
             let shares = reads.map(share).join(" | ");
             writeln!(out, "| {writers} | {network} | {all} | {shares} |")?;
         }
     }
-    writeln!(
-        out,
-        "| the paper | 24 hours of Amazon's carts | | 99.94 % | 0.00057 % | 0.00047 % | 0.00009 % |"
-    )
+    writeln!(out, "| the paper | 24 hours of Amazon's carts | | 99.94 % | 0.00057 % | 0.00047 % | 0.00009 % |")
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a share with three decimals")]
@@ -89,10 +79,7 @@ fn expect_clean(report: &Report) {
 async fn write(cluster: Cluster, reads: Rc<RefCell<Reads>>) -> ClientResult {
     let client = cluster.client().await;
     // Nobody judges these, so nobody has to remember them.
-    let policy = BucketPolicy {
-        name: "carts".to_owned(),
-        ..BucketPolicy::default_bucket(3)
-    };
+    let policy = BucketPolicy { name: "carts".to_owned(), ..BucketPolicy::default_bucket(3) };
     client.unrecorded().create_bucket(policy).await?;
     let carts = client.unrecorded().bucket("carts");
     let mut dice = cluster.dice();

@@ -31,10 +31,7 @@ pub fn campaign(
         while let Some(seed) = next() {
             let report = simulation(seed).run();
             done(&report);
-            totals
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .add(report);
+            totals.lock().unwrap_or_else(PoisonError::into_inner).add(report);
         }
     };
     thread::scope(|scope| {

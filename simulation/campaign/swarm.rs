@@ -47,34 +47,19 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     let typed = TypedLoad::draw(seed, features, until);
     for (name, temper) in [("patient", Temper::Patient), ("hasty", Temper::Hasty)] {
         let (typed, notebook) = (typed.clone(), Notebook::default());
-        let shifts = features
-            .has(Feature::Values)
-            .then(|| shifts(until, features));
+        let shifts = features.has(Feature::Values).then(|| shifts(until, features));
         simulation = simulation.client(name, async move |cluster: Cluster| -> ClientResult {
             let values = async {
                 match shifts {
-                    Some(shifts) => {
-                        work(
-                            cluster.clone(),
-                            temper,
-                            policies(seed, founding),
-                            shifts,
-                            notebook,
-                        )
-                        .await
-                    }
+                    Some(shifts) => work(cluster.clone(), temper, policies(seed, founding), shifts, notebook).await,
                     None => Ok(()),
                 }
             };
-            try_join(values, typed.work(&cluster, temper))
-                .await
-                .map(drop)
+            try_join(values, typed.work(&cluster, temper)).await.map(drop)
         });
     }
     let features = features.clone();
-    simulation.client("operator", move |cluster| {
-        operate(cluster, features, typed, until)
-    })
+    simulation.client("operator", move |cluster| operate(cluster, features, typed, until))
 }
 
 fn cluster(seed: u64, features: &Features) -> Simulation {
@@ -84,34 +69,16 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
         (Feature::ReadRepairAlone, Alone::ReadRepair),
         (Feature::AntiEntropyAlone, Alone::AntiEntropy),
     ];
-    let alone = alone
-        .into_iter()
-        .find_map(|(feature, alone)| features.has(feature).then_some(alone));
-    let nodes = if features.has(Feature::Fallbacks) {
-        4 + dice.below(2)
-    } else {
-        3
-    };
-    let needs_a_spare =
-        features.has(Feature::LayoutChanges) || features.has(Feature::Fault(FaultKind::Destroy));
+    let alone = alone.into_iter().find_map(|(feature, alone)| features.has(feature).then_some(alone));
+    let nodes = if features.has(Feature::Fallbacks) { 4 + dice.below(2) } else { 3 };
+    let needs_a_spare = features.has(Feature::LayoutChanges) || features.has(Feature::Fault(FaultKind::Destroy));
     // With few partitions, some hold several keys, and a listing takes no more than its share of a run.
-    let partitions = if features.has(Feature::ManyPartitions) {
-        256
-    } else {
-        1 << dice.between(1, 6)
-    };
-    let (has_gc, gossips_fast) = (
-        features.has(Feature::TombstoneGc),
-        needs_a_spare || dice.one_in(2),
-    );
+    let partitions = if features.has(Feature::ManyPartitions) { 256 } else { 1 << dice.between(1, 6) };
+    let (has_gc, gossips_fast) = (features.has(Feature::TombstoneGc), needs_a_spare || dice.one_in(2));
     let mut simulation = Simulation::from_seed(seed)
         .nodes(nodes)
         .joining(needs_a_spare.into())
-        .zones(if features.has(Feature::Zones) {
-            2 + dice.below(2)
-        } else {
-            1
-        })
+        .zones(if features.has(Feature::Zones) { 2 + dice.below(2) } else { 1 })
         // Over long steps much arrives at once, and over short ones hardly anything does.
         .step(millis(2 << dice.below(3)))
         .configure(move |config| {
@@ -140,27 +107,14 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
     for kind in FaultKind::ALL {
         // Every weight is drawn, so that a run without one feature keeps the rates of the others.
         let weight = dice.between(1, 9);
-        mix = mix.weight(
-            kind,
-            if features.has(Feature::Fault(kind)) {
-                weight
-            } else {
-                0
-            },
-        );
+        mix = mix.weight(kind, if features.has(Feature::Fault(kind)) { weight } else { 0 });
     }
     // Expiry follows the majority of the clocks.
-    if features.has(Feature::Expiry) {
-        mix.only_clock_of(dice.between(1, nodes + 1))
-    } else {
-        mix
-    }
+    if features.has(Feature::Expiry) { mix.only_clock_of(dice.between(1, nodes + 1)) } else { mix }
 }
 
 /// When the clients work: during the faults, and again once tombstones are purged.
 fn shifts(until: Duration, features: &Features) -> Vec<Range<Duration>> {
-    let again = features
-        .has(Feature::TombstoneGc)
-        .then_some(until + REST..until + REST + WORK_AGAIN);
+    let again = features.has(Feature::TombstoneGc).then_some(until + REST..until + REST + WORK_AGAIN);
     iter::once(secs(0)..until).chain(again).collect()
 }

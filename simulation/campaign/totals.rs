@@ -38,10 +38,7 @@ impl Totals {
             self.red.insert(report.seed, report.explain());
         }
         self.count_operations(&report.history);
-        report
-            .features
-            .iter()
-            .for_each(|feature| *self.features.entry(feature).or_default() += 1);
+        report.features.iter().for_each(|feature| *self.features.entry(feature).or_default() += 1);
         for (path, is_set) in report.history.sent {
             *self.sent.entry(path).or_default() |= is_set;
         }
@@ -51,18 +48,9 @@ impl Totals {
 
     /// What must happen sometimes in the random mix, and never did; nothing if the runs are too few to tell.
     pub fn never_happened(&self) -> Vec<&'static str> {
-        let expected = SOMETIMES
-            .iter()
-            .copied()
-            .filter(|_| self.runs >= RUNS_FOR_SOMETIMES);
-        let seldom = SELDOM
-            .iter()
-            .copied()
-            .filter(|_| self.runs >= 10 * RUNS_FOR_SOMETIMES);
-        expected
-            .chain(seldom)
-            .filter(|what| !self.happened.contains_key(what))
-            .collect()
+        let expected = SOMETIMES.iter().copied().filter(|_| self.runs >= RUNS_FOR_SOMETIMES);
+        let seldom = SELDOM.iter().copied().filter(|_| self.runs >= 10 * RUNS_FOR_SOMETIMES);
+        expected.chain(seldom).filter(|what| !self.happened.contains_key(what)).collect()
     }
 
     fn count_operations(&mut self, history: &History) {

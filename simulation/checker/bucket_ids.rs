@@ -27,43 +27,26 @@ impl<'a> BucketIds<'a> {
     pub(super) fn of(history: &'a History) -> Self {
         let (mut names, mut retired) = (BTreeMap::new(), BTreeMap::new());
         for (at, metadata) in &history.metadata {
-            names.extend(
-                metadata
-                    .buckets
-                    .iter()
-                    .map(|bucket| (bucket.id, Some(&*bucket.name))),
-            );
+            names.extend(metadata.buckets.iter().map(|bucket| (bucket.id, Some(&*bucket.name))));
             retired.retain(|id, _| metadata.deleted.contains(id));
             for id in &metadata.deleted {
                 names.entry(*id).or_insert(None);
                 retired.entry(*id).or_insert(*at);
             }
         }
-        Self {
-            history,
-            names,
-            retired,
-        }
+        Self { history, names, retired }
     }
 
     /// The id that a context is sealed with; `None` for an empty context.
     pub(super) fn of_context(&self, key: &BucketKey, context: &[u8]) -> Option<BucketId> {
-        let opens =
-            |id: &BucketId| Context::open(context, &secret(), *id, key.key.as_bytes()).is_ok();
-        self.names
-            .keys()
-            .copied()
-            .find(|id| !context.is_empty() && opens(id))
+        let opens = |id: &BucketId| Context::open(context, &secret(), *id, key.key.as_bytes()).is_ok();
+        self.names.keys().copied().find(|id| !context.is_empty() && opens(id))
     }
 
     /// The id of a bucket at the end of the run.
     pub(super) fn last(&self, name: &str) -> Option<BucketId> {
         let (_, metadata) = self.history.metadata.last()?;
-        metadata
-            .buckets
-            .iter()
-            .find(|bucket| bucket.name == name)
-            .map(|bucket| bucket.id)
+        metadata.buckets.iter().find(|bucket| bucket.name == name).map(|bucket| bucket.id)
     }
 
     pub(super) fn retired_at(&self, id: BucketId) -> Duration {
@@ -72,28 +55,18 @@ impl<'a> BucketIds<'a> {
 
     /// The times at which the ids of a bucket were retired.
     pub(super) fn retirements(&self, bucket: TypedBucket) -> Vec<Duration> {
-        let own = self
-            .retired
-            .iter()
-            .filter(|(id, _)| self.names[id] == Some(bucket.name()));
+        let own = self.retired.iter().filter(|(id, _)| self.names[id] == Some(bucket.name()));
         own.map(|(_, at)| *at).collect()
     }
 
     /// The truncations and deletions of a bucket that may have taken effect.
-    pub(super) fn resets(
-        &self,
-        bucket: TypedBucket,
-    ) -> impl Iterator<Item = &'a Command> + use<'a> {
+    pub(super) fn resets(&self, bucket: TypedBucket) -> impl Iterator<Item = &'a Command> + use<'a> {
         let commands = self.history.commands.iter();
-        commands
-            .filter(move |command| command.empties == Some(bucket) && command.span.is_possible())
+        commands.filter(move |command| command.empties == Some(bucket) && command.span.is_possible())
     }
 
     /// The time until which the bucket surely has its first id.
     pub(super) fn first_reset(&self, bucket: TypedBucket) -> Duration {
-        self.resets(bucket)
-            .map(|reset| reset.span.asked)
-            .min()
-            .unwrap_or(NEVER)
+        self.resets(bucket).map(|reset| reset.span.asked).min().unwrap_or(NEVER)
     }
 }

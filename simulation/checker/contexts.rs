@@ -19,12 +19,8 @@ pub(super) struct Contexts<'a>(BTreeMap<ContextDigest, Vec<Answer<'a>>>);
 impl<'a> Contexts<'a> {
     pub(super) fn of(writes: &[&'a Write], reads: &[&'a Read]) -> Self {
         let mut contexts: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        let writes = writes
-            .iter()
-            .filter_map(|write| Some((write.context_out?, Answer::Write(write))));
-        let reads = reads
-            .iter()
-            .filter_map(|read| Some((read.context_out?, Answer::Read(read))));
+        let writes = writes.iter().filter_map(|write| Some((write.context_out?, Answer::Write(write))));
+        let reads = reads.iter().filter_map(|read| Some((read.context_out?, Answer::Read(read))));
         for (context, answer) in writes.chain(reads) {
             contexts.entry(context).or_default().push(answer);
         }
@@ -43,9 +39,7 @@ impl<'a> Contexts<'a> {
     /// reader knew: the context covers what has replaced it.
     pub(super) fn missed(&self, context: ContextDigest, value: &str) -> Option<Duration> {
         let missed = self.answers(context).filter_map(|answer| match answer {
-            Answer::Read(read) if read.seen.contains(value) && !read.shows(value) => {
-                Some(read.ended.as_ref()?.at)
-            }
+            Answer::Read(read) if read.seen.contains(value) && !read.shows(value) => Some(read.ended.as_ref()?.at),
             _ => None,
         });
         missed.min()
@@ -61,9 +55,7 @@ impl<'a> Contexts<'a> {
             }
             for answer in self.answers(context) {
                 let (seen, handed) = match answer {
-                    Answer::Write(write) => {
-                        (write.value.as_deref() == Some(value), write.context_in)
-                    }
+                    Answer::Write(write) => (write.value.as_deref() == Some(value), write.context_in),
                     Answer::Read(read) => {
                         let enough = read.strict && read.asked.at >= from;
                         (enough && read.shows(value), read.context_in)

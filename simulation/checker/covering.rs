@@ -78,12 +78,7 @@ impl<'a> Covering<'a> {
     }
 
     /// Whether a context covers what has taken a value that may return from that time on.
-    pub(super) fn has_seen_it_gone(
-        &self,
-        context: ContextDigest,
-        value: &str,
-        returns_from: Duration,
-    ) -> bool {
+    pub(super) fn has_seen_it_gone(&self, context: ContextDigest, value: &str, returns_from: Duration) -> bool {
         let mut writes = self.contexts.writes(context);
         let missed = || self.contexts.missed(context, value);
         writes.any(|write| write.covers.contains(value) && self.takes(write, value))

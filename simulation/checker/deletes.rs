@@ -58,10 +58,7 @@ impl<'a> Deletes<'a> {
         });
         Self::OfStamps {
             untold: untold.map(|(stamp, _)| stamp).max(),
-            asked: asked
-                .iter()
-                .map(|(at, told)| (*at, told.map(|(stamp, _)| stamp)))
-                .collect(),
+            asked: asked.iter().map(|(at, told)| (*at, told.map(|(stamp, _)| stamp))).collect(),
         }
     }
 

@@ -31,9 +31,7 @@ pub(super) fn check(history: &History, all: &[Write]) -> Vec<Violation> {
         Some(check_key(key, &promise, last, writes, &seen))
     });
     let found = checked.flatten();
-    found
-        .filter(|violation| !is_unrecorded(violation, history))
-        .collect()
+    found.filter(|violation| !is_unrecorded(violation, history)).collect()
 }
 
 /// Whether an extension may have done that.
@@ -48,9 +46,7 @@ fn is_unrecorded(violation: &Violation, history: &History) -> bool {
         writes.find(|write| write.value.as_ref() == Some(value))
     };
     match violation {
-        Violation::Lost { value, .. } => {
-            write(value).is_some_and(|write| write.asked.at + after <= end)
-        }
+        Violation::Lost { value, .. } => write(value).is_some_and(|write| write.asked.at + after <= end),
         Violation::Resurrected { value, .. } => write(value).is_none(),
         _ => false,
     }
@@ -69,32 +65,23 @@ fn check_key(
     };
     let replaced = replaced(promise, last, writes, seen);
     let gone = taken(writes, |write| write.promise() == Outcome::Acknowledged);
-    let surely_gone = taken(writes, |write| {
-        write.promise() == Outcome::Acknowledged && write.synced
-    });
+    let surely_gone = taken(writes, |write| write.promise() == Outcome::Acknowledged && write.synced);
     let lost = acknowledged().filter_map(|write| Some((write, write.value.as_ref()?)));
     let lost = lost.filter(|(write, value)| {
         let may_be = !write.synced && promise.is_forgotten(Knowledge::Value, value);
         !last.contains(*value) && !replaced.contains(value) && !may_be
     });
     let lost = lost.map(|(_, value)| value);
-    let lost = lost.map(|value| Violation::Lost {
-        key: key.clone(),
-        value: value.clone(),
-    });
+    let lost = lost.map(|value| Violation::Lost { key: key.clone(), value: value.clone() });
     let twice = writes.iter().filter(|write| !write.once);
     let twice: BTreeSet<&String> = twice.filter_map(|write| write.value.as_ref()).collect();
     let back = last.iter();
     let back = back.filter(|value| {
-        let may_be =
-            !surely_gone.contains(value) && promise.is_forgotten(Knowledge::Replacement, value);
+        let may_be = !surely_gone.contains(value) && promise.is_forgotten(Knowledge::Replacement, value);
         let is_new = twice.contains(value) && promise.is_id_dropped(value);
         gone.contains(value) && !may_be && !is_new
     });
-    let back = back.map(|value| Violation::Resurrected {
-        key: key.clone(),
-        value: value.clone(),
-    });
+    let back = back.map(|value| Violation::Resurrected { key: key.clone(), value: value.clone() });
     lost.chain(back).collect()
 }
 
@@ -137,10 +124,7 @@ fn replaced<'a>(
 fn is_kept(write: &Write, seen: &BTreeSet<&String>) -> bool {
     match write.promise() {
         Outcome::Acknowledged => true,
-        Outcome::Unknown => write
-            .value
-            .as_ref()
-            .is_none_or(|value| seen.contains(value)),
+        Outcome::Unknown => write.value.as_ref().is_none_or(|value| seen.contains(value)),
         Outcome::Refused => false,
     }
 }

@@ -38,13 +38,7 @@ const NEVER: Duration = Duration::MAX;
 
 impl Default for Life {
     fn default() -> Self {
-        Self {
-            possible_from: NEVER,
-            kept_from: NEVER,
-            replaceable_from: NEVER,
-            returns_from: NEVER,
-            gone_from: NEVER,
-        }
+        Self { possible_from: NEVER, kept_from: NEVER, replaceable_from: NEVER, returns_from: NEVER, gone_from: NEVER }
     }
 }
 
@@ -112,9 +106,7 @@ impl<'a> KeyHistory<'a> {
 }
 
 /// When each value was shown first: most are shown many times, and cover many others.
-fn first_shown<'a: 's, 's>(
-    shown: impl Iterator<Item = &'s Shown<'a>>,
-) -> BTreeMap<&'a str, Duration> {
+fn first_shown<'a: 's, 's>(shown: impl Iterator<Item = &'s Shown<'a>>) -> BTreeMap<&'a str, Duration> {
     let mut first = BTreeMap::new();
     for Shown { values, at, .. } in shown {
         for value in *values {
@@ -142,11 +134,7 @@ struct Sweep<'a> {
 
 impl<'a> Sweep<'a> {
     fn run(&mut self, shown: &[Shown<'a>]) {
-        let mut kept: Vec<(Duration, &str)> = self
-            .lives
-            .iter()
-            .map(|(value, life)| (life.kept_from, *value))
-            .collect();
+        let mut kept: Vec<(Duration, &str)> = self.lives.iter().map(|(value, life)| (life.kept_from, *value)).collect();
         kept.sort_unstable();
         let mut kept = kept.into_iter().peekable();
         let mut waited_for: BTreeSet<&str> = BTreeSet::new();
@@ -176,15 +164,9 @@ impl<'a> Sweep<'a> {
                 self.violations.push(Violation::Invented { key, value, at });
             } else if shown.values[..place].contains(value) {
                 let value = value.clone();
-                self.violations
-                    .push(Violation::OwnSibling { key, value, at });
+                self.violations.push(Violation::OwnSibling { key, value, at });
             } else if let Some(beside) = self.covering.replaced_by(value, shown) {
-                self.violations.push(Violation::FalseSibling {
-                    key,
-                    value: value.clone(),
-                    beside,
-                    at,
-                });
+                self.violations.push(Violation::FalseSibling { key, value: value.clone(), beside, at });
             }
         }
     }
@@ -203,10 +185,7 @@ impl<'a> Sweep<'a> {
         };
         for value in shown.values {
             let life = self.lives.get(&**value).copied().unwrap_or_default();
-            if self
-                .covering
-                .has_seen_it_gone(context, value, life.returns_from)
-            {
+            if self.covering.has_seen_it_gone(context, value, life.returns_from) {
                 self.came_back(value, shown.at, true);
             }
         }
@@ -253,21 +232,11 @@ impl<'a> Sweep<'a> {
         if self.covering.is_new_to_an_owner(value, at) {
             return;
         }
-        self.violations.push(Violation::CameBack {
-            key: self.key.clone(),
-            value: value.to_owned(),
-            at,
-            own,
-        });
+        self.violations.push(Violation::CameBack { key: self.key.clone(), value: value.to_owned(), at, own });
     }
 
     fn missed(&mut self, value: &str, at: Duration, own: bool) {
-        self.violations.push(Violation::Missed {
-            key: self.key.clone(),
-            value: value.to_owned(),
-            at,
-            own,
-        });
+        self.violations.push(Violation::Missed { key: self.key.clone(), value: value.to_owned(), at, own });
     }
 
     fn is_damaged(&self, shown: &Shown<'_>) -> bool {

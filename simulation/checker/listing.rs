@@ -73,12 +73,7 @@ fn shown(page: &Page) -> Option<Shown<'_>> {
     Some(Shown { page, excerpt, at })
 }
 
-fn check_bucket(
-    history: &History,
-    bucket: &Bucket,
-    all: &[Write],
-    pages: &[Shown<'_>],
-) -> Vec<Violation> {
+fn check_bucket(history: &History, bucket: &Bucket, all: &[Write], pages: &[Shown<'_>]) -> Vec<Violation> {
     if pages.is_empty() {
         return Vec::new();
     }
@@ -90,17 +85,11 @@ fn check_bucket(
     }
     let keys = writes.into_iter();
     let keys = keys.filter_map(|(key, writes)| listable(history, bucket, key, &writes));
-    let keys: BTreeMap<Bytes, Listable<'_>> = keys
-        .map(|key| (key.stored.as_bytes().clone(), key))
-        .collect();
+    let keys: BTreeMap<Bytes, Listable<'_>> = keys.map(|key| (key.stored.as_bytes().clone(), key)).collect();
     let stored = |name: &String| stored(history, bucket, name);
     let checked = pages.iter().flat_map(|shown| {
         let places = shown.excerpt.keys.iter().map(stored).collect();
-        let page = OnePage {
-            shown,
-            places,
-            extensions: history.extensions_write_after.is_some(),
-        };
+        let page = OnePage { shown, places, extensions: history.extensions_write_after.is_some() };
         page.check(&keys)
     });
     checked.collect()
@@ -113,12 +102,7 @@ fn stored(history: &History, bucket: &Bucket, key: &str) -> StoredKey {
     StoredKey::new(SliceId { partition, n }, hash, bucket.id, key.as_bytes())
 }
 
-fn listable<'a>(
-    history: &'a History,
-    bucket: &Bucket,
-    key: &BucketKey,
-    writes: &[&'a Write],
-) -> Option<Listable<'a>> {
+fn listable<'a>(history: &'a History, bucket: &Bucket, key: &BucketKey, writes: &[&'a Write]) -> Option<Listable<'a>> {
     let deletes = match bucket.conflict {
         ConflictRule::Lww => Deletes::of_stamps(writes, history.versions.get(key)),
         _ => Deletes::of_contexts(writes),

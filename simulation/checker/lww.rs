@@ -156,9 +156,7 @@ impl Lww<'_> {
     /// Whether a value, or a delete, may have a stamp that nobody has told of.
     fn may_have(&self, value: Option<&str>, read: &Read, writes: &[&Write]) -> bool {
         let nothing = value.is_none() && read.stamp == Stamp::ZERO;
-        let mut of_value = writes
-            .iter()
-            .filter(|write| write.value.as_deref() == value && write.is_possible());
+        let mut of_value = writes.iter().filter(|write| write.value.as_deref() == value && write.is_possible());
         nothing || of_value.any(|write| write.stamp.is_none() || !write.once)
     }
 
@@ -166,8 +164,7 @@ impl Lww<'_> {
     fn own(&self, shown: &Shown<'_>, handed: &BTreeMap<ContextDigest, Rank>) -> Option<Violation> {
         let context = shown.read.context_in;
         let seen = context.and_then(|context| handed.get(&context));
-        let behind = shown.at_most.0 < shown.read.handed
-            || seen.is_some_and(|seen| is_less(shown.at_most, *seen));
+        let behind = shown.at_most.0 < shown.read.handed || seen.is_some_and(|seen| is_less(shown.at_most, *seen));
         behind.then(|| self.violation(shown, true))
     }
 
@@ -196,20 +193,15 @@ impl Lww<'_> {
     /// The last look at all owners shows the winner of all that was acknowledged.
     fn lost(&self, writes: &[&Write], shown: &[Shown<'_>]) -> Option<Violation> {
         let last = shown.iter().max_by_key(|shown| shown.at)?;
-        let kept = writes
-            .iter()
-            .filter_map(|write| Some((write, self.rank_of(write)?)));
+        let kept = writes.iter().filter_map(|write| Some((write, self.rank_of(write)?)));
         let (write, rank) = kept.max_by_key(|(_, rank)| *rank)?;
-        is_less(last.at_most, rank).then(|| Violation::Lost {
-            key: self.key.clone(),
-            value: told(write.value.as_deref()),
-        })
+        is_less(last.at_most, rank)
+            .then(|| Violation::Lost { key: self.key.clone(), value: told(write.value.as_deref()) })
     }
 
     fn acknowledged(&self, writes: &[&Write]) -> Vec<(Duration, Rank)> {
         let kept = writes.iter();
-        kept.filter_map(|write| Some((write.acknowledged_at()?, self.rank_of(write)?)))
-            .collect()
+        kept.filter_map(|write| Some((write.acknowledged_at()?, self.rank_of(write)?))).collect()
     }
 
     /// What W owners hold once it is acknowledged. An answer that met an earlier attempt tells the
@@ -226,12 +218,7 @@ impl Lww<'_> {
     }
 
     fn violation(&self, shown: &Shown<'_>, own: bool) -> Violation {
-        Violation::Older {
-            key: self.key.clone(),
-            value: told(shown.value),
-            at: shown.at,
-            own,
-        }
+        Violation::Older { key: self.key.clone(), value: told(shown.value), at: shown.at, own }
     }
 }
 

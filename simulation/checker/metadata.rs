@@ -13,16 +13,9 @@ pub(super) fn check(history: &History, ids: &BucketIds<'_>) -> Vec<Violation> {
         settings.extend(setting.filter(|setting| !settings.contains(setting)));
         buckets.extend(command.empties.filter(|bucket| !buckets.contains(bucket)));
     }
-    let undone = settings
-        .into_iter()
-        .filter_map(|setting| undone(history, setting));
-    let emptied = buckets
-        .into_iter()
-        .filter_map(|bucket| emptied_unasked(ids, bucket));
-    undone
-        .chain(emptied)
-        .chain(not_emptied(history, ids))
-        .collect()
+    let undone = settings.into_iter().filter_map(|setting| undone(history, setting));
+    let emptied = buckets.into_iter().filter_map(|bucket| emptied_unasked(ids, bucket));
+    undone.chain(emptied).chain(not_emptied(history, ids)).collect()
 }
 
 /// Each value of a setting stems from a command that no acknowledged command has followed.
@@ -33,35 +26,19 @@ fn undone(history: &History, setting: Setting) -> Option<Violation> {
     });
     let own: Vec<(Span, Option<u64>)> = own.collect();
     let is_explained = |found: Option<u64>, at: Duration| {
-        let acknowledged = own
-            .iter()
-            .filter(|(span, _)| span.acknowledged() < at.saturating_sub(LOOK_LAG));
+        let acknowledged = own.iter().filter(|(span, _)| span.acknowledged() < at.saturating_sub(LOOK_LAG));
         let last_asked = acknowledged.map(|(span, _)| span.asked).max();
         let explains = |(span, value): &(Span, Option<u64>)| {
             *value == found && span.asked <= at && Some(span.acknowledged()) >= last_asked
         };
         last_asked.is_none() && found == Setting::ABSENT || own.iter().any(explains)
     };
-    let ends = history
-        .metadata
-        .iter()
-        .skip(1)
-        .map(|(at, _)| *at)
-        .chain([NEVER]);
-    history
-        .metadata
-        .iter()
-        .zip(ends)
-        .find_map(|((from, metadata), until)| {
-            let found = setting.of(metadata);
-            let at = [*from, until]
-                .into_iter()
-                .find(|at| !is_explained(found, *at))?;
-            Some(Violation::Undone {
-                what: format!("{setting:?} is {found:?} since {from:?}"),
-                at,
-            })
-        })
+    let ends = history.metadata.iter().skip(1).map(|(at, _)| *at).chain([NEVER]);
+    history.metadata.iter().zip(ends).find_map(|((from, metadata), until)| {
+        let found = setting.of(metadata);
+        let at = [*from, until].into_iter().find(|at| !is_explained(found, *at))?;
+        Some(Violation::Undone { what: format!("{setting:?} is {found:?} since {from:?}"), at })
+    })
 }
 
 /// Each retired id needs a command of its own that was running at the time.
@@ -71,34 +48,19 @@ fn emptied_unasked(ids: &BucketIds<'_>, bucket: TypedBucket) -> Option<Violation
     let mut retirements = ids.retirements(bucket);
     retirements.sort_unstable();
     retirements.into_iter().find_map(|at| {
-        let is_running =
-            |reset: &Span| reset.asked <= at && at.saturating_sub(LOOK_LAG) <= reset.acknowledged();
-        let reset = resets
-            .iter()
-            .position(is_running)
-            .map(|index| resets.remove(index));
-        reset.is_none().then(|| Violation::Undone {
-            what: format!("{bucket:?} was emptied by no command"),
-            at,
-        })
+        let is_running = |reset: &Span| reset.asked <= at && at.saturating_sub(LOOK_LAG) <= reset.acknowledged();
+        let reset = resets.iter().position(is_running).map(|index| resets.remove(index));
+        reset.is_none().then(|| Violation::Undone { what: format!("{bucket:?} was emptied by no command"), at })
     })
 }
 
 /// The id that has acknowledged a write stays, or is retired; and is retired by the next acknowledged truncation.
 fn not_emptied(history: &History, ids: &BucketIds<'_>) -> Option<Violation> {
     history.typed_writes.iter().find_map(|write| {
-        let (bucket, id) = (
-            TypedBucket::of(&write.key)?,
-            ids.of_context(&write.key, &write.context)?,
-        );
+        let (bucket, id) = (TypedBucket::of(&write.key)?, ids.of_context(&write.key, &write.context)?);
         let retired_at = ids.retired_at(id);
-        let later = ids
-            .resets(bucket)
-            .filter(|reset| reset.span.asked > write.span.ended);
-        let due: Duration = later
-            .map(|reset| reset.span.acknowledged())
-            .min()
-            .unwrap_or(NEVER);
+        let later = ids.resets(bucket).filter(|reset| reset.span.asked > write.span.ended);
+        let due: Duration = later.map(|reset| reset.span.acknowledged()).min().unwrap_or(NEVER);
         let what = if retired_at == NEVER && ids.last(bucket.name()) != Some(id) {
             "is unknown in the end"
         } else if due.saturating_add(LOOK_LAG) < retired_at {
@@ -107,10 +69,7 @@ fn not_emptied(history: &History, ids: &BucketIds<'_>) -> Option<Violation> {
             return None;
         };
         Some(Violation::Undone {
-            what: format!(
-                "{id:?}, which has acknowledged a write to {}, {what}",
-                write.key
-            ),
+            what: format!("{id:?}, which has acknowledged a write to {}, {what}", write.key),
             at: write.span.ended,
         })
     })

@@ -63,10 +63,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     for damage in &history.damages {
         keys.entry(&damage.key).or_default().damages.push(damage);
     }
-    let mut violations: Vec<_> = keys
-        .into_iter()
-        .flat_map(|(name, key)| check_key(history, name, key))
-        .collect();
+    let mut violations: Vec<_> = keys.into_iter().flat_map(|(name, key)| check_key(history, name, key)).collect();
     let ids = bucket_ids::BucketIds::of(history);
     violations.extend(metadata::check(history, &ids));
     violations.extend(typed::check(history, &ids));
@@ -90,10 +87,6 @@ fn check_key(history: &History, name: &BucketKey, key: key::KeyHistory<'_>) -> V
     let told = key.writes.iter();
     let told = told.filter_map(|write| Some(((write.stamp?, write.dot?), write.value.clone())));
     versions.extend(told);
-    let lww = lww::Lww {
-        key: name,
-        versions,
-        shows_stay: promise.shows_stay(),
-    };
+    let lww = lww::Lww { key: name, versions, shows_stay: promise.shows_stay() };
     lww.check(&key)
 }

@@ -63,9 +63,7 @@ impl<'a> Promise<'a> {
 
     /// Whether all who had to remember the id of a put have dropped it.
     pub(super) fn is_id_dropped(&self, value: &str) -> bool {
-        let owners = self
-            .dropped_ids
-            .map_or(0, |ids| ids.owners(value, Duration::MAX));
+        let owners = self.dropped_ids.map_or(0, |ids| ids.owners(value, Duration::MAX));
         owners >= self.w()
     }
 
@@ -95,14 +93,8 @@ impl<'a> Promise<'a> {
     }
 
     /// Whether a read of that time may lack what was acknowledged before.
-    pub(super) fn excuses(
-        &self,
-        what: Knowledge,
-        value: &str,
-        (asked, ended): (Duration, Duration),
-    ) -> bool {
-        let meets =
-            |one: &&&Forgotten| one.from <= ended && one.until.is_none_or(|until| asked <= until);
+    pub(super) fn excuses(&self, what: Knowledge, value: &str, (asked, ended): (Duration, Duration)) -> bool {
+        let meets = |one: &&&Forgotten| one.from <= ended && one.until.is_none_or(|until| asked <= until);
         self.owners(what, value, meets) >= usize::from(self.meet().max(1))
     }
 
@@ -113,12 +105,7 @@ impl<'a> Promise<'a> {
     }
 
     /// How many owners have forgotten it.
-    fn owners(
-        &self,
-        what: Knowledge,
-        value: &str,
-        when: impl Fn(&&&'a Forgotten) -> bool,
-    ) -> usize {
+    fn owners(&self, what: Knowledge, value: &str, when: impl Fn(&&&'a Forgotten) -> bool) -> usize {
         let forgotten = self.forgotten.iter();
         let forgotten = forgotten.filter(|one| one.what == what && one.value == value);
         let owners: BTreeSet<u64> = forgotten.filter(when).map(|one| one.owner).collect();

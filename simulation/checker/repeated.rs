@@ -59,11 +59,7 @@ mod tests {
     use crate::history::{Asked, Ended, Read};
 
     fn asked(secs: u64) -> Asked {
-        Asked {
-            number: secs,
-            at: Duration::from_secs(secs),
-            patience: Duration::from_secs(1),
-        }
+        Asked { number: secs, at: Duration::from_secs(secs), patience: Duration::from_secs(1) }
     }
 
     fn put(request: u128, secs: u64, outcome: Outcome) -> Write {
@@ -79,10 +75,7 @@ mod tests {
             context_in: None,
             context_out: None,
             asked,
-            ended: Some(Ended {
-                at: asked.at,
-                with: outcome,
-            }),
+            ended: Some(Ended { at: asked.at, with: outcome }),
             dot: None,
             stamp: None,
             synced: true,
@@ -93,9 +86,7 @@ mod tests {
 
     fn history(writes: Vec<Write>) -> History {
         let mut history = History::default();
-        history.opens(&std::sync::Arc::new(
-            cartwheel::bucket::Bucket::default_bucket(3),
-        ));
+        history.opens(&std::sync::Arc::new(cartwheel::bucket::Bucket::default_bucket(3)));
         history.writes = writes;
         history
     }
@@ -110,10 +101,7 @@ mod tests {
             context_in: None,
             context_out: None,
             asked,
-            ended: Some(Ended {
-                at: asked.at,
-                with: Some(vec!["milk".to_owned()]),
-            }),
+            ended: Some(Ended { at: asked.at, with: Some(vec!["milk".to_owned()]) }),
             stamp: Stamp::ZERO,
             strict: true,
         }
@@ -133,10 +121,7 @@ mod tests {
 
     #[test]
     fn a_write_is_kept_from_the_first_acknowledgement_of_any_attempt() {
-        let attempts = vec![
-            put(1, 1, Outcome::Acknowledged),
-            put(1, 3, Outcome::Unknown),
-        ];
+        let attempts = vec![put(1, 1, Outcome::Acknowledged), put(1, 3, Outcome::Unknown)];
         let history = history(attempts);
         let writes = writes(&history);
         assert_eq!(writes.len(), 1);

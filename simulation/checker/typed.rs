@@ -13,9 +13,7 @@ use cartwheel::limits::DEDUP_IDS_MAX;
 
 use super::bucket_ids::{BucketIds, LOOK_LAG};
 use super::violation::Violation;
-use crate::history::{
-    BucketKey, History, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite,
-};
+use crate::history::{BucketKey, History, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite};
 
 /// How far the time of a node may be from the true time: `lww.max_offset_ms`, and a round trip.
 const CLOCK_ERROR: Duration = Duration::from_millis(600);
@@ -46,16 +44,8 @@ struct Written<'a> {
 }
 
 impl<'a> TypedKey<'a> {
-    fn new(
-        history: &'a History,
-        ids: &'a BucketIds<'a>,
-        key: &'a BucketKey,
-        bucket: TypedBucket,
-    ) -> Self {
-        let writes = history
-            .typed_writes
-            .iter()
-            .filter(|write| write.key == *key && write.span.is_possible());
+    fn new(history: &'a History, ids: &'a BucketIds<'a>, key: &'a BucketKey, bucket: TypedBucket) -> Self {
+        let writes = history.typed_writes.iter().filter(|write| write.key == *key && write.span.is_possible());
         let written = |write: &'a TypedWrite| Written {
             write,
             id: ids.of_context(key, &write.context),
@@ -72,14 +62,8 @@ impl<'a> TypedKey<'a> {
         };
         for index in 0..own.writes.len() {
             let item = own.writes[index].write;
-            let takers = own
-                .writes
-                .iter()
-                .filter(|taker| own.may_take(taker.write, item));
-            own.writes[index].may_be_taken = takers
-                .map(|taker| taker.write.span.asked)
-                .min()
-                .unwrap_or(NEVER);
+            let takers = own.writes.iter().filter(|taker| own.may_take(taker.write, item));
+            own.writes[index].may_be_taken = takers.map(|taker| taker.write.span.asked).min().unwrap_or(NEVER);
         }
         match bucket {
             TypedBucket::Sets => own.follow_later_adds(),
@@ -90,9 +74,7 @@ impl<'a> TypedKey<'a> {
     }
 
     fn items(&self) -> impl Iterator<Item = (&'a str, &Written<'a>)> {
-        self.writes
-            .iter()
-            .filter_map(|item| Some((item.write.adds.as_deref()?, item)))
+        self.writes.iter().filter_map(|item| Some((item.write.adds.as_deref()?, item)))
     }
 
     /// An element expires as its last add says.
@@ -100,23 +82,14 @@ impl<'a> TypedKey<'a> {
         for index in 0..self.writes.len() {
             let add = self.writes[index].write;
             let later = self.writes.iter().map(|other| other.write);
-            let later = later.filter(|other| {
-                other.adds == add.adds && other.span.acknowledged() >= add.span.asked
-            });
-            self.writes[index].expires.0 = later
-                .map(|later| own_expiry(later).0)
-                .min()
-                .unwrap_or(NEVER);
+            let later = later.filter(|other| other.adds == add.adds && other.span.acknowledged() >= add.span.asked);
+            self.writes[index].expires.0 = later.map(|later| own_expiry(later).0).min().unwrap_or(NEVER);
         }
     }
 
     /// A counter expires as a whole, one time to live after its first increment.
     fn share_windows(&mut self) {
-        let mut may_be_first: Vec<bool> = self
-            .writes
-            .iter()
-            .map(|own| own.write.adds.is_some())
-            .collect();
+        let mut may_be_first: Vec<bool> = self.writes.iter().map(|own| own.write.adds.is_some()).collect();
         for index in 0..self.writes.len() {
             let (increment, id) = (self.writes[index].write, self.writes[index].id);
             let is_found = |earlier: &Written<'_>| {
@@ -124,14 +97,10 @@ impl<'a> TypedKey<'a> {
                 earlier.write.adds.is_some() && self.is_due(earlier, increment.span, sees, id)
             };
             may_be_first[index] &= !(id.is_some() && self.writes[..index].iter().any(is_found));
-            let firsts = self
-                .writes
-                .iter()
-                .zip(&may_be_first)
-                .filter(|(first, may_be)| {
-                    let is_open = own_expiry(first.write).1 >= increment.span.asked;
-                    **may_be && first.write.span.asked <= increment.span.acknowledged() && is_open
-                });
+            let firsts = self.writes.iter().zip(&may_be_first).filter(|(first, may_be)| {
+                let is_open = own_expiry(first.write).1 >= increment.span.asked;
+                **may_be && first.write.span.asked <= increment.span.acknowledged() && is_open
+            });
             let windows = firsts.map(|(first, _)| own_expiry(first.write));
             let window = windows.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)));
             self.writes[index].expires = window.unwrap_or(own_expiry(increment));
@@ -150,17 +119,14 @@ impl<'a> TypedKey<'a> {
                 item.span.asked <= read.span.ended && has(read, name)
             }
             Takes::Older => {
-                let is_later =
-                    taker.span.acknowledged().saturating_add(2 * CLOCK_ERROR) >= item.span.asked;
+                let is_later = taker.span.acknowledged().saturating_add(2 * CLOCK_ERROR) >= item.span.asked;
                 is_later && taker.adds != item.adds
             }
         }
     }
 
     fn surely_takes(&self, taker: &Written<'_>, name: &str, item: &Written<'_>) -> bool {
-        let follows = |span: Span, sees| {
-            must_see(span, sees, item.write) && self.is_same(item.id, taker.id, span)
-        };
+        let follows = |span: Span, sees| must_see(span, sees, item.write) && self.is_same(item.id, taker.id, span);
         match &taker.write.takes {
             Takes::Nothing | Takes::Older => false,
             Takes::Element(element) => {
@@ -178,13 +144,8 @@ impl<'a> TypedKey<'a> {
     /// The README: on a busy key, a retry may bring a replaced value back.
     fn may_return(&self, item: &Written<'_>, read: &TypedRead) -> bool {
         let since = item.write.span.asked..read.span.ended;
-        let later = self
-            .writes
-            .iter()
-            .filter(|other| since.contains(&other.write.span.asked));
-        item.write.is_retried
-            && self.bucket != TypedBucket::Counters
-            && later.count() > DEDUP_IDS_MAX
+        let later = self.writes.iter().filter(|other| since.contains(&other.write.span.asked));
+        item.write.is_retried && self.bucket != TypedBucket::Counters && later.count() > DEDUP_IDS_MAX
     }
 
     /// Whether an item and an operation surely belong to the same id of the bucket.
@@ -195,13 +156,8 @@ impl<'a> TypedKey<'a> {
     /// Quorums need not overlap while an owner runs on an old copy of its store without knowing it.
     fn sees(&self, span: Span, is_strict: bool) -> Sees {
         let mut damages = self.history.damages.iter();
-        let is_damaged =
-            damages.any(|damage| damage.key == *self.key && damage.meets(span.asked, span.ended));
-        if is_strict && !is_damaged {
-            Sees::StrictWrites
-        } else {
-            Sees::Nothing
-        }
+        let is_damaged = damages.any(|damage| damage.key == *self.key && damage.meets(span.asked, span.ended));
+        if is_strict && !is_damaged { Sees::StrictWrites } else { Sees::Nothing }
     }
 
     fn sees_of(&self, read: &TypedRead) -> Sees {
@@ -218,11 +174,7 @@ impl<'a> TypedKey<'a> {
     }
 
     fn violations(&self) -> Vec<Violation> {
-        let reads = self
-            .history
-            .typed_reads
-            .iter()
-            .filter(|read| read.key == *self.key);
+        let reads = self.history.typed_reads.iter().filter(|read| read.key == *self.key);
         let mut violations = Vec::new();
         for read in reads {
             let id = match read.sees {
@@ -232,11 +184,7 @@ impl<'a> TypedKey<'a> {
             violations.extend(self.missed(read, id));
             match &read.shows {
                 Shows::Items(names) => {
-                    violations.extend(
-                        names
-                            .iter()
-                            .filter_map(|name| self.wrongly_shown(read, id, Some(name))),
-                    );
+                    violations.extend(names.iter().filter_map(|name| self.wrongly_shown(read, id, Some(name))));
                 }
                 Shows::Something => violations.extend(self.wrongly_shown(read, id, None)),
                 Shows::AtMost(_) => {}
@@ -250,43 +198,24 @@ impl<'a> TypedKey<'a> {
             return Vec::new();
         };
         let sees = self.sees_of(read);
-        let due = self
-            .items()
-            .filter(|(_, item)| self.is_due(item, read.span, sees, id));
-        let missed: BTreeSet<&str> = due
-            .map(|(name, _)| name)
-            .filter(|name| !shown.iter().any(|own| own == name))
-            .collect();
+        let due = self.items().filter(|(_, item)| self.is_due(item, read.span, sees, id));
+        let missed: BTreeSet<&str> =
+            due.map(|(name, _)| name).filter(|name| !shown.iter().any(|own| own == name)).collect();
         let violation = |name: &str| {
             let (key, value) = (self.key.clone(), name.to_owned());
             match sees {
                 Sees::Everything => Violation::Lost { key, value },
-                _ => Violation::Missed {
-                    key,
-                    value,
-                    at: read.span.ended,
-                    own: false,
-                },
+                _ => Violation::Missed { key, value, at: read.span.ended, own: false },
             }
         };
         missed.into_iter().map(violation).collect()
     }
 
     /// Checks that a write explains why a read shows an item: the item with this name, or any.
-    fn wrongly_shown(
-        &self,
-        read: &TypedRead,
-        id: Option<BucketId>,
-        name: Option<&str>,
-    ) -> Option<Violation> {
-        let (key, value, at) = (
-            self.key.clone(),
-            name.unwrap_or("a value").to_owned(),
-            read.span.ended,
-        );
-        let written = self.items().filter(|(own, item)| {
-            name.is_none_or(|name| name == *own) && item.write.span.asked <= at
-        });
+    fn wrongly_shown(&self, read: &TypedRead, id: Option<BucketId>, name: Option<&str>) -> Option<Violation> {
+        let (key, value, at) = (self.key.clone(), name.unwrap_or("a value").to_owned(), read.span.ended);
+        let written =
+            self.items().filter(|(own, item)| name.is_none_or(|name| name == *own) && item.write.span.asked <= at);
         let mut items: Vec<_> = written.collect();
         if items.is_empty() {
             return Some(Violation::Invented { key, value, at });
@@ -297,50 +226,30 @@ impl<'a> TypedKey<'a> {
         }
         let sees = self.sees_of(read);
         let is_gone = |(name, item): &(&str, &Written<'_>)| {
-            let mut takers = self
-                .writes
-                .iter()
-                .filter(|taker| must_see(read.span, sees, taker.write));
-            let is_comparable = self.is_same(item.id, id, read.span)
-                || self.bucket != TypedBucket::Sets && id.is_some();
+            let mut takers = self.writes.iter().filter(|taker| must_see(read.span, sees, taker.write));
+            let is_comparable =
+                self.is_same(item.id, id, read.span) || self.bucket != TypedBucket::Sets && id.is_some();
             self.is_truncated(item, id)
                 || is_comparable
                     && takers.any(|taker| self.surely_takes(taker, name, item))
                     && !self.may_return(item, read)
         };
-        items.iter().all(is_gone).then_some(Violation::CameBack {
-            key,
-            value,
-            at,
-            own: false,
-        })
+        items.iter().all(is_gone).then_some(Violation::CameBack { key, value, at, own: false })
     }
 
     /// Whether the item was acknowledged before its id was retired, and `id` is a later one.
     fn is_truncated(&self, item: &Written<'_>, id: Option<BucketId>) -> bool {
         item.id.zip(id).is_some_and(|(own, id)| {
             let retired_at = self.ids.retired_at(own);
-            item.write.span.ended.saturating_add(LOOK_LAG) < retired_at
-                && retired_at < self.ids.retired_at(id)
+            item.write.span.ended.saturating_add(LOOK_LAG) < retired_at && retired_at < self.ids.retired_at(id)
         })
     }
 }
 
 fn own_expiry(write: &TypedWrite) -> (Duration, Duration) {
     let (shortest, longest) = write.ttl;
-    let earliest = write
-        .span
-        .asked
-        .saturating_add(shortest)
-        .saturating_sub(CLOCK_ERROR);
-    (
-        earliest,
-        write
-            .span
-            .acknowledged()
-            .saturating_add(longest)
-            .saturating_add(CLOCK_ERROR),
-    )
+    let earliest = write.span.asked.saturating_add(shortest).saturating_sub(CLOCK_ERROR);
+    (earliest, write.span.acknowledged().saturating_add(longest).saturating_add(CLOCK_ERROR))
 }
 
 fn must_see(span: Span, sees: Sees, write: &TypedWrite) -> bool {

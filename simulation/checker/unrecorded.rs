@@ -13,12 +13,7 @@ pub(super) fn reads(history: &History) -> Cow<'_, [Read]> {
     }
     let own = own(history);
     let reads = history.reads.iter().map(|read| Read {
-        seen: read
-            .seen
-            .iter()
-            .filter(|v| own.contains(v))
-            .cloned()
-            .collect(),
+        seen: read.seen.iter().filter(|v| own.contains(v)).cloned().collect(),
         ended: read.ended.as_ref().map(|ended| Ended {
             at: ended.at,
             with: ended.with.as_ref().map(|shown| {
@@ -56,11 +51,7 @@ mod tests {
     const AFTER: Duration = Duration::from_secs(6);
 
     fn at(secs: u64) -> Asked {
-        Asked {
-            number: secs,
-            at: Duration::from_secs(secs),
-            patience: Duration::from_secs(1),
-        }
+        Asked { number: secs, at: Duration::from_secs(secs), patience: Duration::from_secs(1) }
     }
 
     fn ended<T>(asked: Asked, with: T) -> Option<Ended<T>> {
@@ -89,9 +80,7 @@ mod tests {
     }
 
     fn read(secs: u64, seen: &[&str], shown: &[&str]) -> Read {
-        let names = |names: &[&str]| -> Vec<String> {
-            names.iter().map(|name| (*name).to_owned()).collect()
-        };
+        let names = |names: &[&str]| -> Vec<String> { names.iter().map(|name| (*name).to_owned()).collect() };
         Read {
             client: "bob".to_owned(),
             key: BucketKey::of_default("cart"),
@@ -140,11 +129,8 @@ mod tests {
 
     #[test]
     fn what_no_client_has_put_is_not_judged() {
-        let reads = [
-            read(2, &[], &["milk", "eggs", "eggs"]),
-            read(3, &["eggs"], &["milk"]),
-            read(4, &[], &["milk", "eggs"]),
-        ];
+        let reads =
+            [read(2, &[], &["milk", "eggs", "eggs"]), read(3, &["eggs"], &["milk"]), read(4, &[], &["milk", "eggs"])];
         assert_eq!(found(reads.to_vec(), &["milk", "eggs"]), []);
     }
     #[test]

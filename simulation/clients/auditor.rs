@@ -58,12 +58,7 @@ impl Auditor {
             self.nothing_lingers(&client, node).await;
         }
         let nodes = nodes.iter().cycle().skip(1);
-        join_all(
-            nodes
-                .zip(self.buckets())
-                .map(|(node, bucket)| self.list(*node, bucket)),
-        )
-        .await;
+        join_all(nodes.zip(self.buckets()).map(|(node, bucket)| self.list(*node, bucket))).await;
         Ok(())
     }
 
@@ -88,29 +83,21 @@ impl Auditor {
         let Some(listed) = client.known(&bucket) else {
             return;
         };
-        let pages: Result<Vec<Page>, _> =
-            listed.list().timeout(PATIENCE).pages().try_collect().await;
+        let pages: Result<Vec<Page>, _> = listed.list().timeout(PATIENCE).pages().try_collect().await;
         let pages = match pages {
             Ok(pages) => pages,
             Err(error) => return self.fail(format!("node {node} can't list {bucket}: {error}")),
         };
-        let incomplete: Vec<u16> = pages
-            .iter()
-            .flat_map(|page| page.incomplete.clone())
-            .collect();
+        let incomplete: Vec<u16> = pages.iter().flat_map(|page| page.incomplete.clone()).collect();
         if !incomplete.is_empty() {
             let lists = format!("node {node} lists {bucket}");
             self.fail(format!("{lists} without an answer of {incomplete:?}"));
         }
         let keys = pages.iter().flat_map(|page| &page.keys);
-        let keys: BTreeSet<String> = keys
-            .map(|key| String::from_utf8_lossy(key).into_owned())
-            .collect();
+        let keys: BTreeSet<String> = keys.map(|key| String::from_utf8_lossy(key).into_owned()).collect();
         let there = self.there(&bucket);
         if keys != there {
-            self.fail(format!(
-                "node {node} lists {keys:?} of {bucket}, not {there:?}"
-            ));
+            self.fail(format!("node {node} lists {keys:?} of {bucket}, not {there:?}"));
         }
     }
 
@@ -164,11 +151,7 @@ impl Auditor {
     /// Looks again if records are unwritten: the scrub may just be removing a tombstone. One that is stuck stays.
     async fn status_at_rest(&self, client: &RecordedClient) -> Result<StatusDescription, Error> {
         let status = client.unrecorded().status().await?;
-        if status
-            .shards
-            .iter()
-            .all(|shard| shard.unwritten == 0 || shard.operations > 0)
-        {
+        if status.shards.iter().all(|shard| shard.unwritten == 0 || shard.operations > 0) {
             return Ok(status);
         }
         self.cluster.sleep(5 * REPORTING).await;
@@ -205,10 +188,7 @@ impl Auditor {
 /// A read of all owners of a key, in a cluster of so many nodes.
 fn of_all_owners(client: &RecordedClient, key: &BucketKey, nodes: u64) -> Option<RecordedGet> {
     let bucket = client.known(&key.bucket)?;
-    let n = bucket
-        .policy()
-        .n
-        .min(u8::try_from(nodes).unwrap_or(u8::MAX));
+    let n = bucket.policy().n.min(u8::try_from(nodes).unwrap_or(u8::MAX));
     let get = bucket.get(&*key.key).r(n);
     Some(get.strict().timeout(PATIENCE))
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::time::WallTime;
 use cartwheel_backup::{
-    BackupError, BackupOptions, Event, Files, Host, ItemValue, Manifest, PruneOptions, Repository,
-    RestoreOptions, Storage, Target,
+    BackupError, BackupOptions, Event, Files, Host, ItemValue, Manifest, PruneOptions, Repository, RestoreOptions,
+    Storage, Target,
 };
 use futures::future::{LocalBoxFuture, ready};
 use time::OffsetDateTime;
@@ -45,16 +45,8 @@ pub(super) async fn back_up(cluster: Cluster, load: &Workload, until: Duration) 
         let Ok(client) = cluster.builder().build().await else {
             continue;
         };
-        let target = Target {
-            client: &client,
-            builder: &|| cluster.builder(),
-            timeout: secs(2),
-        };
-        let operator = Operator {
-            cluster: &cluster,
-            target,
-            repository: &repository,
-        };
+        let target = Target { client: &client, builder: &|| cluster.builder(), timeout: secs(2) };
+        let operator = Operator { cluster: &cluster, target, repository: &repository };
         if let Some(manifest) = operator.create(load, &mut dice).await {
             operator.prune(&manifest, &mut dice).await;
             if dice.one_in(2) {
@@ -72,31 +64,18 @@ struct Operator<'a> {
 
 impl Operator<'_> {
     async fn create(&self, load: &Workload, dice: &mut Dice) -> Option<Manifest> {
-        let options = BackupOptions {
-            rate: None,
-            is_full: dice.one_in(8),
-            is_best_effort: false,
-            prepare_timeout: secs(8),
-        };
+        let options =
+            BackupOptions { rate: None, is_full: dice.one_in(8), is_best_effort: false, prepare_timeout: secs(8) };
         let mut span = Span::begin(self.cluster.now());
         let (manifest, _) = self
-            .run(
-                "command: backup create",
-                cartwheel_backup::create(&self.target, self.repository, &options),
-            )
+            .run("command: backup create", cartwheel_backup::create(&self.target, self.repository, &options))
             .await?;
         span.end(self.cluster.now(), &Ok::<_, cartwheel_client::Error>(()));
         let keys = self.cluster.history.borrow().typed_keys.clone();
-        for bucket in load
-            .buckets
-            .iter()
-            .filter(|bucket| manifest.buckets.iter().any(|own| own.name == bucket.name()))
+        for bucket in load.buckets.iter().filter(|bucket| manifest.buckets.iter().any(|own| own.name == bucket.name()))
         {
             let values = self.values(&manifest, *bucket).await;
-            for key in keys
-                .iter()
-                .filter(|key| TypedBucket::of(key) == Some(*bucket))
-            {
+            for key in keys.iter().filter(|key| TypedBucket::of(key) == Some(*bucket)) {
                 let values = values.get(key.key.as_bytes()).into_iter().flatten();
                 self.record(key, span, items_of(key, values.map(|value| &value.bytes)));
             }
@@ -106,10 +85,7 @@ impl Operator<'_> {
 
     fn record(&self, key: &BucketKey, span: Span, items: Vec<String>) {
         let items = Vec::from_iter(BTreeSet::from_iter(items));
-        self.cluster.note(&format!(
-            "since {}: the backup of {key} has {items:?}",
-            span.asked.as_micros()
-        ));
+        self.cluster.note(&format!("since {}: the backup of {key} has {items:?}", span.asked.as_micros()));
         let read = TypedRead {
             key: key.clone(),
             span,
@@ -122,47 +98,21 @@ impl Operator<'_> {
 
     /// Whatever the dates of the backups, the newest one stays intact.
     async fn prune(&self, newest: &Manifest, dice: &mut Dice) {
-        let options = PruneOptions {
-            keep: 1 + dice.below(2) as u32,
-            verifies: true,
-            is_dry_run: false,
-        };
-        let pruned = self
-            .run(
-                "command: backup prune",
-                cartwheel_backup::prune(self.repository, options),
-            )
-            .await;
+        let options = PruneOptions { keep: 1 + dice.below(2) as u32, verifies: true, is_dry_run: false };
+        let pruned = self.run("command: backup prune", cartwheel_backup::prune(self.repository, options)).await;
         if pruned.is_none() || self.repository.finished(None).await.ok().as_ref() != Some(newest) {
-            self.cluster
-                .fail("a prune has failed, or has removed the newest backup");
+            self.cluster.fail("a prune has failed, or has removed the newest backup");
         }
     }
 
     async fn restore(&self, manifest: &Manifest, bucket: TypedBucket) {
-        let (client, options) = (
-            self.target.client,
-            RestoreOptions {
-                rate: None,
-                resumes: false,
-                is_partial: false,
-                has_users: false,
-            },
-        );
+        let (client, options) =
+            (self.target.client, RestoreOptions { rate: None, resumes: false, is_partial: false, has_users: false });
         // A name of its own keeps a late attempt to delete an earlier copy away from this one.
         let copy = format!("{COPY}-{}", manifest.id);
-        let restore = cartwheel_backup::restore_bucket(
-            &self.target,
-            self.repository,
-            manifest,
-            (bucket.name(), &copy),
-            &options,
-        );
-        if self
-            .run("command: restore of a bucket", restore)
-            .await
-            .is_some()
-        {
+        let restore =
+            cartwheel_backup::restore_bucket(&self.target, self.repository, manifest, (bucket.name(), &copy), &options);
+        if self.run("command: restore of a bucket", restore).await.is_some() {
             self.compare(manifest, bucket, &copy).await;
         }
         let _ = client.delete_bucket(&copy).await;
@@ -175,39 +125,24 @@ impl Operator<'_> {
                 return;
             };
             let found: Vec<ItemValue> = object.values.into_iter().map(ItemValue::from).collect();
-            if !found.iter().all(|own| {
-                values.iter().any(|value| value.bytes == own.bytes) || own.expires_ms != Some(0)
-            }) {
-                self.cluster.fail(format!(
-                    "{key:?} was restored as {found:?}, and the backup has {values:?}"
-                ));
+            if !found.iter().all(|own| values.iter().any(|value| value.bytes == own.bytes) || own.expires_ms != Some(0))
+            {
+                self.cluster.fail(format!("{key:?} was restored as {found:?}, and the backup has {values:?}"));
             }
         }
     }
 
-    async fn values(
-        &self,
-        manifest: &Manifest,
-        bucket: TypedBucket,
-    ) -> BTreeMap<Bytes, Vec<ItemValue>> {
+    async fn values(&self, manifest: &Manifest, bucket: TypedBucket) -> BTreeMap<Bytes, Vec<ItemValue>> {
         let now = WallTime(turmoil::since_epoch().unwrap_or_default().as_millis() as u64);
-        let values =
-            cartwheel_backup::values_of(self.repository, manifest, bucket.name(), now).await;
+        let values = cartwheel_backup::values_of(self.repository, manifest, bucket.name(), now).await;
         values
-            .inspect_err(|error| {
-                self.cluster
-                    .fail(format!("a complete backup can't be read: {error}"))
-            })
+            .inspect_err(|error| self.cluster.fail(format!("a complete backup can't be read: {error}")))
             .into_iter()
             .flatten()
             .collect()
     }
 
-    async fn run<T>(
-        &self,
-        what: &'static str,
-        command: impl Future<Output = Result<T, BackupError>>,
-    ) -> Option<T> {
+    async fn run<T>(&self, what: &'static str, command: impl Future<Output = Result<T, BackupError>>) -> Option<T> {
         match timeout(PATIENCE, command).await {
             Ok(Ok(outcome)) => {
                 self.cluster.happened(what);
@@ -245,23 +180,12 @@ impl Host for Machine {
 
 impl Storage for Machine {
     fn read(&self, file: &str) -> LocalBoxFuture<'_, io::Result<Bytes>> {
-        Box::pin(ready(
-            self.files
-                .borrow()
-                .get(file)
-                .cloned()
-                .ok_or(io::ErrorKind::NotFound.into()),
-        ))
+        Box::pin(ready(self.files.borrow().get(file).cloned().ok_or(io::ErrorKind::NotFound.into())))
     }
 
     fn write(&self, file: &str, bytes: Bytes) -> LocalBoxFuture<'_, io::Result<u64>> {
         let len = bytes.len() as u64;
-        if self
-            .files
-            .borrow_mut()
-            .insert(file.to_owned(), bytes)
-            .is_some()
-        {
+        if self.files.borrow_mut().insert(file.to_owned(), bytes).is_some() {
             self.cluster.fail(format!("{file} was written twice"));
         }
         Box::pin(ready(Ok(len)))
@@ -275,8 +199,6 @@ impl Storage for Machine {
     fn list(&self, folder: &str) -> LocalBoxFuture<'_, io::Result<Files>> {
         let files = self.files.borrow();
         let files = files.iter().filter(|(file, _)| file.starts_with(folder));
-        Box::pin(ready(Ok(files
-            .map(|(file, bytes)| (file.clone(), bytes.len() as u64))
-            .collect())))
+        Box::pin(ready(Ok(files.map(|(file, bytes)| (file.clone(), bytes.len() as u64)).collect())))
     }
 }

@@ -58,11 +58,7 @@ impl Cluster {
     }
 
     /// A client of some nodes that sends a request again so many times.
-    pub async fn client_of(
-        &self,
-        nodes: impl IntoIterator<Item = u64>,
-        retries: u32,
-    ) -> RecordedClient {
+    pub async fn client_of(&self, nodes: impl IntoIterator<Item = u64>, retries: u32) -> RecordedClient {
         self.recorded(nodes, retries, true).await
     }
 
@@ -79,18 +75,9 @@ impl Cluster {
         self.recorded(nodes, RETRIES, false).await
     }
 
-    async fn recorded(
-        &self,
-        nodes: impl IntoIterator<Item = u64>,
-        retries: u32,
-        counts: bool,
-    ) -> RecordedClient {
+    async fn recorded(&self, nodes: impl IntoIterator<Item = u64>, retries: u32, counts: bool) -> RecordedClient {
         let recorder = self.recorder(retries, counts);
-        RecordedClient::new(
-            self.library_client(Vec::from_iter(nodes), retries, None)
-                .await,
-            recorder,
-        )
+        RecordedClient::new(self.library_client(Vec::from_iter(nodes), retries, None).await, recorder)
     }
 
     /// The client library without any recording, as soon as one of these nodes serves.
@@ -100,12 +87,7 @@ impl Cluster {
         retries: u32,
         attempt_timeout: Option<Duration>,
     ) -> Client {
-        let endpoints = || {
-            nodes
-                .iter()
-                .map(|node| client_address(&self.addresses, *node))
-                .collect()
-        };
+        let endpoints = || nodes.iter().map(|node| client_address(&self.addresses, *node)).collect();
         self.connect(endpoints, retries, attempt_timeout).await
     }
 
@@ -129,13 +111,9 @@ impl Cluster {
     ) -> Client {
         let entropy = self.next_entropy();
         loop {
-            let builder = self
-                .builder_with(&entropy)
-                .endpoints(endpoints())
-                .retries(retries);
-            let builder = attempt_timeout
-                .into_iter()
-                .fold(builder, |builder, timeout| builder.attempt_timeout(timeout));
+            let builder = self.builder_with(&entropy).endpoints(endpoints()).retries(retries);
+            let builder =
+                attempt_timeout.into_iter().fold(builder, |builder, timeout| builder.attempt_timeout(timeout));
             // The nodes are starting as well.
             match builder.build().await {
                 Ok(client) => return client,
@@ -146,41 +124,25 @@ impl Cluster {
 
     /// A builder for the nodes that may serve.
     pub(crate) fn builder(&self) -> ClientBuilder {
-        let endpoints = self
-            .serving()
-            .into_iter()
-            .map(|node| client_address(&self.addresses, node));
+        let endpoints = self.serving().into_iter().map(|node| client_address(&self.addresses, node));
         self.builder_with(&self.next_entropy()).endpoints(endpoints)
     }
 
     fn builder_with(&self, entropy: &str) -> ClientBuilder {
-        let connect = SimulatedConnect {
-            host: self.host.clone(),
-            wires: self.wires.clone(),
-            tap: self.tap.clone(),
-        };
-        Client::builder()
-            .connect(connect)
-            .entropy(Dice::new(self.seed, entropy))
+        let connect = SimulatedConnect { host: self.host.clone(), wires: self.wires.clone(), tap: self.tap.clone() };
+        Client::builder().connect(connect).entropy(Dice::new(self.seed, entropy))
     }
 
     /// Request ids come from it, so that no two clients may have the same.
     fn next_entropy(&self) -> String {
-        format!(
-            "{} client {}",
-            self.name,
-            self.history.borrow_mut().next_client()
-        )
+        format!("{} client {}", self.name, self.history.borrow_mut().next_client())
     }
 
     /// The same cluster for somebody of another name: each client of a run has its own, or two
     /// would draw the same random numbers.
     pub fn named(&self, name: impl Into<String>) -> Self {
         let name = name.into();
-        Self {
-            name,
-            ..self.clone()
-        }
+        Self { name, ..self.clone() }
     }
 
     /// The name of the client.
@@ -253,9 +215,7 @@ impl Cluster {
             Ok(_) => self.happened(what),
             Err(error) => self.note(&format!("{what} {details} has failed: {error}")),
         }
-        result
-            .inspect(|_| self.note(&format!("{what} {details}")))
-            .ok()
+        result.inspect(|_| self.note(&format!("{what} {details}"))).ok()
     }
 
     /// Notes in the trace what happened.

@@ -18,19 +18,10 @@ pub(super) async fn last_look(cluster: &Cluster, node: u64) {
     }
     let client = TypedClient::new(cluster, cluster.library_client(vec![node], 4, None).await);
     for key in &keys {
-        persist(cluster, key, async || {
-            client
-                .get(key, Sees::Everything, Duration::from_secs(5))
-                .await
-                .is_some()
-        })
-        .await;
+        persist(cluster, key, async || client.get(key, Sees::Everything, Duration::from_secs(5)).await.is_some()).await;
     }
     for bucket in keys.chunk_by(|one, other| one.bucket == other.bucket) {
-        persist(cluster, &bucket[0], async || {
-            client.list(&bucket[0], Sees::Everything, None).await
-        })
-        .await;
+        persist(cluster, &bucket[0], async || client.list(&bucket[0], Sees::Everything, None).await).await;
     }
 }
 

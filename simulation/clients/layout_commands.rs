@@ -32,61 +32,24 @@ pub async fn change_layouts(cluster: Cluster, until: Duration) -> ClientResult {
 ///
 /// A destroyed node is force-removed. Else a node that is no member joins or replaces a member. Else a member leaves, or
 /// gets another capacity or zone.
-pub(super) async fn change_layout(
-    cluster: &Cluster,
-    client: &Client,
-    dice: &mut Dice,
-) -> Option<()> {
+pub(super) async fn change_layout(cluster: &Cluster, client: &Client, dice: &mut Dice) -> Option<()> {
     let members = client.cluster().await.ok()?.members;
     let is_lost = |node: NodeId| cluster.history.borrow().lost.contains(&node.0);
-    let lost = members
-        .iter()
-        .find(|member| is_lost(member.node) && member.state != MemberState::Removed);
-    let spare = members
-        .iter()
-        .find(|member| !is_lost(member.node) && member.state != MemberState::Active);
-    let (node, zones) = (
-        NodeId(*dice.pick(&cluster.serving())),
-        cluster.history.borrow().zones,
-    );
+    let lost = members.iter().find(|member| is_lost(member.node) && member.state != MemberState::Removed);
+    let spare = members.iter().find(|member| !is_lost(member.node) && member.state != MemberState::Active);
+    let (node, zones) = (NodeId(*dice.pick(&cluster.serving())), cluster.history.borrow().zones);
     let state = |node, state| Ok(MemberChange { node, state });
-    let (what, change) = match (
-        lost.map(|lost| lost.node),
-        spare.map(|spare| spare.node),
-        dice.below(6),
-    ) {
-        (Some(old), Some(new), 0..=2) => (
-            "command: replace a lost node",
-            Err(StagedChange::Replace {
-                old,
-                new,
-                is_lost: true,
-            }),
-        ),
+    let (what, change) = match (lost.map(|lost| lost.node), spare.map(|spare| spare.node), dice.below(6)) {
+        (Some(old), Some(new), 0..=2) => {
+            ("command: replace a lost node", Err(StagedChange::Replace { old, new, is_lost: true }))
+        }
         (Some(lost), _, 3..) => ("command: remove", state(lost, MemberState::Removed)),
-        (_, Some(new), 0 | 1) => (
-            "command: replace",
-            Err(StagedChange::Replace {
-                old: node,
-                new,
-                is_lost: false,
-            }),
-        ),
+        (_, Some(new), 0 | 1) => ("command: replace", Err(StagedChange::Replace { old: node, new, is_lost: false })),
         (_, Some(new), _) => ("command: join", state(new, MemberState::Active)),
-        (_, None, 0) if zones > 1 => (
-            "command: zone",
-            Err(StagedChange::Zone {
-                node,
-                zone: format!("zone-{}", dice.below(zones)),
-            }),
-        ),
-        (_, None, 0 | 1) => (
-            "command: capacity",
-            Err(StagedChange::Capacity {
-                node,
-                capacity: *dice.pick(&[1, 3]),
-            }),
-        ),
+        (_, None, 0) if zones > 1 => {
+            ("command: zone", Err(StagedChange::Zone { node, zone: format!("zone-{}", dice.below(zones)) }))
+        }
+        (_, None, 0 | 1) => ("command: capacity", Err(StagedChange::Capacity { node, capacity: *dice.pick(&[1, 3]) })),
         (_, None, _) => ("command: leave", state(node, MemberState::Leaving)),
     };
     let staged = match change.clone() {
@@ -98,18 +61,10 @@ pub(super) async fn change_layout(
 }
 
 async fn commit_or_clear(cluster: &Cluster, client: &Client, dice: &mut Dice) -> Option<()> {
-    let committed = if dice.one_in(4) {
-        client.commit_layout().await
-    } else {
-        client.force_layout().await
-    };
+    let committed = if dice.one_in(4) { client.commit_layout().await } else { client.force_layout().await };
     let committed = cluster.command("command: commit", "", committed);
     if committed.is_none() && dice.one_in(3) {
-        cluster.command(
-            "command: clear",
-            "",
-            client.stage_layout(StagedChange::Clear).await,
-        );
+        cluster.command("command: clear", "", client.stage_layout(StagedChange::Clear).await);
     }
     committed.map(drop)
 }

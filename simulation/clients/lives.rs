@@ -44,12 +44,7 @@ impl Killer {
 
 impl Lives {
     pub(crate) fn new(cluster: Cluster, code: ClientCode, killer: Killer) -> Self {
-        Self {
-            cluster,
-            code,
-            begun: Cell::new(0),
-            killer,
-        }
+        Self { cluster, code, begun: Cell::new(0), killer }
     }
 
     /// The next life. An error or a panic ends it, and fails the run; the run goes on, so that all
@@ -75,9 +70,7 @@ impl Lives {
         self.begun.set(self.begun.get() + 1);
         match self.begun.get() {
             1 => self.cluster.clone(),
-            life => self
-                .cluster
-                .named(format!("{} life {life}", self.cluster.name())),
+            life => self.cluster.named(format!("{} life {life}", self.cluster.name())),
         }
     }
 }
@@ -103,9 +96,7 @@ pub(crate) fn end_the_rest(history: &SharedHistory, at: Duration, act: impl FnOn
 }
 
 fn panicked() -> ClientResult {
-    Err(panics::caught()
-        .unwrap_or_else(|| "panicked".to_owned())
-        .into())
+    Err(panics::caught().unwrap_or_else(|| "panicked".to_owned()).into())
 }
 
 fn end(cluster: &Cluster, ended: ClientResult) {

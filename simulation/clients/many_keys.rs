@@ -44,18 +44,15 @@ impl Worker {
 
     pub(super) async fn delete_batch(&mut self, bucket: usize) {
         let places = self.places(bucket);
-        let drafts = places
-            .iter()
-            .filter_map(|place| self.draft_of_delete(place));
+        let drafts = places.iter().filter_map(|place| self.draft_of_delete(place));
         let drafts: Vec<_> = drafts.collect();
         self.write(bucket, drafts).await;
     }
 
     /// Keys of a bucket; who is careful names each once.
     fn places(&mut self, bucket: usize) -> Vec<Place> {
-        let mut places: Vec<Place> = (0..self.dice.between(2, ITEMS_MAX + 1))
-            .map(|_| (bucket, self.place().1))
-            .collect();
+        let mut places: Vec<Place> =
+            (0..self.dice.between(2, ITEMS_MAX + 1)).map(|_| (bucket, self.place().1)).collect();
         if self.careful {
             places.sort();
             places.dedup();

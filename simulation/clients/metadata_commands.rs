@@ -23,11 +23,8 @@ pub(super) struct MetadataCommands<'a> {
 impl MetadataCommands<'_> {
     pub(super) async fn create_bucket(&self, bucket: TypedBucket) -> bool {
         let sets = (Setting::Bucket(bucket), Some(VALUE_LEN_MAX.into()));
-        let create = self
-            .client
-            .create_bucket(bucket.policy(self.load.bucket_ttl));
-        self.record("command: bucket create", Some(sets), None, create)
-            .await
+        let create = self.client.create_bucket(bucket.policy(self.load.bucket_ttl));
+        self.record("command: bucket create", Some(sets), None, create).await
     }
 
     /// Read and write quorums always overlap, before, during and after an update.
@@ -44,43 +41,22 @@ impl MetadataCommands<'_> {
             key_len_max: Some(KEY_LEN_CEILING),
             value_len_max: Some(value_len_max as u32),
             siblings_max: Some(*dice.pick(&[5, 100])),
-            ttl_ms: self
-                .load
-                .short_ttl
-                .map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
+            ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));
-        self.record(
-            "command: bucket update",
-            Some(sets),
-            None,
-            self.client.update_bucket(bucket.name(), update),
-        )
-        .await;
+        self.record("command: bucket update", Some(sets), None, self.client.update_bucket(bucket.name(), update)).await;
     }
 
     pub(super) async fn truncate_bucket(&self, dice: &mut Dice) {
         let bucket = *dice.pick(&self.load.buckets);
-        self.record(
-            "command: bucket truncate",
-            None,
-            Some(bucket),
-            self.client.truncate_bucket(bucket.name()),
-        )
-        .await;
+        self.record("command: bucket truncate", None, Some(bucket), self.client.truncate_bucket(bucket.name())).await;
     }
 
     /// Deletes a bucket and creates it again.
     pub(super) async fn delete_bucket(&self, dice: &mut Dice) {
         let bucket = *dice.pick(&self.load.buckets);
         let sets = (Setting::Bucket(bucket), Setting::ABSENT);
-        self.record(
-            "command: bucket delete",
-            Some(sets),
-            Some(bucket),
-            self.client.delete_bucket(bucket.name()),
-        )
-        .await;
+        self.record("command: bucket delete", Some(sets), Some(bucket), self.client.delete_bucket(bucket.name())).await;
         self.create_bucket(bucket).await;
     }
 
@@ -89,71 +65,33 @@ impl MetadataCommands<'_> {
         let role = *dice.pick(&[Role::Read, Role::Write, Role::Admin]);
         let (bucket, granted) = (GRANTED_BUCKET.to_owned(), Some(role as u64 + 1));
         let (what, edit, value) = match dice.below(5) {
-            0 | 1 => (
-                "command: user add",
-                UserEdit::Add {
-                    password: None,
-                    grants: vec![Grant { bucket, role }],
-                },
-                granted,
-            ),
-            2 => (
-                "command: user grant",
-                UserEdit::Grant(Grant { bucket, role }),
-                granted,
-            ),
+            0 | 1 => {
+                ("command: user add", UserEdit::Add { password: None, grants: vec![Grant { bucket, role }] }, granted)
+            }
+            2 => ("command: user grant", UserEdit::Grant(Grant { bucket, role }), granted),
             3 => ("command: user revoke", UserEdit::Revoke { bucket }, Some(0)),
             _ => ("command: user delete", UserEdit::Delete, Setting::ABSENT),
         };
-        self.record(
-            what,
-            Some((Setting::User(name), value)),
-            None,
-            self.client.change_user(name, edit),
-        )
-        .await;
+        self.record(what, Some((Setting::User(name), value)), None, self.client.change_user(name, edit)).await;
     }
 
     pub(super) async fn change_any_job(&self, dice: &mut Dice) {
         let number = self.cluster.seed + 3 * dice.below(JOBS_PER_RUN);
         let kind = JobKind::ALL[number as usize % JobKind::ALL.len()];
         let limit = NonZeroU64::MIN.saturating_add(20_000 + self.number());
-        let changes = [
-            JobChange::Pause,
-            JobChange::Resume,
-            JobChange::Resume,
-            JobChange::Throttle(limit),
-            JobChange::Unthrottle,
-        ];
+        let changes =
+            [JobChange::Pause, JobChange::Resume, JobChange::Resume, JobChange::Throttle(limit), JobChange::Unthrottle];
         self.change_job(kind, *dice.pick(&changes)).await;
     }
 
     pub(super) async fn change_job(&self, kind: JobKind, change: JobChange) {
         let (what, setting, value) = match change {
             JobChange::Pause => ("command: jobs pause", Setting::Paused(kind), Some(1)),
-            JobChange::Resume => (
-                "command: jobs resume",
-                Setting::Paused(kind),
-                Setting::ABSENT,
-            ),
-            JobChange::Throttle(limit) => (
-                "command: jobs throttle",
-                Setting::Limit(kind),
-                Some(limit.get()),
-            ),
-            JobChange::Unthrottle => (
-                "command: jobs unthrottle",
-                Setting::Limit(kind),
-                Setting::ABSENT,
-            ),
+            JobChange::Resume => ("command: jobs resume", Setting::Paused(kind), Setting::ABSENT),
+            JobChange::Throttle(limit) => ("command: jobs throttle", Setting::Limit(kind), Some(limit.get())),
+            JobChange::Unthrottle => ("command: jobs unthrottle", Setting::Limit(kind), Setting::ABSENT),
         };
-        self.record(
-            what,
-            Some((setting, value)),
-            None,
-            self.client.change_jobs(kind, change),
-        )
-        .await;
+        self.record(what, Some((setting, value)), None, self.client.change_jobs(kind, change)).await;
     }
 
     /// A number that no other command has.
@@ -171,18 +109,10 @@ impl MetadataCommands<'_> {
     ) -> bool {
         let (history, span) = (&self.cluster.history, Span::begin(self.cluster.now()));
         let index = self.number() as usize;
-        history.borrow_mut().commands.push(Command {
-            span,
-            sets,
-            empties,
-        });
+        history.borrow_mut().commands.push(Command { span, sets, empties });
         let result = request.await;
-        history.borrow_mut().commands[index]
-            .span
-            .end(self.cluster.now(), &result);
+        history.borrow_mut().commands[index].span.end(self.cluster.now(), &result);
         let since = span.asked.as_micros();
-        self.cluster
-            .command(what, &format!("{sets:?} {empties:?} since {since}"), result)
-            .is_some()
+        self.cluster.command(what, &format!("{sets:?} {empties:?} since {since}"), result).is_some()
     }
 }

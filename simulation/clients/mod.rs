@@ -27,8 +27,8 @@ pub(crate) use lives::{ClientCode, Killer, Lives, end_the_rest};
 pub use notebook::Notebook;
 pub(crate) use operator::operate;
 pub use recorded::{
-    RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet,
-    RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch,
+    RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
+    RecordedPut, RecordedPutBatch,
 };
 pub(crate) use typed_load::TypedLoad;
 pub use work::{Temper, work};

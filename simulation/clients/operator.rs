@@ -43,9 +43,7 @@ pub async fn operate(
     until: Duration,
 ) -> ClientResult {
     create_buckets(&cluster, &load, until).await;
-    let commands = COMMANDS
-        .into_iter()
-        .filter(|(feature, _)| features.has(*feature));
+    let commands = COMMANDS.into_iter().filter(|(feature, _)| features.has(*feature));
     let operators = commands.flat_map(|command| (0..RIVALS).map(move |rival| (command, rival)));
     let operators = operators.map(async |((feature, pause_max), rival)| {
         let cluster = cluster.named(format!("{} of {feature} {rival}", cluster.name()));
@@ -58,22 +56,16 @@ pub async fn operate(
             }
             cluster.until(next).await;
             if let Some(client) = connect(&cluster, &mut dice).await {
-                let commands = MetadataCommands {
-                    cluster: &cluster,
-                    client: &client,
-                    load: &load,
-                };
+                let commands = MetadataCommands { cluster: &cluster, client: &client, load: &load };
                 send(feature, &features, &commands, &mut dice).await;
             }
         }
     });
-    let backups = OptionFuture::from(features.has(Feature::Backups).then(|| {
-        back_up(
-            cluster.named(format!("{} of backups", cluster.name())),
-            &load,
-            until,
-        )
-    }));
+    let backups = OptionFuture::from(
+        features
+            .has(Feature::Backups)
+            .then(|| back_up(cluster.named(format!("{} of backups", cluster.name())), &load, until)),
+    );
     futures::join!(join_all(operators), backups);
     if features.has(Feature::Recovery) {
         recover(&cluster, &load).await;
@@ -86,13 +78,7 @@ async fn create_buckets(cluster: &Cluster, load: &Workload, until: Duration) {
     for bucket in &load.buckets {
         while cluster.now() < until && !cluster.history.borrow().has_bucket(bucket.name()) {
             if let Some(client) = connect(cluster, &mut dice).await
-                && (MetadataCommands {
-                    cluster,
-                    client: &client,
-                    load,
-                })
-                .create_bucket(*bucket)
-                .await
+                && (MetadataCommands { cluster, client: &client, load }).create_bucket(*bucket).await
             {
                 break;
             }
@@ -107,23 +93,11 @@ async fn connect(cluster: &Cluster, dice: &mut Dice) -> Option<Client> {
     let mut nodes = vec![*dice.pick(&serving), *dice.pick(&serving)];
     nodes.dedup();
     let attempt_timeout = millis(*dice.pick(&[400, 2_000]));
-    tokio::time::timeout(
-        secs(1),
-        cluster.library_client(nodes, 4, Some(attempt_timeout)),
-    )
-    .await
-    .ok()
+    tokio::time::timeout(secs(1), cluster.library_client(nodes, 4, Some(attempt_timeout))).await.ok()
 }
 
-async fn send(
-    feature: Feature,
-    features: &Features,
-    commands: &MetadataCommands<'_>,
-    dice: &mut Dice,
-) {
-    let MetadataCommands {
-        cluster, client, ..
-    } = *commands;
+async fn send(feature: Feature, features: &Features, commands: &MetadataCommands<'_>, dice: &mut Dice) {
+    let MetadataCommands { cluster, client, .. } = *commands;
     let cancel = async || {
         cluster.history.borrow_mut().may_have_cancelled = true;
         cluster.command("command: cancel", "", client.cancel_layout().await);
@@ -138,10 +112,7 @@ async fn send(
         Feature::Cancel => cancel().await,
         _ => {
             // A change can be cancelled only for some rounds of gossip.
-            if change_layout(cluster, client, dice).await.is_some()
-                && features.has(Feature::Cancel)
-                && dice.one_in(2)
-            {
+            if change_layout(cluster, client, dice).await.is_some() && features.has(Feature::Cancel) && dice.one_in(2) {
                 cluster.sleep(millis(dice.below(400))).await;
                 cancel().await;
             }
@@ -152,36 +123,12 @@ async fn send(
 /// These requests may fail during faults. A run fails if one makes an actor panic, or leaves something behind.
 async fn inspect(cluster: &Cluster, client: &Client) {
     let (bucket, (partition, n)) = (client.bucket("default"), (0, 3));
-    let read = SliceRead {
-        partition,
-        n,
-        leaves: (0, 1024),
-        after: Bytes::new(),
-        bytes_max: 1_000,
-    };
+    let read = SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1_000 };
     let leaves = SliceLeaves { partition, n };
-    let _ = futures::join!(
-        client.hints(),
-        client.repair(),
-        client.repair_now(),
-        client.jobs(),
-        client.users()
-    );
-    let _ = futures::join!(
-        client.ask(&Survey {}),
-        client.plan_layout(),
-        client.layout_history(),
-        client.bucket_sizes()
-    );
-    let _ = futures::join!(
-        bucket.locate("key-0"),
-        bucket.tombstone("key-0"),
-        client.ask(&Founding {})
-    );
-    let _ = futures::join!(
-        client.ask(&MetadataExport {}),
-        client.ask(&read),
-        client.ask(&leaves)
-    );
+    let _ = futures::join!(client.hints(), client.repair(), client.repair_now(), client.jobs(), client.users());
+    let _ =
+        futures::join!(client.ask(&Survey {}), client.plan_layout(), client.layout_history(), client.bucket_sizes());
+    let _ = futures::join!(bucket.locate("key-0"), bucket.tombstone("key-0"), client.ask(&Founding {}));
+    let _ = futures::join!(client.ask(&MetadataExport {}), client.ask(&read), client.ask(&leaves));
     cluster.happened("command: inspection");
 }

@@ -51,20 +51,14 @@ async fn become_healthy(cluster: &Cluster, load: &Workload, newcomer: Option<Nod
                 if seen.cluster.view.epoch != epoch {
                     (epoch, epoch_began) = (seen.cluster.view.epoch, cluster.now());
                 }
-                let commands = MetadataCommands {
-                    cluster,
-                    client: &clients[0],
-                    load,
-                };
+                let commands = MetadataCommands { cluster, client: &clients[0], load };
                 follow_advice(&commands, &seen, newcomer, cluster.now() - epoch_began).await;
             }
             Err(error) => state = error.to_string(),
         }
         cluster.sleep(LOOK_EVERY).await;
     }
-    cluster.fail(format!(
-        "not healthy and stable within {RECOVERY_MAX:?}, with the newcomer {newcomer:?}: {state}"
-    ));
+    cluster.fail(format!("not healthy and stable within {RECOVERY_MAX:?}, with the newcomer {newcomer:?}: {state}"));
     false
 }
 
@@ -76,86 +70,47 @@ struct Survey {
 }
 
 async fn survey(clients: &[Client]) -> Result<Survey, Error> {
-    let (cluster, ring, buckets) = futures::try_join!(
-        clients[0].cluster(),
-        clients[0].ring(),
-        clients[0].buckets()
-    )?;
+    let (cluster, ring, buckets) = futures::try_join!(clients[0].cluster(), clients[0].ring(), clients[0].buckets())?;
     let statuses = futures::future::try_join_all(clients.iter().map(Client::status)).await?;
     let is_agreed = cluster.members.iter().all(|member| {
         let is_up = statuses.iter().any(|status| status.node == member.node);
-        if is_up {
-            member.view == cluster.view
-        } else {
-            member.state == MemberState::Removed
-        }
+        if is_up { member.view == cluster.view } else { member.state == MemberState::Removed }
     });
-    let seen = Observations {
-        cluster: &cluster,
-        ring: &ring,
-        buckets: &buckets,
-        statuses: &statuses,
-    };
-    Ok(Survey {
-        health: Health::of(&seen),
-        cluster,
-        is_agreed,
-    })
+    let seen = Observations { cluster: &cluster, ring: &ring, buckets: &buckets, statuses: &statuses };
+    Ok(Survey { health: Health::of(&seen), cluster, is_agreed })
 }
 
 impl Survey {
     fn has_joined(&self, node: NodeId) -> bool {
-        self.cluster
-            .members
-            .iter()
-            .any(|member| member.node == node && member.has_data)
+        self.cluster.members.iter().any(|member| member.node == node && member.has_data)
     }
 
     fn is_done(&self, newcomer: Option<NodeId>) -> bool {
-        let is_stable =
-            self.cluster.view.phase == Phase::Stable && self.cluster.draining.is_empty();
+        let is_stable = self.cluster.view.phase == Phase::Stable && self.cluster.draining.is_empty();
         let is_healthy = self.health.verdict == Verdict::Healthy && self.is_agreed;
         is_stable && is_healthy && newcomer.is_none_or(|node| self.has_joined(node))
     }
 }
 
-async fn follow_advice(
-    commands: &MetadataCommands<'_>,
-    seen: &Survey,
-    newcomer: Option<NodeId>,
-    waited: Duration,
-) {
-    let MetadataCommands {
-        cluster, client, ..
-    } = *commands;
+async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer: Option<NodeId>, waited: Duration) {
+    let MetadataCommands { cluster, client, .. } = *commands;
     let change = async |node, state| {
         let changed = client.change_member(MemberChange { node, state }).await;
-        cluster.command(
-            "command: recovery of members",
-            &format!("{node} {state:?}"),
-            changed,
-        )
+        cluster.command("command: recovery of members", &format!("{node} {state:?}"), changed)
     };
     let commit = async || _ = cluster.command("command: commit", "", client.commit_layout().await);
     for kind in &seen.cluster.paused_jobs {
         commands.change_job(*kind, JobChange::Resume).await;
     }
     let lost = cluster.history.borrow().lost.first().copied().map(NodeId);
-    let is_listed = |node: &NodeId| {
-        seen.cluster
-            .members
-            .iter()
-            .any(|own| own.node == *node && own.state != MemberState::Removed)
-    };
+    let is_listed =
+        |node: &NodeId| seen.cluster.members.iter().any(|own| own.node == *node && own.state != MemberState::Removed);
     let has = |is_wanted: fn(&Cause) -> bool| seen.health.causes.iter().any(is_wanted);
     let has_removed_owner = has(|cause| matches!(cause, Cause::RemovedOwner { .. }));
     if lost.filter(is_listed).is_some() || has_removed_owner {
         // Each bucket needs n members without the lost one.
-        for spare in seen
-            .cluster
-            .members
-            .iter()
-            .filter(|own| own.state != MemberState::Active && Some(own.node) != lost)
+        for spare in
+            seen.cluster.members.iter().filter(|own| own.state != MemberState::Active && Some(own.node) != lost)
         {
             change(spare.node, MemberState::Active).await;
         }
@@ -163,30 +118,15 @@ async fn follow_advice(
     if let Some(lost) = lost.filter(is_listed) {
         change(lost, MemberState::Removed).await;
     } else if seen.cluster.view.phase != Phase::Stable {
-        let is_half_cancelled = waited > CANCEL_AGAIN_AFTER
-            && newcomer.is_none()
-            && cluster.history.borrow().may_have_cancelled;
-        if is_half_cancelled
-            || has(|cause| {
-                matches!(
-                    cause,
-                    Cause::ChangeWaits {
-                        is_removed: true,
-                        ..
-                    }
-                )
-            })
-        {
+        let is_half_cancelled =
+            waited > CANCEL_AGAIN_AFTER && newcomer.is_none() && cluster.history.borrow().may_have_cancelled;
+        if is_half_cancelled || has(|cause| matches!(cause, Cause::ChangeWaits { is_removed: true, .. })) {
             cluster.command("command: cancel", "", client.cancel_layout().await);
         }
     } else if has_removed_owner {
         commit().await;
     } else if let Some(node) = newcomer.filter(|node| !seen.has_joined(*node)) {
-        cluster.command(
-            "command: clear",
-            "",
-            client.stage_layout(StagedChange::Clear).await,
-        );
+        cluster.command("command: clear", "", client.stage_layout(StagedChange::Clear).await);
         if change(node, MemberState::Active).await.is_some() {
             commit().await;
         }

@@ -9,9 +9,7 @@ use futures::TryStreamExt;
 
 use super::cluster::Cluster;
 use crate::dice::Dice;
-use crate::history::{
-    BucketKey, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite,
-};
+use crate::history::{BucketKey, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite};
 
 pub(super) struct TypedClient {
     cluster: Cluster,
@@ -38,10 +36,7 @@ impl TypedWrite {
 
 impl TypedClient {
     pub(super) fn new(cluster: &Cluster, client: Client) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            client,
-        }
+        Self { cluster: cluster.clone(), client }
     }
 
     pub(super) fn bucket(&self, key: &BucketKey) -> Bucket {
@@ -49,17 +44,8 @@ impl TypedClient {
     }
 
     /// Returns the index of the read in the history, and its context.
-    pub(super) async fn get(
-        &self,
-        key: &BucketKey,
-        sees: Sees,
-        timeout: Duration,
-    ) -> Option<(usize, Context)> {
-        self.cluster
-            .history
-            .borrow_mut()
-            .typed_keys
-            .insert(key.clone());
+    pub(super) async fn get(&self, key: &BucketKey, sees: Sees, timeout: Duration) -> Option<(usize, Context)> {
+        self.cluster.history.borrow_mut().typed_keys.insert(key.clone());
         let get = self.bucket(key).get(&*key.key).timeout(timeout);
         let get = match sees {
             Sees::Nothing => get,
@@ -67,18 +53,10 @@ impl TypedClient {
             Sees::Everything => get.strict().r(3),
         };
         let (span, object) = self.timed(get).await;
-        let object = object
-            .inspect_err(|error| self.cluster.note(&format!("get {key}: {error}")))
-            .ok()?;
-        let shows = Shows::Items(items_of(
-            key,
-            object.values.iter().map(|value| &value.bytes),
-        ));
+        let object = object.inspect_err(|error| self.cluster.note(&format!("get {key}: {error}"))).ok()?;
+        let shows = Shows::Items(items_of(key, object.values.iter().map(|value| &value.bytes)));
         self.cluster.happened("a typed read that was answered");
-        Some((
-            self.read(key, span, (shows, sees), &object.context),
-            object.context,
-        ))
+        Some((self.read(key, span, (shows, sees), &object.context), object.context))
     }
 
     /// Lists the bucket of a key; an ordered bucket in a random way, if there are dice. Returns false after an error.
@@ -89,11 +67,7 @@ impl TypedClient {
             (Some(TypedBucket::Files), Some(dice)) => {
                 prefix = &key.key[..dice.below(3) as usize];
                 let scan = bucket.scan().prefix(prefix).limit(1 + dice.below(3) as u32);
-                if dice.one_in(2) {
-                    scan.reverse().keys()
-                } else {
-                    scan.keys()
-                }
+                if dice.one_in(2) { scan.reverse().keys() } else { scan.keys() }
             }
             _ => bucket.keys(),
         };
@@ -102,16 +76,9 @@ impl TypedClient {
         };
         self.cluster.happened("a typed listing that was answered");
         let all = self.cluster.history.borrow().typed_keys.clone();
-        for key in all
-            .iter()
-            .filter(|own| own.bucket == key.bucket && own.key.starts_with(prefix))
-        {
+        for key in all.iter().filter(|own| own.bucket == key.bucket && own.key.starts_with(prefix)) {
             // A key is listed until every owner has its delete (LIMITATIONS.md).
-            let result = match listed
-                .iter()
-                .filter(|own| **own == key.key.as_bytes())
-                .count()
-            {
+            let result = match listed.iter().filter(|own| **own == key.key.as_bytes()).count() {
                 0 => (Shows::Items(Vec::new()), sees),
                 1 if sees == Sees::Everything => (Shows::Something, sees),
                 1 => (Shows::Something, Sees::Nothing),
@@ -126,11 +93,7 @@ impl TypedClient {
     }
 
     /// Records a write while it is sent. A killed client leaves its outcome unknown.
-    pub(super) async fn write(
-        &self,
-        mut write: TypedWrite,
-        request: impl IntoFuture<Output = Result<Written, Error>>,
-    ) {
+    pub(super) async fn write(&self, mut write: TypedWrite, request: impl IntoFuture<Output = Result<Written, Error>>) {
         let history = &self.cluster.history;
         write.span = Span::begin(self.cluster.now());
         history.borrow_mut().typed_keys.insert(write.key.clone());
@@ -141,23 +104,13 @@ impl TypedClient {
         if let Ok(written) = &result {
             let explain = written.explain.as_deref();
             write.context = Bytes::copy_from_slice(written.context.as_bytes());
-            write.is_retried =
-                written.in_doubt || explain.is_some_and(|explain| explain.forwarded_by.is_some());
+            write.is_retried = written.in_doubt || explain.is_some_and(|explain| explain.forwarded_by.is_some());
             write.is_informed = explain.is_some_and(is_informed);
             self.cluster.happened(name_of(&write));
         }
         self.note_condition(&write, &result);
         let outcome = result.map_or_else(|error| error.to_string(), |_| "ok".to_owned());
-        let TypedWrite {
-            key,
-            adds,
-            takes,
-            ttl,
-            condition,
-            span,
-            is_strict,
-            ..
-        } = &write;
+        let TypedWrite { key, adds, takes, ttl, condition, span, is_strict, .. } = &write;
         let ttl = Some(ttl.0).filter(|ttl| *ttl != NEVER);
         let since = span.asked.as_micros();
         self.cluster.note(&format!("since {since}: {key} adds {adds:?} takes {takes:?} ttl {ttl:?} if {condition:?} strict {is_strict}: {outcome}"));
@@ -166,20 +119,11 @@ impl TypedClient {
 
     /// The outcome of a condition is a strict read.
     fn note_condition(&self, write: &TypedWrite, result: &Result<Written, Error>) {
-        let shows = match (
-            write.condition,
-            result.as_ref().map_err(Error::refusal),
-            &write.takes,
-        ) {
+        let shows = match (write.condition, result.as_ref().map_err(Error::refusal), &write.takes) {
             (Some(Condition::Absent), Ok(_), _)
-            | (_, Err(Some(RequestError::ConditionFailed { exists: false })), _) => {
-                Shows::AtMost(Vec::new())
-            }
+            | (_, Err(Some(RequestError::ConditionFailed { exists: false })), _) => Shows::AtMost(Vec::new()),
             (Some(Condition::Unchanged), Ok(_), Takes::Read(read)) => {
-                match self.cluster.history.borrow().typed_reads[*read]
-                    .shows
-                    .clone()
-                {
+                match self.cluster.history.borrow().typed_reads[*read].shows.clone() {
                     Shows::Items(items) => Shows::AtMost(items),
                     shows => shows,
                 }
@@ -187,69 +131,37 @@ impl TypedClient {
             (_, Err(Some(RequestError::ConditionFailed { exists: true })), _) => Shows::Something,
             _ => return,
         };
-        self.cluster.happened(if result.is_ok() {
-            "a condition that held"
-        } else {
-            "a condition that failed"
-        });
+        self.cluster.happened(if result.is_ok() { "a condition that held" } else { "a condition that failed" });
         let context = Context::from_bytes(write.context.clone());
-        self.read(
-            &write.key,
-            write.span,
-            (shows, Sees::StrictWrites),
-            &context,
-        );
+        self.read(&write.key, write.span, (shows, Sees::StrictWrites), &context);
     }
 
-    async fn timed<T>(
-        &self,
-        request: impl IntoFuture<Output = Result<T, Error>>,
-    ) -> (Span, Result<T, Error>) {
+    async fn timed<T>(&self, request: impl IntoFuture<Output = Result<T, Error>>) -> (Span, Result<T, Error>) {
         let mut span = Span::begin(self.cluster.now());
         let result = request.await;
         span.end(self.cluster.now(), &result);
         (span, result)
     }
 
-    fn read(
-        &self,
-        key: &BucketKey,
-        span: Span,
-        (shows, sees): (Shows, Sees),
-        context: &Context,
-    ) -> usize {
+    fn read(&self, key: &BucketKey, span: Span, (shows, sees): (Shows, Sees), context: &Context) -> usize {
         let index = self.cluster.history.borrow().typed_reads.len();
         let since = span.asked.as_micros();
-        self.cluster.note(&format!(
-            "since {since}: {key} read {index} shows {shows:?}, sees {sees:?}"
-        ));
+        self.cluster.note(&format!("since {since}: {key} read {index} shows {shows:?}, sees {sees:?}"));
         let context = Bytes::copy_from_slice(context.as_bytes());
-        let read = TypedRead {
-            key: key.clone(),
-            span,
-            shows,
-            sees,
-            context,
-        };
+        let read = TypedRead { key: key.clone(), span, shows, sees, context };
         self.cluster.history.borrow_mut().typed_reads.push(read);
         index
     }
 }
 
 /// The values as text; for a counter, the numbers of the bits of its total.
-pub(super) fn items_of<'a>(
-    key: &BucketKey,
-    values: impl Iterator<Item = &'a Bytes>,
-) -> Vec<String> {
+pub(super) fn items_of<'a>(key: &BucketKey, values: impl Iterator<Item = &'a Bytes>) -> Vec<String> {
     let texts = values.map(|value| String::from_utf8_lossy(value).into_owned());
     if TypedBucket::of(key) != Some(TypedBucket::Counters) {
         return texts.collect();
     }
     let bits = |text: String| match text.trim_start_matches('-').parse::<u128>() {
-        Ok(total @ 1..) => (0..u128::BITS)
-            .filter(|bit| total >> bit & 1 == 1)
-            .map(|bit| bit.to_string())
-            .collect(),
+        Ok(total @ 1..) => (0..u128::BITS).filter(|bit| total >> bit & 1 == 1).map(|bit| bit.to_string()).collect(),
         _ => vec![format!("the total {text}")],
     };
     texts.flat_map(bits).collect()
@@ -257,12 +169,8 @@ pub(super) fn items_of<'a>(
 
 fn is_informed(explain: &Explain) -> bool {
     let steps = || explain.events.iter().map(|event| &event.step);
-    let replies = steps().filter(|step| {
-        matches!(
-            step,
-            ExplainStep::Same | ExplainStep::Answered(_) | ExplainStep::Absent
-        )
-    });
+    let replies =
+        steps().filter(|step| matches!(step, ExplainStep::Same | ExplainStep::Answered(_) | ExplainStep::Absent));
     replies.count() >= 2 || !steps().any(|step| matches!(step, ExplainStep::Failed(_)))
 }
 

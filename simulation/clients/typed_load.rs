@@ -27,9 +27,7 @@ impl TypedLoad {
             (Feature::Files, TypedBucket::Files),
             (Feature::Cache, TypedBucket::Cache),
         ];
-        let short_ttl = features
-            .has(Feature::Expiry)
-            .then_some(secs(dice.between(2, 8)));
+        let short_ttl = features.has(Feature::Expiry).then_some(secs(dice.between(2, 8)));
         Self(Workload {
             buckets: buckets
                 .into_iter()
@@ -46,12 +44,10 @@ impl TypedLoad {
 
     /// The workers of one host. They share a task, so that they are killed together.
     pub async fn work(&self, cluster: &Cluster, temper: Temper) -> ClientResult {
-        let workers = (0..WORKERS)
-            .filter(|_| !self.0.buckets.is_empty())
-            .map(|number| {
-                let cluster = cluster.named(format!("{}-typed-{number}", cluster.name()));
-                TypedWorker::work(cluster, &self.0, temper)
-            });
+        let workers = (0..WORKERS).filter(|_| !self.0.buckets.is_empty()).map(|number| {
+            let cluster = cluster.named(format!("{}-typed-{number}", cluster.name()));
+            TypedWorker::work(cluster, &self.0, temper)
+        });
         join_all(workers).await;
         Ok(())
     }

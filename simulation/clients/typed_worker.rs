@@ -53,11 +53,7 @@ pub(super) struct TypedWorker<'a> {
 macro_rules! with_options {
     ($worker:ident, $write:ident, $request:expr) => {{
         let request = $request.explain().timeout($worker.timeout());
-        let request = if $write.is_strict {
-            request.strict()
-        } else {
-            request
-        };
+        let request = if $write.is_strict { request.strict() } else { request };
         match $worker.dice.below(20) {
             0 => request.w(3),
             1 => request.pw(1).dw(1),
@@ -89,20 +85,9 @@ impl TypedWorker<'_> {
         let attempt_timeout = millis(*dice.pick(&[150, 400, 2_000]));
         while cluster.now() < load.until {
             let retries = if temper == Temper::Patient { 4 } else { 1 };
-            let client = cluster
-                .library_client(cluster.serving(), retries, Some(attempt_timeout))
-                .await;
-            let (client, moves) = (
-                TypedClient::new(&cluster, client),
-                cluster.addresses.moves(),
-            );
-            let mut worker = TypedWorker {
-                cluster: &cluster,
-                load,
-                client,
-                dice: &mut dice,
-                temper,
-            };
+            let client = cluster.library_client(cluster.serving(), retries, Some(attempt_timeout)).await;
+            let (client, moves) = (TypedClient::new(&cluster, client), cluster.addresses.moves());
+            let mut worker = TypedWorker { cluster: &cluster, load, client, dice: &mut dice, temper };
             while cluster.now() < load.until && cluster.addresses.moves() == moves {
                 worker.step().await;
                 worker.rest().await;
@@ -114,21 +99,11 @@ impl TypedWorker<'_> {
         let (bucket, slot) = (*self.dice.pick(&self.load.buckets), self.dice.below(2));
         let key = match bucket {
             TypedBucket::Counters => self.counter(slot).0,
-            TypedBucket::Files => BucketKey::new(
-                bucket.name(),
-                self.dice.pick::<&str>(&["a/1", "a/2", "b/1", "cc"]),
-            ),
-            TypedBucket::Sets | TypedBucket::Cache => {
-                BucketKey::new(bucket.name(), &format!("key-{slot}"))
-            }
+            TypedBucket::Files => BucketKey::new(bucket.name(), self.dice.pick::<&str>(&["a/1", "a/2", "b/1", "cc"])),
+            TypedBucket::Sets | TypedBucket::Cache => BucketKey::new(bucket.name(), &format!("key-{slot}")),
         };
         match (self.dice.below(40), bucket) {
-            (0, _) => {
-                _ = self
-                    .client
-                    .list(&key, Sees::StrictWrites, Some(self.dice))
-                    .await
-            }
+            (0, _) => _ = self.client.list(&key, Sees::StrictWrites, Some(self.dice)).await,
             (1..16, _) => _ = self.get(&key).await,
             (16..18, _) => self.delete(&key).await,
             (18..28, TypedBucket::Sets) => self.remove(&key).await,
@@ -140,61 +115,35 @@ impl TypedWorker<'_> {
             (18..24, TypedBucket::Files) => self.delete(&key).await,
             (_, TypedBucket::Files) => self.put_file(&key).await,
             (_, TypedBucket::Cache) => {
-                let write = TypedWrite {
-                    takes: Takes::Older,
-                    ..self.write_to(&key)
-                };
+                let write = TypedWrite { takes: Takes::Older, ..self.write_to(&key) };
                 self.put(write, Context::default()).await;
             }
         }
     }
 
     async fn rest(&mut self) {
-        self.cluster
-            .sleep(millis(self.dice.below(self.load.rest_ms_max)))
-            .await;
+        self.cluster.sleep(millis(self.dice.below(self.load.rest_ms_max))).await;
     }
 
     async fn get(&mut self, key: &BucketKey) -> Option<(usize, Context)> {
-        let sees = if self.is_strict() {
-            Sees::StrictWrites
-        } else {
-            Sees::Nothing
-        };
+        let sees = if self.is_strict() { Sees::StrictWrites } else { Sees::Nothing };
         let timeout = self.timeout();
         self.client.get(key, sees, timeout).await
     }
 
     /// Reads a key, and lets other clients write before it uses the context.
     async fn observe(&mut self, key: &BucketKey) -> Option<(TypedWrite, Context)> {
-        let (read, context) = self
-            .get(key)
-            .await
-            .filter(|(_, context)| !context.is_empty())?;
+        let (read, context) = self.get(key).await.filter(|(_, context)| !context.is_empty())?;
         self.rest().await;
-        let takes = if TypedBucket::of(key) == Some(TypedBucket::Cache) {
-            Takes::Older
-        } else {
-            Takes::Read(read)
-        };
-        Some((
-            TypedWrite {
-                takes,
-                ..self.write_to(key)
-            },
-            context,
-        ))
+        let takes = if TypedBucket::of(key) == Some(TypedBucket::Cache) { Takes::Older } else { Takes::Read(read) };
+        Some((TypedWrite { takes, ..self.write_to(key) }, context))
     }
 
     async fn delete(&mut self, key: &BucketKey) {
         let Some((mut write, context)) = self.observe(key).await else {
             return;
         };
-        let mut delete = with_options!(
-            self,
-            write,
-            self.client.bucket(key).delete(&*key.key, context)
-        );
+        let mut delete = with_options!(self, write, self.client.bucket(key).delete(&*key.key, context));
         if TypedBucket::of(key) == Some(TypedBucket::Files) && self.is_conditional() {
             (write.condition, write.is_strict) = (Some(Condition::Unchanged), true);
             delete = delete.if_unchanged();
@@ -203,19 +152,10 @@ impl TypedWorker<'_> {
     }
 
     async fn put_file(&mut self, key: &BucketKey) {
-        let observed = if self.dice.one_in(3) {
-            None
-        } else {
-            self.observe(key).await
-        };
-        let (mut write, context) =
-            observed.unwrap_or_else(|| (self.write_to(key), Context::default()));
+        let observed = if self.dice.one_in(3) { None } else { self.observe(key).await };
+        let (mut write, context) = observed.unwrap_or_else(|| (self.write_to(key), Context::default()));
         if self.is_conditional() {
-            write.condition = Some(if context.is_empty() {
-                Condition::Absent
-            } else {
-                Condition::Unchanged
-            });
+            write.condition = Some(if context.is_empty() { Condition::Absent } else { Condition::Unchanged });
             write.is_strict = true;
         }
         self.put(write, context).await;
@@ -223,16 +163,8 @@ impl TypedWorker<'_> {
 
     async fn put(&mut self, mut write: TypedWrite, context: Context) {
         let value = format!("value-{}", self.cluster.history.borrow().typed_writes.len());
-        let put = self
-            .client
-            .bucket(&write.key)
-            .put(&*write.key.key, value.clone());
-        let put = with_ttl!(
-            self,
-            write,
-            self.ttl(),
-            put.context(context).content_type("text/plain")
-        );
+        let put = self.client.bucket(&write.key).put(&*write.key.key, value.clone());
+        let put = with_ttl!(self, write, self.ttl(), put.context(context).content_type("text/plain"));
         let put = match write.condition {
             Some(Condition::Absent) => put.if_absent(),
             Some(Condition::Unchanged) => put.if_unchanged(),
@@ -243,31 +175,16 @@ impl TypedWorker<'_> {
     }
 
     async fn add(&mut self, key: &BucketKey, element: &str) {
-        let mut write = TypedWrite {
-            adds: Some(element.to_owned()),
-            ..self.write_to(key)
-        };
-        let add = with_ttl!(
-            self,
-            write,
-            self.ttl(),
-            self.client.bucket(key).set(&*key.key).add(element)
-        );
+        let mut write = TypedWrite { adds: Some(element.to_owned()), ..self.write_to(key) };
+        let add = with_ttl!(self, write, self.ttl(), self.client.bucket(key).set(&*key.key).add(element));
         self.client.write(write, add).await;
     }
 
     /// Often adds the element again at once, while an earlier attempt of the remove may still be on its way.
     async fn remove(&mut self, key: &BucketKey) {
         let element = self.element();
-        let write = TypedWrite {
-            takes: Takes::Element(element.clone()),
-            ..self.write_to(key)
-        };
-        let remove = with_options!(
-            self,
-            write,
-            self.client.bucket(key).set(&*key.key).remove(&element)
-        );
+        let write = TypedWrite { takes: Takes::Element(element.clone()), ..self.write_to(key) };
+        let remove = with_options!(self, write, self.client.bucket(key).set(&*key.key).remove(&element));
         self.client.write(write, remove).await;
         if self.dice.one_in(2) {
             self.add(key, &element).await;
@@ -282,36 +199,19 @@ impl TypedWorker<'_> {
             (Some(short), 0) => Ttl::Own(short),
             (Some(_), _) => *self.dice.pick(&[Ttl::Own(LONG_TTL), Ttl::Never]),
         };
-        let mut write = TypedWrite {
-            adds: Some(bit.to_string()),
-            ..self.write_to(&key)
-        };
+        let mut write = TypedWrite { adds: Some(bit.to_string()), ..self.write_to(&key) };
         let delta = if slot == 0 { 1 << bit } else { -(1 << bit) };
-        let increment = with_ttl!(
-            self,
-            write,
-            ttl,
-            self.client.bucket(&key).counter(&*key.key).add(delta)
-        );
+        let increment = with_ttl!(self, write, ttl, self.client.bucket(&key).counter(&*key.key).add(delta));
         self.client.write(write, increment).await;
     }
 
     /// The key of a slot's current counter, and its first unused bit.
     fn counter(&self, slot: u64) -> (BucketKey, usize) {
         let (name, prefix) = (TypedBucket::Counters.name(), format!("key-{slot}-"));
-        let is_own =
-            |write: &&TypedWrite| *write.key.bucket == *name && write.key.key.starts_with(&prefix);
+        let is_own = |write: &&TypedWrite| *write.key.bucket == *name && write.key.key.starts_with(&prefix);
         let history = self.cluster.history.borrow();
-        let used = history
-            .typed_writes
-            .iter()
-            .filter(is_own)
-            .filter(|write| write.adds.is_some())
-            .count();
-        (
-            BucketKey::new(name, &format!("{prefix}{}", used / INCREMENTS_MAX)),
-            used % INCREMENTS_MAX,
-        )
+        let used = history.typed_writes.iter().filter(is_own).filter(|write| write.adds.is_some()).count();
+        (BucketKey::new(name, &format!("{prefix}{}", used / INCREMENTS_MAX)), used % INCREMENTS_MAX)
     }
 
     fn write_to(&mut self, key: &BucketKey) -> TypedWrite {
@@ -329,25 +229,12 @@ impl TypedWorker<'_> {
 
     /// The elements change now and then, since a remove with an unknown outcome excuses any later loss of its element.
     fn element(&mut self) -> String {
-        format!(
-            "{}-{}",
-            self.dice.pick::<&str>(&["milk", "eggs", "tea"]),
-            self.cluster.now().as_secs() / 3
-        )
+        format!("{}-{}", self.dice.pick::<&str>(&["milk", "eggs", "tea"]), self.cluster.now().as_secs() / 3)
     }
 
     fn ttl(&mut self) -> Ttl {
-        let choices = |short| {
-            [
-                Ttl::OfBucket,
-                Ttl::Own(short),
-                Ttl::Own(LONG_TTL),
-                Ttl::Never,
-            ]
-        };
-        self.load
-            .short_ttl
-            .map_or(Ttl::OfBucket, |short| *self.dice.pick(&choices(short)))
+        let choices = |short| [Ttl::OfBucket, Ttl::Own(short), Ttl::Own(LONG_TTL), Ttl::Never];
+        self.load.short_ttl.map_or(Ttl::OfBucket, |short| *self.dice.pick(&choices(short)))
     }
 
     fn bounds(&self, ttl: Ttl) -> (Duration, Duration) {
@@ -355,10 +242,7 @@ impl TypedWorker<'_> {
             Ttl::Own(ttl) => (ttl, ttl),
             Ttl::Never => (NEVER, NEVER),
             Ttl::OfBucket if self.load.has_updates => (self.load.short_ttl.unwrap_or(NEVER), NEVER),
-            Ttl::OfBucket => self
-                .load
-                .bucket_ttl
-                .map_or((NEVER, NEVER), |ttl| (ttl, ttl)),
+            Ttl::OfBucket => self.load.bucket_ttl.map_or((NEVER, NEVER), |ttl| (ttl, ttl)),
         }
     }
 

@@ -77,19 +77,12 @@ async fn buckets(
     policies: Vec<Bucket>,
     until: Duration,
 ) -> Vec<RecordedBucket> {
-    let created = policies
-        .into_iter()
-        .map(|policy| create(cluster, client, policy, until));
+    let created = policies.into_iter().map(|policy| create(cluster, client, policy, until));
     let created = join_all(created).await.into_iter().flatten();
     [client.bucket()].into_iter().chain(created).collect()
 }
 
-async fn create(
-    cluster: &Cluster,
-    client: &RecordedClient,
-    policy: Bucket,
-    until: Duration,
-) -> Option<RecordedBucket> {
+async fn create(cluster: &Cluster, client: &RecordedClient, policy: Bucket, until: Duration) -> Option<RecordedBucket> {
     while now() < until {
         match client.create_bucket(policy.clone()).await {
             Ok(bucket) => return Some(bucket),

@@ -34,10 +34,7 @@ impl Worker {
         let context = self.context_for(place)?;
         let value = format!("value-{}", self.dice.below(1_000));
         let draft = self.draft(place, context);
-        Some(Draft {
-            value: Some(value),
-            ..draft
-        })
+        Some(Draft { value: Some(value), ..draft })
     }
 
     /// A delete of what was last seen; nothing if nothing was, unless the last writer wins: there it
@@ -74,10 +71,7 @@ impl Worker {
             let mut unknown = Vec::new();
             for (draft, answer) in drafts.into_iter().zip(answers) {
                 match answer {
-                    Err(error) if error.outcome_is_unknown() => unknown.push(Draft {
-                        repeated: true,
-                        ..draft
-                    }),
+                    Err(error) if error.outcome_is_unknown() => unknown.push(Draft { repeated: true, ..draft }),
                     answer => self.learn((bucket, draft.key), answer),
                 }
             }
@@ -120,9 +114,7 @@ impl Worker {
 }
 
 fn put(bucket: &RecordedBucket, draft: &Draft) -> RecordedPut {
-    let put = bucket
-        .put(&draft.key, draft.bytes())
-        .context(&draft.context);
+    let put = bucket.put(&draft.key, draft.bytes()).context(&draft.context);
     let put = put.dw(u8::from(draft.synced));
     match draft.request {
         None => put,

@@ -15,7 +15,6 @@ pub use given_up::GivenUp;
 pub use machine::Machine;
 pub use member_lists::MemberLists;
 pub use node::{
-    Configure, DRAINED, Habitat, client_address, config, is_of_node, live, name, secret,
-    twin_address, twin_name,
+    Configure, DRAINED, Habitat, client_address, config, is_of_node, live, name, secret, twin_address, twin_name,
 };
 pub use placement::Placement;

@@ -139,10 +139,7 @@ pub async fn live(around: Habitat) -> turmoil::Result {
 
 async fn run(around: Habitat) -> turmoil::Result {
     let life = format!("{} life {}", around.host, around.disk.next_opening());
-    tokio::task::spawn_local(commit(
-        Rc::clone(&around.disk),
-        Dice::new(around.seed, &format!("{life} disk")),
-    ));
+    tokio::task::spawn_local(commit(Rc::clone(&around.disk), Dice::new(around.seed, &format!("{life} disk"))));
     let mut dice = Dice::new(around.seed, &format!("{life} cache"));
     let cache = CACHE_BYTES_MAX * dice.below(2);
     let options = options(&around, seed_of(around.seed, &life), cache)?;
@@ -171,21 +168,14 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
     config.extensions.extend(sections);
     (around.configure)(&mut config);
     set_addresses(around, &mut config);
-    let wanted = Identity {
-        store: StoreId(seed),
-        node: config.node.id,
-        cluster: config.cluster.id,
-    };
+    let wanted = Identity { store: StoreId(seed), node: config.node.id, cluster: config.cluster.id };
     let store = Arc::clone(&around.disk.store);
     let identity = store.memory().open(wanted)?;
     let (node, given_up) = (around.node, around.given_up.clone());
     Ok(NodeOptions {
         config,
         runtime: Runtime {
-            network: Arc::new(SimulatedNetwork {
-                host: around.host.clone(),
-                wires: around.wires.clone(),
-            }),
+            network: Arc::new(SimulatedNetwork { host: around.host.clone(), wires: around.wires.clone() }),
             clock: Arc::new(SimulatedClock::new(around.machine.clock.clone())),
             entropy: Arc::new(SeededEntropy::new(seed)),
             shards: Arc::new(LocalShards),
@@ -194,11 +184,7 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
         },
         store: identity.store,
         bootstrap: Bootstrap::Implied,
-        extensions: around
-            .extensions
-            .iter()
-            .map(|(known, _)| known.clone())
-            .collect(),
+        extensions: around.extensions.iter().map(|(known, _)| known.clone()).collect(),
         shards: around.shards,
         record_cache_bytes,
         host: Arc::new(NoFacts),
@@ -218,9 +204,7 @@ fn set_addresses(around: &Habitat, config: &mut Config) {
     if addresses.has_seeds(node) {
         let nodes = around.history.borrow().nodes;
         let others = (1..=nodes).filter(|other| *other != node);
-        let seeds: Vec<_> = others
-            .map(|other| client_address(addresses, other))
-            .collect();
+        let seeds: Vec<_> = others.map(|other| client_address(addresses, other)).collect();
         config.node.seed = seeds.join(",");
     }
 }

@@ -36,13 +36,8 @@ const STEPS_TAKE_MAX: Duration = Duration::from_millis(400);
 
 /// Makes actors of a life of a node panic, and counts whether as many start again.
 pub(super) async fn inject_panics(node: &Node, life: &str, around: &Habitat) -> turmoil::Result {
-    let mut panic_injection = PanicInjection {
-        dice: Dice::new(around.seed, &format!("{life} panics")),
-        node,
-        life,
-        around,
-        planned: 0,
-    };
+    let mut panic_injection =
+        PanicInjection { dice: Dice::new(around.seed, &format!("{life} panics")), node, life, around, planned: 0 };
     let mut victim = 0;
     let mut again = true;
     loop {
@@ -79,8 +74,7 @@ impl PanicInjection<'_> {
     fn choose(&mut self) -> turmoil::Result<usize> {
         let actors = self.node.supervision.failpoints().actors();
         let any = self.dice.one_in(PANICS_PER_ANY) || self.around.spares_writes;
-        let is_spared =
-            |actor: &str| self.around.spares_writes && matches!(actor, "coordinator" | "replica");
+        let is_spared = |actor: &str| self.around.spares_writes && matches!(actor, "coordinator" | "replica");
         let fits = |actor: &str| !is_spared(actor) && (any || !work_of(actor).is_empty());
         let failpoints = self.node.supervision.failpoints();
         let places = (0..actors.len()).filter(|at| fits(actors[*at]) && !failpoints.has_ended(*at));
@@ -129,10 +123,7 @@ impl PanicInjection<'_> {
         let restarts = self.node.supervision.restarts();
         if restarts != self.planned {
             let (life, planned) = (self.life, self.planned);
-            let what = format!(
-                "{life}: {restarts} restarts for {planned} panics at {:?}",
-                now()
-            );
+            let what = format!("{life}: {restarts} restarts for {planned} panics at {:?}", now());
             self.around.trace.fail(what);
         }
     }
@@ -141,18 +132,10 @@ impl PanicInjection<'_> {
 /// The work in the middle of which an actor can be made to panic.
 fn work_of(actor: &str) -> &'static [Step] {
     match actor {
-        "replica" => &[
-            Step::ReplicaCommands,
-            Step::ReplicaCompletions,
-            Step::ReplicaEffects,
-            Step::ReplicaReplies,
-        ],
-        "coordinator" => &[
-            Step::CoordinatorRequests,
-            Step::CoordinatorReplies,
-            Step::CoordinatorEffects,
-            Step::PeerBatches,
-        ],
+        "replica" => &[Step::ReplicaCommands, Step::ReplicaCompletions, Step::ReplicaEffects, Step::ReplicaReplies],
+        "coordinator" => {
+            &[Step::CoordinatorRequests, Step::CoordinatorReplies, Step::CoordinatorEffects, Step::PeerBatches]
+        }
         _ => &[],
     }
 }

@@ -21,11 +21,7 @@ pub struct Placement {
 impl Placement {
     /// The ring of so many nodes, and of 2 to the power of so many partitions; it knows no bucket.
     pub fn new(nodes: u64, partition_bits: u8) -> Self {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=nodes).map(member).collect(), partition_bits);
         let ring = Ring::new(Arc::new(layout), []);
         Self { ring }
@@ -38,9 +34,7 @@ impl Placement {
 
     /// Learns of buckets, by name; those it knows stay what they are.
     pub fn learn(&mut self, buckets: &BTreeMap<String, Arc<Bucket>>) {
-        let news = buckets
-            .values()
-            .filter(|bucket| self.ring.bucket(&bucket.name).is_err());
+        let news = buckets.values().filter(|bucket| self.ring.bucket(&bucket.name).is_err());
         let news: Vec<Bucket> = news.map(|bucket| Bucket::clone(bucket)).collect();
         news.into_iter().for_each(|bucket| self.ring.insert(bucket));
     }
@@ -49,8 +43,7 @@ impl Placement {
     pub fn follow(&mut self, state: LayoutState) -> Option<Metadata> {
         let own = self.ring.layout().state();
         let state = own.heard(state)?;
-        let metadata =
-            (state.epoch.revision() > own.epoch.revision()).then(|| state.epoch.metadata.clone());
+        let metadata = (state.epoch.revision() > own.epoch.revision()).then(|| state.epoch.metadata.clone());
         self.ring = self.ring.with_layout(Layout::new(state));
         metadata
     }
@@ -85,9 +78,7 @@ impl Placement {
     }
 
     fn target(&self, key: &BucketKey) -> Target {
-        let target = self
-            .ring
-            .locate(&key.bucket, &Bytes::copy_from_slice(key.key.as_bytes()));
+        let target = self.ring.locate(&key.bucket, &Bytes::copy_from_slice(key.key.as_bytes()));
         target.expect("every key of a run has a place")
     }
 }

@@ -47,10 +47,7 @@ impl Processor {
     }
 
     /// Runs one life of the node, and whatever that spawns.
-    pub async fn run(
-        self,
-        life: impl Future<Output = turmoil::Result> + 'static,
-    ) -> turmoil::Result {
+    pub async fn run(self, life: impl Future<Output = turmoil::Result> + 'static) -> turmoil::Result {
         let mut tasks = LocalSet::new();
         let mut life = tasks.spawn_local(life);
         let mut rest: Option<Pin<Box<Sleep>>> = None;

@@ -8,11 +8,7 @@ use cartwheel::transfer::StoreState;
 use cartwheel_memory_store::Image;
 
 /// The store with the records of an earlier image, as `serve --accept-lost-writes` opens it.
-pub fn opened_without_logs(
-    mut image: Image,
-    flushed: &Image,
-    partition_bits: u8,
-) -> Result<Image, StoreError> {
+pub fn opened_without_logs(mut image: Image, flushed: &Image, partition_bits: u8) -> Result<Image, StoreError> {
     image.roll_back(Family::Objects, flushed);
     let entries = |family| {
         let entries = image.entries(family);

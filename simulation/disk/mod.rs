@@ -169,18 +169,14 @@ impl Disk {
     pub fn hints(&self) -> Vec<HintKey> {
         let image = self.store.memory().snapshot();
         let hints = image.entries(Family::Hints);
-        hints
-            .filter_map(|(key, _)| HintKey::parse(key).ok())
-            .collect()
+        hints.filter_map(|(key, _)| HintKey::parse(key).ok()).collect()
     }
 
     /// The clocks, as its node would find them.
     pub fn clocks(&self) -> Result<Clocks, DecodeError> {
         let image = self.store.memory().snapshot();
         let entries = image.entries(Family::Meta);
-        let entries: Vec<_> = entries
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect();
+        let entries: Vec<_> = entries.map(|(key, value)| (key.clone(), value.clone())).collect();
         Clocks::default().load(&entries)
     }
 

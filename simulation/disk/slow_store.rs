@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Bulk, Committer, CompletionSink, Delivery, DiskUsage, Family, Peek, Range, ReadPriority,
-    ReplicaStore, Sinks, StoreError, StoreOperation, Submission, Ticket,
+    Bulk, Committer, CompletionSink, Delivery, DiskUsage, Family, Peek, Range, ReadPriority, ReplicaStore, Sinks,
+    StoreError, StoreOperation, Submission, Ticket,
 };
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use tokio::sync::Notify;
@@ -81,11 +81,7 @@ impl SlowStore {
             dice,
             met: BTreeMap::new(),
         };
-        Self {
-            memory: MemoryStore::new(MemoryMode::Manual),
-            state: Mutex::new(state),
-            asked: Notify::new(),
-        }
+        Self { memory: MemoryStore::new(MemoryMode::Manual), state: Mutex::new(state), asked: Notify::new() }
     }
 
     /// What is behind the disk.
@@ -105,11 +101,7 @@ impl SlowStore {
 
     /// From now on the disk has so many per cent of its reserve free.
     pub fn leave_free(&self, per_cent: u64) {
-        self.state().usage = Some(DiskUsage {
-            data_bytes: 0,
-            free_bytes: per_cent,
-            reserve_bytes: 100,
-        });
+        self.state().usage = Some(DiskUsage { data_bytes: 0, free_bytes: per_cent, reserve_bytes: 100 });
     }
 
     /// Whether reads of a record are still to fail.
@@ -166,8 +158,7 @@ impl SlowStore {
         state.turn += 1;
         let turn = state.turn;
         let loads = std::mem::take(&mut state.loads);
-        let (mut due, waiting): (Vec<_>, Vec<_>) =
-            loads.into_iter().partition(|load| load.due <= turn);
+        let (mut due, waiting): (Vec<_>, Vec<_>) = loads.into_iter().partition(|load| load.due <= turn);
         let overtaken = |load: &Load| due.iter().any(|due| due.ticket > load.ticket);
         if waiting.iter().any(overtaken) {
             state.meet("a load that overtook another");
@@ -200,10 +191,7 @@ impl State {
         *times -= 1;
         self.unreadable.retain(|_, times| *times > 0);
         self.meet("a read of the disk that failed");
-        Err(StoreError {
-            operation: StoreOperation::Read,
-            cause: "a failure on demand".to_owned(),
-        })
+        Err(StoreError { operation: StoreOperation::Read, cause: "a failure on demand".to_owned() })
     }
 
     /// A record that makes a range fail, as it does on a real disk.
@@ -230,13 +218,8 @@ impl Committer for SlowStore {
     fn submit(&self, submission: Submission) {
         let records = submission.batch.entries().iter();
         let records = records.filter(|entry| entry.family == Family::Objects);
-        let records = records.filter_map(|entry| {
-            Some(Submitted {
-                at: now(),
-                key: entry.key.clone(),
-                record: entry.value.clone()?,
-            })
-        });
+        let records = records
+            .filter_map(|entry| Some(Submitted { at: now(), key: entry.key.clone(), record: entry.value.clone()? }));
         self.state().submitted.extend(records);
         if let Some(Bulk::Ingest(table)) = &submission.batch.bulk {
             let records = table.records.iter().map(|(key, record)| Submitted {
@@ -272,13 +255,7 @@ impl ReplicaStore for SlowStore {
         let mut state = self.state();
         let slow = state.dice.one_in(LOADS_PER_SLOW_ONE);
         let turns = 1 + state.dice.below(TURNS_MAX) * if slow { 10 } else { 1 };
-        let load = Load {
-            due: state.turn + turns,
-            sink: state.sinks.of(shard),
-            ticket,
-            family,
-            key,
-        };
+        let load = Load { due: state.turn + turns, sink: state.sinks.of(shard), ticket, family, key };
         state.loads.push(load);
         self.asked.notify_one();
     }
@@ -301,13 +278,7 @@ impl ReplicaStore for SlowStore {
         self.state().usage
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+    fn scan(&self, family: Family, from: &[u8], until: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.memory.scan(family, from, until, limit)
     }
 }

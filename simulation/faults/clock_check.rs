@@ -59,9 +59,7 @@ impl FaultInjector {
     /// Fails the run if a clock of a node covers a live value that its store lacks, unless the value's bucket is deleted.
     pub(super) fn check_clocks(&self, node: u64) {
         let Ok(clocks) = self.disk(node).clocks() else {
-            return self
-                .trace
-                .fail(format!("{}: its clocks can't be read", name(node)));
+            return self.trace.fail(format!("{}: its clocks can't be read", name(node)));
         };
         // A node can take the clock of a peer that has discarded a bucket before the node learns of the deletion.
         let deleted = self.deleted_buckets(node);
@@ -77,17 +75,10 @@ impl FaultInjector {
             let clock = clocks.of(stored.slice());
             // A closed origin also covers writes that no store has kept.
             let is_claimed = |dot: Dot| clock.covers(dot) && clock.up_to(dot.origin) < u64::MAX;
-            let is_lacking =
-                |dot: Dot| !record.history().contains(dot) && !of_key.was_replaced(dot);
-            if let Some(dot) = of_key
-                .live
-                .iter()
-                .find(|dot| is_claimed(**dot) && is_lacking(**dot))
-            {
+            let is_lacking = |dot: Dot| !record.history().contains(dot) && !of_key.was_replaced(dot);
+            if let Some(dot) = of_key.live.iter().find(|dot| is_claimed(**dot) && is_lacking(**dot)) {
                 let node = name(node);
-                self.trace.fail(format!(
-                    "{node}: its clock covers {dot} of {key}, which it lacks"
-                ));
+                self.trace.fail(format!("{node}: its clock covers {dot} of {key}, which it lacks"));
             }
         }
     }

@@ -47,31 +47,23 @@ impl FaultInjector {
     }
 
     pub(super) fn stop(&self, node: u64) {
-        self.habitats[usize::try_from(node - 1).unwrap_or(0)]
-            .machine
-            .stop
-            .notify_waiters();
+        self.habitats[usize::try_from(node - 1).unwrap_or(0)].machine.stop.notify_waiters();
     }
 
     /// A node that says that it can't go on is a process that has ended.
     pub(super) fn give_up(&mut self, sim: &mut Sim<'_>, node: u64, reason: &str) {
-        self.trace
-            .note(sim.elapsed(), &format!("{} gave up: {reason}", name(node)));
+        self.trace.note(sim.elapsed(), &format!("{} gave up: {reason}", name(node)));
         if reason.contains(FORCE_REMOVED) {
             if !self.may_lose.contains(&node) {
                 let failure = format!("{} must not be lost: {reason}", name(node));
                 self.trace.fail(failure);
             }
             self.history.borrow_mut().lost.insert(node);
-            self.history
-                .borrow_mut()
-                .happened("a lost node that has ended");
+            self.history.borrow_mut().happened("a lost node that has ended");
             return end_process(sim, &self.wires, &name(node));
         }
         if reason == DRAINED {
-            self.history
-                .borrow_mut()
-                .happened("a node that has drained");
+            self.history.borrow_mut().happened("a node that has drained");
             self.kill(sim, node);
             return self.restart_soon(sim, node);
         }

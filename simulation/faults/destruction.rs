@@ -34,9 +34,7 @@ impl FaultInjector {
     pub(super) fn destroy(&mut self, sim: &mut Sim<'_>, node: u64) {
         if self.wipe(sim, node) {
             self.history.borrow_mut().lost.insert(node);
-            self.history
-                .borrow_mut()
-                .happened("a node that was destroyed");
+            self.history.borrow_mut().happened("a node that was destroyed");
         }
     }
 
@@ -50,9 +48,7 @@ impl FaultInjector {
         let partition_bits = self.ledger.placement().partition_bits();
         self.losing(node, sim.elapsed(), |fault_injector| {
             if let Err(error) = fault_injector.disk(node).lose_logs(partition_bits) {
-                fault_injector
-                    .trace
-                    .fail(format!("node {node} can't recount its leaves: {error}"));
+                fault_injector.trace.fail(format!("node {node} can't recount its leaves: {error}"));
             }
         });
     }
@@ -84,9 +80,7 @@ impl FaultInjector {
     /// merged what it lacks.
     fn is_remembered(&self, node: u64) -> bool {
         let own = self.disk(node).mark();
-        let mut others = (1..)
-            .zip(&self.disks)
-            .filter(|(other, disk)| *other != node && disk.layout().is_some());
+        let mut others = (1..).zip(&self.disks).filter(|(other, disk)| *other != node && disk.layout().is_some());
         others.all(|(_, disk)| {
             let remembered = disk.mark().of(NodeId(node));
             remembered.is_some_and(|age| own.clone().check(age))
@@ -107,9 +101,7 @@ impl FaultInjector {
         let family = Family::Objects;
         if self.ledger.allows(node, key) && memory.corrupt(family, stored.as_bytes(), at) {
             self.ledger.damage(node, key);
-            self.history
-                .borrow_mut()
-                .happened("a record that was corrupted");
+            self.history.borrow_mut().happened("a record that was corrupted");
         }
     }
 

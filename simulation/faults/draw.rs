@@ -50,8 +50,7 @@ impl Drawing<'_> {
             FaultKind::CrashAll => self.crash((1..=self.nodes).collect(), at),
             FaultKind::CrashMinority => {
                 let first = self.node();
-                let some =
-                    (0..self.nodes.div_ceil(2) - 1).map(|next| (first + next) % self.nodes + 1);
+                let some = (0..self.nodes.div_ceil(2) - 1).map(|next| (first + next) % self.nodes + 1);
                 self.crash(some.collect(), at)
             }
             FaultKind::KillOne => {
@@ -88,10 +87,9 @@ impl Drawing<'_> {
             FaultKind::Unreadable => vec![(at, self.unreadable())],
             FaultKind::Ambush => self.ambush(at),
             FaultKind::KillClient => self.kill(at),
-            FaultKind::Move
-            | FaultKind::LongOutage
-            | FaultKind::LongClockError
-            | FaultKind::Destroy => self.absence(kind, at),
+            FaultKind::Move | FaultKind::LongOutage | FaultKind::LongClockError | FaultKind::Destroy => {
+                self.absence(kind, at)
+            }
         }
     }
 
@@ -106,31 +104,15 @@ impl Drawing<'_> {
             }
             (FaultKind::LongClockError, choice) => {
                 let node = self.mix.only_clock_of.unwrap_or(node);
-                let jump = MachineFault::JumpClock(if choice < 2 {
-                    -CLOCK_ERROR_MS
-                } else {
-                    CLOCK_ERROR_MS
-                });
-                (
-                    Fault::Machine(node, jump),
-                    Fault::Machine(node, MachineFault::SetClockRight),
-                )
+                let jump = MachineFault::JumpClock(if choice < 2 { -CLOCK_ERROR_MS } else { CLOCK_ERROR_MS });
+                (Fault::Machine(node, jump), Fault::Machine(node, MachineFault::SetClockRight))
             }
             (_, 0) => (Fault::Kill(vec![node]), restart),
             (_, 1) => (Fault::Crash(vec![node]), restart),
-            (_, 2) => (
-                Fault::Machine(node, MachineFault::Pause),
-                Fault::Machine(node, MachineFault::RunAgain),
-            ),
-            _ => (
-                Fault::Cut(self.around(node)),
-                Fault::Mend(self.around(node)),
-            ),
+            (_, 2) => (Fault::Machine(node, MachineFault::Pause), Fault::Machine(node, MachineFault::RunAgain)),
+            _ => (Fault::Cut(self.around(node)), Fault::Mend(self.around(node))),
         };
-        vec![
-            (at, begin),
-            (self.mix.ends().saturating_sub(self.length()).max(at), end),
-        ]
+        vec![(at, begin), (self.mix.ends().saturating_sub(self.length()).max(at), end)]
     }
 
     fn partition(&mut self, kind: FaultKind, at: Duration) -> Vec<Planned> {
@@ -209,15 +191,8 @@ impl Drawing<'_> {
         self.while_it_lasts(at, Fault::Cut(pairs.clone()), Fault::Mend(pairs))
     }
 
-    fn machine(
-        &mut self,
-        at: Duration,
-        (begin, end): (MachineFault, MachineFault),
-    ) -> Vec<Planned> {
-        let only = self
-            .mix
-            .only_clock_of
-            .filter(|_| end == MachineFault::SetClockRight);
+    fn machine(&mut self, at: Duration, (begin, end): (MachineFault, MachineFault)) -> Vec<Planned> {
+        let only = self.mix.only_clock_of.filter(|_| end == MachineFault::SetClockRight);
         let node = only.unwrap_or_else(|| self.node());
         self.while_it_lasts(at, Fault::Machine(node, begin), Fault::Machine(node, end))
     }
@@ -228,11 +203,8 @@ impl Drawing<'_> {
         let node = self.node();
         let back = at + self.length();
         let again = back + self.length();
-        let mut faults = vec![
-            (at, Fault::CopyDisk(node)),
-            (back, Fault::RollBack(node)),
-            (back + DOWN, Fault::Restart(vec![node])),
-        ];
+        let mut faults =
+            vec![(at, Fault::CopyDisk(node)), (back, Fault::RollBack(node)), (back + DOWN, Fault::Restart(vec![node]))];
         if self.dice.one_in(2) {
             faults.push((again + DOWN, Fault::RollBack(node)));
             faults.push((again + 2 * DOWN, Fault::Restart(vec![node])));
@@ -243,11 +215,7 @@ impl Drawing<'_> {
     fn crash(&mut self, nodes: Vec<u64>, at: Duration) -> Vec<Planned> {
         let stuck = Duration::from_millis(self.dice.below(STUCK_MS_MAX));
         let back = at + stuck + self.length();
-        vec![
-            (at, self.stick(nodes.clone())),
-            (at + stuck, Fault::Crash(nodes.clone())),
-            (back, Fault::Restart(nodes)),
-        ]
+        vec![(at, self.stick(nodes.clone())), (at + stuck, Fault::Crash(nodes.clone())), (back, Fault::Restart(nodes))]
     }
 
     fn stick(&mut self, nodes: Vec<u64>) -> Fault {

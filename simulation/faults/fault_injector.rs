@@ -111,18 +111,11 @@ impl FaultInjector {
         let now = sim.elapsed();
         self.learn(now);
         self.trace.note(now, &format!("{fault:?}"));
-        *self
-            .history
-            .borrow_mut()
-            .faults
-            .entry(fault.name())
-            .or_default() += 1;
+        *self.history.borrow_mut().faults.entry(fault.name()).or_default() += 1;
         match fault {
             Fault::Stick(nodes) => nodes.iter().for_each(|node| self.disk(*node).get_stuck()),
             Fault::StickSyncs(nodes) => {
-                nodes
-                    .iter()
-                    .for_each(|node| self.disk(*node).get_stuck_at_syncs());
+                nodes.iter().for_each(|node| self.disk(*node).get_stuck_at_syncs());
             }
             Fault::Unstick(nodes) => nodes.iter().for_each(|node| self.disk(*node).unstick()),
             Fault::Crash(nodes) => nodes.iter().for_each(|node| self.crash(sim, *node)),
@@ -166,9 +159,7 @@ impl FaultInjector {
     }
 
     fn link(&self, sim: &Sim<'_>, pairs: &[Pair], fault: LinkFault) {
-        each(pairs, |from, to| {
-            self.wires.links.note(sim, from, to, fault)
-        });
+        each(pairs, |from, to| self.wires.links.note(sim, from, to, fault));
     }
 
     pub(super) fn disk(&self, node: u64) -> &Rc<Disk> {

@@ -74,17 +74,14 @@ impl FaultInjector {
         }
         drop(history);
         let forgotten = &mut self.history.borrow_mut().forgotten;
-        again
-            .into_iter()
-            .for_each(|at| forgotten[at].until = Some(now));
+        again.into_iter().for_each(|at| forgotten[at].until = Some(now));
     }
 
     fn all_known(&self, node: u64) -> BTreeMap<BucketKey, Known> {
         let history = self.history.borrow();
         let keys = history.buffered.keys();
         let keys = keys.filter(|key| self.ledger.placement().owners(key).contains(&node));
-        keys.map(|key| (key.clone(), self.known(node, key)))
-            .collect()
+        keys.map(|key| (key.clone(), self.known(node, key))).collect()
     }
 
     fn known(&self, node: u64, key: &BucketKey) -> Known {

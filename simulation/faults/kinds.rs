@@ -112,17 +112,11 @@ impl FaultKind {
     /// Whether acknowledged records are lost, so that somebody must heal them meanwhile.
     pub fn destroys(self) -> bool {
         use FaultKind::*;
-        matches!(
-            self,
-            Wipe | RollBack | FailWrite | FailSync | Corrupt | Unreadable | Ambush | Destroy
-        )
+        matches!(self, Wipe | RollBack | FailWrite | FailSync | Corrupt | Unreadable | Ambush | Destroy)
     }
 
     /// Whether the fault comes once in a run, whatever its weight.
     pub fn is_lasting(self) -> bool {
-        matches!(
-            self,
-            Self::LongOutage | Self::LongClockError | Self::Destroy
-        )
+        matches!(self, Self::LongOutage | Self::LongClockError | Self::Destroy)
     }
 }

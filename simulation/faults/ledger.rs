@@ -57,10 +57,7 @@ impl Ledger {
         layouts.sort_by_key(|layout| layout.epoch.revision());
         for layout in &layouts {
             let metadata = self.placement.follow(layout.clone());
-            self.history
-                .borrow_mut()
-                .metadata
-                .extend(metadata.map(|metadata| (now, metadata)));
+            self.history.borrow_mut().metadata.extend(metadata.map(|metadata| (now, metadata)));
         }
         self.placement.learn(&self.history.borrow().buckets);
         self.open.retain(|key, _| self.placement.has(key));
@@ -75,14 +72,8 @@ impl Ledger {
     fn changed_layouts(&mut self) -> Vec<LayoutState> {
         let now = self.disks.iter().map(|disk| disk.layout()).collect();
         let before = std::mem::replace(&mut self.saved, now);
-        let changed = self
-            .saved
-            .iter()
-            .zip(&before)
-            .filter(|(now, before)| now != before);
-        changed
-            .filter_map(|(now, _)| LayoutState::parse(now.as_ref()?).ok())
-            .collect()
+        let changed = self.saved.iter().zip(&before).filter(|(now, before)| now != before);
+        changed.filter_map(|(now, _)| LayoutState::parse(now.as_ref()?).ok()).collect()
     }
 
     /// Whether a node's record of a key may be destroyed.
@@ -97,25 +88,20 @@ impl Ledger {
     /// Whether all records of a node may be destroyed.
     pub fn allows_all(&self, node: u64) -> bool {
         let damaged = self.open.iter();
-        damaged
-            .filter(|(key, _)| self.holds(node, key))
-            .all(|(_, (damaged, _))| *damaged == node)
+        damaged.filter(|(key, _)| self.holds(node, key)).all(|(_, (damaged, _))| *damaged == node)
     }
 
     /// The keys of which a node has a copy to lose.
     pub fn held_by(&self, node: u64) -> Vec<BucketKey> {
         let keys = self.history.borrow().all_keys();
-        keys.into_iter()
-            .filter(|key| self.holds(node, key))
-            .collect()
+        keys.into_iter().filter(|key| self.holds(node, key)).collect()
     }
 
     /// An owner may have acknowledged what it has lost since; a fallback that has no record has given it
     /// back.
     fn holds(&self, node: u64, key: &BucketKey) -> bool {
         let stored = self.placement.stored(key);
-        self.placement.owners(key).contains(&node)
-            || disk(&self.disks, node).found(&stored).is_some()
+        self.placement.owners(key).contains(&node) || disk(&self.disks, node).found(&stored).is_some()
     }
 
     /// A node's record of a key is corrupt or can't be read from now on.
@@ -156,16 +142,11 @@ impl Ledger {
     fn is_healed(&self, key: &BucketKey) -> bool {
         let stored = self.placement.stored(key);
         let owners = self.placement.owners(key);
-        let (owners, others): (Vec<_>, Vec<_>) = (1..)
-            .zip(&self.disks)
-            .partition(|(node, _)| owners.contains(node));
+        let (owners, others): (Vec<_>, Vec<_>) = (1..).zip(&self.disks).partition(|(node, _)| owners.contains(node));
         let mut records = owners.iter().map(|(_, disk)| disk.settled(&stored));
         let first = records.next().flatten();
-        let has_none =
-            |disk: &Disk| disk.store.memory().queued() == 0 && disk.found(&stored).is_none();
-        first.is_some()
-            && records.all(|record| record == first)
-            && others.iter().all(|(_, disk)| has_none(disk))
+        let has_none = |disk: &Disk| disk.store.memory().queued() == 0 && disk.found(&stored).is_none();
+        first.is_some() && records.all(|record| record == first) && others.iter().all(|(_, disk)| has_none(disk))
     }
 }
 

@@ -54,9 +54,7 @@ impl MachineFault {
 
     /// Lets it happen at that time since the epoch.
     pub(super) fn happen(self, machine: &Machine, since_epoch: Duration) {
-        let Machine {
-            processor, clock, ..
-        } = machine;
+        let Machine { processor, clock, .. } = machine;
         match self {
             Self::Pause => processor.pause(),
             Self::SlowDown(turn) => processor.slow_down(turn),

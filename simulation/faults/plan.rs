@@ -13,12 +13,7 @@ const FIRST: Duration = Duration::from_secs(1);
 pub fn plan(dice: &mut Dice, mix: &Mix, nodes: u64, hosts: &[String]) -> Vec<Planned> {
     let mut planned = vec![(mix.ends(), Fault::Readable)];
     let mut at = FIRST;
-    let mut drawing = Drawing {
-        dice,
-        mix,
-        nodes,
-        hosts,
-    };
+    let mut drawing = Drawing { dice, mix, nodes, hosts };
     for kind in mix.lasting() {
         let at = FIRST + mix.ends().mul_f64(drawing.dice.below(100) as f64 / 300.0);
         planned.extend(drawing.episode(kind, at));

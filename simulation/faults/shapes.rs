@@ -31,9 +31,7 @@ pub fn majority_ring(dice: &mut Dice, nodes: u64) -> Vec<Pair> {
     }
     let pairs = (0..len).flat_map(|at| (0..at).map(move |other| (other, at)));
     let apart = pairs.filter(|(low, high)| (high - low).min(len - (high - low)) > reach);
-    apart
-        .map(|(low, high)| (name(all[low]), name(all[high])))
-        .collect()
+    apart.map(|(low, high)| (name(all[low]), name(all[high]))).collect()
 }
 
 fn shuffled(dice: &mut Dice, nodes: u64) -> Vec<u64> {
@@ -53,9 +51,8 @@ mod tests {
 
     /// What each node reaches, itself among it.
     fn reached(cut: &[Pair], nodes: u64) -> Vec<BTreeSet<String>> {
-        let is_cut = |a: &String, b: &String| {
-            cut.contains(&(a.clone(), b.clone())) || cut.contains(&(b.clone(), a.clone()))
-        };
+        let is_cut =
+            |a: &String, b: &String| cut.contains(&(a.clone(), b.clone())) || cut.contains(&(b.clone(), a.clone()));
         let all = || (1..=nodes).map(name);
         let of = |one: String| all().filter(|other| !is_cut(&one, other)).collect();
         all().map(of).collect()

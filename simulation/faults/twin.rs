@@ -31,9 +31,7 @@ impl FaultInjector {
         let first = &self.habitats[at];
         let dice = Dice::new(first.seed, &format!("{} store", twin_name(node)));
         let disk = Disk::new(dice);
-        disk.store
-            .memory()
-            .restore(first.disk.store.memory().snapshot());
+        disk.store.memory().restore(first.disk.store.memory().snapshot());
         let given_up = GivenUp::default();
         let habitat = Habitat {
             host: twin_name(node),
@@ -48,11 +46,7 @@ impl FaultInjector {
         };
         sim.host(twin_name(node), move || live(habitat.clone()));
         let ended = false;
-        self.twins.push(Twin {
-            node,
-            given_up,
-            ended,
-        });
+        self.twins.push(Twin { node, given_up, ended });
     }
 
     /// Twins that have given up are processes that have ended.
@@ -60,16 +54,13 @@ impl FaultInjector {
         for twin in &mut self.twins {
             let host = twin_name(twin.node);
             for reason in twin.given_up.take().into_values() {
-                self.trace
-                    .note(sim.elapsed(), &format!("{host} gave up: {reason}"));
+                self.trace.note(sim.elapsed(), &format!("{host} gave up: {reason}"));
                 if !reason.contains(REFUSED) {
                     self.trace.fail(format!("{host} gave up: {reason}"));
                 }
                 end_process(sim, &self.wires, &host);
                 twin.ended = true;
-                self.history
-                    .borrow_mut()
-                    .happened("a second opening that was refused");
+                self.history.borrow_mut().happened("a second opening that was refused");
             }
         }
     }

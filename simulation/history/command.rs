@@ -30,10 +30,7 @@ impl Setting {
     pub fn of(self, metadata: &Metadata) -> Option<u64> {
         match self {
             Self::Bucket(bucket) => {
-                let bucket = metadata
-                    .buckets
-                    .iter()
-                    .find(|own| own.name == bucket.name())?;
+                let bucket = metadata.buckets.iter().find(|own| own.name == bucket.name())?;
                 Some(bucket.value_len_max.into())
             }
             Self::User(name) => {

@@ -35,19 +35,14 @@ impl DroppedIds {
     pub(crate) fn attempt(&mut self, value: &str, request: RequestId, dot: Dot) {
         if self.dots.insert(dot) {
             let value = value.to_owned();
-            self.attempts.push(Attempt {
-                value,
-                request,
-                dot,
-            });
+            self.attempts.push(Attempt { value, request, dot });
         }
     }
 
     /// Looks at what an owner stores since that time.
     pub(crate) fn look(&mut self, owner: u64, record: &Record, since: Duration) {
         let retried = record.versions().iter().filter(|version| version.repeated);
-        self.retried
-            .extend(retried.map(|version| (owner, version.request)));
+        self.retried.extend(retried.map(|version| (owner, version.request)));
         if record.dedup_ids().len() < DEDUP_IDS_MAX {
             return;
         }

@@ -77,10 +77,7 @@ pub fn json_lines(history: &History) -> String {
     lines.sort_by_key(|(number, _)| *number);
     let lines = lines.iter().map(|(_, line)| line);
     // A line has nothing that JSON could not say.
-    lines
-        .filter_map(|line| serde_json::to_string(line).ok())
-        .map(|line| line + "\n")
-        .collect()
+    lines.filter_map(|line| serde_json::to_string(line).ok()).map(|line| line + "\n").collect()
 }
 
 fn of_write(write: &Write) -> Line<'_> {
@@ -198,9 +195,7 @@ mod tests {
         let report = Simulation::from_seed(8)
             .client("alice", |cluster| async move {
                 let cart = cluster.client().await.bucket();
-                cart.put("cart", "milk")
-                    .request_id(RequestId([7; 16]))
-                    .await?;
+                cart.put("cart", "milk").request_id(RequestId([7; 16])).await?;
                 let seen = cart.get("cart").await?;
                 cart.delete("cart", seen.context).await?;
                 Ok(())
@@ -209,10 +204,7 @@ mod tests {
         let lines = json_lines(&report.history);
         let mut lines = lines.lines().map(|line| {
             let line: serde_json::Value = serde_json::from_str(line).expect("each line is JSON");
-            let of = |name: &str| {
-                line.get(name)
-                    .and_then(|field| field.as_str().map(str::to_owned))
-            };
+            let of = |name: &str| line.get(name).and_then(|field| field.as_str().map(str::to_owned));
             (of("request"), of("context_in"), of("context_out"))
         });
         let mut next = || lines.next().expect("three operations");

@@ -132,29 +132,18 @@ impl History {
 
     /// Whether the newest layout has a bucket that a client has created.
     pub(crate) fn has_bucket(&self, name: &str) -> bool {
-        let mut buckets = self
-            .metadata
-            .last()
-            .into_iter()
-            .flat_map(|(_, metadata)| &metadata.buckets);
+        let mut buckets = self.metadata.last().into_iter().flat_map(|(_, metadata)| &metadata.buckets);
         buckets.any(|bucket| bucket.name == name)
     }
 
     /// The keys of the typed workload whose buckets exist.
     pub(crate) fn existing_typed_keys(&self) -> impl Iterator<Item = BucketKey> {
-        self.typed_keys
-            .iter()
-            .filter(|key| self.has_bucket(&key.bucket))
-            .cloned()
+        self.typed_keys.iter().filter(|key| self.has_bucket(&key.bucket)).cloned()
     }
 
     /// The keys of both workloads that have a place in the ring.
     pub(crate) fn all_keys(&self) -> BTreeSet<BucketKey> {
-        self.keys
-            .iter()
-            .cloned()
-            .chain(self.existing_typed_keys())
-            .collect()
+        self.keys.iter().cloned().chain(self.existing_typed_keys()).collect()
     }
 
     /// Whether fallbacks count for the quorums of a bucket.
@@ -169,18 +158,8 @@ impl History {
     }
 
     /// Notes a version of a key where the last writer wins.
-    pub(crate) fn version(
-        &mut self,
-        dot: Dot,
-        key: &BucketKey,
-        stamp: Stamp,
-        name: Option<String>,
-    ) {
-        let what = format!(
-            "{} stamped {}",
-            name.as_deref().unwrap_or("a delete"),
-            stamp.0
-        );
+    pub(crate) fn version(&mut self, dot: Dot, key: &BucketKey, stamp: Stamp, name: Option<String>) {
+        let what = format!("{} stamped {}", name.as_deref().unwrap_or("a delete"), stamp.0);
         self.dot(dot, key, &what);
         let versions = self.versions.entry(key.clone()).or_default();
         versions.insert((stamp, dot), name);
@@ -188,9 +167,7 @@ impl History {
 
     /// Notes the last dots of a record that a node gave to its store: the first to do so has minted them.
     pub(crate) fn learns(&mut self, seen: &version::History, at: Duration, node: u64) {
-        let last = seen
-            .covered()
-            .map(|(origin, counter)| Dot { origin, counter });
+        let last = seen.covered().map(|(origin, counter)| Dot { origin, counter });
         for dot in last.chain(seen.dots()) {
             let first = self.minted.entry(dot).or_insert((at, node));
             *first = (*first).min((at, node));

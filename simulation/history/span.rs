@@ -26,11 +26,7 @@ pub struct Span {
 impl Span {
     /// An operation that begins at `asked`.
     pub fn begin(asked: Duration) -> Self {
-        Self {
-            asked,
-            ended: NEVER,
-            outcome: Outcome::Unknown,
-        }
+        Self { asked, ended: NEVER, outcome: Outcome::Unknown }
     }
 
     /// The client has got this result.
@@ -50,10 +46,6 @@ impl Span {
 
     /// The time of the acknowledgement. An operation without one may take effect at any later time.
     pub fn acknowledged(&self) -> Duration {
-        if self.outcome == Outcome::Acknowledged {
-            self.ended
-        } else {
-            NEVER
-        }
+        if self.outcome == Outcome::Acknowledged { self.ended } else { NEVER }
     }
 }

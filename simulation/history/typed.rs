@@ -42,9 +42,7 @@ impl TypedBucket {
 
     /// The bucket of a key; `None` for a key of another workload.
     pub fn of(key: &BucketKey) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|bucket| bucket.name() == &*key.bucket)
+        Self::ALL.into_iter().find(|bucket| bucket.name() == &*key.bucket)
     }
 
     /// The policy with which the bucket is created.
@@ -56,11 +54,7 @@ impl TypedBucket {
                 Self::Counters => ValueType::Counter,
                 Self::Files | Self::Cache => ValueType::Bytes,
             },
-            conflict: if self == Self::Cache {
-                ConflictRule::Lww
-            } else {
-                ConflictRule::Siblings
-            },
+            conflict: if self == Self::Cache { ConflictRule::Lww } else { ConflictRule::Siblings },
             ordered: self == Self::Files,
             ttl_ms: ttl.map_or(0, |ttl| ttl.as_millis() as u64),
             ..Bucket::default_bucket(N_DEFAULT)

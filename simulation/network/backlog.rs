@@ -22,9 +22,7 @@ impl Backlogs {
     }
 
     pub fn refused(&self, port: (IpAddr, u16)) {
-        self.counts()
-            .entry(port)
-            .and_modify(|count| *count = count.saturating_sub(1));
+        self.counts().entry(port).and_modify(|count| *count = count.saturating_sub(1));
     }
 
     pub fn clear(&self, port: (IpAddr, u16)) {

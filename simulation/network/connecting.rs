@@ -22,12 +22,7 @@ impl Wires {
     pub(super) async fn connect(&self, from: &str, address: &str) -> io::Result<Wire> {
         let (to, port) = address.rsplit_once(':').unwrap_or((address, ""));
         let port = (turmoil::lookup(to), port.parse().unwrap_or_default());
-        let mut attempt = Attempt {
-            wires: self,
-            from,
-            to,
-            ended: false,
-        };
+        let mut attempt = Attempt { wires: self, from, to, ended: false };
         let mut wait = SENT_AGAIN_AFTER;
         loop {
             if !attempt.is_lost() {
@@ -35,9 +30,7 @@ impl Wires {
                     sleep(BACKLOG_PAUSE).await;
                     continue;
                 }
-                let connected = TcpStream::connect(address)
-                    .await
-                    .inspect_err(|_| self.backlogs().refused(port));
+                let connected = TcpStream::connect(address).await.inspect_err(|_| self.backlogs().refused(port));
                 // A fault that began while the request was on its way has taken it along.
                 if connected.is_ok() || !attempt.is_lost() {
                     attempt.end(&connected);
@@ -147,9 +140,7 @@ mod tests {
     #[test]
     fn a_cut_of_the_answers_keeps_a_client_from_connecting_too() {
         let cut: Change = |sim, wires| {
-            wires
-                .links
-                .note(sim, "node", "client", LinkFault::CutOneWay);
+            wires.links.note(sim, "node", "client", LinkFault::CutOneWay);
         };
         assert_eq!(refused_at(cut, |_, _| {}), None);
     }

@@ -208,10 +208,7 @@ mod tests {
     fn a_release_does_not_end_a_cut() {
         use LinkFault::{Cut, Hold, Mend, Release};
         let told = told(&[Cut, Hold, Release, Mend]);
-        assert_eq!(
-            told,
-            [both(Command::Lose), vec![], vec![], both(Command::Open)]
-        );
+        assert_eq!(told, [both(Command::Lose), vec![], vec![], both(Command::Open)]);
     }
 
     #[test]
@@ -220,10 +217,7 @@ mod tests {
         let hold = vec![forth(Command::Hold)];
         let release = both(Command::Release);
         let mended_first = told(&[Hold, Cut, Mend, Release]);
-        assert_eq!(
-            mended_first,
-            [hold.clone(), vec![], vec![], release.clone()]
-        );
+        assert_eq!(mended_first, [hold.clone(), vec![], vec![], release.clone()]);
         let released_first = told(&[Hold, Cut, Release, Mend]);
         assert_eq!(released_first, [hold, vec![], vec![], release]);
     }
@@ -233,20 +227,14 @@ mod tests {
         use LinkFault::{Cut, Hold, Mend, Release};
         let told = told(&[Cut, Hold, Mend, Release]);
         let hold = vec![forth(Command::Hold)];
-        assert_eq!(
-            told,
-            [both(Command::Lose), vec![], hold, both(Command::Release)]
-        );
+        assert_eq!(told, [both(Command::Lose), vec![], hold, both(Command::Release)]);
     }
 
     #[test]
     fn each_fault_ends_by_itself() {
         use LinkFault::{Cut, Hold, Mend, Release};
         let cuts = told(&[Cut, Cut, Mend, Mend]);
-        assert_eq!(
-            cuts,
-            [both(Command::Lose), vec![], vec![], both(Command::Open)]
-        );
+        assert_eq!(cuts, [both(Command::Lose), vec![], vec![], both(Command::Open)]);
         let holds = told(&[Hold, Hold, Release, Release]);
         let hold = vec![forth(Command::Hold)];
         assert_eq!(holds, [hold, vec![], vec![], both(Command::Release)]);
@@ -260,10 +248,7 @@ mod tests {
         let lose = forth(Command::Lose);
         let hold = vec![forth(Command::Hold), lose.clone()];
         let release = vec![back(Command::Release)];
-        assert_eq!(
-            told,
-            [vec![lose], hold, release, vec![forth(Command::Open)]]
-        );
+        assert_eq!(told, [vec![lose], hold, release, vec![forth(Command::Open)]]);
     }
 
     #[test]

@@ -41,19 +41,12 @@ impl Network for SimulatedNetwork {
     fn listen(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Listener>>> {
         let (host, wires) = (self.host.clone(), self.wires.clone());
         Box::pin(async move {
-            let port = address
-                .rsplit_once(':')
-                .and_then(|(_, port)| port.parse().ok());
+            let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
             let port: u16 = port.ok_or(io::ErrorKind::InvalidInput)?;
             let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await?;
             let port = (turmoil::lookup(host), port);
             wires.backlogs().clear(port);
-            let doorway = Doorway {
-                listener,
-                port,
-                address,
-                wires,
-            };
+            let doorway = Doorway { listener, port, address, wires };
             Ok(Box::new(doorway) as Box<dyn Listener>)
         })
     }
@@ -124,10 +117,7 @@ impl Connect for SimulatedConnect {
         Box::pin(async move {
             let wire = wires.connect(&host, &endpoint).await?;
             let (read, write) = split(wire);
-            Ok(Streams {
-                read: Box::new(read),
-                write: Box::new(tap.on(write)),
-            })
+            Ok(Streams { read: Box::new(read), write: Box::new(tap.on(write)) })
         })
     }
 }

@@ -31,28 +31,16 @@ struct Seen {
 
 impl Tap {
     pub fn sent(&self) -> Sent {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .sent
-            .clone()
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).sent.clone()
     }
 
     pub(super) fn on<W>(&self, write: W) -> Tapped<W> {
-        Tapped {
-            write,
-            tap: self.clone(),
-            unparsed: BytesMut::new(),
-        }
+        Tapped { write, tap: self.clone(), unparsed: BytesMut::new() }
     }
 
     fn note(&self, frame: &Frame) {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(entry) = frame
-            .kind
-            .entry()
-            .filter(|_| seen.shapes.insert((frame.kind.0, frame.body.len())))
-        else {
+        let Some(entry) = frame.kind.entry().filter(|_| seen.shapes.insert((frame.kind.0, frame.body.len()))) else {
             return;
         };
         seen.sent.insert(entry.name.to_owned(), true);
@@ -89,16 +77,11 @@ fn walk(path: String, value: &Value, sent: &mut Sent) {
             !text.is_empty()
         }
         Value::Array(items) => {
-            items
-                .iter()
-                .filter(|item| item.is_object())
-                .for_each(|item| walk(path.clone(), item, sent));
+            items.iter().filter(|item| item.is_object()).for_each(|item| walk(path.clone(), item, sent));
             !items.is_empty()
         }
         Value::Object(fields) => {
-            fields
-                .iter()
-                .for_each(|(name, field)| walk(format!("{path}.{name}"), field, sent));
+            fields.iter().for_each(|(name, field)| walk(format!("{path}.{name}"), field, sent));
             true
         }
     };
@@ -113,11 +96,7 @@ pub(super) struct Tapped<W> {
 }
 
 impl<W: AsyncWrite + Unpin> AsyncWrite for Tapped<W> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = ready!(Pin::new(&mut self.write).poll_write(context, bytes))?;
         self.unparsed.extend_from_slice(&bytes[..written]);
         while let Ok(Parsed::Frame(frame)) = Frame::parse(&mut self.unparsed, u32::MAX) {

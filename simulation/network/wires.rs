@@ -126,19 +126,12 @@ impl Wires {
         let ends = (to.to_owned(), from.to_owned());
         let cuts = self.shared.ends().get(&ends).cloned();
         let cuts = cuts.iter().flatten().filter_map(Weak::upgrade);
-        cuts.filter(|cut| cut.is_accepted)
-            .for_each(|cut| cut.stall(is_stalled));
+        cuts.filter(|cut| cut.is_accepted).for_each(|cut| cut.stall(is_stalled));
     }
 
     /// Nothing breaks any more that has not yet.
     pub(crate) fn mend(&self) {
-        for cut in self
-            .shared
-            .ends()
-            .values()
-            .flatten()
-            .filter_map(Weak::upgrade)
-        {
+        for cut in self.shared.ends().values().flatten().filter_map(Weak::upgrade) {
             cut.stall(false);
             if !cut.is_broken() {
                 cut.left.store(WHOLE, Ordering::Relaxed);
@@ -152,18 +145,9 @@ impl Wires {
         let met = [
             ("a connection that was broken", &counts.broken),
             ("a connection that broke as it was written to", &counts.torn),
-            (
-                "a connect that was refused since the node had ended",
-                &counts.refused,
-            ),
-            (
-                "a connect that a cut left unanswered",
-                &counts.unanswered_over_cut,
-            ),
-            (
-                "a connect that a machine without power left unanswered",
-                &counts.unanswered_by_dark,
-            ),
+            ("a connect that was refused since the node had ended", &counts.refused),
+            ("a connect that a cut left unanswered", &counts.unanswered_over_cut),
+            ("a connect that a machine without power left unanswered", &counts.unanswered_by_dark),
         ];
         met.map(|(what, count)| (what, count.load(Ordering::Relaxed)))
     }
@@ -254,11 +238,7 @@ impl AsyncRead for Wire {
 }
 
 impl AsyncWrite for Wire {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.cut.writer.register(context.waker());
         let takes = self.takes()?.min(bytes.len());
         let written = Pin::new(&mut self.stream).poll_write(context, &bytes[..takes]);

@@ -87,21 +87,11 @@ struct Rank {
 
 impl<C: Connection> Connections<C> {
     pub fn new(limits: ConnectionLimits) -> Self {
-        Self {
-            limits,
-            next: 0,
-            entries: BTreeMap::new(),
-            queues: BTreeMap::new(),
-        }
+        Self { limits, next: 0, entries: BTreeMap::new(), queues: BTreeMap::new() }
     }
 
     /// Admits a new connection, evicting another if the table is full. Returns `None` if the new one is refused.
-    pub fn admit(
-        &mut self,
-        address: ClientAddress,
-        connection: C,
-        now: Moment,
-    ) -> Option<Admitted<C>> {
+    pub fn admit(&mut self, address: ClientAddress, connection: C, now: Moment) -> Option<Admitted<C>> {
         let mut replaced = None;
         if self.entries.len() >= self.limits.connections_max {
             let victim = self.victim(address, now)?;
@@ -109,17 +99,9 @@ impl<C: Connection> Connections<C> {
         }
         let id = ConnectionId(self.next);
         self.next += 1;
-        let rank = Rank {
-            identified: false,
-            active: now,
-            id,
-        };
+        let rank = Rank { identified: false, active: now, id };
         self.queues.entry(address).or_default().insert(rank);
-        let entry = Entry {
-            address,
-            rank,
-            connection,
-        };
+        let entry = Entry { address, rank, connection };
         self.entries.insert(id, entry);
         Some(Admitted { id, replaced })
     }
@@ -174,18 +156,13 @@ impl<C: Connection> Connections<C> {
         let own = self.of(newcomer) + 1;
         let most = self.queues.values().map(BTreeSet::len).max()?.max(own);
         let queues = self.queues.iter();
-        let crowded = queues
-            .filter(|(address, queue)| queue.len() + usize::from(**address == newcomer) == most);
+        let crowded = queues.filter(|(address, queue)| queue.len() + usize::from(**address == newcomer) == most);
         let crowded: Vec<_> = crowded.map(|(address, _)| *address).collect();
         let idle = crowded.iter();
         let idle = idle.filter_map(|address| self.longest_idle(*address, now));
         match idle.min() {
             Some(rank) => Some(rank.id),
-            None if own < most => self
-                .queues
-                .get(crowded.first()?)?
-                .first()
-                .map(|rank| rank.id),
+            None if own < most => self.queues.get(crowded.first()?)?.first().map(|rank| rank.id),
             None => None,
         }
     }
@@ -226,11 +203,7 @@ impl Rank {
             Activity::Idle(since) => (true, since),
             Activity::Busy => (true, now),
         };
-        Self {
-            identified,
-            active,
-            ..self
-        }
+        Self { identified, active, ..self }
     }
 }
 
@@ -258,10 +231,7 @@ mod tests {
     }
 
     fn connections<'a>(connections_max: usize) -> Connections<&'a Cell<Activity>> {
-        Connections::new(ConnectionLimits {
-            connections_max,
-            idle_timeout: IDLE_TIMEOUT,
-        })
+        Connections::new(ConnectionLimits { connections_max, idle_timeout: IDLE_TIMEOUT })
     }
 
     /// Fills a table with connections of one address. Returns the index of the one that a new connection
@@ -297,9 +267,7 @@ mod tests {
 
     #[test]
     fn idle_connections_are_closed_only_while_connections_are_scarce() {
-        let cells: Vec<_> = (0..8)
-            .map(|since| Cell::new(Activity::Idle(at(since))))
-            .collect();
+        let cells: Vec<_> = (0..8).map(|since| Cell::new(Activity::Idle(at(since)))).collect();
         let mut table = connections(8);
         for (number, cell) in cells.iter().enumerate() {
             let closed = table.sweep(at(1000)).len();

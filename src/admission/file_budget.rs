@@ -65,11 +65,7 @@ impl FileNeeds {
         }
         let left = u32::try_from(left).unwrap_or(u32::MAX);
         let connections = self.connections_max.min(left);
-        Ok(FileBudget {
-            connections,
-            store: limit - node - u64::from(connections),
-            node,
-        })
+        Ok(FileBudget { connections, store: limit - node - u64::from(connections), node })
     }
 
     /// The files for links, event loops, listeners and logs. Each peer has as many incoming links as outgoing links,
@@ -93,22 +89,14 @@ impl FileBudget {
 mod tests {
     use super::*;
 
-    const NEEDS: FileNeeds = FileNeeds {
-        connections_max: 4096,
-        members: 3,
-        shards: 2,
-    };
+    const NEEDS: FileNeeds = FileNeeds { connections_max: 4096, members: 3, shards: 2 };
 
     #[test]
     fn shares_add_up_to_the_limit_and_none_is_empty() {
         for limit in 0..100_000 {
             match NEEDS.divide(limit) {
                 Ok(budget) => {
-                    let FileBudget {
-                        connections,
-                        store,
-                        node,
-                    } = budget;
+                    let FileBudget { connections, store, node } = budget;
                     assert_eq!(u64::from(connections) + store + node, limit);
                     assert!(connections > 0 && store >= STORE_FILES_MIN, "{budget:?}");
                 }

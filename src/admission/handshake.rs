@@ -45,8 +45,7 @@ pub struct HandshakeCheck<'a> {
 /// member gets, and resurrect deleted values. A removed node is still admitted while the layout lists the node.
 pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool {
     let is_removed = layout.member(node).is_none() && members.is_lost(node);
-    (is_removed || layout.lineage().has_lost(node))
-        && !failpoints::is_planted(PlantedBug::AdmitTheLost)
+    (is_removed || layout.lineage().has_lost(node)) && !failpoints::is_planted(PlantedBug::AdmitTheLost)
 }
 
 /// Decodes the first frame of a connection.
@@ -54,24 +53,15 @@ pub fn read_hello(first: &Frame) -> Result<Hello, RequestError> {
     if first.kind != Hello::KIND || first.flags != Flags::REQUEST {
         return Err(RequestError::HelloExpected);
     }
-    decode(first.kind, &first.body).map_err(|error| RequestError::Malformed {
-        kind: first.kind.0,
-        cause: error.cause,
-    })
+    decode(first.kind, &first.body).map_err(|error| RequestError::Malformed { kind: first.kind.0, cause: error.cause })
 }
 
 impl HandshakeCheck<'_> {
     /// Returns the sender of a valid `Hello` and the protocol version, or the error to reply with.
-    pub fn check(
-        &self,
-        first: &Frame,
-        listener_kind: ListenerKind,
-    ) -> Result<(PeerKind, u16), RequestError> {
+    pub fn check(&self, first: &Frame, listener_kind: ListenerKind) -> Result<(PeerKind, u16), RequestError> {
         let hello = read_hello(first)?;
         let (offered, supported) = (hello.versions, PROTOCOL_VERSIONS);
-        let version = supported
-            .negotiate(offered)
-            .ok_or(RequestError::UnsupportedVersion { offered, supported })?;
+        let version = supported.negotiate(offered).ok_or(RequestError::UnsupportedVersion { offered, supported })?;
         check_lengths(&hello)?;
         self.check_cluster(hello.cluster.as_deref())?;
         match (&hello.peer_kind, listener_kind) {
@@ -93,10 +83,7 @@ impl HandshakeCheck<'_> {
         }
         let bytes = wanted.unwrap_or_default().iter().take(16);
         let wanted = ClusterId(bytes.fold(0, |bits, byte| bits << 8 | u128::from(*byte)));
-        Err(RequestError::WrongCluster {
-            wanted: wanted.to_string(),
-            found: self.cluster.to_string(),
-        })
+        Err(RequestError::WrongCluster { wanted: wanted.to_string(), found: self.cluster.to_string() })
     }
 
     /// Checks the cluster id in a `Hello`. Clients may omit the id. Nodes must send the id, or a node could merge
@@ -114,11 +101,7 @@ impl HandshakeCheck<'_> {
             return Err(self.refuses(format!("{peer} is its own id")));
         }
         if is_shut_out(peer, self.layout, self.members) {
-            return Err(RequestError::ForceRemoved {
-                node: peer,
-                by: self.node,
-                lineage: self.layout.lineage().ids(),
-            });
+            return Err(RequestError::ForceRemoved { node: peer, by: self.node, lineage: self.layout.lineage().ids() });
         }
         Ok(())
     }
@@ -146,26 +129,14 @@ impl HandshakeCheck<'_> {
 
 /// Checks the lengths of the client's name and the cluster's id.
 fn check_lengths(hello: &Hello) -> Result<(), RequestError> {
-    let malformed = |cause| RequestError::Malformed {
-        kind: Hello::KIND.0,
-        cause,
-    };
-    if let Some(len) = hello
-        .cluster
-        .as_ref()
-        .map(Vec::len)
-        .filter(|len| *len != CLUSTER_LEN)
-    {
-        return Err(malformed(format!(
-            "the cluster id has {len} bytes, expected {CLUSTER_LEN}"
-        )));
+    let malformed = |cause| RequestError::Malformed { kind: Hello::KIND.0, cause };
+    if let Some(len) = hello.cluster.as_ref().map(Vec::len).filter(|len| *len != CLUSTER_LEN) {
+        return Err(malformed(format!("the cluster id has {len} bytes, expected {CLUSTER_LEN}")));
     }
     match &hello.peer_kind {
         PeerKind::Client(name) if name.len() > CLIENT_NAME_LEN_MAX => {
             let len = name.len();
-            Err(malformed(format!(
-                "a client name of {len} bytes exceeds the limit of {CLIENT_NAME_LEN_MAX}"
-            )))
+            Err(malformed(format!("a client name of {len} bytes exceeds the limit of {CLIENT_NAME_LEN_MAX}")))
         }
         _ => Ok(()),
     }
@@ -189,11 +160,7 @@ mod tests {
     use crate::version::SecretDigest;
 
     fn settings() -> FixedSettings {
-        FixedSettings {
-            partitions: 8,
-            members: vec![NodeId(1), NodeId(2)],
-            secret: SecretDigest([5; 16]),
-        }
+        FixedSettings { partitions: 8, members: vec![NodeId(1), NodeId(2)], secret: SecretDigest([5; 16]) }
     }
 
     fn check(first: &Frame, listener_kind: ListenerKind) -> Result<PeerKind, RequestError> {
@@ -206,21 +173,11 @@ mod tests {
         check_in(&layout, first, listener_kind)
     }
 
-    fn check_in(
-        layout: &Layout,
-        first: &Frame,
-        listener_kind: ListenerKind,
-    ) -> Result<PeerKind, RequestError> {
+    fn check_in(layout: &Layout, first: &Frame, listener_kind: ListenerKind) -> Result<PeerKind, RequestError> {
         let (node, cluster, settings) = (NodeId(1), ClusterId(7), &settings());
-        HandshakeCheck {
-            node,
-            cluster,
-            layout,
-            members: &members(),
-            settings,
-        }
-        .check(first, listener_kind)
-        .map(|(peer_kind, _)| peer_kind)
+        HandshakeCheck { node, cluster, layout, members: &members(), settings }
+            .check(first, listener_kind)
+            .map(|(peer_kind, _)| peer_kind)
     }
 
     /// Node 1 is asked, and nodes 2 and 9 were removed.
@@ -247,22 +204,11 @@ mod tests {
     }
 
     fn frame(hello: &Hello) -> Frame {
-        Frame {
-            kind: Hello::KIND,
-            flags: Flags::REQUEST,
-            call: 1,
-            remaining_ms: 0,
-            body: encode(hello),
-        }
+        Frame { kind: Hello::KIND, flags: Flags::REQUEST, call: 1, remaining_ms: 0, body: encode(hello) }
     }
 
     fn hello(cluster: Option<&[u8]>, peer_kind: PeerKind) -> Frame {
-        frame(&Hello {
-            versions: PROTOCOL_VERSIONS,
-            cluster: cluster.map(<[u8]>::to_vec),
-            peer_kind,
-            login: None,
-        })
+        frame(&Hello { versions: PROTOCOL_VERSIONS, cluster: cluster.map(<[u8]>::to_vec), peer_kind, login: None })
     }
 
     fn client() -> PeerKind {
@@ -307,16 +253,8 @@ mod tests {
     #[test]
     fn an_error_at_the_wrong_listener_names_the_right_address() {
         for (peer_kind, listener_kind, said) in [
-            (
-                client(),
-                ListenerKind::Bridge,
-                "this port is for nodes, clients use host-1:7400",
-            ),
-            (
-                node(2),
-                ListenerKind::Client,
-                "this port is for clients, nodes use host-1:7401",
-            ),
+            (client(), ListenerKind::Bridge, "this port is for nodes, clients use host-1:7400"),
+            (node(2), ListenerKind::Client, "this port is for clients, nodes use host-1:7401"),
         ] {
             let refused = check(&hello(None, peer_kind), listener_kind).unwrap_err();
             let said = format!("node-1 is not serving: {said}");
@@ -339,10 +277,7 @@ mod tests {
     #[test]
     fn a_member_that_was_declared_lost_is_told_so() {
         let state = LayoutState {
-            epoch: Epoch {
-                lineage: Lineage::default().without(&[NodeId(2)], 7),
-                ..Epoch::first(Vec::new(), 3)
-            },
+            epoch: Epoch { lineage: Lineage::default().without(&[NodeId(2)], 7), ..Epoch::first(Vec::new(), 3) },
             phase: Phase::Announced,
             former: None,
         };
@@ -358,10 +293,7 @@ mod tests {
         let own = 7_u128.to_be_bytes();
         let mut others = settings();
         others.partitions = 16;
-        let refused = check(
-            &hello(Some(&own), node_with(2, others)),
-            ListenerKind::Bridge,
-        );
+        let refused = check(&hello(Some(&own), node_with(2, others)), ListenerKind::Bridge);
         let (found, wanted) = (8, 16);
         let conflict = SettingConflict::Partitions { found, wanted };
         assert_eq!(refused, Err(RequestError::SettingDiffers(conflict)));
@@ -372,10 +304,7 @@ mod tests {
         let own = 7_u128.to_be_bytes();
         let mut others = settings();
         others.members.push(NodeId(3));
-        let refused = check(
-            &hello(Some(&own), node_with(3, others)),
-            ListenerKind::Bridge,
-        );
+        let refused = check(&hello(Some(&own), node_with(3, others)), ListenerKind::Bridge);
         let refused = refused.unwrap_err().to_string();
         assert!(refused.contains("ids 1, 2, not 1, 2, 3"), "{refused}");
     }
@@ -384,10 +313,7 @@ mod tests {
     fn another_cluster_is_refused() {
         let other = 1_u128.to_be_bytes();
         let refused = check(&hello(Some(&other), client()), ListenerKind::Client);
-        assert!(
-            matches!(refused, Err(RequestError::WrongCluster { .. })),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Err(RequestError::WrongCluster { .. })), "{refused:?}");
     }
 
     #[test]
@@ -396,22 +322,10 @@ mod tests {
         assert!(check(&named(CLIENT_NAME_LEN_MAX), ListenerKind::Client).is_ok());
         let own = 7_u128.to_be_bytes();
         let wrong = [
-            (
-                hello(Some(&[]), client()),
-                "the cluster id has 0 bytes, expected 16",
-            ),
-            (
-                hello(Some(&own[..15]), client()),
-                "the cluster id has 15 bytes, expected 16",
-            ),
-            (
-                hello(Some(&[0xff; 40]), client()),
-                "the cluster id has 40 bytes, expected 16",
-            ),
-            (
-                named(CLIENT_NAME_LEN_MAX + 1),
-                "a client name of 256 bytes exceeds the limit of 255",
-            ),
+            (hello(Some(&[]), client()), "the cluster id has 0 bytes, expected 16"),
+            (hello(Some(&own[..15]), client()), "the cluster id has 15 bytes, expected 16"),
+            (hello(Some(&[0xff; 40]), client()), "the cluster id has 40 bytes, expected 16"),
+            (named(CLIENT_NAME_LEN_MAX + 1), "a client name of 256 bytes exceeds the limit of 255"),
         ];
         for (hello, cause) in wrong {
             let (kind, cause) = (Hello::KIND.0, cause.to_owned());
@@ -423,29 +337,15 @@ mod tests {
     #[test]
     fn a_first_frame_other_than_hello_is_refused() {
         let valid = hello(None, client());
-        let other = Frame {
-            kind: Status::KIND,
-            ..valid.clone()
-        };
+        let other = Frame { kind: Status::KIND, ..valid.clone() };
         let flags = [Flags::REPLY, Flags::ERROR, Flags::CHUNK, Flags::LAST_CHUNK];
-        let flagged = flags.map(|flags| Frame {
-            flags,
-            ..valid.clone()
-        });
+        let flagged = flags.map(|flags| Frame { flags, ..valid.clone() });
         for frame in flagged.iter().chain([&other]) {
             let refused = Err(RequestError::HelloExpected);
-            assert_eq!(
-                check(frame, ListenerKind::Client),
-                refused,
-                "{:?}",
-                frame.flags
-            );
+            assert_eq!(check(frame, ListenerKind::Client), refused, "{:?}", frame.flags);
         }
         let body = Bytes::from_static(b"\xc1");
         let broken = check(&Frame { body, ..valid }, ListenerKind::Client);
-        assert!(matches!(
-            broken,
-            Err(RequestError::Malformed { kind: 1, .. })
-        ));
+        assert!(matches!(broken, Err(RequestError::Malformed { kind: 1, .. })));
     }
 }

@@ -9,9 +9,7 @@ mod handshake;
 mod notices;
 
 pub use address::ClientAddress;
-pub use connections::{
-    Activity, Admitted, Connection, ConnectionId, ConnectionLimits, Connections,
-};
+pub use connections::{Activity, Admitted, Connection, ConnectionId, ConnectionLimits, Connections};
 pub use duplicate_node::{Admission, admission};
 pub use file_budget::{FileBudget, FileNeeds, TooFewFiles};
 pub use handshake::{HandshakeCheck, ListenerKind, is_shut_out, read_hello};

@@ -6,9 +6,7 @@ use super::{PasswordHash, User, Users, node_of};
 use crate::bucket::is_plain_name;
 use crate::layout::Epoch;
 use crate::limits::{GRANTS_MAX, PASSWORD_LEN_MAX, PASSWORD_LEN_MIN, USERS_MAX};
-use crate::message::client::{
-    ALL_BUCKETS, ExportedUser, Grant, Password, RequestError, Role, UserChange, UserEdit,
-};
+use crate::message::client::{ALL_BUCKETS, ExportedUser, Grant, Password, RequestError, Role, UserChange, UserEdit};
 
 /// The most memory in KiB, passes and lanes of an imported hash: about three times those of a node's own hashes.
 const HASH_COSTS_MAX: [(&str, u32); 3] = [("m=", 65_536), ("t=", 6), ("p=", 4)];
@@ -28,38 +26,27 @@ impl Users {
         UserChange { name, change, .. }: &'a UserChange,
     ) -> Result<Option<&'a Password>, RequestError> {
         if !is_plain_name(name) || node_of(name).is_some() {
-            return Err(bad(
-                "a name has 1 to 64 letters, digits, '-', '_' or '.', and is not the name of a node",
-            ));
+            return Err(bad("a name has 1 to 64 letters, digits, '-', '_' or '.', and is not the name of a node"));
         }
         match (change, self.get(name)) {
-            (UserEdit::Add { grants, .. }, _) if grants.len() > GRANTS_MAX => {
-                Err(too_many_grants())
-            }
+            (UserEdit::Add { grants, .. }, _) if grants.len() > GRANTS_MAX => Err(too_many_grants()),
             (UserEdit::Add { password, grants }, _) => {
                 grants.iter().try_for_each(check_grant)?;
                 password.as_ref().map(check_password).transpose()
             }
             (_, None) => Err(missing(name)),
-            (UserEdit::Password(_), _) if self.is_last_certificate_admin(name) => {
-                Err(bad(format!(
-                    "{name} is the only admin who logs in by certificate, and so the way in if passwords are lost: add another user with a password"
-                )))
-            }
+            (UserEdit::Password(_), _) if self.is_last_certificate_admin(name) => Err(bad(format!(
+                "{name} is the only admin who logs in by certificate, and so the way in if passwords are lost: add another user with a password"
+            ))),
             (UserEdit::Password(password), _) => check_password(password).map(Some),
             (UserEdit::Grant(Grant { bucket, role }), Some(user))
                 if bucket != ALL_BUCKETS
-                    && user
-                        .roles
-                        .get(ALL_BUCKETS)
-                        .is_some_and(|all| all != role && all.includes(*role)) =>
+                    && user.roles.get(ALL_BUCKETS).is_some_and(|all| all != role && all.includes(*role)) =>
             {
                 Err(covered(name))
             }
             (UserEdit::Grant(grant), _) => check_grant(grant).map(|()| None),
-            (UserEdit::Revoke { bucket }, Some(user)) => {
-                check_revocation(name, user, bucket).map(|()| None)
-            }
+            (UserEdit::Revoke { bucket }, Some(user)) => check_revocation(name, user, bucket).map(|()| None),
             (UserEdit::Delete, _) => Ok(None),
         }
     }
@@ -77,29 +64,11 @@ impl Users {
     /// Adds the users of a backup in the metadata revision `since`. A user who exists keeps password and roles, so that
     /// a restore can't lock out its operator.
     pub fn import(&mut self, users: &[ExportedUser], since: u32) -> Result<(), RequestError> {
-        for ExportedUser {
-            name,
-            password,
-            grants,
-        } in users
-        {
-            let change = UserEdit::Add {
-                password: None,
-                grants: grants.clone(),
-            };
-            self.check(&UserChange {
-                name: name.clone(),
-                change,
-                request: 0,
-            })?;
-            password
-                .iter()
-                .try_for_each(|hash| check_hash(name, hash))?;
-            let user = User {
-                password: password.clone(),
-                since,
-                roles: roles(grants),
-            };
+        for ExportedUser { name, password, grants } in users {
+            let change = UserEdit::Add { password: None, grants: grants.clone() };
+            self.check(&UserChange { name: name.clone(), change, request: 0 })?;
+            password.iter().try_for_each(|hash| check_hash(name, hash))?;
+            let user = User { password: password.clone(), since, roles: roles(grants) };
             self.0.entry(name.clone()).or_insert(user);
         }
         self.check_limits()
@@ -113,10 +82,7 @@ impl Users {
     }
 
     fn is_last_certificate_admin(&self, name: &str) -> bool {
-        let admins = self
-            .0
-            .iter()
-            .filter(|(_, user)| user.password.is_none() && user.has(Role::Admin, ALL_BUCKETS));
+        let admins = self.0.iter().filter(|(_, user)| user.password.is_none() && user.has(Role::Admin, ALL_BUCKETS));
         admins.map(|(name, _)| name).eq([name])
     }
 
@@ -127,14 +93,8 @@ impl Users {
         if self.0.values().any(|user| user.roles.len() > GRANTS_MAX) {
             return Err(too_many_grants());
         }
-        if !self
-            .0
-            .values()
-            .any(|user| user.has(Role::Admin, ALL_BUCKETS))
-        {
-            return Err(bad(
-                "no admin would be left: first grant another user the role admin on all buckets",
-            ));
+        if !self.0.values().any(|user| user.has(Role::Admin, ALL_BUCKETS)) {
+            return Err(bad("no admin would be left: first grant another user the role admin on all buckets"));
         }
         Ok(())
     }
@@ -146,73 +106,51 @@ impl HashedChange {
         let mut users = epoch.metadata.users.clone();
         self.apply(&mut users, epoch.metadata.revision.saturating_add(1))?;
         users.check_limits()?;
-        Ok((users != epoch.metadata.users)
-            .then(|| epoch.revised(|metadata| metadata.users = users)))
+        Ok((users != epoch.metadata.users).then(|| epoch.revised(|metadata| metadata.users = users)))
     }
 
     fn apply(&self, Users(users): &mut Users, since: u32) -> Result<(), RequestError> {
         let UserChange { name, change, .. } = &self.change;
         match (change, users.get_mut(name)) {
             (UserEdit::Add { grants, .. }, None) => {
-                users.insert(
-                    name.clone(),
-                    User {
-                        password: self.hash.clone(),
-                        since,
-                        roles: roles(grants),
-                    },
-                );
+                users.insert(name.clone(), User { password: self.hash.clone(), since, roles: roles(grants) });
             }
             // The salt makes a hash unique to its request.
-            (UserEdit::Add { grants, .. }, Some(user))
-                if user.password == self.hash && user.roles == roles(grants) => {}
+            (UserEdit::Add { grants, .. }, Some(user)) if user.password == self.hash && user.roles == roles(grants) => {
+            }
             (UserEdit::Add { .. }, Some(_)) => return Err(bad(format!("{name} exists already"))),
             (UserEdit::Delete, _) => drop(users.remove(name)),
             (_, None) => return Err(missing(name)),
             (UserEdit::Password(_), Some(user)) if user.password == self.hash => {}
-            (UserEdit::Password(_), Some(user)) => {
-                (user.password, user.since) = (self.hash.clone(), since)
-            }
+            (UserEdit::Password(_), Some(user)) => (user.password, user.since) = (self.hash.clone(), since),
             (UserEdit::Grant(Grant { bucket, role }), Some(user)) => {
                 user.roles.insert(bucket.clone(), *role);
             }
-            (UserEdit::Revoke { bucket }, Some(user)) => user
-                .roles
-                .retain(|own, _| own != bucket && bucket != ALL_BUCKETS),
+            (UserEdit::Revoke { bucket }, Some(user)) => {
+                user.roles.retain(|own, _| own != bucket && bucket != ALL_BUCKETS)
+            }
         }
         Ok(())
     }
 }
 
 fn roles(grants: &[Grant]) -> BTreeMap<String, Role> {
-    grants
-        .iter()
-        .map(|grant| (grant.bucket.clone(), grant.role))
-        .collect()
+    grants.iter().map(|grant| (grant.bucket.clone(), grant.role)).collect()
 }
 
 fn check_password(password: &Password) -> Result<&Password, RequestError> {
     match password.0.len() {
         PASSWORD_LEN_MIN..=PASSWORD_LEN_MAX => Ok(password),
-        _ => Err(bad(format!(
-            "a password has {PASSWORD_LEN_MIN} to {PASSWORD_LEN_MAX} bytes"
-        ))),
+        _ => Err(bad(format!("a password has {PASSWORD_LEN_MIN} to {PASSWORD_LEN_MAX} bytes"))),
     }
 }
 
 /// Refuses a hash from a backup whose verification would cost much more than that of a node's own hashes.
 fn check_hash(name: &str, PasswordHash(hash): &PasswordHash) -> Result<(), RequestError> {
-    let parameters = hash
-        .strip_prefix("$argon2id$v=19$")
-        .and_then(|rest| rest.split_once('$'));
-    let parameters: Vec<&str> = parameters
-        .map_or("", |(parameters, _)| parameters)
-        .split(',')
-        .collect();
+    let parameters = hash.strip_prefix("$argon2id$v=19$").and_then(|rest| rest.split_once('$'));
+    let parameters: Vec<&str> = parameters.map_or("", |(parameters, _)| parameters).split(',').collect();
     let is_within = |(text, (prefix, limit)): (&&str, (&str, u32))| {
-        text.strip_prefix(prefix)
-            .and_then(|number| number.parse::<u32>().ok())
-            .is_some_and(|number| number <= limit)
+        text.strip_prefix(prefix).and_then(|number| number.parse::<u32>().ok()).is_some_and(|number| number <= limit)
     };
     if hash.len() <= HASH_LEN_MAX
         && parameters.len() == HASH_COSTS_MAX.len()
@@ -220,25 +158,17 @@ fn check_hash(name: &str, PasswordHash(hash): &PasswordHash) -> Result<(), Reque
     {
         return Ok(());
     }
-    let limits = HASH_COSTS_MAX
-        .map(|(prefix, limit)| format!("{prefix}{limit}"))
-        .join(",");
-    Err(bad(format!(
-        "the password hash of {name} is not argon2id with at most {limits}: restore with --without-users"
-    )))
+    let limits = HASH_COSTS_MAX.map(|(prefix, limit)| format!("{prefix}{limit}")).join(",");
+    Err(bad(format!("the password hash of {name} is not argon2id with at most {limits}: restore with --without-users")))
 }
 
 fn check_grant(Grant { bucket, role }: &Grant) -> Result<(), RequestError> {
     if *role == Role::Backup && bucket != ALL_BUCKETS {
-        return Err(bad(
-            "a backup holds all buckets: grant the role backup without a bucket",
-        ));
+        return Err(bad("a backup holds all buckets: grant the role backup without a bucket"));
     }
     match bucket == ALL_BUCKETS || is_plain_name(bucket) {
         true => Ok(()),
-        false => Err(bad(
-            "a role is granted on the name of one bucket, or on * for all buckets",
-        )),
+        false => Err(bad("a role is granted on the name of one bucket, or on * for all buckets")),
     }
 }
 
@@ -251,16 +181,11 @@ fn check_revocation(name: &str, user: &User, bucket: &str) -> Result<(), Request
         None => {}
     }
     let buckets: Vec<&str> = user.roles.keys().map(String::as_str).collect();
-    Err(bad(format!(
-        "{name} has no role on just that bucket, but on [{}]",
-        buckets.join(", ")
-    )))
+    Err(bad(format!("{name} has no role on just that bucket, but on [{}]", buckets.join(", "))))
 }
 
 fn covered(name: &str) -> RequestError {
-    bad(format!(
-        "{name} would keep the access by a role on all buckets: revoke all roles, and grant them by bucket"
-    ))
+    bad(format!("{name} would keep the access by a role on all buckets: revoke all roles, and grant them by bucket"))
 }
 
 fn too_many_grants() -> RequestError {
@@ -272,7 +197,5 @@ fn missing(name: &str) -> RequestError {
 }
 
 fn bad(cause: impl Into<String>) -> RequestError {
-    RequestError::BadUser {
-        cause: cause.into(),
-    }
+    RequestError::BadUser { cause: cause.into() }
 }

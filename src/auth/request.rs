@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use crate::limits::{BUCKET_NAME_LEN_MAX, USERS_MAX};
 use crate::message::client::MetadataExport;
 use crate::message::client::{
-    BucketChange, BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
-    RequestError, RestoreBegin, Scan, Tombstone, UserChange,
+    BucketChange, BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError,
+    RestoreBegin, Scan, Tombstone, UserChange,
 };
 use crate::message::{Access, Kind, Message, decode};
 
@@ -24,18 +24,13 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
         _ => return Ok(None),
     };
-    bucket.map(Some).map_err(|error| RequestError::Malformed {
-        kind: kind.0,
-        cause: error.cause,
-    })
+    bucket.map(Some).map_err(|error| RequestError::Malformed { kind: kind.0, cause: error.cause })
 }
 
 /// An administrative command with its arguments, on one line and without passwords. `None` for a query,
 /// except for the export of the password hashes.
 pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
-    let entry = kind
-        .entry()
-        .filter(|entry| entry.access == Access::Write || kind == MetadataExport::KIND)?;
+    let entry = kind.entry().filter(|entry| entry.access == Access::Write || kind == MetadataExport::KIND)?;
     let command = match kind {
         BucketCreate::KIND => shown::<BucketCreate>(body),
         BucketChange::KIND => shown::<BucketChange>(body),
@@ -52,34 +47,13 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
 
 /// The policies of many buckets would push the users off the line.
 fn shown_restore(body: &[u8]) -> Option<String> {
-    let RestoreBegin {
-        backup,
-        buckets,
-        users,
-    } = decode(RestoreBegin::KIND, body).ok()?;
-    let names: Vec<&str> = users
-        .iter()
-        .take(USERS_MAX)
-        .map(|user| &*user.name)
-        .collect();
-    let command = format!(
-        "RestoreBegin {{ buckets: {}, users: {names:?}, backup: {backup:?} }}",
-        buckets.len()
-    );
-    Some(
-        command
-            .chars()
-            .take(AUDITED_LEN_MAX + USERS_MAX * (BUCKET_NAME_LEN_MAX + 4))
-            .collect(),
-    )
+    let RestoreBegin { backup, buckets, users } = decode(RestoreBegin::KIND, body).ok()?;
+    let names: Vec<&str> = users.iter().take(USERS_MAX).map(|user| &*user.name).collect();
+    let command = format!("RestoreBegin {{ buckets: {}, users: {names:?}, backup: {backup:?} }}", buckets.len());
+    Some(command.chars().take(AUDITED_LEN_MAX + USERS_MAX * (BUCKET_NAME_LEN_MAX + 4)).collect())
 }
 
 fn shown<M: Message + Debug>(body: &[u8]) -> Option<String> {
     let command: M = decode(M::KIND, body).ok()?;
-    Some(
-        format!("{command:?}")
-            .chars()
-            .take(AUDITED_LEN_MAX)
-            .collect(),
-    )
+    Some(format!("{command:?}").chars().take(AUDITED_LEN_MAX).collect())
 }

@@ -7,9 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Principal, node_of};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::BUCKET_NAME_LEN_MAX;
-use crate::message::client::{
-    ALL_BUCKETS, Grant, PasswordHash, RequestError, Role, UserDescription,
-};
+use crate::message::client::{ALL_BUCKETS, Grant, PasswordHash, RequestError, Role, UserDescription};
 use crate::message::{Kind, Permission};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,10 +27,7 @@ impl User {
     }
 
     pub fn grants(&self) -> Vec<Grant> {
-        let grant = |(bucket, role): (&String, &Role)| Grant {
-            bucket: bucket.clone(),
-            role: *role,
-        };
+        let grant = |(bucket, role): (&String, &Role)| Grant { bucket: bucket.clone(), role: *role };
         self.roles.iter().map(grant).collect()
     }
 }
@@ -46,11 +41,7 @@ impl Default for Users {
     /// A new cluster has the user `admin`, who logs in with a client certificate.
     fn default() -> Self {
         let roles = BTreeMap::from([(ALL_BUCKETS.to_owned(), Role::Admin)]);
-        let admin = User {
-            password: None,
-            since: 0,
-            roles,
-        };
+        let admin = User { password: None, since: 0, roles };
         Self(BTreeMap::from([(Self::FIRST.to_owned(), admin)]))
     }
 }
@@ -78,14 +69,9 @@ impl Users {
             return Ok(Principal::Node(node));
         }
         match self.get(common_name) {
-            Some(User {
-                password: None,
-                since,
-                ..
-            }) => Ok(Principal::User {
-                name: common_name.to_owned(),
-                since: *since,
-            }),
+            Some(User { password: None, since, .. }) => {
+                Ok(Principal::User { name: common_name.to_owned(), since: *since })
+            }
             _ => Err(RequestError::Unauthenticated {
                 cause: format!("{common_name:?} is not a user who logs in with a certificate"),
             }),
@@ -95,22 +81,14 @@ impl Users {
     /// Checks that a client may send a message of this kind. `bucket` is the bucket that the message names.
     ///
     /// Every request is checked against the current users, so a revocation reaches open connections.
-    pub fn authorize(
-        &self,
-        principal: &Principal,
-        kind: Kind,
-        bucket: Option<&str>,
-    ) -> Result<(), RequestError> {
+    pub fn authorize(&self, principal: &Principal, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
         let user = match principal {
             Principal::Anonymous => return Ok(()),
             Principal::Node(_) => None,
             Principal::User { name, since } => Some(self.logged_in(name, *since)?),
         };
         // An extension can read and write every bucket.
-        let role = match kind
-            .entry()
-            .map_or(Permission::Write, |entry| entry.permission)
-        {
+        let role = match kind.entry().map_or(Permission::Write, |entry| entry.permission) {
             Permission::Open | Permission::Monitor => return Ok(()),
             Permission::Join if user.is_none() => return Ok(()),
             Permission::Peer => return Err(RequestError::UnknownKind { kind: kind.0 }),

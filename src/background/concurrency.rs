@@ -27,10 +27,7 @@ pub struct ClientLoad {
 impl ClientLoad {
     /// The requests since an earlier count.
     pub fn since(self, earlier: Self) -> Self {
-        Self {
-            answered: self.answered.saturating_sub(earlier.answered),
-            slow: self.slow.saturating_sub(earlier.slow),
-        }
+        Self { answered: self.answered.saturating_sub(earlier.answered), slow: self.slow.saturating_sub(earlier.slow) }
     }
 
     /// Whether so many requests are slow that background jobs must yield.
@@ -77,11 +74,7 @@ pub struct ConcurrencyLimit {
 
 impl Default for ConcurrencyLimit {
     fn default() -> Self {
-        Self {
-            at_once: STEP,
-            is_yielding: false,
-            seen: ClientLoad::default(),
-        }
+        Self { at_once: STEP, is_yielding: false, seen: ClientLoad::default() }
     }
 }
 
@@ -115,19 +108,13 @@ mod tests {
     use super::*;
 
     fn pulled(delivered: u32) -> Delivered {
-        Delivered {
-            tried: 100,
-            delivered,
-        }
+        Delivered { tried: 100, delivered }
     }
 
     /// The pace after so many pulls, with as many requests during each, some of them slow.
     fn after(throttle: &mut ConcurrencyLimit, pulls: u64, answered: u64, slow: u64) -> u16 {
         for _ in 0..pulls {
-            let requests = ClientLoad {
-                answered: throttle.seen.answered + answered,
-                slow: throttle.seen.slow + slow,
-            };
+            let requests = ClientLoad { answered: throttle.seen.answered + answered, slow: throttle.seen.slow + slow };
             throttle.observe(pulled(100), requests);
         }
         throttle.at_once()
@@ -136,11 +123,7 @@ mod tests {
     #[test]
     fn deliveries_yield_to_slow_requests_and_come_back() {
         let mut throttle = ConcurrencyLimit::default();
-        assert_eq!(
-            after(&mut throttle, 100, 1000, 20),
-            HANDOFFS_MAX,
-            "one in 50"
-        );
+        assert_eq!(after(&mut throttle, 100, 1000, 20), HANDOFFS_MAX, "one in 50");
         assert_eq!(after(&mut throttle, 1, 1000, 21), HANDOFFS_MAX / 2);
         assert_eq!(after(&mut throttle, 100, 1000, 1000), 1, "never none");
         assert_eq!(after(&mut throttle, 1, 1000, 0), 1 + STEP);
@@ -149,10 +132,7 @@ mod tests {
     #[test]
     fn a_single_slow_request_makes_no_transfer_back_off() {
         let backs_off = |(answered, slow)| ClientLoad { answered, slow }.is_often_slow();
-        assert_eq!(
-            [(20, 1), (20, 2), (100, 2)].map(backs_off),
-            [false, true, false]
-        );
+        assert_eq!([(20, 1), (20, 2), (100, 2)].map(backs_off), [false, true, false]);
     }
 
     #[test]

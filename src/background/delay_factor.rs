@@ -10,9 +10,7 @@ const URGENT: u32 = 3;
 pub fn delay_factor(kind: JobKind, only_moves: bool, configured: u32) -> u32 {
     match (kind, only_moves) {
         (JobKind::Rebalance, true) => configured,
-        (JobKind::Rebalance | JobKind::Rebuild | JobKind::Cleanup, _) | (_, true) => {
-            configured.min(URGENT)
-        }
+        (JobKind::Rebalance | JobKind::Rebuild | JobKind::Cleanup, _) | (_, true) => configured.min(URGENT),
         _ => 1,
     }
 }
@@ -26,8 +24,7 @@ mod tests {
     #[test]
     fn only_a_planned_rebalance_gets_the_longest_delay() {
         let factors = |only_moves, configured| {
-            [Rebalance, Rebuild, Cleanup, Repair]
-                .map(|kind| delay_factor(kind, only_moves, configured))
+            [Rebalance, Rebuild, Cleanup, Repair].map(|kind| delay_factor(kind, only_moves, configured))
         };
         assert_eq!(factors(true, 10), [10, 3, 3, 3]);
         assert_eq!(factors(false, 10), [3, 3, 3, 1]);

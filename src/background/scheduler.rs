@@ -89,9 +89,8 @@ impl<W> Scheduler<W> {
     /// The next waiting job that gets an answer: a grant, or a refusal because the job is paused.
     pub fn next(&mut self, now: Moment) -> Option<(W, Result<Grant, Paused>)> {
         let has_slot = self.has_slot(now);
-        let is_due = |(kind, _): &&(JobKind, u64)| {
-            self.is_paused(*kind) || has_slot && self.blocked_for(*kind, now).is_zero()
-        };
+        let is_due =
+            |(kind, _): &&(JobKind, u64)| self.is_paused(*kind) || has_slot && self.blocked_for(*kind, now).is_zero();
         let (kind, step) = *self.waiting.keys().find(is_due)?;
         let waiter = self.waiting.remove(&(kind, step))?;
         if self.is_paused(kind) {
@@ -123,13 +122,7 @@ impl<W> Scheduler<W> {
     }
 
     /// Ends a step. A step without a report has moved no records. `local` counts the client requests of this node.
-    pub fn finish(
-        &mut self,
-        step: u64,
-        report: Option<StepReport>,
-        local: ClientLoad,
-        now: Moment,
-    ) {
+    pub fn finish(&mut self, step: u64, report: Option<StepReport>, local: ClientLoad, now: Moment) {
         if let (Some((kind, began)), Some(report)) = (self.running.remove(&step), report) {
             let (took, limit) = (now.since(began), self.limit(kind));
             let job = &mut self.jobs[kind as usize];
@@ -152,19 +145,12 @@ impl<W> Scheduler<W> {
     fn has_slot(&self, now: Moment) -> bool {
         let is_on_time = |(_, began): &&(JobKind, Moment)| now.since(*began) < OVERDUE_AFTER;
         let is_under_load = self.jobs.iter().any(|job| job.is_under_load(now));
-        let slots = if is_under_load {
-            STEPS_MAX_UNDER_LOAD
-        } else {
-            STEPS_MAX
-        };
+        let slots = if is_under_load { STEPS_MAX_UNDER_LOAD } else { STEPS_MAX };
         self.running.values().filter(is_on_time).count() < slots
     }
 
     fn running_of(&self, kind: JobKind) -> usize {
-        self.running
-            .values()
-            .filter(|(own, _)| *own == kind)
-            .count()
+        self.running.values().filter(|(own, _)| *own == kind).count()
     }
 
     fn blocked_for(&self, kind: JobKind, now: Moment) -> Duration {
@@ -201,15 +187,10 @@ impl<W> Scheduler<W> {
         let is_active = is_queued || self.running_of(kind) > 0 || job.idle_for(now) < RUNNING_FOR;
         let throttled = |cause: &str| (JobState::Throttled, Some(cause.to_owned()));
         if self.is_paused(kind) {
-            (
-                JobState::Paused,
-                Some(format!("`cartwheel jobs resume {kind}`")),
-            )
+            (JobState::Paused, Some(format!("`cartwheel jobs resume {kind}`")))
         } else if is_queued && job.is_limited(self.limit(kind), now) {
             throttled("its rate limit")
-        } else if is_active && job.throttle.is_yielding()
-            || is_queued && !self.blocked_for(kind, now).is_zero()
-        {
+        } else if is_active && job.throttle.is_yielding() || is_queued && !self.blocked_for(kind, now).is_zero() {
             throttled("client requests")
         } else if is_queued {
             throttled("other jobs")

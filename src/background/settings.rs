@@ -24,10 +24,7 @@ impl JobSettings {
     }
 
     pub fn paused(&self) -> impl Iterator<Item = JobKind> {
-        self.0
-            .iter()
-            .filter(|(_, setting)| setting.is_paused)
-            .map(|(kind, _)| *kind)
+        self.0.iter().filter(|(_, setting)| setting.is_paused).map(|(kind, _)| *kind)
     }
 
     #[must_use]

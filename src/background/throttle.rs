@@ -117,13 +117,7 @@ impl Throttle {
 
     /// Adjusts the throttle to a finished step and the client request counts. Returns the delay before the next step.
     #[must_use]
-    pub fn observe(
-        &mut self,
-        step: &StepReport,
-        took: Duration,
-        requests: ClientLoad,
-        now: Moment,
-    ) -> Duration {
+    pub fn observe(&mut self, step: &StepReport, took: Duration, requests: ClientLoad, now: Moment) -> Duration {
         self.bound.observe(step.outcome, requests);
         if self.is_under_load {
             self.resize(took, step.read.max(step.outcome.tried.into()));
@@ -155,9 +149,7 @@ impl Throttle {
         match (self.is_probe(), self.fixed) {
             (true, None) => self.fixed = Some(took),
             // A single probe that hit a disk stall must not raise the fixed cost enough to allow long steps.
-            (true, Some(fixed)) => {
-                self.fixed = Some((fixed * 7 + took.min(fixed * 2 + RISE_MIN)) / 8)
-            }
+            (true, Some(fixed)) => self.fixed = Some((fixed * 7 + took.min(fixed * 2 + RISE_MIN)) / 8),
             (false, Some(fixed)) if took > fixed * 2 && records > RECORDS_MIN => self.size /= GAIN,
             (false, Some(_)) => self.size *= GAIN,
             (false, None) => {}
@@ -192,22 +184,12 @@ mod tests {
 
     /// The size and the rest after many steps with this fixed time and 20 µs a record, beside so many requests a second.
     fn settled(fixed_us: u64, rate: u64) -> (u16, Duration) {
-        let (mut throttle, mut now, mut delay) =
-            (Throttle::default(), Moment::default(), Duration::ZERO);
+        let (mut throttle, mut now, mut delay) = (Throttle::default(), Moment::default(), Duration::ZERO);
         for _ in 0..1000 {
             let began = now.after(delay);
-            now = began.after(Duration::from_micros(
-                fixed_us + 20 * u64::from(throttle.at_once()),
-            ));
-            let requests = ClientLoad {
-                answered: now.as_micros() * rate / 1_000_000,
-                slow: 0,
-            };
-            let step = StepReport {
-                read: throttle.at_once().into(),
-                delay_factor: 1,
-                ..StepReport::default()
-            };
+            now = began.after(Duration::from_micros(fixed_us + 20 * u64::from(throttle.at_once())));
+            let requests = ClientLoad { answered: now.as_micros() * rate / 1_000_000, slow: 0 };
+            let step = StepReport { read: throttle.at_once().into(), delay_factor: 1, ..StepReport::default() };
             delay = throttle.observe(&step, now.since(began), requests, now);
         }
         (throttle.at_once(), delay)
@@ -237,10 +219,7 @@ mod tests {
 
     #[test]
     fn slow_requests_lengthen_the_delay_also_of_the_steps_that_see_none() {
-        let step = StepReport {
-            delay_factor: 3,
-            ..StepReport::default()
-        };
+        let step = StepReport { delay_factor: 3, ..StepReport::default() };
         let delays = |requests_per_slow_one: u64| {
             let mut throttle = Throttle::default();
             // One request ends during each step of 2 ms.
@@ -249,41 +228,27 @@ mod tests {
                 let now = Moment::default().after(Duration::from_millis(2 * answered));
                 throttle.observe(&step, DELAY_MAX, ClientLoad { answered, slow }, now)
             });
-            delays
-                .skip(500)
-                .filter(|delay| *delay == DELAY_MAX * 3)
-                .count()
+            delays.skip(500).filter(|delay| *delay == DELAY_MAX * 3).count()
         };
         assert_eq!([delays(10), delays(100)], [500, 0]);
     }
 
     /// The delays in milliseconds after steps of 2 ms, one in each window, with so many of a hundred requests slow.
     fn delays(delay_factor: u32, slow: &[u64]) -> Vec<u128> {
-        let step = StepReport {
-            delay_factor,
-            ..StepReport::default()
-        };
+        let step = StepReport { delay_factor, ..StepReport::default() };
         let (mut throttle, mut now) = (Throttle::default(), Moment::default());
         let mut requests = ClientLoad::default();
         let delay = |&slow| {
-            requests += ClientLoad {
-                answered: 100,
-                slow,
-            };
+            requests += ClientLoad { answered: 100, slow };
             now = now.after(WINDOW);
-            throttle
-                .observe(&step, DELAY_MAX, requests, now)
-                .as_millis()
+            throttle.observe(&step, DELAY_MAX, requests, now).as_millis()
         };
         slow.iter().map(delay).collect()
     }
 
     #[test]
     fn a_job_starts_at_its_floor_and_speeds_up_to_half_of_the_time_beside_fast_requests() {
-        assert_eq!(
-            delays(10, &[0; 14]),
-            [20, 16, 12, 10, 8, 6, 5, 4, 3, 2, 2, 2, 2, 2]
-        );
+        assert_eq!(delays(10, &[0; 14]), [20, 16, 12, 10, 8, 6, 5, 4, 3, 2, 2, 2, 2, 2]);
     }
 
     #[test]

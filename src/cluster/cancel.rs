@@ -99,18 +99,13 @@ impl Ring {
         let former = self.layout.state().former.iter();
         let members = former.flat_map(|former| &former.members);
         let nodes = members.map(|member| member.node);
-        nodes
-            .filter(|node| !is_lost(*node) && !self.layout.lost().contains(node))
-            .collect()
+        nodes.filter(|node| !is_lost(*node) && !self.layout.lost().contains(node)).collect()
     }
 
     /// Whether the old owners still have every acknowledged write, so that the open layout change can be cancelled.
     pub(super) fn is_reversible(&self) -> bool {
         let (state, lost) = (self.layout.state(), self.layout.lost());
-        let is_same_lineage = state
-            .former
-            .as_ref()
-            .is_some_and(|former| former.lineage == state.epoch.lineage);
+        let is_same_lineage = state.former.as_ref().is_some_and(|former| former.lineage == state.epoch.lineage);
         let has_old_owners = |moved: Move| moved.from.iter().any(|node| !lost.contains(node));
         is_same_lineage && (lost.is_empty() || self.moves().all(has_old_owners))
     }
@@ -127,25 +122,14 @@ impl Ring {
     }
 
     /// Checks that enough of the `voters` have voted to cancel the open change, so that it can't be confirmed any more.
-    pub fn check_cancel_votes(
-        &self,
-        cancelled: usize,
-        confirmed: usize,
-        voters: usize,
-    ) -> Result<(), CancelError> {
+    pub fn check_cancel_votes(&self, cancelled: usize, confirmed: usize, voters: usize) -> Result<(), CancelError> {
         if voters == 0 || 2 * confirmed > voters {
-            return Err(CancelError::TooLate {
-                epoch: self.layout.view().epoch,
-            });
+            return Err(CancelError::TooLate { epoch: self.layout.view().epoch });
         }
         // Half of the votes prevent a confirmation, and the Paxos that follows needs a majority.
         if 2 * cancelled < voters || 2 * (cancelled + confirmed) <= voters {
             let silent = voters - cancelled - confirmed;
-            return Err(CancelError::TooFew {
-                cancelled,
-                silent,
-                voters,
-            });
+            return Err(CancelError::TooFew { cancelled, silent, voters });
         }
         Ok(())
     }
@@ -157,14 +141,8 @@ impl Ring {
             return Ok(None);
         }
         self.check_cancellable()?;
-        let former = state
-            .former
-            .as_ref()
-            .filter(|_| state.epoch.number == epoch);
-        Ok(Some(back_to(
-            former.ok_or(CancelError::TooLate { epoch })?,
-            &state.epoch,
-        )))
+        let former = state.former.as_ref().filter(|_| state.epoch.number == epoch);
+        Ok(Some(back_to(former.ok_or(CancelError::TooLate { epoch })?, &state.epoch)))
     }
 
     pub(super) fn is_cancelled_by(&self, next: &Epoch) -> bool {
@@ -190,10 +168,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
     let is_member = |node| former.members.iter().any(|member| member.node == node);
     // List the new owners as decommissioned: they may hold writes that they acknowledged as part of a quorum.
     let new = open.members.iter().map(|member| member.node);
-    let new = new.map(|node| FormerMember {
-        node,
-        since: number,
-    });
+    let new = new.map(|node| FormerMember { node, since: number });
     let decommissioned = open.decommissioned.iter().copied().chain(new);
     let mut history = open.history.clone();
     let commit = history.last().cloned();
@@ -208,9 +183,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         number,
         after: open.revision(),
         lineage: open.lineage.clone(),
-        decommissioned: decommissioned
-            .filter(|former| !is_member(former.node))
-            .collect(),
+        decommissioned: decommissioned.filter(|former| !is_member(former.node)).collect(),
         history,
         metadata: open.metadata.clone(),
         ..former.clone()

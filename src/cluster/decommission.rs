@@ -12,10 +12,7 @@ use crate::ring::Ring;
 
 impl Ring {
     /// The decommissioned nodes that may still hold records.
-    pub fn decommissioned<'a>(
-        &'a self,
-        list: &'a MemberList,
-    ) -> impl Iterator<Item = &'a FormerMember> {
+    pub fn decommissioned<'a>(&'a self, list: &'a MemberList) -> impl Iterator<Item = &'a FormerMember> {
         let decommissioned = self.layout.state().epoch.decommissioned.iter();
         decommissioned.filter(|former| may_have_records(former, list))
     }
@@ -25,10 +22,7 @@ impl Ring {
     pub fn exchange_peers(&self, node: NodeId, list: &MemberList) -> Vec<NodeId> {
         let members = self.layout.members().iter().map(|member| member.node);
         let decommissioned = self.decommissioned(list).map(|former| former.node);
-        members
-            .chain(decommissioned)
-            .filter(|peer| *peer != node)
-            .collect()
+        members.chain(decommissioned).filter(|peer| *peer != node).collect()
     }
 
     /// Whether a node is a member, or is decommissioned and may not be drained yet.
@@ -46,32 +40,19 @@ impl Ring {
     /// Whether a node is decommissioned, and has reported that it holds no record in the newest epoch.
     pub fn is_drained(&self, node: NodeId, list: &MemberList) -> bool {
         let view = self.layout.view();
-        let leaving = list
-            .get(node)
-            .filter(|own| own.command.state == MemberState::Leaving);
+        let leaving = list.get(node).filter(|own| own.command.state == MemberState::Leaving);
         let published = leaving.and_then(|own| own.published.as_ref());
-        let is_empty =
-            published.is_some_and(|own| own.profile.progress.drained_epoch >= view.epoch);
+        let is_empty = published.is_some_and(|own| own.profile.progress.drained_epoch >= view.epoch);
         is_empty && view.phase == Phase::Stable && self.layout.member(node).is_none()
     }
 
     /// Whether a node may stop permanently: the node is drained, and a majority of the members gossip its current
     /// entry. That majority then has the drain report, which tombstone GC needs, and has no join command for the node.
     /// The `refusing` members, which refuse the node's links as those of a node that has left, know as much.
-    pub fn may_end(
-        &self,
-        node: NodeId,
-        list: &MemberList,
-        digests: &[Vec<MemberVersions>],
-        refusing: usize,
-    ) -> bool {
+    pub fn may_end(&self, node: NodeId, list: &MemberList, digests: &[Vec<MemberVersions>], refusing: usize) -> bool {
         let is_same = |known: &&MemberVersions| list.get(node).is_some_and(|own| known.are_of(own));
         let informed = digests.iter().flatten().filter(is_same).count();
-        let informed = if self.is_drained(node, list) {
-            informed
-        } else {
-            0
-        };
+        let informed = if self.is_drained(node, list) { informed } else { 0 };
         2 * (informed + refusing) > self.layout.members().len()
     }
 
@@ -88,9 +69,7 @@ impl Ring {
         let staying: BTreeSet<NodeId> = next.iter().map(|member| member.node).collect();
         let decommissioned = self.decommissioned(list).copied().chain(leaving);
         let decommissioned = decommissioned.filter(|former| !staying.contains(&former.node));
-        decommissioned
-            .filter(|former| !list.is_lost(former.node))
-            .collect()
+        decommissioned.filter(|former| !list.is_lost(former.node)).collect()
     }
 }
 
@@ -116,11 +95,7 @@ mod tests {
     const LEAVING: NodeId = NodeId(4);
 
     fn member(node: u64) -> LayoutMember {
-        LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        }
+        LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() }
     }
 
     /// Four members, of which the last one has this state, and has reported so much.
@@ -129,19 +104,12 @@ mod tests {
         for node in 1..=3 {
             list.merge(membership::Member::new(NodeId(node), MemberState::Active));
         }
-        let progress = Progress {
-            drained_epoch,
-            ..Progress::default()
-        };
+        let progress = Progress { drained_epoch, ..Progress::default() };
         let (life, change) = (Life::first(IncarnationId(1)), drained_epoch as u32);
         list.merge(membership::Member {
             published: Some(PublishedProfile {
                 version: ProfileVersion { life, change },
-                profile: Profile {
-                    progress,
-                    capacity: 1,
-                    ..Profile::default()
-                },
+                profile: Profile { progress, capacity: 1, ..Profile::default() },
             }),
             ..membership::Member::new(LEAVING, state)
         });
@@ -151,11 +119,7 @@ mod tests {
     /// The ring after a change to the active members.
     fn after(ring: &Ring, list: &MemberList) -> Ring {
         let epoch = ring.plan(list).expect("three members are enough");
-        ring.with_layout(Layout::new(LayoutState {
-            epoch,
-            phase: Phase::Stable,
-            former: None,
-        }))
+        ring.with_layout(Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None }))
     }
 
     #[test]
@@ -164,16 +128,11 @@ mod tests {
         let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
         let leaving = |drained_epoch| list(MemberState::Leaving, drained_epoch);
         let second = after(&first, &leaving(1));
-        let decommissioned =
-            |list: &MemberList| second.decommissioned(list).copied().collect::<Vec<_>>();
+        let decommissioned = |list: &MemberList| second.decommissioned(list).copied().collect::<Vec<_>>();
         let (node, since) = (LEAVING, 2);
         assert_eq!(decommissioned(&leaving(1)), [FormerMember { node, since }]);
         assert_eq!(decommissioned(&leaving(2)), []);
-        assert_eq!(
-            decommissioned(&list(MemberState::Removed, 0)),
-            [],
-            "it is lost"
-        );
+        assert_eq!(decommissioned(&list(MemberState::Removed, 0)), [], "it is lost");
         assert!(second.may_have_data(LEAVING, &leaving(1)));
         assert!(!second.may_have_data(LEAVING, &leaving(2)));
         let third = after(&second, &list(MemberState::Active, 1));

@@ -38,9 +38,7 @@ pub enum SurvivorsError {
         members: usize,
     },
     /// No member would remain.
-    #[error(
-        "no member would be left: name only the lost members, or `cluster join` their replacements"
-    )]
+    #[error("no member would be left: name only the lost members, or `cluster join` their replacements")]
     NobodyLeft,
     /// A layout change is still open.
     #[error(transparent)]
@@ -74,12 +72,7 @@ impl Ring {
         Ok(self.successor(&list, lineage)?)
     }
 
-    fn check_lost(
-        &self,
-        lost: &[NodeId],
-        down: &[NodeId],
-        list: &MemberList,
-    ) -> Result<(), SurvivorsError> {
+    fn check_lost(&self, lost: &[NodeId], down: &[NodeId], list: &MemberList) -> Result<(), SurvivorsError> {
         let members = self.layout.members();
         let is_member = |node: &NodeId| self.layout.member(*node).is_some();
         if let Some(node) = lost.iter().find(|node| !is_member(node)) {
@@ -110,8 +103,7 @@ impl Ring {
         let members = self.layout.state().epoch.members.iter();
         let nodes = members.map(|member| member.node);
         if self.begins_a_lineage(next) {
-            let mut nodes: Vec<NodeId> =
-                nodes.filter(|node| !next.lineage.has_lost(*node)).collect();
+            let mut nodes: Vec<NodeId> = nodes.filter(|node| !next.lineage.has_lost(*node)).collect();
             if nodes.is_empty() {
                 nodes.extend(next.members.iter().map(|member| member.node));
             }
@@ -121,18 +113,13 @@ impl Ring {
         if self.is_cancelled_by(next) {
             return Voters::majority(former, BTreeSet::new());
         }
-        if self.check_cancellable().is_err()
-            || failpoints::is_planted(PlantedBug::CancelOutsidePaxos)
-        {
+        if self.check_cancellable().is_err() || failpoints::is_planted(PlantedBug::CancelOutsidePaxos) {
             former.clear();
         }
         let nodes: Vec<NodeId> = nodes.collect();
         let lost = nodes.iter().filter(|node| list.is_lost(**node));
         let lost = lost.copied().collect();
-        Voters {
-            former,
-            ..Voters::majority(nodes, lost)
-        }
+        Voters { former, ..Voters::majority(nodes, lost) }
     }
 
     /// Whether a node may propose the next epoch: only a voter knows whether a later unanimous round has begun.
@@ -142,8 +129,7 @@ impl Ring {
         }
         let mut members = self.layout.state().epoch.members.iter();
         let is_none_left = members.all(|member| next.lineage.has_lost(member.node));
-        self.is_in_epoch(node)
-            || is_none_left && next.members.iter().any(|member| member.node == node)
+        self.is_in_epoch(node) || is_none_left && next.members.iter().any(|member| member.node == node)
     }
 
     fn begins_a_lineage(&self, next: &Epoch) -> bool {
@@ -168,11 +154,7 @@ mod tests {
     use crate::membership::{self, MemberState};
 
     fn ring(members: u64) -> Ring {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=members).map(member).collect(), 3);
         Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
     }
@@ -242,10 +224,7 @@ mod tests {
         let enough = SurvivorsError::MajorityLeft { left, members };
         assert_eq!(plan(&[4], &[5]), Err(enough));
         let text = others_down(&[4, 5]).unwrap_err().to_string();
-        assert!(
-            text.contains("node-4, node-5") && text.contains("2 of 5 members are up"),
-            "{text}"
-        );
+        assert!(text.contains("node-4, node-5") && text.contains("2 of 5 members are up"), "{text}");
     }
 
     #[test]
@@ -263,10 +242,7 @@ mod tests {
     #[test]
     fn neither_ordinary_layouts_nor_those_that_begin_a_lineage_adopt_the_other_kind() {
         let [one, other] = [[3, 4], [2, 4]].map(|lost| plan(4, &lost).unwrap());
-        let ordinary = Epoch {
-            number: 2,
-            ..Epoch::first(Vec::new(), 3)
-        };
+        let ordinary = Epoch { number: 2, ..Epoch::first(Vec::new(), 3) };
         assert!(!one.must_adopt(&ordinary) && !ordinary.must_adopt(&one));
         assert!(!one.replaces(&ordinary) && !ordinary.replaces(&one));
         assert!(one.must_adopt(&other), "node 2 may follow it already");
@@ -277,11 +253,7 @@ mod tests {
     #[test]
     fn those_that_are_left_follow_no_layout_of_the_lost_ones() {
         let first = ring(4);
-        let state = |epoch| LayoutState {
-            epoch,
-            phase: Phase::Stable,
-            former: None,
-        };
+        let state = |epoch| LayoutState { epoch, phase: Phase::Stable, former: None };
         let [one, other] = [[3, 4], [1, 2]].map(|lost| state(plan(4, &lost).unwrap()));
         let first = first.layout.state().clone();
         let own = NodeId(1);

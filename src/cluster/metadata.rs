@@ -45,17 +45,13 @@ impl Ring {
     /// A repeat that finds nothing to change records its id too, or its first attempt could undo a later command.
     pub fn with_command(
         &self,
-        CommandId {
-            request,
-            is_repeated,
-        }: CommandId,
+        CommandId { request, is_repeated }: CommandId,
         next: impl FnOnce() -> Result<Option<Epoch>, RequestError>,
     ) -> Result<Option<Epoch>, RequestError> {
         if self.has_applied(request) {
             return Ok(None);
         }
-        let next =
-            next()?.or_else(|| is_repeated.then(|| self.layout.state().epoch.revised(|_| {})));
+        let next = next()?.or_else(|| is_repeated.then(|| self.layout.state().epoch.revised(|_| {})));
         Ok(next.map(|mut next| {
             let commands = &mut next.metadata.commands;
             commands.drain(..(commands.len() + 1).saturating_sub(COMMAND_IDS_MAX));
@@ -65,20 +61,11 @@ impl Ring {
     }
 
     pub fn has_applied(&self, request: u64) -> bool {
-        self.layout
-            .state()
-            .epoch
-            .metadata
-            .commands
-            .contains(&request)
+        self.layout.state().epoch.metadata.commands.contains(&request)
     }
 
     /// The layout with a new bucket, whose id is minted here.
-    pub fn with_bucket(
-        &self,
-        mut bucket: Bucket,
-        entropy: &mut dyn Entropy,
-    ) -> Result<NewBucket, RequestError> {
+    pub fn with_bucket(&self, mut bucket: Bucket, entropy: &mut dyn Entropy) -> Result<NewBucket, RequestError> {
         if let Ok(known) = self.bucket(&bucket.name) {
             return match known.is_policy_of(&bucket) {
                 true => Ok(NewBucket::Exists(Bucket::clone(known))),
@@ -99,10 +86,7 @@ impl Ring {
 
     /// The layout with changed job settings; `None` if the settings would stay the same.
     pub fn with_jobs(&self, change: JobsChange) -> Option<Epoch> {
-        let (epoch, jobs) = (
-            &self.layout.state().epoch,
-            self.job_settings().changed(change),
-        );
+        let (epoch, jobs) = (&self.layout.state().epoch, self.job_settings().changed(change));
         (jobs != epoch.metadata.jobs).then(|| epoch.revised(|metadata| metadata.jobs = jobs))
     }
 
@@ -126,29 +110,22 @@ impl Ring {
         entropy: &mut dyn Entropy,
     ) -> Result<Option<Epoch>, RequestError> {
         self.check_not_restoring()?;
-        let (epoch, bad) = (&self.layout.state().epoch, |cause: String| {
-            RequestError::BadBucket { cause }
-        });
+        let (epoch, bad) = (&self.layout.state().epoch, |cause: String| RequestError::BadBucket { cause });
         let Some(bucket) = self.bucket_of(id).filter(|bucket| bucket.name == name) else {
             let is_done = self.is_deleted(id) && !matches!(change, BucketEdit::Update(_));
             return if is_done {
                 Ok(None)
             } else {
-                Err(RequestError::UnknownBucket {
-                    name: name.chars().take(BUCKET_NAME_LEN_MAX).collect(),
-                })
+                Err(RequestError::UnknownBucket { name: name.chars().take(BUCKET_NAME_LEN_MAX).collect() })
             };
         };
         let next = match change {
             BucketEdit::Update(update) => Some(update.applied_to(bucket)),
-            BucketEdit::Truncate => Some(Bucket {
-                id: self.fresh_id(bucket.ordered, entropy),
-                ..Bucket::clone(bucket)
-            }),
+            BucketEdit::Truncate => {
+                Some(Bucket { id: self.fresh_id(bucket.ordered, entropy), ..Bucket::clone(bucket) })
+            }
             BucketEdit::Delete if name == "default" => {
-                return Err(bad(
-                    "every cluster has the bucket `default`: truncate it instead".to_owned(),
-                ));
+                return Err(bad("every cluster has the bucket `default`: truncate it instead".to_owned()));
             }
             BucketEdit::Delete => None,
         };
@@ -162,17 +139,14 @@ impl Ring {
             if *next == **bucket {
                 return Ok(None);
             }
-            next.check(epoch.members.len().max(next.n.into()))
-                .map_err(|error| bad(error.to_string()))?;
+            next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
         }
         Ok(Some(epoch.revised(|metadata| {
             metadata.buckets.retain(|bucket| bucket.id != id);
             if next.as_ref().is_none_or(|next| next.id != id)
                 && !failpoints::is_planted(PlantedBug::ForgetDeletedBuckets)
             {
-                metadata
-                    .deleted
-                    .drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
+                metadata.deleted.drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
                 metadata.deleted.push(id);
             }
             if next.is_none() {
@@ -184,27 +158,15 @@ impl Ring {
 
     /// An id that no bucket has or had, with the bit that the fewest buckets have.
     fn fresh_id(&self, is_ordered: bool, entropy: &mut dyn Entropy) -> BucketId {
-        if let Some(id) = self
-            .last_deleted()
-            .filter(|_| failpoints::is_planted(PlantedBug::TakeInADeletedBucket))
-        {
+        if let Some(id) = self.last_deleted().filter(|_| failpoints::is_planted(PlantedBug::TakeInADeletedBucket)) {
             return id;
         }
         // A deleted bucket's bit stays in leaves that have other records.
         let deleted = self.layout.state().epoch.metadata.deleted.iter().copied();
-        let ids: Vec<_> = self
-            .buckets()
-            .flat_map(|bucket| [bucket.id; 2])
-            .chain(deleted.rev().take(16))
-            .collect();
-        let position = (0..u32::BITS)
-            .min_by_key(|position| ids.iter().filter(|id| id.bit() == 1 << position).count());
+        let ids: Vec<_> = self.buckets().flat_map(|bucket| [bucket.id; 2]).chain(deleted.rev().take(16)).collect();
+        let position = (0..u32::BITS).min_by_key(|position| ids.iter().filter(|id| id.bit() == 1 << position).count());
         loop {
-            let id = BucketId::drawn(
-                (entropy.next_u64() >> 32) as u32,
-                is_ordered,
-                position.unwrap_or(0),
-            );
+            let id = BucketId::drawn((entropy.next_u64() >> 32) as u32, is_ordered, position.unwrap_or(0));
             if self.bucket_of(id).is_none() && !self.is_deleted(id) {
                 return id;
             }
@@ -220,13 +182,9 @@ fn has_majority(epoch: &Epoch, saved: &BTreeSet<NodeId>) -> Result<(), RequestEr
     if have_saved >= required {
         return Ok(());
     }
-    let [required, acknowledged, failed] = [required, have_saved, members - have_saved]
-        .map(|count| u8::try_from(count).unwrap_or(u8::MAX));
-    Err(RequestError::QuorumUnreachable {
-        required,
-        acknowledged,
-        failed,
-    })
+    let [required, acknowledged, failed] =
+        [required, have_saved, members - have_saved].map(|count| u8::try_from(count).unwrap_or(u8::MAX));
+    Err(RequestError::QuorumUnreachable { required, acknowledged, failed })
 }
 
 #[cfg(test)]
@@ -246,27 +204,18 @@ mod tests {
     }
 
     fn ring(members: u64) -> Ring {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=members).map(member).collect(), 3);
         Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
     }
 
     fn carts(n: u8) -> Bucket {
-        Bucket {
-            name: "carts".to_owned(),
-            ..Bucket::default_bucket(n)
-        }
+        Bucket { name: "carts".to_owned(), ..Bucket::default_bucket(n) }
     }
 
     fn created(ring: &Ring, bucket: Bucket) -> Ring {
         match ring.with_bucket(bucket, &mut Always(0)) {
-            Ok(NewBucket::Next(epoch)) => {
-                ring.with_layout(Layout::new(ring.layout.state().next(*epoch)))
-            }
+            Ok(NewBucket::Next(epoch)) => ring.with_layout(Layout::new(ring.layout.state().next(*epoch))),
             other => panic!("{other:?}"),
         }
     }
@@ -278,10 +227,7 @@ mod tests {
         assert_ne!(known.id, BucketId(0), "that of the default bucket");
         let again = ring.with_bucket(carts(3), &mut Always(7));
         assert_eq!(again, Ok(NewBucket::Exists(known)));
-        let other = Bucket {
-            r: 1.into(),
-            ..carts(3)
-        };
+        let other = Bucket { r: 1.into(), ..carts(3) };
         let name = other.name.clone();
         let other = ring.with_bucket(other, &mut Always(7));
         assert_eq!(other, Err(RequestError::BucketExists { name }));
@@ -299,21 +245,14 @@ mod tests {
         let first = ring(3);
         let second = created(&first, carts(3));
         let (before, after) = (first.layout.state(), second.layout.state());
-        assert!(
-            after.epoch.after == before.epoch.revision()
-                && after.epoch.revision() > before.epoch.revision()
-        );
+        assert!(after.epoch.after == before.epoch.revision() && after.epoch.revision() > before.epoch.revision());
         assert_eq!(after.view(), before.view());
     }
     #[test]
     fn a_majority_of_the_members_before_and_after_an_open_change_has_to_know_a_bucket() {
         let (former, epoch) = (ring(3), ring(5));
         let state = |ring: &Ring| ring.layout.state().clone();
-        let open = LayoutState {
-            phase: Phase::Copying,
-            former: Some(state(&former).epoch),
-            ..state(&epoch)
-        };
+        let open = LayoutState { phase: Phase::Copying, former: Some(state(&former).epoch), ..state(&epoch) };
         let open = epoch.with_layout(Layout::new(open));
         let check = |ring: &Ring, saved: &[u64]| {
             let saved = saved.iter().copied().map(NodeId);

@@ -55,17 +55,8 @@ impl Reports {
 
     /// The nodes with a newer layout, in the order in which to ask them. Any of these nodes may be down permanently.
     pub fn newer_than(&self, own: Revision) -> Vec<NodeId> {
-        let mut newer: Vec<_> = self
-            .progress
-            .iter()
-            .filter(|(_, progress)| progress.revision() > own)
-            .collect();
-        newer.sort_by_key(|(node, progress)| {
-            (
-                self.away.contains(node),
-                std::cmp::Reverse(progress.revision()),
-            )
-        });
+        let mut newer: Vec<_> = self.progress.iter().filter(|(_, progress)| progress.revision() > own).collect();
+        newer.sort_by_key(|(node, progress)| (self.away.contains(node), std::cmp::Reverse(progress.revision())));
         newer.into_iter().map(|(node, _)| *node).collect()
     }
 
@@ -118,12 +109,7 @@ impl Ring {
     /// current phase waits for no node. `reports` must be limited to the node's lineage.
     pub fn phase_to_follow(&self, reports: &Reports) -> Option<Phase> {
         let own = self.layout.view();
-        match reports
-            .progress
-            .values()
-            .map(|progress| progress.view)
-            .max()
-        {
+        match reports.progress.values().map(|progress| progress.view).max() {
             Some(newest) if newest.epoch > own.epoch => None,
             Some(newest) if newest > own => Some(newest.phase),
             _ => self.next_phase(reports),
@@ -164,10 +150,7 @@ impl Ring {
     }
 
     fn gaining(&self) -> impl Iterator<Item = NodeId> {
-        let gaining: BTreeSet<_> = self
-            .moves()
-            .flat_map(|moved| moved.gaining().collect::<Vec<_>>())
-            .collect();
+        let gaining: BTreeSet<_> = self.moves().flat_map(|moved| moved.gaining().collect::<Vec<_>>()).collect();
         gaining.into_iter()
     }
 
@@ -201,8 +184,7 @@ impl Ring {
             return BTreeSet::new();
         }
         let epoch = self.layout.view().epoch;
-        let copies =
-            |node: &NodeId| !reports.lost.contains(node) && !reports.has_copied(*node, epoch);
+        let copies = |node: &NodeId| !reports.lost.contains(node) && !reports.has_copied(*node, epoch);
         let is_reversible = self.is_reversible();
         let moves = self.moves().filter(|_| is_reversible);
         let missing = moves.flat_map(|moved| self.missing_quorum(&moved, reports));
@@ -218,8 +200,8 @@ impl Ring {
         let has_all = missing.len() < w || moved.gaining().any(|node| !is_missing(&node));
         let has_quorum = n - missing.len() >= w.min(n) && has_all;
         // Cancelling would not help if all gaining nodes are up, or if all old owners are force-removed.
-        let is_no_better = moved.gaining().all(|node| !is_missing(&node))
-            || moved.from.iter().all(|node| reports.lost.contains(node));
+        let is_no_better =
+            moved.gaining().all(|node| !is_missing(&node)) || moved.from.iter().all(|node| reports.lost.contains(node));
         if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::SettleOnTheLost) {
             return Vec::new();
         }
@@ -233,11 +215,7 @@ impl Ring {
             owners.retain(|node| !self.layout.lost().contains(node));
             let r = self.least_r(moved.slice, &owners);
             owners.retain(|node| !reports.has_reached(*node, view));
-            if owners.len() >= r {
-                owners
-            } else {
-                Vec::new()
-            }
+            if owners.len() >= r { owners } else { Vec::new() }
         })
     }
 }
@@ -259,11 +237,7 @@ mod tests {
 
     /// The first members own the only partition, and then three nodes do.
     fn ring_of(phase: Phase, founding: u64, owners: [u64; 3]) -> Ring {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let former = Epoch::first((1..=founding).map(member).collect(), 0);
         let epoch = Epoch {
             number: 2,
@@ -277,29 +251,15 @@ mod tests {
             history: Vec::new(),
         };
         let former = Some(former);
-        let state = LayoutState {
-            epoch,
-            phase,
-            former,
-        };
+        let state = LayoutState { epoch, phase, former };
         Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])
     }
 
     fn reports(phase: Phase, nodes: &[u64], copied: u64) -> Reports {
         let view = View { epoch: 2, phase };
         let nodes = nodes.iter().map(|node| NodeId(*node));
-        let progress = Progress {
-            view,
-            copied,
-            confirmed: 0,
-            drained_epoch: 0,
-            lineage: 0,
-            metadata: 0,
-        };
-        Reports {
-            progress: nodes.map(|node| (node, progress)).collect(),
-            ..Reports::default()
-        }
+        let progress = Progress { view, copied, confirmed: 0, drained_epoch: 0, lineage: 0, metadata: 0 };
+        Reports { progress: nodes.map(|node| (node, progress)).collect(), ..Reports::default() }
     }
 
     fn next(phase: Phase, nodes: &[u64], copied: u64) -> Option<Phase> {
@@ -369,11 +329,7 @@ mod tests {
     fn without_zones_a_local_majority_is_one_of_all() {
         let phase = Phase::Closing;
         let r = QuorumKind::Local;
-        let bucket = Bucket {
-            r,
-            w: r,
-            ..Bucket::default_bucket(3)
-        };
+        let bucket = Bucket { r, w: r, ..Bucket::default_bucket(3) };
         let ring = Ring::new(Arc::clone(&ring(phase).layout), [bucket]);
         assert_eq!(ring.next_phase(&reports(phase, &[1, 4], 2)), None);
         let next = ring.next_phase(&reports(phase, &[1, 2], 2));

@@ -26,17 +26,13 @@ pub enum PlanError {
         next: u64,
     },
     /// The members and their shares would stay the same.
-    #[error(
-        "nothing in epoch {epoch} would change: stage a change first, such as `cluster join` or `cluster leave`"
-    )]
+    #[error("nothing in epoch {epoch} would change: stage a change first, such as `cluster join` or `cluster leave`")]
     Same { epoch: u64 },
     /// The claim can't assign the partitions to the members.
     #[error(transparent)]
     Claim(#[from] ClaimError),
     /// A bucket would lose replicas.
-    #[error(
-        "only {members} would be left, and a bucket with n = {n} would lose replicas: decommission fewer nodes"
-    )]
+    #[error("only {members} would be left, and a bucket with n = {n} would lose replicas: decommission fewer nodes")]
     TooFewMembers {
         /// The members after the change.
         members: usize,
@@ -57,15 +53,12 @@ impl Ring {
     pub fn plan(&self, list: &MemberList) -> Result<Epoch, PlanError> {
         self.check_stable()?;
         let n = self.largest_n();
-        self.check_members(self.active(list).count())
-            .map_err(|members| PlanError::TooFewMembers { members, n })?;
+        self.check_members(self.active(list).count()).map_err(|members| PlanError::TooFewMembers { members, n })?;
         let epoch = &self.layout.state().epoch;
         let next = self.successor(list, epoch.lineage.clone())?;
         let has_same_owners = has_same_owners(epoch, &next) && self.has_zones_of(&next);
         match next.members == epoch.members && has_same_owners {
-            true => Err(PlanError::Same {
-                epoch: epoch.number,
-            }),
+            true => Err(PlanError::Same { epoch: epoch.number }),
             false => Ok(next),
         }
     }
@@ -84,11 +77,7 @@ impl Ring {
     }
 
     /// The next epoch of a lineage, with all active members.
-    pub(super) fn successor(
-        &self,
-        list: &MemberList,
-        lineage: Lineage,
-    ) -> Result<Epoch, ClaimError> {
+    pub(super) fn successor(&self, list: &MemberList, lineage: Lineage) -> Result<Epoch, ClaimError> {
         let epoch = &self.layout.state().epoch;
         let (members, candidates): (Vec<_>, Vec<_>) = self.active(list).unzip();
         let number = epoch.next_number(&lineage);
@@ -138,9 +127,7 @@ impl Ring {
         let successors: BTreeMap<NodeId, NodeId> = successors.collect();
         let renamed = |node: &NodeId| *successors.get(node).unwrap_or(node);
         let owners = epoch.owners.iter();
-        owners
-            .map(|owners| owners.iter().map(renamed).collect())
-            .collect()
+        owners.map(|owners| owners.iter().map(renamed).collect()).collect()
     }
 
     /// Checks that a change lowers no bucket's number of owners. A bucket that has fewer than n owners may stay so.
@@ -226,21 +213,11 @@ fn has_same_owners(current: &Epoch, next: &Epoch) -> bool {
 }
 
 fn candidate(member: &ListedMember) -> Candidate {
-    Candidate {
-        node: member.node,
-        capacity: member.capacity(),
-        zone: member.zone().to_owned(),
-    }
+    Candidate { node: member.node, capacity: member.capacity(), zone: member.zone().to_owned() }
 }
 
 fn share(shares: &mut BTreeMap<NodeId, MemberShare>, node: NodeId) -> &mut MemberShare {
-    shares.entry(node).or_insert(MemberShare {
-        node,
-        before: 0,
-        after: 0,
-        gained: 0,
-        disk: None,
-    })
+    shares.entry(node).or_insert(MemberShare { node, before: 0, after: 0, gained: 0, disk: None })
 }
 
 #[cfg(test)]
@@ -262,11 +239,7 @@ mod tests {
 
     /// Some members, and a bucket with n = 3.
     fn ring_of(members: u64) -> Ring {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=members).map(member).collect(), 4);
         Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
     }
@@ -281,18 +254,11 @@ mod tests {
         let plan = |states: &[MemberState]| ring().plan(&list(states));
         assert_eq!(plan(&[Active; 4]), Err(PlanError::Same { epoch: 1 }));
         let (members, n) = (2, 3);
-        assert_eq!(
-            plan(&[Leaving, Leaving, Active, Active]),
-            Err(PlanError::TooFewMembers { members, n })
-        );
+        assert_eq!(plan(&[Leaving, Leaving, Active, Active]), Err(PlanError::TooFewMembers { members, n }));
         let next = plan(&[Leaving, Active, Active, Active]).unwrap();
         let owners = [2, 3, 4].map(NodeId);
         assert_eq!((next.number, next.members.len()), (2, 3));
-        assert!(
-            next.owners
-                .iter()
-                .all(|set| owners.iter().all(|node| set.contains(node)))
-        );
+        assert!(next.owners.iter().all(|set| owners.iter().all(|node| set.contains(node))));
     }
 
     #[test]
@@ -301,11 +267,7 @@ mod tests {
         let ring = ring_of(3);
         let next = ring.successor(&list(&[Active, Removed, Removed]), Lineage::default());
         let plan = ring.describe_plan(&next.unwrap());
-        let shares: Vec<_> = plan
-            .shares
-            .iter()
-            .map(|own| (own.before, own.after))
-            .collect();
+        let shares: Vec<_> = plan.shares.iter().map(|own| (own.before, own.after)).collect();
         assert_eq!(shares, [(16, 16), (16, 0), (16, 0)]);
         assert_eq!((plan.moved, ring.moving()), (0, 0));
     }
@@ -316,11 +278,7 @@ mod tests {
         let (mut ring, list) = (ring(), list(&[Removed, Active, Active, Active]));
         let lost = |ring: &Ring| ring.describe_plan(&ring.plan(&list).unwrap()).lost;
         assert_eq!(lost(&ring), 0);
-        ring.insert(Bucket {
-            id: crate::key::BucketId(7),
-            name: "carts".to_owned(),
-            ..Bucket::default_bucket(1)
-        });
+        ring.insert(Bucket { id: crate::key::BucketId(7), name: "carts".to_owned(), ..Bucket::default_bucket(1) });
         assert_eq!(lost(&ring), 4);
     }
 
@@ -329,14 +287,8 @@ mod tests {
         use MemberState::{Active, Leaving};
         let mut ring = ring();
         // Another n has slices of its own, which move with the same partitions.
-        ring.insert(Bucket {
-            id: crate::key::BucketId(7),
-            name: "carts".to_owned(),
-            ..Bucket::default_bucket(2)
-        });
-        let next = ring
-            .plan(&list(&[Leaving, Active, Active, Active]))
-            .unwrap();
+        ring.insert(Bucket { id: crate::key::BucketId(7), name: "carts".to_owned(), ..Bucket::default_bucket(2) });
+        let next = ring.plan(&list(&[Leaving, Active, Active, Active])).unwrap();
         let planned = ring.describe_plan(&next).moved;
         let open = ring.with_layout(Layout::new(ring.layout.state().next(next)));
         assert!(planned > 0);
@@ -348,10 +300,7 @@ mod tests {
         let check = |ring: &Ring, number| {
             let members = Vec::new();
             ring.check_next(&Epoch {
-                after: Revision {
-                    epoch: number - 1,
-                    metadata: 0,
-                },
+                after: Revision { epoch: number - 1, metadata: 0 },
                 number,
                 ..Epoch::first(members, 0)
             })

@@ -24,9 +24,6 @@ pub struct Progress {
 impl Progress {
     /// The revision of the layout that the node has saved.
     pub fn revision(&self) -> Revision {
-        Revision {
-            epoch: self.view.epoch,
-            metadata: self.metadata,
-        }
+        Revision { epoch: self.view.epoch, metadata: self.metadata }
     }
 }

@@ -53,10 +53,7 @@ impl From<ReadinessError> for RequestError {
 }
 
 /// Checks that each node, according to its readiness reply, can receive its share of a plan.
-pub fn check_readiness(
-    shares: &[MemberShare],
-    replies: &BTreeMap<NodeId, Readiness>,
-) -> Result<(), ReadinessError> {
+pub fn check_readiness(shares: &[MemberShare], replies: &BTreeMap<NodeId, Readiness>) -> Result<(), ReadinessError> {
     let partition_bytes = partition_bytes(shares, replies);
     for &MemberShare { node, gained, .. } in shares.iter().filter(|share| share.gained > 0) {
         let own = replies.get(&node).ok_or(ReadinessError::Down { node })?;
@@ -69,11 +66,7 @@ pub fn check_readiness(
         let free = own.disk.map_or(u64::MAX, |disk| disk.transfer_capacity());
         if needed > free {
             let (needed_mb, free_mb) = (needed.div_ceil(MB), free / MB);
-            return Err(ReadinessError::DiskTooSmall {
-                node,
-                needed_mb,
-                free_mb,
-            });
+            return Err(ReadinessError::DiskTooSmall { node, needed_mb, free_mb });
         }
     }
     Ok(())
@@ -96,27 +89,13 @@ mod tests {
     use crate::store::DiskUsage;
 
     /// Node 2 takes half of the 100 MB of node 1.
-    fn check(
-        free_mb: u64,
-        change: impl FnOnce(&mut BTreeMap<NodeId, Readiness>),
-    ) -> Result<(), ReadinessError> {
-        let share = |node, before, gained| MemberShare {
-            node: NodeId(node),
-            before,
-            after: 5,
-            gained,
-            disk: None,
-        };
+    fn check(free_mb: u64, change: impl FnOnce(&mut BTreeMap<NodeId, Readiness>)) -> Result<(), ReadinessError> {
+        let share = |node, before, gained| MemberShare { node: NodeId(node), before, after: 5, gained, disk: None };
         let reply = |data_bytes, peer| Readiness {
             connected: vec![NodeId(peer)],
-            disk: Some(DiskUsage {
-                data_bytes,
-                free_bytes: free_mb * MB,
-                reserve_bytes: 5 * MB,
-            }),
+            disk: Some(DiskUsage { data_bytes, free_bytes: free_mb * MB, reserve_bytes: 5 * MB }),
         };
-        let mut replies =
-            BTreeMap::from([(NodeId(1), reply(100 * MB, 2)), (NodeId(2), reply(0, 1))]);
+        let mut replies = BTreeMap::from([(NodeId(1), reply(100 * MB, 2)), (NodeId(2), reply(0, 1))]);
         change(&mut replies);
         check_readiness(&[share(1, 10, 0), share(2, 0, 5)], &replies)
     }
@@ -126,26 +105,10 @@ mod tests {
         let (node, peer) = (NodeId(2), NodeId(1));
         assert_eq!(check(60, |_| {}), Ok(()));
         let (needed_mb, free_mb) = (50, 49);
-        assert_eq!(
-            check(59, |_| {}),
-            Err(ReadinessError::DiskTooSmall {
-                node,
-                needed_mb,
-                free_mb
-            })
-        );
-        assert_eq!(
-            check(60, |replies| drop(replies.remove(&node))),
-            Err(ReadinessError::Down { node })
-        );
-        let cut = check(60, |replies| {
-            drop(replies.insert(peer, Readiness::default()))
-        });
+        assert_eq!(check(59, |_| {}), Err(ReadinessError::DiskTooSmall { node, needed_mb, free_mb }));
+        assert_eq!(check(60, |replies| drop(replies.remove(&node))), Err(ReadinessError::Down { node }));
+        let cut = check(60, |replies| drop(replies.insert(peer, Readiness::default())));
         assert_eq!(cut, Err(ReadinessError::Unreachable { node, peer }));
-        assert_eq!(
-            check(60, |replies| drop(replies.remove(&peer))),
-            Ok(()),
-            "it gains nothing"
-        );
+        assert_eq!(check(60, |replies| drop(replies.remove(&peer))), Ok(()), "it gains nothing");
     }
 }

@@ -15,9 +15,7 @@ use crate::store::{Batch, Family, Identity, IdentityError, StoreError};
 pub enum ReidentifyError {
     #[error("the store belongs to cluster {0} already: the configuration needs a new cluster.id")]
     SameId(ClusterId),
-    #[error(
-        "the configuration has the secret of the original cluster: it needs a new cluster.secret"
-    )]
+    #[error("the configuration has the secret of the original cluster: it needs a new cluster.secret")]
     SameSecret,
     #[error("the store was created with {0}: a copy must keep this setting")]
     SettingDiffers(#[from] SettingConflict),
@@ -40,20 +38,11 @@ pub fn reidentify(
     let mut batch = Batch::new();
     let mut put = |key, value| batch.put(Family::Meta, Bytes::from_static(key), value);
     let cluster = config.cluster.id;
-    put(
-        Identity::KEY,
-        Identity {
-            cluster,
-            ..original
-        }
-        .encode(),
-    );
+    put(Identity::KEY, Identity { cluster, ..original }.encode());
     put(FixedSettings::KEY, config.fixed_settings().encode());
     if let Some(stored) = read(MemberList::KEY)? {
         let mut members = MemberList::parse(&stored)?;
-        members
-            .iter_mut()
-            .for_each(|member| readdress_member(member, config));
+        members.iter_mut().for_each(|member| readdress_member(member, config));
         put(MemberList::KEY, encode(&members));
     }
     if let Some(stored) = read(LayoutState::KEY)? {
@@ -65,19 +54,13 @@ pub fn reidentify(
     // An accepted layout may be chosen later, so the vote is kept, with new addresses.
     if let Some(stored) = read(VOTE_KEY)? {
         let mut vote: EpochVote = decode(Kind(0), &stored)?;
-        vote.1
-            .values_mut()
-            .for_each(|epoch| readdress_epoch(epoch, config));
+        vote.1.values_mut().for_each(|epoch| readdress_epoch(epoch, config));
         put(VOTE_KEY, encode(&vote));
     }
     Ok(batch)
 }
 
-fn check(
-    config: &Config,
-    original: Identity,
-    settings: FixedSettings,
-) -> Result<(), ReidentifyError> {
+fn check(config: &Config, original: Identity, settings: FixedSettings) -> Result<(), ReidentifyError> {
     if original.cluster == config.cluster.id {
         return Err(ReidentifyError::SameId(original.cluster));
     }
@@ -86,10 +69,7 @@ fn check(
     }
     let (node, secret) = (config.node.id, settings.secret);
     original.check(&Identity { node, ..original })?;
-    Ok(settings.check(&FixedSettings {
-        secret,
-        ..config.fixed_settings()
-    })?)
+    Ok(settings.check(&FixedSettings { secret, ..config.fixed_settings() })?)
 }
 
 /// The rest of the profile stays, because it shows that a decommissioned node is drained.
@@ -109,11 +89,7 @@ fn readdress_epoch(epoch: &mut Epoch, config: &Config) {
 
 /// The configured addresses of a founding member. Any other member has none until it starts and gossips its own.
 fn addresses(node: NodeId, config: &Config) -> (String, String) {
-    let founder = config
-        .cluster
-        .members
-        .iter()
-        .find(|member| member.id == node);
+    let founder = config.cluster.members.iter().find(|member| member.id == node);
     let addresses = founder.map(|member| (member.client.clone(), member.bridge.clone()));
     addresses.unwrap_or_default()
 }

@@ -22,9 +22,7 @@ pub(super) enum DataLoss<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RemovalError {
     /// Without the node, a bucket's n would exceed the number of members, so no next layout could be planned.
-    #[error(
-        "without {node} there are {members} active members, and a bucket has n = {n}: let a new node join first"
-    )]
+    #[error("without {node} there are {members} active members, and a bucket has n = {n}: let a new node join first")]
     Needed {
         node: NodeId,
         /// The active members without the node.
@@ -66,8 +64,7 @@ impl Ring {
     ) -> Result<(), RemovalError> {
         let active = list.active().filter(|member| member.node != node);
         let n = self.largest_n();
-        self.check_members(active.count())
-            .map_err(|members| RemovalError::Needed { node, members, n })?;
+        self.check_members(active.count()).map_err(|members| RemovalError::Needed { node, members, n })?;
         let DataLoss::Refused { rebuilding } = loss else {
             return Ok(());
         };
@@ -78,47 +75,21 @@ impl Ring {
     fn check_copies(&self, list: &MemberList, node: NodeId) -> Result<(), RemovalError> {
         let partitions = self.layout.preference_lists().len();
         let last = self.last_copies(list, node, &[]).pop_last();
-        last.map_or(Ok(()), |(n, lost)| {
-            Err(RemovalError::LastCopy {
-                node,
-                lost,
-                partitions,
-                n,
-            })
-        })
+        last.map_or(Ok(()), |(n, lost)| Err(RemovalError::LastCopy { node, lost, partitions, n }))
     }
 
-    fn check_rebuilds(
-        &self,
-        list: &MemberList,
-        node: NodeId,
-        rebuilding: &[NodeId],
-    ) -> Result<(), RemovalError> {
+    fn check_rebuilds(&self, list: &MemberList, node: NodeId, rebuilding: &[NodeId]) -> Result<(), RemovalError> {
         // A founding member that never started has no data, and other stores keep rebuilding until it is removed.
-        if list
-            .get(node)
-            .is_none_or(|member| member.published.is_none())
-        {
+        if list.get(node).is_none_or(|member| member.published.is_none()) {
             return Ok(());
         }
         let partitions = self.layout.preference_lists().len();
         let last = self.last_copies(list, node, rebuilding);
-        last.into_values().max().map_or(Ok(()), |lost| {
-            Err(RemovalError::Rebuilding {
-                node,
-                lost,
-                partitions,
-            })
-        })
+        last.into_values().max().map_or(Ok(()), |lost| Err(RemovalError::Rebuilding { node, lost, partitions }))
     }
 
     /// By n, the slices whose last replica is on `node`. New owners don't count until their transfers are complete.
-    fn last_copies(
-        &self,
-        list: &MemberList,
-        node: NodeId,
-        rebuilding: &[NodeId],
-    ) -> BTreeMap<u8, usize> {
+    fn last_copies(&self, list: &MemberList, node: NodeId, rebuilding: &[NodeId]) -> BTreeMap<u8, usize> {
         let has_copy = |owner: &&NodeId| !list.is_lost(**owner) && !rebuilding.contains(owner);
         let mut last = BTreeMap::new();
         for slice in self.slices() {
@@ -149,11 +120,7 @@ mod tests {
         let (mut list, mut members) = (MemberList::default(), Vec::new());
         for (node, state) in (1..).map(NodeId).zip(states) {
             list.merge(Member::new(node, *state));
-            members.push(layout::LayoutMember {
-                node,
-                client: String::new(),
-                bridge: String::new(),
-            });
+            members.push(layout::LayoutMember { node, client: String::new(), bridge: String::new() });
         }
         let layout = Arc::new(Layout::first(members, 4));
         (Ring::new(layout, [Bucket::default_bucket(n)]), list)
@@ -165,12 +132,7 @@ mod tests {
     }
 
     fn last_copy(lost: usize, n: u8) -> Result<(), RemovalError> {
-        Err(RemovalError::LastCopy {
-            node: FIRST,
-            lost,
-            partitions: 16,
-            n,
-        })
+        Err(RemovalError::LastCopy { node: FIRST, lost, partitions: 16, n })
     }
 
     #[test]

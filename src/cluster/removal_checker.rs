@@ -13,13 +13,10 @@ impl Ring {
         (local, removed): (NodeId, NodeId),
         is_connected: impl Fn(NodeId) -> bool,
     ) -> NodeId {
-        let follows =
-            |progress: &Progress| progress.revision() >= self.layout.state().epoch.revision();
-        let is_ready =
-            |node| is_connected(node) && reports.progress.get(&node).is_some_and(follows);
+        let follows = |progress: &Progress| progress.revision() >= self.layout.state().epoch.revision();
+        let is_ready = |node| is_connected(node) && reports.progress.get(&node).is_some_and(follows);
         let mut up = self.up_beside(reports, removed);
-        up.find(|node| *node == local || is_ready(*node))
-            .unwrap_or(local)
+        up.find(|node| *node == local || is_ready(*node)).unwrap_or(local)
     }
 
     /// The other members that are neither down nor force-removed, by id.
@@ -40,17 +37,10 @@ mod tests {
 
     /// The checker that node 3 of four chooses for the removal of node 4.
     fn checker(change: impl FnOnce(&mut Reports), is_connected: impl Fn(NodeId) -> bool) -> u64 {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=4).map(member).collect(), 4);
         let mut reports = Reports::default();
-        let progress = Progress {
-            view: layout.view(),
-            ..Progress::default()
-        };
+        let progress = Progress { view: layout.view(), ..Progress::default() };
         let all = (1..=4).map(|node| (NodeId(node), progress));
         reports.progress.extend(all);
         change(&mut reports);

@@ -21,10 +21,7 @@ impl Ring {
 
     /// The layout after a backup that has ended at this time.
     pub fn with_backup(&self, WallTime(ended_ms): WallTime) -> Epoch {
-        self.layout
-            .state()
-            .epoch
-            .revised(|metadata| metadata.last_backup_ms = ended_ms)
+        self.layout.state().epoch.revised(|metadata| metadata.last_backup_ms = ended_ms)
     }
 
     /// The id of the backup whose restore has begun and not ended.
@@ -36,11 +33,7 @@ impl Ring {
 
     /// Refuses a request for data during a restore, when a key may lack its values.
     pub fn check_not_restoring(&self) -> Result<(), RequestError> {
-        self.restoring().map_or(Ok(()), |backup| {
-            Err(RequestError::Restoring {
-                backup: backup.clone(),
-            })
-        })
+        self.restoring().map_or(Ok(()), |backup| Err(RequestError::Restoring { backup: backup.clone() }))
     }
 
     /// The layout with the buckets and users of a backup; `None` if the layout has them already.
@@ -53,51 +46,33 @@ impl Ring {
                 return refuse("the id of the backup is malformed".to_owned());
             }
             _ if next.was_restored => {
-                return refuse(
-                    "this cluster was restored before: restore into a new cluster".to_owned(),
-                );
+                return refuse("this cluster was restored before: restore into a new cluster".to_owned());
             }
             Some(other) if other != begin.backup => {
-                return refuse(format!(
-                    "the restore of the backup {other} is unfinished: resume it"
-                ));
+                return refuse(format!("the restore of the backup {other} is unfinished: resume it"));
             }
             _ => {}
         }
         let mut ring = self.clone();
         for bucket in &begin.buckets {
             // Every cluster has the bucket `default`, which the original may have updated or truncated.
-            if let Some(own) = ring
-                .bucket(&bucket.name)
-                .ok()
-                .filter(|own| own.name == "default" && ***own != *bucket)
-            {
-                bucket
-                    .check(N_MAX.into())
-                    .map_err(|error| RequestError::BadBucket {
-                        cause: error.to_string(),
-                    })?;
-                if let Some(other) = begin
-                    .buckets
-                    .iter()
-                    .find(|other| other.id == bucket.id && other.name != bucket.name)
+            if let Some(own) = ring.bucket(&bucket.name).ok().filter(|own| own.name == "default" && ***own != *bucket) {
+                bucket.check(N_MAX.into()).map_err(|error| RequestError::BadBucket { cause: error.to_string() })?;
+                if let Some(other) =
+                    begin.buckets.iter().find(|other| other.id == bucket.id && other.name != bucket.name)
                 {
-                    return Err(RequestError::BucketExists {
-                        name: other.name.clone(),
-                    });
+                    return Err(RequestError::BucketExists { name: other.name.clone() });
                 }
                 next.buckets.retain(|bucket| bucket.id != own.id);
                 next.deleted.retain(|id| *id != bucket.id);
-                next.deleted
-                    .extend(Some(own.id).filter(|id| *id != bucket.id));
+                next.deleted.extend(Some(own.id).filter(|id| *id != bucket.id));
                 next.buckets.push(bucket.clone());
             } else if ring.lacks(bucket)? {
                 ring.insert(bucket.clone());
                 next.buckets.push(bucket.clone());
             }
         }
-        next.users
-            .import(&begin.users, next.revision.saturating_add(1))?;
+        next.users.import(&begin.users, next.revision.saturating_add(1))?;
 
         Ok((next != epoch.metadata).then(|| epoch.revised(|metadata| *metadata = next)))
     }
@@ -116,15 +91,11 @@ impl Ring {
         if let Some(known) = self.bucket(&bucket.name).ok().or(self.bucket_of(bucket.id)) {
             let name = known.name.clone();
             let is_same = **known == *bucket;
-            return is_same
-                .then_some(false)
-                .ok_or(RequestError::BucketExists { name });
+            return is_same.then_some(false).ok_or(RequestError::BucketExists { name });
         }
         let bad = |cause| RequestError::BadBucket { cause };
         // The new cluster may have fewer members than n, as a cluster that has shrunk may.
-        bucket
-            .check(N_MAX.into())
-            .map_err(|error| bad(error.to_string()))?;
+        bucket.check(N_MAX.into()).map_err(|error| bad(error.to_string()))?;
         if self.buckets().count() >= BUCKETS_MAX {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
@@ -143,15 +114,8 @@ mod tests {
     use crate::node::NodeId;
 
     fn new_cluster() -> Ring {
-        let member = LayoutMember {
-            node: NodeId(1),
-            client: String::new(),
-            bridge: String::new(),
-        };
-        Ring::new(
-            Arc::new(Layout::first(vec![member], 2)),
-            [Bucket::default_bucket(3)],
-        )
+        let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };
+        Ring::new(Arc::new(Layout::first(vec![member], 2)), [Bucket::default_bucket(3)])
     }
 
     fn after(ring: &Ring, next: Option<Epoch>) -> Ring {
@@ -159,16 +123,10 @@ mod tests {
     }
 
     fn begin(backup: &str, id: u32) -> RestoreBegin {
-        let carts = Bucket {
-            id: BucketId(id),
-            name: "carts".to_owned(),
-            ..Bucket::default_bucket(5)
-        };
+        let carts = Bucket { id: BucketId(id), name: "carts".to_owned(), ..Bucket::default_bucket(5) };
         let user = |name: &str| ExportedUser {
             name: name.to_owned(),
-            password: Some(PasswordHash(
-                "$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned(),
-            )),
+            password: Some(PasswordHash("$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned())),
             grants: Vec::new(),
         };
         RestoreBegin {
@@ -185,12 +143,7 @@ mod tests {
         assert_eq!(ring.bucket("carts").unwrap().id, BucketId(7));
         assert_eq!(ring.users().get("admin"), new.users().get("admin"));
         assert!(ring.users().get("shop").unwrap().password.is_some());
-        assert_eq!(
-            ring.check_not_restoring(),
-            Err(RequestError::Restoring {
-                backup: "one".to_owned()
-            })
-        );
+        assert_eq!(ring.check_not_restoring(), Err(RequestError::Restoring { backup: "one".to_owned() }));
         assert_eq!(ring.with_restore(&begin("one", 7)), Ok(None));
         assert_eq!(ring.without_restore("other"), None);
         let ring = after(&ring, ring.without_restore("one"));
@@ -202,13 +155,7 @@ mod tests {
         let new = new_cluster();
         let ring = after(&new, new.with_restore(&begin("one", 7)).unwrap());
         let refusal = |backup, id| ring.with_restore(&begin(backup, id)).unwrap_err();
-        assert!(matches!(
-            refusal("other", 7),
-            RequestError::LayoutRefused { .. }
-        ));
-        assert!(matches!(
-            refusal("one", 8),
-            RequestError::BucketExists { .. }
-        ));
+        assert!(matches!(refusal("other", 7), RequestError::LayoutRefused { .. }));
+        assert!(matches!(refusal("one", 8), RequestError::BucketExists { .. }));
     }
 }

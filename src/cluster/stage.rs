@@ -4,9 +4,7 @@ use super::RemovalError;
 use super::removal::DataLoss;
 use crate::layout::claim::Candidate;
 use crate::limits::{CAPACITY_MAX, ZONE_LEN_MAX};
-use crate::membership::{
-    Member, MemberList, MemberSettings, MemberState, RefusedCommand, StateCommand, UnknownMember,
-};
+use crate::membership::{Member, MemberList, MemberSettings, MemberState, RefusedCommand, StateCommand, UnknownMember};
 use crate::message::client::StagedChange;
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -61,22 +59,16 @@ impl Ring {
                     return Err(StageError::Capacity(*capacity));
                 }
                 let capacity = Some(*capacity);
-                Ok(vec![configured(list, *node, |settings| {
-                    settings.capacity = capacity
-                })?])
+                Ok(vec![configured(list, *node, |settings| settings.capacity = capacity)?])
             }
             StagedChange::Zone { node, zone } => {
                 if zone.len() > ZONE_LEN_MAX {
                     return Err(StageError::ZoneLength(zone.len()));
                 }
                 let zone = Some(zone.clone());
-                Ok(vec![configured(list, *node, |settings| {
-                    settings.zone = zone
-                })?])
+                Ok(vec![configured(list, *node, |settings| settings.zone = zone)?])
             }
-            StagedChange::Replace { old, new, is_lost } => {
-                self.replace(list, (*old, *new), *is_lost, rebuilding)
-            }
+            StagedChange::Replace { old, new, is_lost } => self.replace(list, (*old, *new), *is_lost, rebuilding),
             StagedChange::RemoveWithData { node } if list.is_lost(*node) => Ok(Vec::new()),
             StagedChange::RemoveWithData { node } => {
                 let removed = known(list, *node)?.next_state(MemberState::Removed);
@@ -151,16 +143,12 @@ impl Ring {
             let mut cleared = member.next_command();
             cleared.command.state = match (self.is_in_epoch(member.node), member.command.state) {
                 (true, _) => MemberState::Active,
-                (false, MemberState::Active) if self.may_have_data(member.node, list) => {
-                    MemberState::Leaving
-                }
+                (false, MemberState::Active) if self.may_have_data(member.node, list) => MemberState::Leaving,
                 (false, MemberState::Active) => MemberState::Joining,
                 (false, state) => state,
             };
             cleared.command.settings = self.committed_settings(member);
-            let StateCommand {
-                state, settings, ..
-            } = &member.command;
+            let StateCommand { state, settings, .. } = &member.command;
             let is_same = cleared.command.state == *state && cleared.command.settings == *settings;
             (!is_same).then_some(cleared)
         });
@@ -179,15 +167,8 @@ impl Ring {
         let is_own_capacity = published.is_some_and(|own| own.capacity == *capacity);
         let is_own_zone = published.is_some_and(|own| own.zone == *zone);
         MemberSettings {
-            capacity: staged
-                .capacity
-                .map(|_| *capacity)
-                .filter(|_| !is_own_capacity),
-            zone: staged
-                .zone
-                .as_ref()
-                .map(|_| zone.clone())
-                .filter(|_| !is_own_zone),
+            capacity: staged.capacity.map(|_| *capacity).filter(|_| !is_own_capacity),
+            zone: staged.zone.as_ref().map(|_| zone.clone()).filter(|_| !is_own_zone),
             replaces: None,
         }
     }

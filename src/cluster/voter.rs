@@ -23,11 +23,7 @@ pub struct Voter<'a> {
 
 impl Voter<'_> {
     /// Phase 1 of Paxos. The vote has to be saved before the reply is sent.
-    pub fn prepare(
-        self,
-        after: Revision,
-        ballot: Ballot,
-    ) -> Result<Unsaved<Epoch, Promise<Epoch>>, Refused> {
+    pub fn prepare(self, after: Revision, ballot: Ballot) -> Result<Unsaved<Epoch, Promise<Epoch>>, Refused> {
         self.vote_after(after, ballot)?.promise(ballot)
     }
 
@@ -35,9 +31,7 @@ impl Voter<'_> {
     pub fn accept(self, next: Epoch, ballot: Ballot) -> Result<Unsaved<Epoch, Ballot>, Refused> {
         let View { epoch, phase } = self.layout.view();
         if next.number != epoch && phase != Phase::Stable && !next.is_cancellation() {
-            return rejected(format!(
-                "the change to epoch {epoch} is still in progress ({phase})"
-            ));
+            return rejected(format!("the change to epoch {epoch} is still in progress ({phase})"));
         }
         self.vote_after(next.after, ballot)?.accept(ballot, next)
     }
@@ -51,8 +45,7 @@ impl Voter<'_> {
             return rejected("its store is rebuilding, and lacks the newest epoch".to_owned());
         }
         // A rebuilt store does not know on which revisions of an epoch it has voted.
-        let may_have_lost_vote =
-            self.store.lost_vote_after == revision.epoch || !self.store.is_complete;
+        let may_have_lost_vote = self.store.lost_vote_after == revision.epoch || !self.store.is_complete;
         if may_have_lost_vote && !ballot.is_of_all() {
             return Err(Refused::VoteLost);
         }
@@ -67,15 +60,12 @@ impl Voter<'_> {
     pub fn check_chosen(self, epoch: &Epoch, ballot: Ballot) -> Result<(), &'static str> {
         let (voted, vote) = self.vote;
         let is_voter = *voted == epoch.after;
-        let is_last_vote =
-            self.newest.revision() == epoch.after && is_voter && !vote.is_preempted(ballot);
+        let is_last_vote = self.newest.revision() == epoch.after && is_voter && !vote.is_preempted(ballot);
         if self.newest.lineage != epoch.lineage && !is_last_vote {
             return Err("commit superseded by a newer proposal: check `cluster plan` and retry");
         }
         if is_voter && vote.is_past(ballot) {
-            return Err(
-                "all members vote again, since too many have lost their votes: commit again",
-            );
+            return Err("all members vote again, since too many have lost their votes: commit again");
         }
         Ok(())
     }
@@ -91,43 +81,20 @@ mod tests {
     use crate::layout::{LayoutMember, LayoutState};
     use crate::node::NodeId;
 
-    const BALLOT: Ballot = Ballot {
-        round: 1,
-        proposer: NodeId(1),
-    };
+    const BALLOT: Ballot = Ballot { round: 1, proposer: NodeId(1) };
 
     fn first() -> Layout {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         Layout::first((1..=3).map(member).collect(), 2)
     }
 
     fn next(epoch: &Epoch) -> Epoch {
-        Epoch {
-            number: epoch.number + 1,
-            after: epoch.revision(),
-            ..epoch.clone()
-        }
+        Epoch { number: epoch.number + 1, after: epoch.revision(), ..epoch.clone() }
     }
 
-    fn accept(
-        layout: &Layout,
-        store: &StoreState,
-        epoch: Epoch,
-        ballot: Ballot,
-    ) -> Result<(), Refused> {
+    fn accept(layout: &Layout, store: &StoreState, epoch: Epoch, ballot: Ballot) -> Result<(), Refused> {
         let (newest, vote) = (&layout.state().epoch, &EpochVote::default());
-        Voter {
-            newest,
-            layout,
-            store,
-            vote,
-        }
-        .accept(epoch, ballot)
-        .map(drop)
+        Voter { newest, layout, store, vote }.accept(epoch, ballot).map(drop)
     }
 
     fn complete() -> StoreState {
@@ -143,26 +110,17 @@ mod tests {
         let (epoch, store) = (&open.state().epoch, complete());
         assert!(accept(&open, &store, epoch.revised(|_| {}), BALLOT).is_ok());
         assert!(accept(&open, &store, next(epoch), BALLOT).is_err());
-        assert!(
-            accept(&first(), &store, next(epoch), BALLOT).is_err(),
-            "it skips a revision"
-        );
+        assert!(accept(&first(), &store, next(epoch), BALLOT).is_err(), "it skips a revision");
     }
 
     #[test]
     fn a_store_that_may_have_lost_its_vote_votes_only_when_all_do() {
         let (layout, mut rebuilt) = (first(), complete());
         rebuilt.lost_vote_after = 1;
-        let of_all = Ballot {
-            round: Ballot::FIRST_ROUND_OF_ALL,
-            ..BALLOT
-        };
+        let of_all = Ballot { round: Ballot::FIRST_ROUND_OF_ALL, ..BALLOT };
         for store in [StoreState::default(), rebuilt] {
             let epoch = next(&layout.state().epoch);
-            assert_eq!(
-                accept(&layout, &store, epoch.clone(), BALLOT),
-                Err(Refused::VoteLost)
-            );
+            assert_eq!(accept(&layout, &store, epoch.clone(), BALLOT), Err(Refused::VoteLost));
             assert_eq!(accept(&layout, &store, epoch, of_all), Ok(()));
         }
     }

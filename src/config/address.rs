@@ -14,28 +14,20 @@ pub fn is_address(text: &str) -> bool {
 
 /// The entries of a comma-separated list of addresses.
 pub fn listed(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',')
-        .map(str::trim)
-        .filter(|entry| !entry.is_empty())
+    text.split(',').map(str::trim).filter(|entry| !entry.is_empty())
 }
 
 /// Whether a listener's host name has resolved to a loopback address although the name does not suggest loopback, as
 /// with Debian's line `127.0.1.1 NAME` in `/etc/hosts`.
 pub fn is_loopback_by_name(configured: &str, bound: &str) -> bool {
-    let is_explicit =
-        configured.starts_with("localhost:") || configured.parse::<SocketAddr>().is_ok();
-    !is_explicit
-        && bound
-            .parse::<SocketAddr>()
-            .is_ok_and(|bound| bound.ip().is_loopback())
+    let is_explicit = configured.starts_with("localhost:") || configured.parse::<SocketAddr>().is_ok();
+    !is_explicit && bound.parse::<SocketAddr>().is_ok_and(|bound| bound.ip().is_loopback())
 }
 
 /// The host of host:port, without the brackets of an IPv6 address. The port may be missing.
 pub fn host_of(address: &str) -> &str {
     match address.strip_prefix('[') {
-        Some(bracketed) => bracketed
-            .split_once(']')
-            .map_or(bracketed, |(host, _)| host),
+        Some(bracketed) => bracketed.split_once(']').map_or(bracketed, |(host, _)| host),
         None => address.rsplit_once(':').map_or(address, |(host, _)| host),
     }
 }
@@ -43,10 +35,7 @@ pub fn host_of(address: &str) -> &str {
 /// Whether an address is loopback, judged without DNS: any name but `localhost` could resolve to any address.
 pub(super) fn is_loopback(address: &str) -> bool {
     let host = host_of(address);
-    host == "localhost"
-        || host
-            .parse::<std::net::IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback())
+    host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 fn is_port(text: &str) -> bool {
@@ -66,12 +55,7 @@ mod tests {
 
     #[test]
     fn an_address_is_host_and_port_with_ipv6_in_brackets() {
-        for text in [
-            "127.0.0.1:7400",
-            "localhost:1",
-            "node-1.example:65535",
-            "[::1]:7400",
-        ] {
+        for text in ["127.0.0.1:7400", "localhost:1", "node-1.example:65535", "[::1]:7400"] {
             assert!(is_address(text), "{text}");
         }
         for text in [

@@ -57,17 +57,10 @@ fn repeated(index: usize, name: &str, value: &str) -> ConfigError {
 
 /// Refuses a partial `[tls]` section, with which the node would serve plaintext against the operator's intent.
 fn check_tls(Config { tls, .. }: &Config) -> Result<(), ConfigError> {
-    let files = [
-        ("tls.ca", &tls.ca),
-        ("tls.certificate", &tls.certificate),
-        ("tls.key", &tls.key),
-    ];
+    let files = [("tls.ca", &tls.ca), ("tls.certificate", &tls.certificate), ("tls.key", &tls.key)];
     match files.iter().find(|(_, path)| path.is_empty()) {
         Some((key, _)) if files.iter().any(|(_, path)| !path.is_empty()) => {
-            Err(ConfigError::Missing {
-                key: (*key).to_owned(),
-                rule: super::Rule::Path,
-            })
+            Err(ConfigError::Missing { key: (*key).to_owned(), rule: super::Rule::Path })
         }
         _ => Ok(()),
     }
@@ -79,40 +72,23 @@ fn check_order(config: &Config) -> Result<(), ConfigError> {
         ("coordination.hedge_min_ms", coordination.hedge_min_ms),
         ("coordination.hedge_max_ms", coordination.hedge_max_ms),
     )?;
-    at_most(
-        ("links.reconnect_min_ms", links.reconnect_min_ms),
-        ("links.reconnect_max_ms", links.reconnect_max_ms),
-    )
+    at_most(("links.reconnect_min_ms", links.reconnect_min_ms), ("links.reconnect_max_ms", links.reconnect_max_ms))
 }
 
-fn at_most(
-    (low_key, low): (&'static str, u32),
-    (high_key, high): (&'static str, u32),
-) -> Result<(), ConfigError> {
+fn at_most((low_key, low): (&'static str, u32), (high_key, high): (&'static str, u32)) -> Result<(), ConfigError> {
     if low <= high {
         return Ok(());
     }
-    Err(ConfigError::Order {
-        low_key,
-        low,
-        high_key,
-        high,
-    })
+    Err(ConfigError::Order { low_key, low, high_key, high })
 }
 
 /// The addresses that clients and peers connect to, each with the name of its setting.
 fn public_addresses(config: &Config) -> impl Iterator<Item = (String, &str)> {
-    let own = [
-        ("node.client".to_owned(), config.public_client()),
-        ("node.bridge".to_owned(), config.public_bridge()),
-    ];
+    let own = [("node.client".to_owned(), config.public_client()), ("node.bridge".to_owned(), config.public_bridge())];
     let members = config.cluster.members.iter().enumerate();
     let members = members.flat_map(|(index, member)| {
         let key = |name| format!("cluster.members[{index}].{name}");
-        [
-            (key("client"), member.client.as_str()),
-            (key("bridge"), member.bridge.as_str()),
-        ]
+        [(key("client"), member.client.as_str()), (key("bridge"), member.bridge.as_str())]
     });
     let seeds = config.seeds().map(|seed| ("node.seed".to_owned(), seed));
     members.chain(own).chain(seeds)
@@ -121,10 +97,7 @@ fn public_addresses(config: &Config) -> impl Iterator<Item = (String, &str)> {
 /// Refuses 0.0.0.0 as a public address: a peer that connects to 0.0.0.0 reaches its own machine.
 fn check_specified(config: &Config) -> Result<(), ConfigError> {
     for (key, address) in public_addresses(config) {
-        if address
-            .parse::<SocketAddr>()
-            .is_ok_and(|socket| socket.ip().is_unspecified())
-        {
+        if address.parse::<SocketAddr>().is_ok_and(|socket| socket.ip().is_unspecified()) {
             let address = address.to_owned();
             return Err(ConfigError::Unspecified { key, address });
         }

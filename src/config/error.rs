@@ -37,10 +37,7 @@ pub enum ConfigError {
     },
     /// Settings that an extension rejects.
     #[error("{key}: {}", .cause.message())]
-    Extension {
-        key: String,
-        cause: Box<toml::de::Error>,
-    },
+    Extension { key: String, cause: Box<toml::de::Error> },
     /// A setting is greater than another setting that is its upper bound.
     #[error("{low_key} = {low} is over {high_key} = {high}: it must be at most that")]
     Order {
@@ -74,11 +71,7 @@ pub enum ConfigError {
     Unspecified { key: String, address: String },
     /// A setting names a file that can't be used.
     #[error("{key} = {path:?}: {cause}")]
-    File {
-        key: String,
-        path: String,
-        cause: String,
-    },
+    File { key: String, path: String, cause: String },
     /// An address is not loopback, and `listen.insecure` is not set.
     #[error(
         "{key} = {address:?} is not a loopback address: connections are neither encrypted nor authenticated; use TLS (`cartwheel cluster init --tls`) or 127.0.0.1, or pass --insecure (listen.insecure = true)"

@@ -7,11 +7,7 @@ impl Config {
     pub fn fixed_settings(&self) -> FixedSettings {
         let mut members = self.member_ids();
         members.sort();
-        FixedSettings {
-            partitions: self.ring.partitions,
-            members,
-            secret: self.cluster.secret.digest(self.cluster.id),
-        }
+        FixedSettings { partitions: self.ring.partitions, members, secret: self.cluster.secret.digest(self.cluster.id) }
     }
 }
 
@@ -22,9 +18,7 @@ mod tests {
     const ID: &str = "000102030405060708090a0b0c0d0e0f";
 
     fn settings(members: &[u64], secret: &str, partitions: u32, host: &str) -> FixedSettings {
-        let member = |id: &u64| {
-            format!("{{ id = {id}, client = \"{host}:1{id}\", bridge = \"{host}:2{id}\" }}")
-        };
+        let member = |id: &u64| format!("{{ id = {id}, client = \"{host}:1{id}\", bridge = \"{host}:2{id}\" }}");
         let members: Vec<String> = members.iter().map(member).collect();
         let text = format!(
             "[node]\nid = 1\n[cluster]\nid = \"{ID}\"\nsecret = \"{secret}\"\nmembers = [{}]\n\
@@ -41,23 +35,14 @@ mod tests {
 
     #[test]
     fn each_conflict_names_both_values() {
-        assert_eq!(
-            refused(&settings(&[1, 2, 3], ID, 128, "localhost")),
-            "ring.partitions = 256, not 128"
-        );
+        assert_eq!(refused(&settings(&[1, 2, 3], ID, 128, "localhost")), "ring.partitions = 256, not 128");
         assert_eq!(
             refused(&settings(&[1, 3, 10], ID, 256, "localhost")),
             "cluster.members with the ids 1, 2, 3, not 1, 3, 10"
         );
         let other = settings(&[1, 2, 3], &"0f".repeat(16), 256, "localhost");
         let digests = [settings(&[1], ID, 256, "localhost").secret, other.secret];
-        assert_eq!(
-            refused(&other),
-            format!(
-                "a cluster.secret with the digest {}, not {}",
-                digests[0], digests[1]
-            )
-        );
+        assert_eq!(refused(&other), format!("a cluster.secret with the digest {}, not {}", digests[0], digests[1]));
     }
 
     #[test]

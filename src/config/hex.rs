@@ -35,12 +35,7 @@ mod tests {
     #[test]
     fn only_32_hex_digits_are_sixteen_bytes() {
         assert_eq!(parse(&"0f".repeat(16)), Some([15; 16]));
-        for wrong in [
-            "",
-            "0f",
-            "+f0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f",
-            "ö0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f",
-        ] {
+        for wrong in ["", "0f", "+f0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f", "ö0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f"] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
     }

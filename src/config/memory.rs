@@ -90,9 +90,7 @@ impl MemoryBudget {
     pub(super) fn parse(text: &str) -> Option<Self> {
         if let Some(percent) = text.strip_suffix('%') {
             let percent = percent.parse().ok()?;
-            return (1..=PERCENT_MAX)
-                .contains(&percent)
-                .then_some(Self::Percent(percent));
+            return (1..=PERCENT_MAX).contains(&percent).then_some(Self::Percent(percent));
         }
         let (number, unit) = match text.strip_suffix("MiB") {
             Some(number) => (number, MIB),
@@ -122,20 +120,12 @@ impl MemoryBudget {
             return Err(MemoryError::TooLarge { budget, present });
         }
         if bytes < BYTES_MIN {
-            return Err(MemoryError::TooSmall {
-                budget,
-                bytes,
-                present,
-            });
+            return Err(MemoryError::TooSmall { budget, bytes, present });
         }
         let memtable = MEMTABLE_BYTES_MAX.min(bytes / MEMTABLE_PART);
         let reserve = FIXED_BYTES.min(bytes / 3) + bytes / GROWING_PART;
         let caches = bytes - reserve - memtable * MEMTABLES_PARTS;
-        Ok(MemoryParts {
-            record_cache: caches - caches / BLOCKS_PART,
-            block_cache: caches / BLOCKS_PART,
-            memtable,
-        })
+        Ok(MemoryParts { record_cache: caches - caches / BLOCKS_PART, block_cache: caches / BLOCKS_PART, memtable })
     }
 }
 
@@ -172,16 +162,7 @@ mod tests {
         let half = MemoryBudget::Bytes(512 * MIB);
         assert_eq!(MemoryBudget::parse("512MiB"), Some(half));
         assert_eq!(half.to_string(), "512MiB");
-        for wrong in [
-            "",
-            "%",
-            "0%",
-            "91%",
-            "512",
-            "15MiB",
-            "1GB",
-            "99999999999999GiB",
-        ] {
+        for wrong in ["", "%", "0%", "91%", "512", "15MiB", "1GB", "99999999999999GiB"] {
             assert_eq!(MemoryBudget::parse(wrong), None, "{wrong}");
         }
     }
@@ -197,8 +178,7 @@ mod tests {
 
     #[test]
     fn a_budget_that_a_machine_can_t_keep_is_refused_with_both_figures() {
-        let refused =
-            |budget: MemoryBudget, present| budget.divide(present).unwrap_err().to_string();
+        let refused = |budget: MemoryBudget, present| budget.divide(present).unwrap_err().to_string();
         assert_eq!(
             refused(MemoryBudget::Percent(5), 256 * MIB),
             "memory.budget = 5% is 12 MiB of the 256 MiB here: a node needs at least 16"

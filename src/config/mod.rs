@@ -29,9 +29,9 @@ pub use memory::{MemoryBudget, MemoryError, MemoryParts};
 pub use overlay::setting_from_text;
 pub use rules::Rule;
 pub use sections::{
-    ClusterSection, Config, CoordinationSection, FoundingMember, LinksSection, ListenSection,
-    LwwSection, MemorySection, NodeSection, ReadFanout, RepairSection, RingSection, StorageKind,
-    StorageSection, SupervisionSection, TlsSection,
+    ClusterSection, Config, CoordinationSection, FoundingMember, LinksSection, ListenSection, LwwSection,
+    MemorySection, NodeSection, ReadFanout, RepairSection, RingSection, StorageKind, StorageSection,
+    SupervisionSection, TlsSection,
 };
 pub use text_settings::settings_of_extension;
 
@@ -79,10 +79,7 @@ impl Config {
     }
 
     /// Checks that every extension section belongs to one of these extensions.
-    pub fn check_extensions<'a>(
-        &self,
-        names: impl IntoIterator<Item = &'a str>,
-    ) -> Result<(), ConfigError> {
+    pub fn check_extensions<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Result<(), ConfigError> {
         let section = |name: &str| format!("[extensions.{name}]");
         let known: Vec<String> = names.into_iter().map(section).collect();
         let mut sections = self.extensions.keys().map(|name| section(name));
@@ -122,15 +119,8 @@ impl Config {
                 let client = self.client_address();
                 let (host, port) = client.rsplit_once(':')?;
                 // Nodes of one machine may differ only in their loopback addresses.
-                let host = if address::is_loopback(client) {
-                    host
-                } else {
-                    "127.0.0.1"
-                };
-                Some(format!(
-                    "{host}:{}",
-                    port.parse::<u16>().ok()?.checked_add(2)?
-                ))
+                let host = if address::is_loopback(client) { host } else { "127.0.0.1" };
+                Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(2)?))
             }
             address => Some(address.to_owned()),
         }

@@ -34,11 +34,7 @@ const EXTENSIONS: &str = "extensions";
 fn check_extension(name: &str, value: &Value) -> Result<(), ConfigError> {
     match value {
         Value::Table(_) => Ok(()),
-        other => Err(refused(
-            &format!("{EXTENSIONS}.{name}"),
-            other,
-            Rule::SectionOfAnExtension,
-        )),
+        other => Err(refused(&format!("{EXTENSIONS}.{name}"), other, Rule::SectionOfAnExtension)),
     }
 }
 
@@ -47,10 +43,7 @@ fn check_extension(name: &str, value: &Value) -> Result<(), ConfigError> {
 /// A text value needs no quotes. Values of other types use TOML syntax, as in the file.
 pub fn setting_from_text(key: &str, text: &str) -> Result<Value, ConfigError> {
     let as_text = Value::String(text.to_owned());
-    if key
-        .strip_prefix(EXTENSIONS)
-        .is_some_and(|rest| rest.starts_with('.'))
-    {
+    if key.strip_prefix(EXTENSIONS).is_some_and(|rest| rest.starts_with('.')) {
         // Only the extension knows the value's type, so keep the text until the extension reads its section.
         return Ok(as_text);
     }
@@ -70,10 +63,7 @@ fn section_of<'a>(whole: &'a mut Table, section: &str) -> Result<&'a mut Table, 
     let known = whole.keys().map(|name| format!("[{name}]")).collect();
     match whole.get_mut(section) {
         Some(Value::Table(table)) => Ok(table),
-        _ => Err(ConfigError::UnknownSetting {
-            key: format!("[{section}]"),
-            known,
-        }),
+        _ => Err(ConfigError::UnknownSetting { key: format!("[{section}]"), known }),
     }
 }
 
@@ -103,10 +93,7 @@ fn check_member(key: &str, fields: &Table) -> Result<(), ConfigError> {
     for name in fields.keys() {
         if !MEMBER_RULES.iter().any(|(known, _)| known == name) {
             let known = MEMBER_RULES.iter().map(|(known, _)| (*known).to_owned());
-            return Err(ConfigError::UnknownSetting {
-                key: format!("{key}.{name}"),
-                known: known.collect(),
-            });
+            return Err(ConfigError::UnknownSetting { key: format!("{key}.{name}"), known: known.collect() });
         }
     }
     for (name, rule) in MEMBER_RULES {
@@ -134,11 +121,7 @@ fn find_missing(whole: &Table) -> Result<(), ConfigError> {
 }
 
 fn refused(key: &str, value: &Value, rule: Rule) -> ConfigError {
-    ConfigError::Refused {
-        key: key.to_owned(),
-        value: shown(value, rule),
-        rule,
-    }
+    ConfigError::Refused { key: key.to_owned(), value: shown(value, rule), rule }
 }
 
 fn shown(value: &Value, rule: Rule) -> String {
@@ -157,11 +140,7 @@ fn shown(value: &Value, rule: Rule) -> String {
 /// Formats a float so that it can't be mistaken for a valid whole number: `1e9`, not `1000000000`.
 fn float(number: f64) -> String {
     let (plain, short) = (format!("{number:?}"), format!("{number:e}"));
-    if short.len() < plain.len() {
-        short
-    } else {
-        plain
-    }
+    if short.len() < plain.len() { short } else { plain }
 }
 
 fn unknown(key: String, known: &Table) -> ConfigError {

@@ -97,22 +97,10 @@ pub(super) const RULES: [(&str, Rule); 52] = [
     ("tls.ca", Rule::Text(TEXT_LEN_MAX)),
     ("tls.certificate", Rule::Text(TEXT_LEN_MAX)),
     ("tls.key", Rule::Text(TEXT_LEN_MAX)),
-    (
-        "clients.connections_max",
-        Rule::Between(1, CONNECTIONS_CEILING),
-    ),
-    (
-        "clients.idle_timeout_ms",
-        Rule::Between(1000, IDLE_TIMEOUT_MS_MAX),
-    ),
-    (
-        "clients.unfinished_bytes_max",
-        Rule::Between(UNFINISHED_BYTES_MIN, MEMORY_BYTES_MAX),
-    ),
-    (
-        "coordination.request_timeout_ms",
-        Rule::Between(1, REQUEST_TIMEOUT_MS_MAX),
-    ),
+    ("clients.connections_max", Rule::Between(1, CONNECTIONS_CEILING)),
+    ("clients.idle_timeout_ms", Rule::Between(1000, IDLE_TIMEOUT_MS_MAX)),
+    ("clients.unfinished_bytes_max", Rule::Between(UNFINISHED_BYTES_MIN, MEMORY_BYTES_MAX)),
+    ("coordination.request_timeout_ms", Rule::Between(1, REQUEST_TIMEOUT_MS_MAX)),
     ("coordination.read_fanout", Rule::OneOf(&["quorum", "all"])),
     ("coordination.hedge_min_ms", Rule::Between(1, TIME_MS_MAX)),
     ("coordination.hedge_max_ms", Rule::Between(1, TIME_MS_MAX)),
@@ -129,39 +117,21 @@ pub(super) const RULES: [(&str, Rule); 52] = [
     ("repair.hint_round_ms", Rule::Between(1, TIME_MS_MAX)),
     ("repair.interval_ms", Rule::Between(1, TIME_MS_MAX)),
     ("repair.max_write_age_ms", Rule::Between(1, TIME_MS_MAX)),
-    (
-        "repair.scrub_bytes_per_second",
-        Rule::Between(1, DISK_BYTES_MAX),
-    ),
-    (
-        "repair.hint_owner_bytes_max",
-        Rule::Between(0, DISK_BYTES_MAX),
-    ),
+    ("repair.scrub_bytes_per_second", Rule::Between(1, DISK_BYTES_MAX)),
+    ("repair.hint_owner_bytes_max", Rule::Between(0, DISK_BYTES_MAX)),
     ("repair.hint_bytes_max", Rule::Between(0, DISK_BYTES_MAX)),
     ("repair.slow_request_ms", Rule::Between(1, TIME_MS_MAX)),
     ("repair.rebalance_delay_factor", Rule::Between(0, 100)),
     ("lww.max_offset_ms", Rule::Between(1, TIME_MS_MAX)),
     ("supervision.restarts_max", Rule::Between(0, 1_000_000)),
-    (
-        "supervision.restart_window_ms",
-        Rule::Between(1, TIME_MS_MAX),
-    ),
-    (
-        "supervision.extension_restarts_max",
-        Rule::Between(0, 1_000_000),
-    ),
-    (
-        "supervision.extension_window_ms",
-        Rule::Between(1, TIME_MS_MAX),
-    ),
+    ("supervision.restart_window_ms", Rule::Between(1, TIME_MS_MAX)),
+    ("supervision.extension_restarts_max", Rule::Between(0, 1_000_000)),
+    ("supervision.extension_window_ms", Rule::Between(1, TIME_MS_MAX)),
 ];
 
 /// The rule of each field of a member.
-pub(super) const MEMBER_RULES: [(&str, Rule); 3] = [
-    ("id", Rule::Between(1, i64::MAX)),
-    ("client", Rule::Address),
-    ("bridge", Rule::Address),
-];
+pub(super) const MEMBER_RULES: [(&str, Rule); 3] =
+    [("id", Rule::Between(1, i64::MAX)), ("client", Rule::Address), ("bridge", Rule::Address)];
 
 /// The rule of a setting, if a setting of that name exists.
 pub(super) fn rule_of(key: &str) -> Option<Rule> {
@@ -183,9 +153,7 @@ impl Rule {
             (Self::Text(most), Value::String(text)) => text.len() <= most,
             (Self::Address, Value::String(text)) => is_address(text),
             (Self::AddressOrEmpty, Value::String(text)) => text.is_empty() || is_address(text),
-            (Self::AddressOrOff, Value::String(text)) => {
-                matches!(&**text, "" | "off") || is_address(text)
-            }
+            (Self::AddressOrOff, Value::String(text)) => matches!(&**text, "" | "off") || is_address(text),
             (Self::Addresses, Value::String(text)) => listed(text).all(is_address),
             (Self::OneOf(words), Value::String(text)) => words.contains(&text.as_str()),
             (Self::Flag, Value::Boolean(_)) => true,
@@ -196,10 +164,7 @@ impl Rule {
 
     /// Whether the values under this rule are text.
     pub(super) fn is_text(self) -> bool {
-        !matches!(
-            self,
-            Self::Between(..) | Self::PowerOfTwo(..) | Self::Flag | Self::Members
-        )
+        !matches!(self, Self::Between(..) | Self::PowerOfTwo(..) | Self::Flag | Self::Members)
     }
 }
 
@@ -210,11 +175,7 @@ impl fmt::Display for Rule {
             Self::Between(least, most) => write!(out, "a whole number from {least} to {most}"),
             Self::PowerOfTwo(least, most) => write!(out, "a power of two from {least} to {most}"),
             Self::HexDigits | Self::Secret => {
-                write!(
-                    out,
-                    "{} hex digits (try `openssl rand -hex 16`)",
-                    hex::DIGITS
-                )
+                write!(out, "{} hex digits (try `openssl rand -hex 16`)", hex::DIGITS)
             }
             Self::Memory => write!(
                 out,
@@ -223,18 +184,12 @@ impl fmt::Display for Rule {
             ),
             Self::Path => out.write_str("a path"),
             Self::Text(most) => write!(out, "text of at most {most} bytes"),
-            Self::Address => {
-                out.write_str("an address as host:port or [IPv6]:port, with a port from 1 to 65535")
+            Self::Address => out.write_str("an address as host:port or [IPv6]:port, with a port from 1 to 65535"),
+            Self::AddressOrEmpty => out.write_str("an address as host:port or [IPv6]:port, or empty"),
+            Self::AddressOrOff => out.write_str("an address as host:port or [IPv6]:port, off, or empty"),
+            Self::Addresses => {
+                out.write_str("addresses as host:port or [IPv6]:port with commas between them, or empty")
             }
-            Self::AddressOrEmpty => {
-                out.write_str("an address as host:port or [IPv6]:port, or empty")
-            }
-            Self::AddressOrOff => {
-                out.write_str("an address as host:port or [IPv6]:port, off, or empty")
-            }
-            Self::Addresses => out.write_str(
-                "addresses as host:port or [IPv6]:port with commas between them, or empty",
-            ),
             Self::OneOf(words) => write!(out, "one of {}", words.join(", ")),
             Self::Flag => out.write_str("true or false"),
             Self::SectionOfAnExtension => out.write_str("a section of its own, [extensions.NAME]"),

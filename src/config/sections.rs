@@ -254,9 +254,6 @@ pub struct SupervisionSection {
 
 impl RepairSection {
     pub fn hint_bounds(&self) -> HintBounds {
-        HintBounds {
-            of_owner: self.hint_owner_bytes_max,
-            in_all: self.hint_bytes_max,
-        }
+        HintBounds { of_owner: self.hint_owner_bytes_max, in_all: self.hint_bytes_max }
     }
 }

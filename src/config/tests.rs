@@ -49,9 +49,8 @@ fn every_setting_has_a_field_a_default_and_a_rule() {
 fn every_setting_has_a_comment_in_the_default_file() {
     let mut above = "";
     for line in DEFAULT_TOML.lines().filter(|line| !line.is_empty()) {
-        let has_reason = above.starts_with('#')
-            || above.starts_with("hedge_min_ms")
-            || above.starts_with("reconnect_min_ms");
+        let has_reason =
+            above.starts_with('#') || above.starts_with("hedge_min_ms") || above.starts_with("reconnect_min_ms");
         let is_setting = !line.starts_with(['#', '[']);
         assert!(!is_setting || has_reason, "{line}");
         above = line;
@@ -72,16 +71,9 @@ fn every_bound_of_a_rule_fits_its_field() {
                 changes.push(("links.reconnect_max_ms", i64::from(3_600_000).into()));
             }
             if key == "node.id" {
-                changes.push((
-                    "cluster.members",
-                    members(&[(bound, "127.0.0.1:1", "127.0.0.1:2")]),
-                ));
+                changes.push(("cluster.members", members(&[(bound, "127.0.0.1:1", "127.0.0.1:2")])));
             }
-            assert!(
-                with(&changes).is_ok(),
-                "{key} = {bound}: {:?}",
-                with(&changes)
-            );
+            assert!(with(&changes).is_ok(), "{key} = {bound}: {:?}", with(&changes));
         }
     }
 }
@@ -112,17 +104,10 @@ fn the_three_local_nodes_are_one_cluster() {
 #[test]
 fn a_missing_setting_without_a_default_is_an_error() {
     let empty = Config::from_toml("").unwrap_err().to_string();
-    assert_eq!(
-        empty,
-        "node.id is missing: it must be a whole number from 1"
-    );
-    let secret =
-        Config::from_toml("[node]\nid = 1\n[cluster]\nid = \"00112233445566778899aabbccddeeff\"");
+    assert_eq!(empty, "node.id is missing: it must be a whole number from 1");
+    let secret = Config::from_toml("[node]\nid = 1\n[cluster]\nid = \"00112233445566778899aabbccddeeff\"");
     let secret = secret.unwrap_err().to_string();
-    assert!(
-        secret.starts_with("cluster.secret is missing: it must be 32 hex digits"),
-        "{secret}"
-    );
+    assert!(secret.starts_with("cluster.secret is missing: it must be 32 hex digits"), "{secret}");
 }
 
 #[test]
@@ -133,9 +118,11 @@ fn an_unknown_setting_is_named_beside_the_known_ones() {
         "unknown setting \"coordination.read_fan_out\": the nearest is read_fanout; known settings: hedge_max_ms, hedge_min_ms, read_fanout, request_timeout_ms, silent_ms, sweep_ms"
     );
     let section = Config::from_toml("[storag]\nkind = \"memory\"").unwrap_err();
-    assert!(section.to_string().starts_with(
-        "unknown setting \"[storag]\": the nearest is [storage]; known settings: [clients], "
-    ));
+    assert!(
+        section
+            .to_string()
+            .starts_with("unknown setting \"[storag]\": the nearest is [storage]; known settings: [clients], ")
+    );
     assert!(Config::from_toml("node = 1").is_err());
     let member = LOCAL[0].replace("bridge =", "bridg =");
     let member = Config::from_toml(&member).unwrap_err().to_string();
@@ -148,11 +135,7 @@ fn an_unknown_setting_is_named_beside_the_known_ones() {
 #[test]
 fn the_error_of_a_bad_value_names_its_key_and_rule() {
     let cases = [
-        (
-            "ring.partitions",
-            100.into(),
-            "ring.partitions = 100 is refused: it must be a power of two from 1 to 32768",
-        ),
+        ("ring.partitions", 100.into(), "ring.partitions = 100 is refused: it must be a power of two from 1 to 32768"),
         (
             "coordination.request_timeout_ms",
             60_001.into(),
@@ -163,16 +146,8 @@ fn the_error_of_a_bad_value_names_its_key_and_rule() {
             Value::from("5s"),
             "coordination.request_timeout_ms = \"5s\" is refused: it must be a whole number from 1 to 60000",
         ),
-        (
-            "storage.kind",
-            "sqlite".into(),
-            "storage.kind = \"sqlite\" is refused: it must be one of rocksdb, memory",
-        ),
-        (
-            "listen.insecure",
-            "yes".into(),
-            "listen.insecure = \"yes\" is refused: it must be true or false",
-        ),
+        ("storage.kind", "sqlite".into(), "storage.kind = \"sqlite\" is refused: it must be one of rocksdb, memory"),
+        ("listen.insecure", "yes".into(), "listen.insecure = \"yes\" is refused: it must be true or false"),
         (
             "listen.client",
             "127.0.0.1".into(),
@@ -193,16 +168,8 @@ fn the_error_of_a_bad_value_names_its_key_and_rule() {
             "1e9".into(),
             "memory.budget = \"1e9\" is refused: it must be a share of this machine's memory from 1% to 90%, or an amount from 16MiB, as in 512MiB or 2GiB",
         ),
-        (
-            "node.shards",
-            2.0.into(),
-            "node.shards = 2.0 is refused: it must be a whole number from 0 to 256",
-        ),
-        (
-            "node.data_dir",
-            "".into(),
-            "node.data_dir = \"\" is refused: it must be a path",
-        ),
+        ("node.shards", 2.0.into(), "node.shards = 2.0 is refused: it must be a whole number from 0 to 256"),
+        ("node.data_dir", "".into(), "node.data_dir = \"\" is refused: it must be a path"),
     ];
     for (key, value, sentence) in cases {
         assert_eq!(refusal(key, value), sentence);
@@ -212,38 +179,28 @@ fn the_error_of_a_bad_value_names_its_key_and_rule() {
 #[test]
 fn a_secret_is_never_shown() {
     let refusal = refusal("cluster.secret", "hunter2");
-    assert!(
-        refusal.starts_with("cluster.secret = … is refused"),
-        "{refusal}"
-    );
+    assert!(refusal.starts_with("cluster.secret = … is refused"), "{refusal}");
     let config = Config::from_toml(LOCAL[0]).unwrap();
     assert!(!format!("{config:?}").contains("aabbcc"));
 }
 
 #[test]
 fn members_differ_in_id_and_address() {
-    let twins = members(&[
-        (1, "127.0.0.1:1", "127.0.0.1:2"),
-        (1, "127.0.0.1:3", "127.0.0.1:4"),
-    ]);
+    let twins = members(&[(1, "127.0.0.1:1", "127.0.0.1:2"), (1, "127.0.0.1:3", "127.0.0.1:4")]);
     assert_eq!(
         refusal("cluster.members", twins),
         "cluster.members[1].id = 1 is used by two members; each needs its own"
     );
     let shared = members(&[(1, "127.0.0.1:1", "127.0.0.1:1")]);
     assert!(
-        refusal("cluster.members", shared)
-            .starts_with("cluster.members[0].bridge = \"127.0.0.1:1\" is used by two")
+        refusal("cluster.members", shared).starts_with("cluster.members[0].bridge = \"127.0.0.1:1\" is used by two")
     );
     assert_eq!(
         refusal("node.id", 4),
         "node.id = 4 is not among cluster.members: they are 1, 2, 3; to join them, set the addresses of this node, node.client and node.bridge"
     );
     let port = members(&[(1, "127.0.0.1:1", "127.0.0.1:70000")]);
-    assert!(
-        refusal("cluster.members", port)
-            .starts_with("cluster.members[0].bridge = \"127.0.0.1:70000\" is refused")
-    );
+    assert!(refusal("cluster.members", port).starts_with("cluster.members[0].bridge = \"127.0.0.1:70000\" is refused"));
 }
 
 #[test]
@@ -251,11 +208,7 @@ fn a_node_that_is_no_founding_member_needs_addresses_of_its_own() {
     let joining = |client: &str, bridge: &str| {
         let addresses = [client.into(), bridge.into()];
         let [client, bridge] = addresses;
-        with(&[
-            ("node.id", 4.into()),
-            ("node.client", client),
-            ("node.bridge", bridge),
-        ])
+        with(&[("node.id", 4.into()), ("node.client", client), ("node.bridge", bridge)])
     };
     let config = joining("127.0.0.1:7430", "127.0.0.1:7431").unwrap();
     let addresses = (config.client_address(), config.bridge_address());
@@ -264,10 +217,7 @@ fn a_node_that_is_no_founding_member_needs_addresses_of_its_own() {
     let without = joining("127.0.0.1:7430", "").unwrap_err();
     assert!(matches!(without, ConfigError::NoAddress { .. }));
     let taken = joining("127.0.0.1:7411", "127.0.0.1:7411").unwrap_err();
-    assert_eq!(
-        taken.to_string(),
-        "node.bridge = \"127.0.0.1:7411\" is used by two members; each needs its own"
-    );
+    assert_eq!(taken.to_string(), "node.bridge = \"127.0.0.1:7411\" is used by two members; each needs its own");
     let elsewhere = joining("127.0.0.1:7430", "10.0.0.1:7411").unwrap_err();
     assert!(matches!(elsewhere, ConfigError::NotLoopback { .. }));
 }
@@ -287,28 +237,16 @@ fn an_address_other_than_loopback_needs_the_insecure_setting() {
         ("listen.client", "example.org:7400"),
         ("listen.client", "[::]:7400"),
     ] {
-        assert!(
-            matches!(
-                with(&[(key, address.into())]),
-                Err(ConfigError::NotLoopback { .. })
-            ),
-            "{address}"
-        );
+        assert!(matches!(with(&[(key, address.into())]), Err(ConfigError::NotLoopback { .. })), "{address}");
         assert!(with(&[(key, address.into()), ("listen.insecure", true.into())]).is_ok());
     }
-    let elsewhere = members(&[
-        (1, "127.0.0.1:1", "127.0.0.1:2"),
-        (2, "10.0.0.1:1", "10.0.0.1:2"),
-    ]);
+    let elsewhere = members(&[(1, "127.0.0.1:1", "127.0.0.1:2"), (2, "10.0.0.1:1", "10.0.0.1:2")]);
     assert!(
         refusal("cluster.members", elsewhere)
             .starts_with("cluster.members[1].client = \"10.0.0.1:1\" is not a loopback")
     );
     for address in ["127.9.9.9:7400", "[::1]:7400", "localhost:7400"] {
-        assert!(
-            with(&[("listen.client", address.into())]).is_ok(),
-            "{address}"
-        );
+        assert!(with(&[("listen.client", address.into())]).is_ok(), "{address}");
     }
 }
 
@@ -318,30 +256,19 @@ fn a_minimum_over_its_maximum_is_refused() {
         refusal("links.reconnect_min_ms", 3000),
         "links.reconnect_min_ms = 3000 is over links.reconnect_max_ms = 2000: it must be at most that"
     );
-    assert!(
-        refusal("coordination.hedge_max_ms", 1)
-            .starts_with("coordination.hedge_min_ms = 5 is over")
-    );
+    assert!(refusal("coordination.hedge_max_ms", 1).starts_with("coordination.hedge_min_ms = 5 is over"));
 }
 
 #[test]
 fn text_of_the_environment_gets_the_type_of_its_setting() {
     let digits = "00000000000000000000000000000012";
-    assert_eq!(
-        setting_from_text("cluster.id", digits).unwrap(),
-        digits.into()
-    );
+    assert_eq!(setting_from_text("cluster.id", digits).unwrap(), digits.into());
     assert_eq!(setting_from_text("node.id", "3").unwrap(), 3.into());
     // Only the extension knows the type.
     let name = setting_from_text("extensions.expiry.bucket", "123");
     assert_eq!(name.unwrap(), "123".into());
-    assert_eq!(
-        setting_from_text("listen.insecure", "true").unwrap(),
-        true.into()
-    );
-    let word = setting_from_text("node.id", "three")
-        .unwrap_err()
-        .to_string();
+    assert_eq!(setting_from_text("listen.insecure", "true").unwrap(), true.into());
+    let word = setting_from_text("node.id", "three").unwrap_err().to_string();
     assert!(word.starts_with("node.id = \"three\" is refused"), "{word}");
     assert!(setting_from_text("node.id", "3\nid = 4").is_err());
     assert!(setting_from_text("node.name", "x").is_err());
@@ -355,15 +282,9 @@ fn the_default_budget_is_that_of_the_file() {
 
 #[test]
 fn an_address_for_others_names_a_machine() {
-    for (key, address) in [
-        ("node.client", "0.0.0.0:7400"),
-        ("node.bridge", "[::]:7401"),
-    ] {
+    for (key, address) in [("node.client", "0.0.0.0:7400"), ("node.bridge", "[::]:7401")] {
         let loaded = with(&[(key, address.into()), ("listen.insecure", true.into())]);
-        assert!(
-            matches!(loaded, Err(ConfigError::Unspecified { .. })),
-            "{address}"
-        );
+        assert!(matches!(loaded, Err(ConfigError::Unspecified { .. })), "{address}");
     }
 }
 

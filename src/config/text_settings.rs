@@ -6,10 +6,7 @@
 use std::vec::IntoIter;
 
 use serde::de::value::SeqDeserializer;
-use serde::de::{
-    DeserializeOwned, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess,
-    Visitor,
-};
+use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess, Visitor};
 use serde::forward_to_deserialize_any;
 use toml::de::Error;
 use toml::{Table, Value};
@@ -45,10 +42,9 @@ impl<'de> Deserializer<'de> for Written {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.0 {
-            Value::Table(fields) => visitor.visit_map(Fields {
-                left: fields.into_iter().collect::<Vec<_>>().into_iter(),
-                next: None,
-            }),
+            Value::Table(fields) => {
+                visitor.visit_map(Fields { left: fields.into_iter().collect::<Vec<_>>().into_iter(), next: None })
+            }
             Value::Array(items) => {
                 let items = items.into_iter().map(Self);
                 visitor.visit_seq(SeqDeserializer::new(items))
@@ -93,11 +89,7 @@ impl<'de> Deserializer<'de> for Written {
         visitor.visit_some(self)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Error> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -133,14 +125,10 @@ struct Fields {
 impl<'de> MapAccess<'de> for Fields {
     type Error = Error;
 
-    fn next_key_seed<K: DeserializeSeed<'de>>(
-        &mut self,
-        seed: K,
-    ) -> Result<Option<K::Value>, Error> {
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
         self.next = self.left.next();
         let key = self.next.as_ref().map(|(key, _)| key.clone());
-        key.map(|key| seed.deserialize(key.into_deserializer()))
-            .transpose()
+        key.map(|key| seed.deserialize(key.into_deserializer())).transpose()
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
@@ -188,9 +176,7 @@ mod tests {
     fn text(settings: &[(&str, &str)]) -> Table {
         let value = |text: &str| Value::String(text.to_owned());
         let settings = settings.iter();
-        settings
-            .map(|(name, text)| ((*name).to_owned(), value(text)))
-            .collect()
+        settings.map(|(name, text)| ((*name).to_owned(), value(text))).collect()
     }
 
     fn refused(section: Table) -> String {
@@ -230,10 +216,7 @@ mod tests {
         let section = "name = '1'\nkeep = 2\nshare = 3\nmode = 'slow'\nnames = ['4']";
         let read: Settings = settings_of_extension(section.parse().unwrap()).unwrap();
         assert_eq!((&*read.name, read.keep, read.share), ("1", 2, 3.0));
-        assert_eq!(
-            (read.mode, read.names),
-            (Some(Mode::Slow), vec!["4".to_owned()])
-        );
+        assert_eq!((read.mode, read.names), (Some(Mode::Slow), vec!["4".to_owned()]));
     }
 
     #[test]
@@ -241,10 +224,7 @@ mod tests {
         let three = refused(text(&[("name", "x"), ("keep", "three")]));
         assert_eq!(three, "keep: invalid type: string \"three\", expected u64");
         let number = refused("name = 123\nkeep = 1".parse().unwrap());
-        assert_eq!(
-            number,
-            "name: invalid type: integer `123`, expected a string"
-        );
+        assert_eq!(number, "name: invalid type: integer `123`, expected a string");
         assert_eq!(refused(text(&[("keep", "1")])), "missing field `name`");
         let more = refused(text(&[("volume", "11")]));
         assert!(more.starts_with("unknown field `volume`"), "{more}");

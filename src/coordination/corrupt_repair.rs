@@ -21,11 +21,7 @@ pub(super) struct CorruptRepair {
 impl CorruptRepair {
     pub(super) fn start<C>(step: &mut Step<'_, C>) -> Self {
         // Skip owners that are still receiving the slice: they lack records.
-        let others = step
-            .common
-            .replica_set
-            .readers()
-            .without(step.common.corrupt);
+        let others = step.common.replica_set.readers().without(step.common.corrupt);
         for place in others.iter() {
             // An owner that can't be asked counts as an owner that has not replied.
             let _asked = step.send_get(place, None);
@@ -35,12 +31,7 @@ impl CorruptRepair {
         repair
     }
 
-    pub(super) fn on_reply<C>(
-        &mut self,
-        place: usize,
-        reply: ReplicaReply,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_reply<C>(&mut self, place: usize, reply: ReplicaReply, step: &mut Step<'_, C>) {
         match reply {
             ReplicaReply::Got(record) => {
                 if !step.get_ended(place) {
@@ -83,10 +74,7 @@ impl CorruptRepair {
         // During a transfer, an owner in the other epoch may have acknowledged a write that only the coordinator also
         // has. Repairing such an owner needs the records of all owners that serve reads, and none may be corrupt.
         let (repaired, needed) = match corrupt_readers.is_empty() {
-            false => (
-                corrupt_readers,
-                enough(owners.into(), w, readers.saturating_sub(1)),
-            ),
+            false => (corrupt_readers, enough(owners.into(), w, readers.saturating_sub(1))),
             true => (step.common.corrupt, readers),
         };
         if self.merge.sound() < needed {
@@ -117,10 +105,6 @@ mod tests {
         assert_eq!([enough(3, 2, 2), enough(3, 3, 2)], [2, 1]);
         assert_eq!(enough_of_five, [3, 4]);
         assert_eq!(enough(5, 3, 3), 3, "one is lost, and may have had a write");
-        assert_eq!(
-            [enough(3, 1, 2), enough(1, 1, 0)],
-            [2, 1],
-            "W = 1 can't be repaired whole"
-        );
+        assert_eq!([enough(3, 1, 2), enough(1, 1, 0)], [2, 1], "W = 1 can't be repaired whole");
     }
 }

@@ -20,10 +20,7 @@ pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), Req
     let offset_ms = age_ms.saturating_sub(remaining.as_millis() as u64);
     let limit_ms = FORWARD_AGE_TOLERANCE.as_millis() as u64;
     match offset_ms > limit_ms && !failpoints::is_planted(PlantedBug::TakeALateForward) {
-        true => Err(RequestError::ClockOff {
-            offset_ms,
-            limit_ms,
-        }),
+        true => Err(RequestError::ClockOff { offset_ms, limit_ms }),
         false => Ok(()),
     }
 }
@@ -48,10 +45,7 @@ mod tests {
         assert_eq!(check_forwarded_write(0, remaining), Ok(()));
         assert_eq!(check_forwarded_write(2500, remaining), Ok(()));
         let (offset_ms, limit_ms) = (501, 500);
-        let late = RequestError::ClockOff {
-            offset_ms,
-            limit_ms,
-        };
+        let late = RequestError::ClockOff { offset_ms, limit_ms };
         assert_eq!(check_forwarded_write(2501, remaining), Err(late));
     }
 

@@ -42,11 +42,7 @@ impl<C> Step<'_, C> {
     }
 
     /// Asks the next fallback for the record that it may hold for an owner. Returns the fallback's place.
-    pub(super) fn get_from_fallback(
-        &mut self,
-        owner: usize,
-        summary: Option<Summary>,
-    ) -> Option<usize> {
+    pub(super) fn get_from_fallback(&mut self, owner: usize, summary: Option<Summary>) -> Option<usize> {
         let fallback = self.next_fallback()?;
         self.stand_in(fallback, owner);
         self.send_get(fallback, summary).ok().map(|()| fallback)
@@ -66,11 +62,7 @@ impl<C> Step<'_, C> {
             let node = self.common.replica_set.node(*place);
             self.peers.check_replica(node).is_ok()
         };
-        self.common
-            .replica_set
-            .unused_fallbacks()
-            .iter()
-            .find(reachable)
+        self.common.replica_set.unused_fallbacks().iter().find(reachable)
     }
 
     fn is_down(&self, place: usize) -> bool {

@@ -33,11 +33,7 @@ pub(super) struct Forwarding {
 }
 
 impl Forwarding {
-    pub(super) fn start<C>(
-        key_request: &KeyRequest,
-        repeated: bool,
-        step: &mut Step<'_, C>,
-    ) -> Self {
+    pub(super) fn start<C>(key_request: &KeyRequest, repeated: bool, step: &mut Step<'_, C>) -> Self {
         let mut forward = Self {
             request: key_request.encoded(),
             is_write: key_request.is_write(),
@@ -174,12 +170,8 @@ impl Forwarding {
         };
         let untried = step.common.replica_set.readers().without(self.tried);
         if self.is_conditional {
-            let is_down = |place: &usize| {
-                step.peers
-                    .detector
-                    .state(step.common.replica_set.node(*place))
-                    == PeerState::Down
-            };
+            let is_down =
+                |place: &usize| step.peers.detector.state(step.common.replica_set.node(*place)) == PeerState::Down;
             return untried.iter().min_by_key(is_down);
         }
         untried.iter().min_by_key(rank)
@@ -192,18 +184,12 @@ impl Forwarding {
             true => quorum.writes_to_fallbacks(),
             false => quorum.reads_from_fallbacks(),
         };
-        let owners_up = !matches!(
-            self.refusal,
-            None | Some(RequestError::OwnersDown { .. } | RequestError::TimeUnverified)
-        );
+        let owners_up =
+            !matches!(self.refusal, None | Some(RequestError::OwnersDown { .. } | RequestError::TimeUnverified));
         if !allowed || owners_up || self.credits_spent {
             return false;
         }
-        let fallbacks = step
-            .common
-            .replica_set
-            .unused_fallbacks()
-            .without(self.tried);
+        let fallbacks = step.common.replica_set.unused_fallbacks().without(self.tried);
         let mut others = fallbacks.iter();
         others.any(|place| !step.is_local(place) && self.send(place, step))
     }
@@ -231,21 +217,13 @@ impl Forwarding {
     }
 
     fn tally(&self) -> Tally {
-        Tally {
-            required: 1,
-            acknowledged: 0,
-            failed: self.tried.len(),
-        }
+        Tally { required: 1, acknowledged: 0, failed: self.tried.len() }
     }
 }
 
 /// The error for a request that could not be forwarded to any owner.
 fn no_owner_up<C>(step: &Step<'_, C>) -> RequestError {
-    RequestError::OwnersDown {
-        required: 1,
-        up: 0,
-        owners: step.common.replica_set.readers().len(),
-    }
+    RequestError::OwnersDown { required: 1, up: 0, owners: step.common.replica_set.readers().len() }
 }
 
 #[cfg(test)]

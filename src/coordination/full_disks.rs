@@ -16,21 +16,10 @@ impl<C> Coordinator<C> {
         // Skip this node: its replica has a newer sample of the disk usage than gossip has.
         let peers = target.readers().iter().filter(|owner| **owner != self.node);
         let mut full = peers.filter_map(|owner| {
-            let disk = gossip
-                .list()
-                .get(*owner)?
-                .published
-                .as_ref()?
-                .profile
-                .low_disk;
+            let disk = gossip.list().get(*owner)?.published.as_ref()?.profile.low_disk;
             Some((*owner, DiskUsage::reaches(disk, DiskPressure::Full)?))
         });
-        let spare = target
-            .readers()
-            .len()
-            .saturating_sub(quorum.write_quorum().into());
-        full.nth(spare).map_or(Ok(()), |(node, disk)| {
-            Err(RequestError::disk_full(node, disk))
-        })
+        let spare = target.readers().len().saturating_sub(quorum.write_quorum().into());
+        full.nth(spare).map_or(Ok(()), |(node, disk)| Err(RequestError::disk_full(node, disk)))
     }
 }

@@ -67,35 +67,18 @@ pub(super) struct Handoff {
 
 impl<C> Coordinator<C> {
     /// Delivers the record of a key to an owner that has missed it, and removes the hint.
-    pub fn hand_off(
-        &mut self,
-        client: C,
-        missed: Missed,
-        now: Moment,
-        deadline: Moment,
-        effects: &mut Vec<Effect<C>>,
-    ) {
+    pub fn hand_off(&mut self, client: C, missed: Missed, now: Moment, deadline: Moment, effects: &mut Vec<Effect<C>>) {
         if self.operations.len() >= OPERATIONS_MAX {
             self.counters.overloads.background += 1;
             return effects.push(Effect::HandedOff(client, Err(ReplicaError::Overloaded)));
         }
-        let Missed {
-            owner,
-            mut target,
-            known,
-        } = missed;
+        let Missed { owner, mut target, known } = missed;
         // The owners may have changed since the hint was read.
         target.placement = self.ring.placement(target.stored.slice());
         target.placement = target.placement.held_by(self.node);
         // The owner must sync the record before the hint is removed, whatever the bucket's durability.
         let (one, view) = (QuorumKind::Count(1), self.ring.layout().view());
-        let quorum = Quorum {
-            r: one,
-            w: one,
-            dw: 1,
-            pr: 0,
-            pw: 0,
-        };
+        let quorum = Quorum { r: one, w: one, dw: 1, pr: 0, pw: 0 };
         let times = (now, deadline);
         let common = Common::new(client, HintPull::KIND, target, view, quorum, times);
         let known = known.filter(|known| known.view == view);
@@ -114,21 +97,10 @@ impl Handoff {
         if let Err(error) = asked {
             finish(Err(error), step);
         }
-        Self {
-            owner,
-            known,
-            sent: None,
-            held_by: Places::default(),
-            merge: None,
-        }
+        Self { owner, known, sent: None, held_by: Places::default(), merge: None }
     }
 
-    pub(super) fn on_reply<C>(
-        &mut self,
-        place: usize,
-        reply: ReplicaReply,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_reply<C>(&mut self, place: usize, reply: ReplicaReply, step: &mut Step<'_, C>) {
         match reply {
             ReplicaReply::Got(record) => {
                 if step.get_ended(place) && !step.common.is_answered() {
@@ -150,9 +122,7 @@ impl Handoff {
 
     fn got<C>(&mut self, place: usize, reply: RecordReply, step: &mut Step<'_, C>) {
         let sent = match reply {
-            RecordReply::Failed(ReplicaError::Corrupt)
-                if step.is_local(place) && is_on_fallback(step) =>
-            {
+            RecordReply::Failed(ReplicaError::Corrupt) if step.is_local(place) && is_on_fallback(step) => {
                 self.ask_owners(step)
             }
             reply if !step.is_local(place) => self.got_of_owner(place, reply, step),
@@ -205,8 +175,7 @@ impl Handoff {
 
     fn send<C>(&mut self, record: Bytes, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         step.common.held += record.len();
-        let is_known =
-            self.is_known(&record) || failpoints::is_planted(PlantedBug::RetireByTheLayout);
+        let is_known = self.is_known(&record) || failpoints::is_planted(PlantedBug::RetireByTheLayout);
         if self.is_for_no_owner(step) && is_known {
             self.sent = Some(record);
             let mut owners = nodes_in(step.common.replica_set.owners(), step);
@@ -219,9 +188,7 @@ impl Handoff {
             false => Places::default(),
         };
         let replica_set = &step.common.replica_set;
-        let owner = replica_set
-            .place(self.owner)
-            .filter(|place| replica_set.is_owner(*place));
+        let owner = replica_set.place(self.owner).filter(|place| replica_set.is_owner(*place));
         if let Some(owner) = owner {
             others.remove(owner);
             Self::send_to(owner, &record, step)?;
@@ -232,9 +199,7 @@ impl Handoff {
             return Ok(());
         }
         // If the send to an owner fails, that owner gets a hint.
-        let sent = others
-            .iter()
-            .map(|other| Self::send_to(other, &record, step));
+        let sent = others.iter().map(|other| Self::send_to(other, &record, step));
         let sent: Vec<_> = sent.collect();
         if owner.is_none() && !sent.contains(&Ok(())) {
             return Err(ReplicaError::Unreachable);
@@ -258,11 +223,7 @@ impl Handoff {
         owner.is_none_or(|owner| !replica_set.is_owner(owner))
     }
 
-    fn send_to<C>(
-        place: usize,
-        record: &Bytes,
-        step: &mut Step<'_, C>,
-    ) -> Result<(), ReplicaError> {
+    fn send_to<C>(place: usize, record: &Bytes, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         let node = step.common.replica_set.node(place);
         if !step.peers.has_room_for_background(node) {
             step.counters.overloads.background += 1;
@@ -271,12 +232,7 @@ impl Handoff {
         step.send_put(place, record)
     }
 
-    fn stored<C>(
-        &mut self,
-        place: usize,
-        outcome: Result<(), ReplicaError>,
-        step: &mut Step<'_, C>,
-    ) {
+    fn stored<C>(&mut self, place: usize, outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
         if step.is_local(place) {
             return finish(outcome, step);
         }
@@ -290,12 +246,8 @@ impl Handoff {
 
     /// Removes a hint whose record no longer exists.
     fn forget_hint<C>(&self, step: &mut Step<'_, C>) {
-        let delivery = Delivery {
-            record: Bytes::new(),
-            held_by: vec![self.owner],
-            missed_by: Vec::new(),
-            on_fallback: false,
-        };
+        let delivery =
+            Delivery { record: Bytes::new(), held_by: vec![self.owner], missed_by: Vec::new(), on_fallback: false };
         if let Some(local) = step.local_place() {
             step.common.puts.insert(local);
         }
@@ -350,9 +302,7 @@ fn finish<C>(outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
 }
 
 fn nodes_in<C>(places: Places, step: &Step<'_, C>) -> Vec<NodeId> {
-    let nodes = places
-        .iter()
-        .map(|place| step.common.replica_set.node(place));
+    let nodes = places.iter().map(|place| step.common.replica_set.node(place));
     nodes.collect()
 }
 

@@ -27,20 +27,12 @@ impl Hinting {
             return;
         };
         step.common.puts.insert(local);
-        let owners = self
-            .missed
-            .iter()
-            .map(|place| step.common.replica_set.node(place));
+        let owners = self.missed.iter().map(|place| step.common.replica_set.node(place));
         let owners = owners.collect();
         step.execute(Action::RecordHints(owners));
     }
 
-    pub(super) fn on_reply<C>(
-        &mut self,
-        place: usize,
-        reply: ReplicaReply,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_reply<C>(&mut self, place: usize, reply: ReplicaReply, step: &mut Step<'_, C>) {
         let ReplicaReply::Stored(outcome) = reply else {
             return;
         };

@@ -14,9 +14,7 @@ const STEP: f64 = 0.02;
 
 impl ObservedP95 {
     pub(super) fn starting_at(guess: Duration) -> Self {
-        Self {
-            micros: guess.as_micros().max(1) as f64,
-        }
+        Self { micros: guess.as_micros().max(1) as f64 }
     }
 
     pub(super) fn observe(&mut self, sample: Duration) {

@@ -22,43 +22,21 @@ use crate::time::Moment;
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A placeholder: the repair of a corrupt record counts its replies without a quorum.
-const NO_QUORUM: Quorum = Quorum {
-    r: QuorumKind::Count(1),
-    w: QuorumKind::Count(1),
-    dw: 0,
-    pr: 0,
-    pw: 0,
-};
+const NO_QUORUM: Quorum = Quorum { r: QuorumKind::Count(1), w: QuorumKind::Count(1), dw: 0, pr: 0, pw: 0 };
 
 impl<C> Coordinator<C> {
     /// Replaces the local record with the merge of the other owners' records. Replies once the owners are read.
-    pub fn repair_local(
-        &mut self,
-        client: C,
-        mut target: Target,
-        now: Moment,
-        effects: &mut Vec<Effect<C>>,
-    ) {
+    pub fn repair_local(&mut self, client: C, mut target: Target, now: Moment, effects: &mut Vec<Effect<C>>) {
         target.placement = self.ring.placement(target.stored.slice());
         let local = target.owners().iter().position(|owner| *owner == self.node);
-        let can_start = self.operations.len() < OPERATIONS_MAX
-            && !failpoints::is_planted(PlantedBug::LeaveTheCorrupt);
+        let can_start = self.operations.len() < OPERATIONS_MAX && !failpoints::is_planted(PlantedBug::LeaveTheCorrupt);
         let Some(local) = local.filter(|_| can_start) else {
             // The next exchange or scrub finds the corrupt record again, if this node still owns the key.
             return effects.push(Effect::Reply(client, Err(RequestError::overloaded())));
         };
         let view = self.ring.layout().view();
-        let mut common = Common::new(
-            client,
-            Get::KIND,
-            target,
-            view,
-            NO_QUORUM,
-            (now, now.after(WAIT_MAX)),
-        );
+        let mut common = Common::new(client, Get::KIND, target, view, NO_QUORUM, (now, now.after(WAIT_MAX)));
         common.corrupt.insert(local);
-        self.insert(common, now, effects, |step| {
-            State::CorruptRepair(Box::new(CorruptRepair::start(step)))
-        });
+        self.insert(common, now, effects, |step| State::CorruptRepair(Box::new(CorruptRepair::start(step))));
     }
 }

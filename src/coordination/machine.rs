@@ -113,13 +113,7 @@ impl<C> Coordinator<C> {
         self.peers.detector.changes()
     }
 
-    pub fn start(
-        &mut self,
-        request: ClientRequest<C>,
-        now: Moment,
-        wall: WallTime,
-        effects: &mut Vec<Effect<C>>,
-    ) {
+    pub fn start(&mut self, request: ClientRequest<C>, now: Moment, wall: WallTime, effects: &mut Vec<Effect<C>>) {
         let (before, kind) = (effects.len(), request.kind());
         match self.plan(&request, now, wall) {
             Ok(plan) => self.begin(request, plan, now, effects),
@@ -133,13 +127,7 @@ impl<C> Coordinator<C> {
     }
 
     /// Handles a reply from this shard's own replica. The ring must be up to date.
-    pub fn on_local(
-        &mut self,
-        id: OperationId,
-        reply: ReplicaReply,
-        now: Moment,
-        effects: &mut Vec<Effect<C>>,
-    ) {
+    pub fn on_local(&mut self, id: OperationId, reply: ReplicaReply, now: Moment, effects: &mut Vec<Effect<C>>) {
         let (node, view) = (self.node, self.ring.layout().view());
         self.step(id, now, effects, |state, step| {
             state.on_reply(node, step.common.counted(reply, view), step);
@@ -214,9 +202,7 @@ impl<C> Coordinator<C> {
 
     /// Notes that the link to a peer is down: requests in flight to the peer get no reply.
     pub fn on_peer_down(&mut self, peer: NodeId, now: Moment, effects: &mut Vec<Effect<C>>) {
-        self.end_requests_to(peer, now, effects, |state, step| {
-            state.on_peer_down(peer, step)
-        });
+        self.end_requests_to(peer, now, effects, |state, step| state.on_peer_down(peer, step));
     }
 
     /// Like [`Self::on_peer_down`], for a peer that has drained: it has started no request that it has not answered.
@@ -236,10 +222,7 @@ impl<C> Coordinator<C> {
     ) {
         // Mark the peer as down first, or an operation could retry the same peer.
         self.peers.down(peer, now);
-        for id in self
-            .operations
-            .ids_where(|operation| operation.involves(peer))
-        {
+        for id in self.operations.ids_where(|operation| operation.involves(peer)) {
             self.step(id, now, effects, &end);
         }
     }
@@ -270,9 +253,7 @@ impl<C> Coordinator<C> {
     pub fn sweep(&mut self, now: Moment, effects: &mut Vec<Effect<C>>) {
         let detector = &mut self.peers.detector;
         let gossip = self.gossip.as_ref();
-        detector.tick(now, |node| {
-            gossip.map_or(0.0, |gossip| gossip.phi(node, now))
-        });
+        detector.tick(now, |node| gossip.map_or(0.0, |gossip| gossip.phi(node, now)));
         let silent_after = self.options.silent_after;
         let is_due = |operation: &Operation<C>| operation.is_due(now, silent_after);
         for id in self.operations.ids_where(is_due) {
@@ -366,25 +347,11 @@ impl<C> Coordinator<C> {
             let late = common.timed_out(none, now);
             return effects.push(Effect::Reply(client, Err(late)));
         }
-        self.insert(common, now, effects, |step| {
-            State::Write(Write::start(write, false, step))
-        });
+        self.insert(common, now, effects, |step| State::Write(Write::start(write, false, step)));
     }
 
-    fn begin(
-        &mut self,
-        request: ClientRequest<C>,
-        plan: Plan,
-        now: Moment,
-        effects: &mut Vec<Effect<C>>,
-    ) {
-        let Plan {
-            target,
-            quorum,
-            needs_silent,
-            time,
-            work,
-        } = plan;
+    fn begin(&mut self, request: ClientRequest<C>, plan: Plan, now: Moment, effects: &mut Vec<Effect<C>>) {
+        let Plan { target, quorum, needs_silent, time, work } = plan;
         let view = self.ring.layout().view();
         let explain = options(&request.key_request).explain.then(|| {
             let required = work.required_by_zone(&target, &quorum);
@@ -400,14 +367,8 @@ impl<C> Coordinator<C> {
         };
         let (key_request, repeated) = (request.key_request, request.repeated);
         self.insert(common, now, effects, |step| match work {
-            Work::Read(seen) => State::Read(Box::new(Read::start(
-                seen.history,
-                Wanted::of(key_request),
-                step,
-            ))),
-            Work::Write(write) if write.is_increment() => {
-                State::Read(Box::new(Read::start_for(write, step)))
-            }
+            Work::Read(seen) => State::Read(Box::new(Read::start(seen.history, Wanted::of(key_request), step))),
+            Work::Write(write) if write.is_increment() => State::Read(Box::new(Read::start_for(write, step))),
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),

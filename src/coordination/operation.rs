@@ -41,8 +41,7 @@ impl<C> Operation<C> {
     pub(super) fn involves(&self, peer: NodeId) -> bool {
         let in_flight = self.common.puts.or(self.common.gets);
         let place = self.common.replica_set.place(peer);
-        matches!(self.state, State::Forward(_))
-            || place.is_some_and(|place| in_flight.contains(place))
+        matches!(self.state, State::Forward(_)) || place.is_some_and(|place| in_flight.contains(place))
     }
 
     /// Whether a sweep must visit the operation: its deadline has passed, or it is a read that may be hedged, or it is
@@ -59,12 +58,7 @@ impl<C> Operation<C> {
 }
 
 impl State {
-    pub(super) fn on_reply<C>(
-        &mut self,
-        from: NodeId,
-        reply: ReplicaReply,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_reply<C>(&mut self, from: NodeId, reply: ReplicaReply, step: &mut Step<'_, C>) {
         let Some(place) = step.common.replica_set.place(from) else {
             return;
         };
@@ -93,12 +87,7 @@ impl State {
     }
 
     /// Fails every request in flight to an owner.
-    pub(super) fn on_failure<C>(
-        &mut self,
-        from: NodeId,
-        error: &ReplicaError,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_failure<C>(&mut self, from: NodeId, error: &ReplicaError, step: &mut Step<'_, C>) {
         self.on_reply(from, ReplicaReply::Stored(Err(error.clone())), step);
         let failed = RecordReply::Failed(error.clone());
         self.on_reply(from, ReplicaReply::Got(failed), step);

@@ -32,9 +32,6 @@ impl CoordinatorOptions {
     }
 
     pub(super) fn detector(&self) -> DetectorOptions {
-        DetectorOptions {
-            silent_after: self.silent_after,
-            forwards_late_after: self.forward_hedge_after(),
-        }
+        DetectorOptions { silent_after: self.silent_after, forwards_late_after: self.forward_hedge_after() }
     }
 }

@@ -46,10 +46,7 @@ impl From<Away> for NoCredit {
 
 impl Peers {
     pub(super) fn new(options: DetectorOptions) -> Self {
-        Self {
-            credits: BTreeMap::new(),
-            detector: Detector::new(options),
-        }
+        Self { credits: BTreeMap::new(), detector: Detector::new(options) }
     }
 
     pub(super) fn up(&mut self, node: NodeId) {
@@ -116,12 +113,7 @@ impl Peers {
     }
 
     /// Takes the credits for a forwarded request. The request may exceed the remaining credits, if any are left.
-    pub(super) fn take_forward(
-        &mut self,
-        node: NodeId,
-        bytes: usize,
-        now: Moment,
-    ) -> Result<(), NoCredit> {
+    pub(super) fn take_forward(&mut self, node: NodeId, bytes: usize, now: Moment) -> Result<(), NoCredit> {
         if !self.is_linked(node) {
             return Err(NoCredit::Down);
         }
@@ -213,11 +205,7 @@ mod tests {
         assert_eq!(peers.take_forward(PEER, all_but_one, now), Ok(()));
         assert_eq!(peers.take_forward(PEER, 1, now), Ok(()));
         assert_eq!(peers.take_forward(PEER, 1, now), Err(NoCredit::Spent));
-        assert_eq!(
-            peers.take_replica(PEER, 1, now, false),
-            Ok(()),
-            "a class of its own"
-        );
+        assert_eq!(peers.take_replica(PEER, 1, now, false), Ok(()), "a class of its own");
         let in_flight = peers.credits_of(PEER).in_flight();
         assert_eq!(in_flight, 3, "of both classes");
         peers.give_forward(PEER, 1, now);
@@ -231,20 +219,14 @@ mod tests {
         let quarter = REPLICA_CREDIT_BYTES / 4;
         assert_eq!(peers.take_replica(PEER, quarter, at(0), false), Ok(()));
         assert!(!peers.has_room_for_background(PEER));
-        assert_eq!(
-            peers.take_replica(PEER, 1, at(0), false),
-            Ok(()),
-            "a client's"
-        );
+        assert_eq!(peers.take_replica(PEER, 1, at(0), false), Ok(()), "a client's");
         assert!(!peers.has_room_for_background(NodeId(9)), "no link");
     }
 
     #[test]
     fn a_silent_peer_gets_what_needs_it_and_one_probe_after_a_while() {
         let mut peers = peers();
-        let take = |peers: &mut Peers, millis, needs_silent| {
-            peers.take_replica(PEER, 1, at(millis), needs_silent)
-        };
+        let take = |peers: &mut Peers, millis, needs_silent| peers.take_replica(PEER, 1, at(millis), needs_silent);
         peers.detector.tick(at(100), |_| 0.0);
         assert_eq!(take(&mut peers, 100, false), Ok(()));
         for millis in 101..=110 {

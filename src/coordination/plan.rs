@@ -94,25 +94,16 @@ pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
         KeyRequest::Delete(delete) => delete.options.for_write(),
     };
     // A fallback can't tell whether a condition holds.
-    QuorumOptions {
-        strict: options.strict || key_request.condition().is_some(),
-        ..options
-    }
+    QuorumOptions { strict: options.strict || key_request.condition().is_some(), ..options }
 }
 
 impl<C> Coordinator<C> {
     /// Checks a request before it has any effect.
-    pub(super) fn plan(
-        &self,
-        request: &ClientRequest<C>,
-        now: Moment,
-        wall: WallTime,
-    ) -> Result<Plan, RequestError> {
+    pub(super) fn plan(&self, request: &ClientRequest<C>, now: Moment, wall: WallTime) -> Result<Plan, RequestError> {
         let key_request = &request.key_request;
         self.ring.check_not_restoring()?;
         let mut target = self.ring.locate(key_request.bucket(), key_request.key())?;
-        let full = self.operations.len() >= OPERATIONS_MAX
-            || self.held + key_request.len() > OPERATION_BYTES_MAX;
+        let full = self.operations.len() >= OPERATIONS_MAX || self.held + key_request.len() > OPERATION_BYTES_MAX;
         if full {
             return Err(RequestError::overloaded());
         }
@@ -133,12 +124,9 @@ impl<C> Coordinator<C> {
         }
         let forwarded = request.forwarded_by.is_some();
         // The forwarding node may be in another phase of a layout change.
-        let is_owner = target.readers().contains(&self.node)
-            || forwarded && target.owners().contains(&self.node);
+        let is_owner = target.readers().contains(&self.node) || forwarded && target.owners().contains(&self.node);
         let defers = key_request.condition().is_some() && !forwarded && !self.decides(&target);
-        if !defers
-            && (is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded))
-        {
+        if !defers && (is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded)) {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
             if let Work::Write(write) | Work::ReadFirst(write) = &mut work {
                 if write.value.is_some() {
@@ -149,13 +137,7 @@ impl<C> Coordinator<C> {
                 }
                 self.stamp(write, target.bucket.id, now)?;
             }
-            return Ok(Plan {
-                target,
-                quorum,
-                needs_silent,
-                time,
-                work,
-            });
+            return Ok(Plan { target, quorum, needs_silent, time, work });
         }
         if forwarded {
             return Err(RequestError::NotServing {
@@ -164,13 +146,7 @@ impl<C> Coordinator<C> {
             });
         }
         let work = Work::Forward;
-        Ok(Plan {
-            target,
-            quorum,
-            needs_silent: false,
-            time,
-            work,
-        })
+        Ok(Plan { target, quorum, needs_silent: false, time, work })
     }
 
     /// Groups the owners by zone, with the zone of `node` as the local zone, as far as the quorum needs zones.
@@ -178,10 +154,7 @@ impl<C> Coordinator<C> {
         let (layout, owners) = (self.ring.layout(), target.owners());
         match quorum.is_by_zone() {
             true => layout.zones_and_lost(target.stored.slice(), owners, node),
-            false => Zones {
-                own: layout.near(owners, node),
-                ..Zones::default()
-            },
+            false => Zones { own: layout.near(owners, node), ..Zones::default() },
         }
     }
 
@@ -203,15 +176,9 @@ impl<C> Coordinator<C> {
         (wall, time): (WallTime, WallTime),
     ) -> Result<Work, RequestError> {
         let mut write = match &request.key_request {
-            KeyRequest::Get(Get {
-                element: Some(_), ..
-            }) if target.bucket.value_type != ValueType::Set => {
-                let (value_type, operation) =
-                    (target.bucket.value_type, "on one element".to_owned());
-                return Err(RequestError::WrongType {
-                    value_type,
-                    operation,
-                });
+            KeyRequest::Get(Get { element: Some(_), .. }) if target.bucket.value_type != ValueType::Set => {
+                let (value_type, operation) = (target.bucket.value_type, "on one element".to_owned());
+                return Err(RequestError::WrongType { value_type, operation });
             }
             KeyRequest::Get(Get { context, .. }) => {
                 return Ok(Work::Read(self.open(context, target)?));
@@ -236,17 +203,11 @@ impl<C> Coordinator<C> {
     }
 
     fn put(&self, put: &Put, target: &Target, wall: WallTime) -> Result<ClientWrite, RequestError> {
-        let (len, limit) = (
-            put.value.len() as u64,
-            u64::from(target.bucket.value_len_max),
-        );
+        let (len, limit) = (put.value.len() as u64, u64::from(target.bucket.value_len_max));
         if len > limit {
             return Err(RequestError::ValueTooLarge { len, limit });
         }
-        let len = put
-            .attributes
-            .as_ref()
-            .map_or(0, |attributes| attributes.len());
+        let len = put.attributes.as_ref().map_or(0, |attributes| attributes.len());
         if len > ATTRIBUTES_LEN_MAX {
             let (len, limit) = (len as u64, ATTRIBUTES_LEN_MAX as u64);
             return Err(RequestError::AttributesTooLarge { len, limit });
@@ -265,12 +226,7 @@ impl<C> Coordinator<C> {
         })
     }
 
-    fn delete(
-        &self,
-        delete: &Delete,
-        target: &Target,
-        wall: WallTime,
-    ) -> Result<ClientWrite, RequestError> {
+    fn delete(&self, delete: &Delete, target: &Target, wall: WallTime) -> Result<ClientWrite, RequestError> {
         let context = self.open(&delete.context, target)?;
         // A remove may have observed no add, and still record its request id.
         let is_remove = target.bucket.value_type == ValueType::Set && !delete.context.is_empty();

@@ -26,18 +26,11 @@ impl Rank {
             && !write.deletes_what_it_saw()
             && !failpoints::is_planted(PlantedBug::AcknowledgeAnOutrankedPut);
         let least = if repeated && write.now > WallTime(0) {
-            Stamp::next(
-                WallTime(write.now.0.saturating_add(STAMP_LEAD_MS)),
-                Stamp::ZERO,
-            )
+            Stamp::next(WallTime(write.now.0.saturating_add(STAMP_LEAD_MS)), Stamp::ZERO)
         } else {
             Stamp::ZERO
         };
-        Self {
-            now: write.now,
-            least: may_be_restamped.then_some(least),
-            winner: None,
-        }
+        Self { now: write.now, least: may_be_restamped.then_some(least), winner: None }
     }
 
     pub(super) fn lose_to(&mut self, stamp: Stamp) {

@@ -25,39 +25,25 @@ struct Reachable {
 impl<C> Coordinator<C> {
     /// Whether this node coordinates a request for a key that it does not own: the request was forwarded here, or all
     /// owners and all earlier fallbacks are down.
-    pub(super) fn is_in_charge(
-        &self,
-        target: &Target,
-        fallbacks_count: bool,
-        forwarded: bool,
-    ) -> bool {
+    pub(super) fn is_in_charge(&self, target: &Target, fallbacks_count: bool, forwarded: bool) -> bool {
         let nodes = &target.placement.nodes;
         let nodes = &nodes[..nodes.len().min(usize::from(PLACES_MAX))];
         let before = nodes.iter().position(|node| *node == self.node);
-        fallbacks_count
-            && before
-                .is_some_and(|place| forwarded || self.reachable(&nodes[..place]).answering == 0)
+        fallbacks_count && before.is_some_and(|place| forwarded || self.reachable(&nodes[..place]).answering == 0)
     }
 
     /// Whether this node decides the conditional writes of a key: it is the first owner that is not down.
     pub(super) fn decides(&self, target: &Target) -> bool {
         let is_up = |owner: &&NodeId| {
             **owner == self.node
-                || self.peers.is_linked(**owner)
-                    && self.peers.detector.state(**owner) != PeerState::Down
+                || self.peers.is_linked(**owner) && self.peers.detector.state(**owner) != PeerState::Down
         };
-        target.readers().iter().find(is_up) == Some(&self.node)
-            || failpoints::is_planted(PlantedBug::DecideAnywhere)
+        target.readers().iter().find(is_up) == Some(&self.node) || failpoints::is_planted(PlantedBug::DecideAnywhere)
     }
 
     /// Refuses a request up front if it can't reach its quorum. Returns whether the quorum needs silent replicas. A
     /// silent replica may still reply in time: its disk may only have stalled.
-    pub(super) fn check_quorum(
-        &self,
-        target: &Target,
-        work: &Work,
-        quorum: &Quorum,
-    ) -> Result<bool, RequestError> {
+    pub(super) fn check_quorum(&self, target: &Target, work: &Work, quorum: &Quorum) -> Result<bool, RequestError> {
         let joint = target.placement.joint();
         let mut needs_silent = self.check_owners(target.readers(), target, work, quorum)?;
         let readers = u8::try_from(target.readers().len()).unwrap_or(u8::MAX);
@@ -71,13 +57,7 @@ impl<C> Coordinator<C> {
     }
 
     /// Checks that enough owners of one epoch are reachable for the majority in each required zone.
-    fn check_zones(
-        &self,
-        owners: Places,
-        target: &Target,
-        work: &Work,
-        quorum: &Quorum,
-    ) -> Result<bool, RequestError> {
+    fn check_zones(&self, owners: Places, target: &Target, work: &Work, quorum: &Quorum) -> Result<bool, RequestError> {
         let mut needs_silent = false;
         let kinds = work.kinds(quorum).into_iter();
         for zone in kinds.flat_map(|kind| target.zones.majorities(kind, owners)) {
@@ -157,11 +137,7 @@ fn judge(
         true => (of_owners, owners.answering),
         false => (required, all.answering),
     };
-    Err(RequestError::OwnersDown {
-        required,
-        up,
-        owners: all_owners,
-    })
+    Err(RequestError::OwnersDown { required, up, owners: all_owners })
 }
 
 fn nodes_in(places: Places, target: &Target) -> Vec<NodeId> {

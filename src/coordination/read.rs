@@ -54,12 +54,7 @@ impl Read {
         Self::begin(seen, wanted, None, step)
     }
 
-    fn begin<C>(
-        seen: History,
-        wanted: Wanted,
-        next_write: Option<Box<ClientWrite>>,
-        step: &mut Step<'_, C>,
-    ) -> Self {
+    fn begin<C>(seen: History, wanted: Wanted, next_write: Option<Box<ClientWrite>>, step: &mut Step<'_, C>) -> Self {
         let mut read = Self {
             tracker: step.common.replica_set.track_read(&step.common.quorum),
             seen,
@@ -95,12 +90,7 @@ impl Read {
         Self::begin(History::new(), Wanted::default(), Some(put), step)
     }
 
-    pub(super) fn on_reply<C>(
-        &mut self,
-        place: usize,
-        reply: ReplicaReply,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_reply<C>(&mut self, place: usize, reply: ReplicaReply, step: &mut Step<'_, C>) {
         match reply {
             ReplicaReply::Got(RecordReply::Failed(error)) => {
                 if step.get_ended(place) {
@@ -159,13 +149,7 @@ impl Read {
         }
     }
 
-    fn got<C>(
-        &mut self,
-        place: usize,
-        reply: RecordReply,
-        leaf: Option<LeafSum>,
-        step: &mut Step<'_, C>,
-    ) {
+    fn got<C>(&mut self, place: usize, reply: RecordReply, leaf: Option<LeafSum>, step: &mut Step<'_, C>) {
         let local = step.is_local(place);
         if !local {
             step.p95.observe(step.now.since(step.common.started));
@@ -188,9 +172,7 @@ impl Read {
             let digest = self.merge.compare_with(place);
             self.summary = digest.map(|digest| Summary { digest, leaf });
         }
-        step.common
-            .replica_set
-            .acknowledge(place, &mut self.tracker);
+        step.common.replica_set.acknowledge(place, &mut self.tracker);
         if step.common.is_answered() {
             return self.repair_late(step);
         }
@@ -316,9 +298,7 @@ impl Read {
         match self.tracker.progress() {
             Progress::Pending => {}
             // An increment needs no read quorum: it begins a window of its own rather than fail.
-            Progress::Unreachable | Progress::Met if step.common.precedes_an_increment => {
-                self.reply(step)
-            }
+            Progress::Unreachable | Progress::Met if step.common.precedes_an_increment => self.reply(step),
             Progress::Unreachable if self.ask_silent(step) => self.settle(step),
             Progress::Unreachable => step.unreachable(self.tracker.tally()),
             Progress::Met => self.conclude(step),
@@ -334,8 +314,7 @@ impl Read {
         if !self.seen.is_empty() && !self.merge.covers(&self.seen) {
             return self.prove(step);
         }
-        let repairs = failpoints::repairs_reads()
-            && !failpoints::is_planted(PlantedBug::AnswerBeforeTheRepair);
+        let repairs = failpoints::repairs_reads() && !failpoints::is_planted(PlantedBug::AnswerBeforeTheRepair);
         if !(repairs && ReadRepair::is_needed(verdict, &self.merge, step)) {
             return self.reply(step);
         }
@@ -402,12 +381,7 @@ impl Read {
         step.reply(Err(RequestError::NotCaughtUp { asked }));
     }
 
-    fn repaired<C>(
-        &mut self,
-        place: usize,
-        outcome: Result<(), ReplicaError>,
-        step: &mut Step<'_, C>,
-    ) {
+    fn repaired<C>(&mut self, place: usize, outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
         match &outcome {
             Ok(()) => step.note(place, || ExplainStep::Stored),
             Err(error) => step.note_failure(place, error),
@@ -438,8 +412,7 @@ impl Read {
     /// Repairs the owners that lack versions which arrived in late replies. No client waits for this repair.
     fn repair_late<C>(&mut self, step: &mut Step<'_, C>) {
         let rule = step.common.target.bucket.conflict;
-        let dropped =
-            !failpoints::repairs_reads() || failpoints::is_planted(PlantedBug::DropTheLateRepair);
+        let dropped = !failpoints::repairs_reads() || failpoints::is_planted(PlantedBug::DropTheLateRepair);
         if dropped || !self.merge.has_news() || self.merge.update(rule) == Verdict::Agreed {
             return;
         }

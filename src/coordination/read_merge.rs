@@ -59,13 +59,7 @@ impl ReadMerge {
             (self.merged, self.merged_digest) = (Record::new(), None);
             self.merged_replies = 0;
         }
-        self.replies.push(Reply {
-            place,
-            digest,
-            record,
-            same,
-            undecodable: false,
-        });
+        self.replies.push(Reply { place, digest, record, same, undecodable: false });
     }
 
     /// Returns the digest of the record in this place, which other owners are asked to compare with.
@@ -102,11 +96,7 @@ impl ReadMerge {
         }
         let whole = self.merged_digest;
         let agrees = |reply: &Reply| reply.digest == whole && !reply.undecodable;
-        if self.replies.iter().all(agrees) {
-            Verdict::Agreed
-        } else {
-            Verdict::Differ
-        }
+        if self.replies.iter().all(agrees) { Verdict::Agreed } else { Verdict::Differ }
     }
 
     fn merge(&mut self, at: usize, rule: ConflictRule) {
@@ -177,10 +167,7 @@ impl ReadMerge {
     pub(super) fn explain(&self, place: usize) -> ExplainStep {
         match self.reply(place) {
             Some(Reply { same: true, .. }) => ExplainStep::Same,
-            Some(Reply {
-                record: Some(record),
-                ..
-            }) => {
+            Some(Reply { record: Some(record), .. }) => {
                 let record = Record::decode(record).unwrap_or_default();
                 ExplainStep::Answered(record.dots().collect())
             }
@@ -204,16 +191,10 @@ mod tests {
             aliases: Vec::new(),
             extras: Extras::default(),
             repeated: false,
-            dot: Dot {
-                origin: Origin(origin),
-                counter: 1,
-            },
+            dot: Dot { origin: Origin(origin), counter: 1 },
             request: RequestId::new(u128::from(origin)),
             stamp: Stamp::ZERO,
-            value: Value::Live {
-                bytes: Bytes::from_static(b"v"),
-                attributes: None,
-            },
+            value: Value::Live { bytes: Bytes::from_static(b"v"), attributes: None },
         };
         let mut record = Record::new();
         record.write(version, ConflictRule::Siblings);
@@ -242,11 +223,8 @@ mod tests {
 
     #[test]
     fn an_owner_that_lacks_something_is_stale() {
-        let mut merge = merge_of(vec![
-            RecordReply::Absent,
-            RecordReply::Record(record(1)),
-            RecordReply::Record(record(2)),
-        ]);
+        let mut merge =
+            merge_of(vec![RecordReply::Absent, RecordReply::Record(record(1)), RecordReply::Record(record(2))]);
         assert_eq!(merge.update(ConflictRule::Siblings), Verdict::Differ);
         assert!((0..3).all(|place| merge.is_stale(place)));
         assert_eq!(merge.record().siblings(), 2);

@@ -25,20 +25,13 @@ impl ReadRepair {
     }
 
     /// Sends the merged record to the stale owners, and to more replicas if W needs more acknowledgements.
-    pub(super) fn start<C>(
-        verdict: Verdict,
-        merge: &mut ReadMerge,
-        step: &mut Step<'_, C>,
-    ) -> Self {
+    pub(super) fn start<C>(verdict: Verdict, merge: &mut ReadMerge, step: &mut Step<'_, C>) -> Self {
         let (replica_set, quorum) = (&step.common.replica_set, step.common.quorum);
         let quorum = match verdict {
             Verdict::Agreed => quorum.writing_to_at_most(majority(step.common.target.bucket.n)),
             Verdict::Differ => quorum,
         };
-        let mut repair = Self {
-            tracker: replica_set.track_repair(&quorum),
-            tried: Places::default(),
-        };
+        let mut repair = Self { tracker: replica_set.track_repair(&quorum), tried: Places::default() };
         let replied = replica_set.in_use();
         let holders = replied.iter().filter(|place| merge.holds_merged(*place));
         holders.for_each(|place| replica_set.acknowledge(place, &mut repair.tracker));
@@ -62,27 +55,16 @@ impl ReadRepair {
 
     /// Counts a replica that has the merged record already.
     pub(super) fn acknowledge<C>(&mut self, place: usize, step: &Step<'_, C>) {
-        step.common
-            .replica_set
-            .acknowledge(place, &mut self.tracker);
+        step.common.replica_set.acknowledge(place, &mut self.tracker);
     }
 
     /// Sends the record to fallbacks in place of owners that are silent.
-    pub(super) fn on_silence<C>(
-        &mut self,
-        silent: Places,
-        merge: &mut ReadMerge,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_silence<C>(&mut self, silent: Places, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         self.send_to_fallbacks(silent, merge, step);
     }
 
     /// Sends the record to the owners that were skipped as silent. Returns false if there are none.
-    pub(super) fn send_to_silent<C>(
-        &mut self,
-        merge: &mut ReadMerge,
-        step: &mut Step<'_, C>,
-    ) -> bool {
+    pub(super) fn send_to_silent<C>(&mut self, merge: &mut ReadMerge, step: &mut Step<'_, C>) -> bool {
         let silent = step.turn_to_silent().without(step.common.puts);
         for place in silent.iter() {
             self.tracker.retry(place);
@@ -92,18 +74,9 @@ impl ReadRepair {
     }
 
     /// Handles the outcome of a put.
-    pub(super) fn stored<C>(
-        &mut self,
-        place: usize,
-        stored: bool,
-        merge: &mut ReadMerge,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn stored<C>(&mut self, place: usize, stored: bool, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         if stored {
-            return step
-                .common
-                .replica_set
-                .acknowledge(place, &mut self.tracker);
+            return step.common.replica_set.acknowledge(place, &mut self.tracker);
         }
         step.common.replica_set.fail(place, &mut self.tracker);
         if !step.common.is_answered() {
@@ -152,12 +125,7 @@ impl ReadRepair {
         }
     }
 
-    fn send_to_fallbacks<C>(
-        &mut self,
-        lost: Places,
-        merge: &mut ReadMerge,
-        step: &mut Step<'_, C>,
-    ) {
+    fn send_to_fallbacks<C>(&mut self, lost: Places, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         if !step.common.quorum.writes_to_fallbacks() {
             return;
         }

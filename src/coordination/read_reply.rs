@@ -23,10 +23,7 @@ pub(super) struct Wanted {
 impl Wanted {
     pub(super) fn of(request: KeyRequest) -> Self {
         match request {
-            KeyRequest::Get(get) => Self {
-                notfound_ok: get.options.notfound_ok,
-                element: get.element,
-            },
+            KeyRequest::Get(get) => Self { notfound_ok: get.options.notfound_ok, element: get.element },
             KeyRequest::Put(_) | KeyRequest::Delete(_) => Self::default(),
         }
     }
@@ -65,20 +62,11 @@ pub(super) fn reply_of<C>(
     if value_type == ValueType::Bytes {
         step.counters.siblings.count(values.len());
     }
-    Ok(Got {
-        values,
-        context,
-        explain: step.common.explain.take(),
-        from_fallbacks,
-    })
+    Ok(Got { values, context, explain: step.common.explain.take(), from_fallbacks })
 }
 
 fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {
-    let mut context = if step.common.may_miss_a_retry() {
-        record.context_with_ids()
-    } else {
-        record.context()
-    };
+    let mut context = if step.common.may_miss_a_retry() { record.context_with_ids() } else { record.context() };
     if step.common.target.bucket.value_type == ValueType::Counter {
         context.observed = Some(counter::observed(record));
     }
@@ -86,11 +74,8 @@ fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {
 }
 
 fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibling> {
-    let plain = |value, expires_ms| Sibling {
-        value,
-        attributes: None,
-        expires_ms: Some(expires_ms).filter(|at| *at > 0),
-    };
+    let plain =
+        |value, expires_ms| Sibling { value, attributes: None, expires_ms: Some(expires_ms).filter(|at| *at > 0) };
     match value_type {
         ValueType::Bytes => siblings_of(record, now),
         ValueType::Set => set::elements(record, now)

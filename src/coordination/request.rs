@@ -54,10 +54,7 @@ impl KeyRequest {
             Delete::KIND => decode(kind, body).map(Self::Delete),
             Kind(kind) => return Err(RequestError::UnknownKind { kind }),
         };
-        key_request.map_err(|error| RequestError::Malformed {
-            kind: kind.0,
-            cause: error.cause,
-        })
+        key_request.map_err(|error| RequestError::Malformed { kind: kind.0, cause: error.cause })
     }
 
     /// Whether the request may change the record. The outcome of such a request is unknown until a reply arrives.
@@ -88,9 +85,7 @@ impl KeyRequest {
     /// increments could hide the later increments of others.
     pub fn needed_role(&self) -> (Kind, Option<&str>) {
         match self {
-            Self::Put(put) if put.update == Some(Update::MergeIncrements) => {
-                (RecordMerge::KIND, None)
-            }
+            Self::Put(put) if put.update == Some(Update::MergeIncrements) => (RecordMerge::KIND, None),
             _ => (self.kind(), Some(self.bucket())),
         }
     }

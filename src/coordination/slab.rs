@@ -20,12 +20,7 @@ struct Slot<T> {
 impl<T> Slab<T> {
     /// `start` must be unique among the slabs of this process.
     pub(super) fn new(shard: ShardId, start: u32) -> Self {
-        Self {
-            shard,
-            start,
-            slots: Vec::new(),
-            free: Vec::new(),
-        }
+        Self { shard, start, slots: Vec::new(), free: Vec::new() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -35,19 +30,11 @@ impl<T> Slab<T> {
     /// Adds the operation that `make` builds from the new id.
     pub(super) fn insert_with(&mut self, make: impl FnOnce(OperationId) -> T) -> OperationId {
         let slot = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(Slot {
-                generation: 0,
-                operation: None,
-            });
+            self.slots.push(Slot { generation: 0, operation: None });
             u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
         });
         let generation = self.slots[slot as usize].generation;
-        let id = OperationId {
-            shard: self.shard.0,
-            start: self.start,
-            slot,
-            generation,
-        };
+        let id = OperationId { shard: self.shard.0, start: self.start, slot, generation };
         self.slots[slot as usize].operation = Some(make(id));
         id
     }

@@ -134,9 +134,7 @@ impl<C> Common<C> {
     fn durability(&self) -> Durability {
         match self.target.bucket.durability {
             BucketDurability::Synced => Durability::Synced,
-            BucketDurability::Buffered
-                if self.quorum.dw > 0 && !failpoints::is_planted(PlantedBug::SyncNoCopy) =>
-            {
+            BucketDurability::Buffered if self.quorum.dw > 0 && !failpoints::is_planted(PlantedBug::SyncNoCopy) => {
                 Durability::Synced
             }
             BucketDurability::Buffered => Durability::Buffered,
@@ -144,10 +142,7 @@ impl<C> Common<C> {
     }
 
     fn address(&self) -> Address {
-        Address {
-            bucket: self.target.bucket.id,
-            key: self.target.key.clone(),
-        }
+        Address { bucket: self.target.bucket.id, key: self.target.key.clone() }
     }
 
     /// Turns a replica's reply into a failure if the replica's view of the layout does not count for this operation.
@@ -159,12 +154,9 @@ impl<C> Common<C> {
             return reply;
         }
         match reply {
-            ReplicaReply::Stored(Ok(())) if !self.view.counts_for_writes(view) => {
-                ReplicaReply::Stored(Err(late))
-            }
+            ReplicaReply::Stored(Ok(())) if !self.view.counts_for_writes(view) => ReplicaReply::Stored(Err(late)),
             ReplicaReply::Got(RecordReply::Record(_) | RecordReply::Same | RecordReply::Absent)
-                if !self.view.counts_for_reads(view)
-                    || !self.view.counts_for_writes(view) && self.is_monotonic() =>
+                if !self.view.counts_for_reads(view) || !self.view.counts_for_writes(view) && self.is_monotonic() =>
             {
                 ReplicaReply::Got(RecordReply::Failed(late))
             }
@@ -181,10 +173,8 @@ impl<C> Common<C> {
     pub(super) fn may_miss_a_retry(&self) -> bool {
         let bucket = &self.target.bucket;
         let is_minority = self.quorum.read_quorum() <= bucket.n / 2;
-        let is_partial =
-            is_minority || self.quorum.r.is_by_zone() || self.replica_set.uses_fallbacks();
-        !bucket.durability.is_synced()
-            || is_partial && !failpoints::is_planted(PlantedBug::NameNoIdAfterAWeakRead)
+        let is_partial = is_minority || self.quorum.r.is_by_zone() || self.replica_set.uses_fallbacks();
+        !bucket.durability.is_synced() || is_partial && !failpoints::is_planted(PlantedBug::NameNoIdAfterAWeakRead)
     }
 
     /// The error of an operation that is past its deadline.
@@ -226,12 +216,7 @@ impl<C> Step<'_, C> {
         self.send_record(place, record, true)
     }
 
-    fn send_record(
-        &mut self,
-        place: usize,
-        record: &Bytes,
-        repair: bool,
-    ) -> Result<(), ReplicaError> {
+    fn send_record(&mut self, place: usize, record: &Bytes, repair: bool) -> Result<(), ReplicaError> {
         if self.common.puts.contains(place) {
             // Allow one put in flight per replica: credits are released only once per replica.
             return Err(ReplicaError::CreditsSpent);
@@ -261,11 +246,7 @@ impl<C> Step<'_, C> {
         Ok(())
     }
 
-    pub(super) fn send_get(
-        &mut self,
-        place: usize,
-        summary: Option<Summary>,
-    ) -> Result<(), ReplicaError> {
+    pub(super) fn send_get(&mut self, place: usize, summary: Option<Summary>) -> Result<(), ReplicaError> {
         if self.common.gets.contains(place) {
             return Err(ReplicaError::CreditsSpent);
         }
@@ -293,10 +274,7 @@ impl<C> Step<'_, C> {
     }
 
     fn take_credits(&mut self, place: usize, bytes: usize) -> Result<(), ReplicaError> {
-        let (node, needs_silent) = (
-            self.common.replica_set.node(place),
-            self.common.needs_silent,
-        );
+        let (node, needs_silent) = (self.common.replica_set.node(place), self.common.needs_silent);
         let taken = self.peers.take_replica(node, bytes, self.now, needs_silent);
         match taken {
             Err(NoCredit::Silent) => self.common.passed_over.insert(place),
@@ -321,9 +299,7 @@ impl<C> Step<'_, C> {
             // The local copy of a buffered write goes into the next group commit.
             (Action::Write(_), _, Durability::Buffered) => Durability::SyncLater,
             (Action::ReadWithLeaf, ..) if self.common.precedes_an_increment => Durability::Buffered,
-            (Action::Read(_) | Action::ReadWithLeaf, BucketDurability::Buffered, _) => {
-                Durability::Buffered
-            }
+            (Action::Read(_) | Action::ReadWithLeaf, BucketDurability::Buffered, _) => Durability::Buffered,
             (_, _, durability) => durability,
         };
         let command = Command {

@@ -13,19 +13,12 @@ pub(super) fn terms_of<C>(
     now: WallTime,
 ) -> Result<Option<Box<Terms>>, RequestError> {
     let after = |ttl_ms| {
-        if ttl_ms == 0 {
-            0
-        } else {
-            now.0.saturating_add(ttl_ms)
-        }
+        if ttl_ms == 0 { 0 } else { now.0.saturating_add(ttl_ms) }
     };
     let (expires_ms, update, context) = match &request.key_request {
-        KeyRequest::Put(put) => (
-            put.expires_ms
-                .unwrap_or_else(|| after(put.ttl_ms.unwrap_or(bucket.ttl_ms))),
-            put.update,
-            &put.context,
-        ),
+        KeyRequest::Put(put) => {
+            (put.expires_ms.unwrap_or_else(|| after(put.ttl_ms.unwrap_or(bucket.ttl_ms))), put.update, &put.context)
+        }
         KeyRequest::Delete(delete) => (0, None, &delete.context),
         KeyRequest::Get(_) => return Ok(None),
     };
@@ -42,10 +35,7 @@ pub(super) fn terms_of<C>(
         (_, Some(Update::Increment(_) | Update::MergeIncrements), _) => Some("increment"),
     };
     if let Some(operation) = operation {
-        return Err(RequestError::WrongType {
-            value_type: bucket.value_type,
-            operation: operation.to_owned(),
-        });
+        return Err(RequestError::WrongType { value_type: bucket.value_type, operation: operation.to_owned() });
     }
     if condition == Some(Condition::Unchanged) && context.is_empty() {
         return Err(RequestError::ContextRequired);
@@ -55,13 +45,6 @@ pub(super) fn terms_of<C>(
     }
     let is_plain = expires_ms == 0 && condition.is_none() && bucket.value_type == ValueType::Bytes;
     Ok((!is_plain).then(|| {
-        Box::new(Terms {
-            now,
-            expires_ms,
-            condition,
-            update,
-            value_type: bucket.value_type,
-            ..Terms::default()
-        })
+        Box::new(Terms { now, expires_ms, condition, update, value_type: bucket.value_type, ..Terms::default() })
     }))
 }

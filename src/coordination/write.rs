@@ -24,11 +24,7 @@ pub(super) struct Write {
 }
 
 impl Write {
-    pub(super) fn start<C>(
-        write: Box<ClientWrite>,
-        repeated: bool,
-        step: &mut Step<'_, C>,
-    ) -> Self {
+    pub(super) fn start<C>(write: Box<ClientWrite>, repeated: bool, step: &mut Step<'_, C>) -> Self {
         let delete = write.value.is_none();
         let rank = Rank::new(&write, repeated);
         let mut tracker = step.common.replica_set.track_write(&step.common.quorum);
@@ -38,21 +34,10 @@ impl Write {
             step.common.replica_set.expect(place, &mut tracker);
         }
         step.execute(Action::Write(write));
-        Self {
-            tracker,
-            context: None,
-            record: None,
-            delete,
-            rank,
-        }
+        Self { tracker, context: None, record: None, delete, rank }
     }
 
-    pub(super) fn on_reply<C>(
-        &mut self,
-        place: usize,
-        reply: ReplicaReply,
-        step: &mut Step<'_, C>,
-    ) {
+    pub(super) fn on_reply<C>(&mut self, place: usize, reply: ReplicaReply, step: &mut Step<'_, C>) {
         match reply {
             ReplicaReply::Prepared(prepared) => self.replicate(place, *prepared, step),
             ReplicaReply::Outranked(stamp) => self.rank.lose_to(stamp),
@@ -155,17 +140,10 @@ impl Write {
         }
     }
 
-    fn stored<C>(
-        &mut self,
-        place: usize,
-        outcome: Result<(), ReplicaError>,
-        step: &mut Step<'_, C>,
-    ) {
+    fn stored<C>(&mut self, place: usize, outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
         match outcome {
             Ok(()) => {
-                step.common
-                    .replica_set
-                    .acknowledge(place, &mut self.tracker);
+                step.common.replica_set.acknowledge(place, &mut self.tracker);
                 step.note(place, || ExplainStep::Stored);
             }
             // The local replica did not queue the write, and no other owner was asked.
@@ -181,9 +159,7 @@ impl Write {
     /// Stops counting the lost local copy: the repair of that copy may have read the other owners before this write.
     pub(super) fn on_lost<C>(&mut self, step: &mut Step<'_, C>) {
         // A local put that is still in flight gets its own reply.
-        let local = step
-            .local_place()
-            .filter(|local| !step.common.puts.contains(*local));
+        let local = step.local_place().filter(|local| !step.common.puts.contains(*local));
         if let Some(local) = local {
             step.note_failure(local, &ReplicaError::Corrupt);
             step.common.replica_set.lose(local, &mut self.tracker);
@@ -231,10 +207,7 @@ fn outranked<C>(sealed: &[u8], stamp: Stamp, now: WallTime, step: &Step<'_, C>) 
         Ok(context) => {
             let stamp = stamp.max(context.stamp);
             let context = step.seal(&Context { stamp, ..context });
-            RequestError::Outranked {
-                context,
-                time_ms: now.0,
-            }
+            RequestError::Outranked { context, time_ms: now.0 }
         }
         Err(error) => error.into(),
     }

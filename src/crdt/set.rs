@@ -14,10 +14,7 @@ use crate::version::{Context, Record, Version};
 /// The distinct elements, each with the latest expiry of its adds, where zero is the latest of all.
 pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
     let mut elements = BTreeMap::new();
-    for (element, own) in record
-        .visible(now)
-        .filter_map(|add| Some((add.bytes()?, add.extras.expires_ms)))
-    {
+    for (element, own) in record.visible(now).filter_map(|add| Some((add.bytes()?, add.extras.expires_ms))) {
         let latest = elements.entry(element).or_insert(own);
         *latest = max_by_key(*latest, own, |expires_ms| expires_ms.wrapping_sub(1));
     }
@@ -27,14 +24,8 @@ pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
 /// The context that covers the chosen adds of one element, and no other write.
 pub fn adds_of(element: &Bytes, record: &Record, is_chosen: impl Fn(&Version) -> bool) -> Context {
     // The ids of earlier removes let a caller's retry be recognized by an owner that has missed its first attempt.
-    let mut context = Context {
-        dedup_ids: record.dedup_ids().clone(),
-        ..Context::default()
-    };
-    for version in record
-        .live()
-        .filter(|version| version.bytes() == Some(element) && is_chosen(version))
-    {
+    let mut context = Context { dedup_ids: record.dedup_ids().clone(), ..Context::default() };
+    for version in record.live().filter(|version| version.bytes() == Some(element) && is_chosen(version)) {
         version.dots().for_each(|dot| context.history.insert(dot));
         // A retry of the add may have another dot.
         context.dedup_ids.insert(version.request);
@@ -49,12 +40,8 @@ pub fn adds_of(element: &Bytes, record: &Record, is_chosen: impl Fn(&Version) ->
 pub fn observed(element: &Bytes, record: &Record) -> Context {
     let mut context = adds_of(element, record, |_| true);
     if failpoints::is_planted(PlantedBug::RemoveUnobservedAdds) {
-        record
-            .history()
-            .covered()
-            .for_each(|(origin, counter)| context.history.cover(origin, counter + 100));
+        record.history().covered().for_each(|(origin, counter)| context.history.cover(origin, counter + 100));
     }
-    context.observed =
-        failpoints::is_planted(PlantedBug::ObserveAtEachAttempt).then(|| element.clone());
+    context.observed = failpoints::is_planted(PlantedBug::ObserveAtEachAttempt).then(|| element.clone());
     context
 }

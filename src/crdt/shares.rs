@@ -29,12 +29,10 @@ pub(super) struct Shares {
 
 impl Shares {
     pub(super) fn of<'a>(versions: impl IntoIterator<Item = &'a Version>) -> Self {
-        let parsed = versions
-            .into_iter()
-            .filter_map(|version| match &version.value {
-                Value::Live { bytes, .. } | Value::Reset(bytes) => Self::parse(bytes),
-                Value::Tombstone => None,
-            });
+        let parsed = versions.into_iter().filter_map(|version| match &version.value {
+            Value::Live { bytes, .. } | Value::Reset(bytes) => Self::parse(bytes),
+            Value::Tombstone => None,
+        });
         parsed.reduce(Self::join).unwrap_or_default()
     }
 
@@ -51,41 +49,29 @@ impl Shares {
     }
 
     pub(super) fn delete(&mut self, run: Dot, progress: Progress) {
-        let known = self
-            .deleted
-            .entry(run.origin)
-            .or_insert((run.counter, progress));
+        let known = self.deleted.entry(run.origin).or_insert((run.counter, progress));
         *known = (run.counter, progress).max(*known);
     }
 
     /// The shares of a delete that has observed these.
     #[must_use]
     pub(super) fn all_deleted(mut self) -> Self {
-        std::mem::take(&mut self.runs)
-            .into_iter()
-            .for_each(|(run, progress)| self.delete(run, progress));
+        std::mem::take(&mut self.runs).into_iter().for_each(|(run, progress)| self.delete(run, progress));
         self
     }
 
     /// The sum of the increments of a run that are not deleted; `None` if there are none.
     pub(super) fn rest(&self, run: Dot, progress: Progress) -> Option<i128> {
         match self.deleted.get(&run.origin) {
-            Some((first, deleted)) if (*first, deleted.last) >= (run.counter, progress.last) => {
-                None
-            }
-            Some((first, deleted)) if *first == run.counter => {
-                Some(progress.total.wrapping_sub(deleted.total))
-            }
+            Some((first, deleted)) if (*first, deleted.last) >= (run.counter, progress.last) => None,
+            Some((first, deleted)) if *first == run.counter => Some(progress.total.wrapping_sub(deleted.total)),
             _ => Some(progress.total),
         }
     }
 
     /// The sum of the increments that are not deleted; `None` if there are none.
     pub(super) fn total(&self) -> Option<i128> {
-        self.runs
-            .iter()
-            .filter_map(|(run, progress)| self.rest(*run, *progress))
-            .reduce(i128::wrapping_add)
+        self.runs.iter().filter_map(|(run, progress)| self.rest(*run, *progress)).reduce(i128::wrapping_add)
     }
 
     pub(super) fn parse(mut bytes: &[u8]) -> Option<Self> {
@@ -94,14 +80,8 @@ impl Shares {
             if bytes.is_empty() {
                 return (index >= runs).then_some(shares);
             }
-            let run = Dot {
-                origin: Origin(bytes.try_get_u64().ok()?),
-                counter: bytes.try_get_u64().ok()?,
-            };
-            let progress = Progress {
-                last: bytes.try_get_u64().ok()?,
-                total: bytes.try_get_i128().ok()?,
-            };
+            let run = Dot { origin: Origin(bytes.try_get_u64().ok()?), counter: bytes.try_get_u64().ok()? };
+            let progress = Progress { last: bytes.try_get_u64().ok()?, total: bytes.try_get_i128().ok()? };
             if index < runs {
                 shares.runs.insert(run, progress);
             } else {
@@ -112,19 +92,11 @@ impl Shares {
     }
 
     pub(super) fn to_bytes(&self) -> Bytes {
-        let runs = self
-            .runs
-            .iter()
-            .map(|(run, progress)| (run.origin, run.counter, progress));
-        let deleted = self
-            .deleted
-            .iter()
-            .map(|(origin, (first, progress))| (*origin, *first, progress));
+        let runs = self.runs.iter().map(|(run, progress)| (run.origin, run.counter, progress));
+        let deleted = self.deleted.iter().map(|(origin, (first, progress))| (*origin, *first, progress));
         let mut bytes = (self.runs.len() as u32).to_be_bytes().to_vec();
         for (Origin(origin), first, Progress { last, total }) in runs.chain(deleted) {
-            [origin, first, *last]
-                .into_iter()
-                .for_each(|number| bytes.put_u64(number));
+            [origin, first, *last].into_iter().for_each(|number| bytes.put_u64(number));
             bytes.put_i128(*total);
         }
         bytes.into()

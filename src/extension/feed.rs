@@ -73,12 +73,7 @@ pub struct Feed {
 impl Feed {
     /// A feed of at most `records_max` records. It begins with `Restarted`.
     pub fn new(records_max: usize) -> Self {
-        Self {
-            records_max,
-            notices: VecDeque::from([Notice::Restarted]),
-            records: 0,
-            bytes: 0,
-        }
+        Self { records_max, notices: VecDeque::from([Notice::Restarted]), records: 0, bytes: 0 }
     }
 
     /// Queues a record, or counts the record as dropped if the feed is full.
@@ -131,10 +126,7 @@ mod tests {
     use crate::store::SliceId;
 
     fn accepted(number: u64, len: usize) -> Accepted {
-        let slice = SliceId {
-            partition: PartitionId(0),
-            n: 3,
-        };
+        let slice = SliceId { partition: PartitionId(0), n: 3 };
         let key = number.to_string();
         Accepted {
             shard: ShardId(0),

@@ -55,8 +55,7 @@ impl Kinds {
 
     /// Whether other nodes may send this kind.
     pub fn are_for_nodes(&self, kind: Kind) -> bool {
-        self.reach(kind)
-            .is_some_and(|reach| reach != Reach::Clients)
+        self.reach(kind).is_some_and(|reach| reach != Reach::Clients)
     }
 
     fn reach(&self, kind: Kind) -> Option<Reach> {
@@ -77,11 +76,7 @@ impl Kinds {
         match self.answered.get(&own.kind) {
             Some(answered) if answered.message == own.message => Ok(()),
             Some(another) => Err(KindError::collision(*another, own)),
-            None => Err(KindError::NoHandler {
-                kind: own.kind.0,
-                message: own.message,
-                extension: own.extension,
-            }),
+            None => Err(KindError::NoHandler { kind: own.kind.0, message: own.message, extension: own.extension }),
         }
     }
 }
@@ -90,11 +85,7 @@ fn in_range(own: Declaration) -> Result<(), KindError> {
     if own.kind >= Kind::FIRST_OF_EXTENSIONS {
         return Ok(());
     }
-    Err(KindError::OutsideRange {
-        kind: own.kind.0,
-        message: own.message,
-        extension: own.extension,
-    })
+    Err(KindError::OutsideRange { kind: own.kind.0, message: own.message, extension: own.extension })
 }
 
 /// An error in the message kinds of extensions, which keeps the node from starting.
@@ -116,20 +107,10 @@ pub enum KindError {
         "kind {kind:#06x} of {message} in extension {extension} is below {:#06x}: use a higher one",
         Kind::FIRST_OF_EXTENSIONS.0
     )]
-    OutsideRange {
-        kind: u16,
-        message: &'static str,
-        extension: &'static str,
-    },
+    OutsideRange { kind: u16, message: &'static str, extension: &'static str },
     /// An extension sends a message kind that no extension handles.
-    #[error(
-        "extension {extension} sends {message} (kind {kind:#06x}), but no extension here handles it"
-    )]
-    NoHandler {
-        kind: u16,
-        message: &'static str,
-        extension: &'static str,
-    },
+    #[error("extension {extension} sends {message} (kind {kind:#06x}), but no extension here handles it")]
+    NoHandler { kind: u16, message: &'static str, extension: &'static str },
 }
 
 impl KindError {
@@ -149,12 +130,7 @@ mod tests {
     use super::*;
 
     fn declared(kind: u16, message: &'static str, reach: Reach) -> Declaration {
-        Declaration {
-            kind: Kind(kind),
-            message,
-            extension: "feed",
-            reach,
-        }
+        Declaration { kind: Kind(kind), message, extension: "feed", reach }
     }
 
     #[test]
@@ -177,10 +153,7 @@ mod tests {
 
     #[test]
     fn two_messages_with_one_kind_are_named_with_it() {
-        let (one, two) = (
-            declared(0x8000, "feed::Since", Reach::Nodes),
-            declared(0x8000, "expiry::Due", Reach::Nodes),
-        );
+        let (one, two) = (declared(0x8000, "feed::Since", Reach::Nodes), declared(0x8000, "expiry::Due", Reach::Nodes));
         let collision = Kinds::check([one, two], []).unwrap_err();
         assert_eq!(
             collision.to_string(),
@@ -193,11 +166,7 @@ mod tests {
     #[test]
     fn a_kind_below_the_range_of_extensions_is_refused() {
         let below = declared(0x7fff, "feed::Since", Reach::Everyone);
-        let expected = KindError::OutsideRange {
-            kind: 0x7fff,
-            message: "feed::Since",
-            extension: "feed",
-        };
+        let expected = KindError::OutsideRange { kind: 0x7fff, message: "feed::Since", extension: "feed" };
         assert_eq!(
             expected.to_string(),
             "kind 0x7fff of feed::Since in extension feed is below 0x8000: use a higher one"
@@ -210,11 +179,7 @@ mod tests {
     fn a_kind_that_is_sent_and_not_handled_is_refused() {
         let asked = declared(0x8000, "feed::Since", Reach::Nodes);
         assert!(Kinds::check([asked], [asked]).is_ok());
-        let expected = KindError::NoHandler {
-            kind: 0x8000,
-            message: "feed::Since",
-            extension: "feed",
-        };
+        let expected = KindError::NoHandler { kind: 0x8000, message: "feed::Since", extension: "feed" };
         assert_eq!(Kinds::check([], [asked]).unwrap_err(), expected);
     }
 }

@@ -54,20 +54,8 @@ mod tests {
     #[test]
     fn a_name_has_only_plain_characters() {
         let long = "a".repeat(EXTENSION_NAME_LEN_MAX + 1);
-        for name in [
-            "",
-            "Feed",
-            "change-feed",
-            "_a",
-            "a_",
-            "a__b",
-            "1a",
-            "ä",
-            &long,
-        ] {
-            let refused = NameError::NotPlain {
-                name: name.to_owned(),
-            };
+        for name in ["", "Feed", "change-feed", "_a", "a_", "a__b", "1a", "ä", &long] {
+            let refused = NameError::NotPlain { name: name.to_owned() };
             assert_eq!(check_names([name]), Err(refused));
         }
         assert_eq!(check_names(["change_feed", "expiry2", &long[1..]]), Ok(()));
@@ -75,9 +63,7 @@ mod tests {
 
     #[test]
     fn a_repeated_name_is_refused() {
-        let refused = NameError::Repeated {
-            name: "feed".to_owned(),
-        };
+        let refused = NameError::Repeated { name: "feed".to_owned() };
         assert_eq!(check_names(["feed", "expiry", "feed"]), Err(refused));
     }
 }

@@ -190,11 +190,7 @@ impl Detector {
         };
         let since = peer.forward_since;
         let late = since.is_some_and(|since| now.since(since) >= self.options.forwards_late_after);
-        let state = if late {
-            PeerState::Down
-        } else {
-            peer.health.state
-        };
+        let state = if late { PeerState::Down } else { peer.health.state };
         (state, peer.latency.magnitude(now))
     }
 
@@ -218,10 +214,7 @@ impl Detector {
     }
 
     fn compare(&mut self, now: Moment) {
-        let latencies = self
-            .peers
-            .values()
-            .filter_map(|peer| peer.latency.micros(now));
+        let latencies = self.peers.values().filter_map(|peer| peer.latency.micros(now));
         let all = Latencies::new(latencies.collect());
         for peer in self.peers.values_mut() {
             peer.compare(&all, now);

@@ -60,12 +60,7 @@ mod tests {
     const PEER: NodeId = NodeId(2);
 
     fn health(state: PeerState, cause: Cause, since: u64) -> Health {
-        Health {
-            state,
-            cause,
-            since: Moment::from_micros(since),
-            outages: u32::from(since > 0),
-        }
+        Health { state, cause, since: Moment::from_micros(since), outages: u32::from(since > 0) }
     }
 
     #[test]

@@ -40,12 +40,7 @@ impl Peer {
     pub(super) fn new(now: Moment) -> Self {
         Self {
             linked: true,
-            health: Health {
-                state: PeerState::Up,
-                cause: Cause::Replies,
-                since: now,
-                outages: 0,
-            },
+            health: Health { state: PeerState::Up, cause: Cause::Replies, since: now, outages: 0 },
             changed: true,
             replica_since: None,
             forward_since: None,
@@ -59,8 +54,7 @@ impl Peer {
 
     /// Ends an outage. After several recent outages, the peer counts as slow for a while (flap damping).
     pub(super) fn recover(&mut self, now: Moment) {
-        if self.health.state != PeerState::Down || failpoints::is_planted(PlantedBug::NeverForgive)
-        {
+        if self.health.state != PeerState::Down || failpoints::is_planted(PlantedBug::NeverForgive) {
             return;
         }
         match self.outages.wait() {
@@ -100,8 +94,7 @@ impl Peer {
 
     /// The time for which replica requests have been in flight without any reply.
     pub(super) fn silence(&self, now: Moment) -> Duration {
-        self.replica_since
-            .map_or(Duration::ZERO, |since| now.since(since))
+        self.replica_since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
     /// Whether a request may be sent to this silent peer as a probe.

@@ -16,10 +16,7 @@ pub(super) struct Probes {
 impl Probes {
     /// The first probe comes after `wait`.
     pub(super) fn starting(now: Moment, wait: Duration) -> Self {
-        Self {
-            next: now.after(wait),
-            wait,
-        }
+        Self { next: now.after(wait), wait }
     }
 
     /// Whether a request may go to the peer as a probe. Each probe doubles the wait for the next probe.

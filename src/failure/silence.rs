@@ -52,11 +52,7 @@ impl Silence {
         if !outstanding {
             self.looks = 0;
             self.idle_looks = (self.idle_looks + 1) % IDLE_PROBE_AT;
-            return if self.idle_looks == 0 {
-                Look::Probe
-            } else {
-                Look::Wait
-            };
+            return if self.idle_looks == 0 { Look::Probe } else { Look::Wait };
         }
         self.looks += 1;
         match self.looks {

@@ -47,12 +47,8 @@ pub struct Health {
 
 impl Health {
     /// The state of a peer whose link was never up.
-    pub const NEVER_UP: Self = Self {
-        state: PeerState::Down,
-        cause: Cause::LinkDown,
-        since: Moment::from_micros(0),
-        outages: 0,
-    };
+    pub const NEVER_UP: Self =
+        Self { state: PeerState::Down, cause: Cause::LinkDown, since: Moment::from_micros(0), outages: 0 };
 }
 
 impl fmt::Display for Cause {
@@ -70,10 +66,7 @@ impl fmt::Display for Cause {
             }
             Self::Slower { latency, others } => {
                 let (own, others) = (latency.as_secs_f64() * 1e3, others.as_secs_f64() * 1e3);
-                write!(
-                    f,
-                    "its reads take {own:.1} ms, those of other peers {others:.1} ms"
-                )
+                write!(f, "its reads take {own:.1} ms, those of other peers {others:.1} ms")
             }
             Self::Unsettled { wait } => {
                 let wait = wait.as_secs();

@@ -71,10 +71,7 @@ mod tests {
     #[test]
     fn a_clock_key_gives_back_its_parts() {
         let (partition, n) = (PartitionId(u16::MAX), u8::MAX);
-        for key in [
-            ClockKey::Slice(SliceId { partition, n }),
-            ClockKey::Own(ShardId(258), 772, Origin(u64::MAX - 1)),
-        ] {
+        for key in [ClockKey::Slice(SliceId { partition, n }), ClockKey::Own(ShardId(258), 772, Origin(u64::MAX - 1))] {
             let stored = key.to_bytes();
             assert_eq!(ClockKey::parse(&stored), Some(key));
             assert_eq!(ClockKey::parse(&stored[1..]), None);

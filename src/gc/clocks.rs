@@ -72,11 +72,7 @@ impl ClockChange {
 impl Clocks {
     /// The clocks of a shard without records.
     pub fn new(shard: ShardId, shards: u16) -> Self {
-        Self {
-            shard,
-            shards,
-            ..Self::default()
-        }
+        Self { shard, shards, ..Self::default() }
     }
 
     /// Loads the entries of [`ClockKey::RANGE`].
@@ -100,9 +96,7 @@ impl Clocks {
     /// The last dot that this node has minted from each origin and that belongs in the clock of a slice. The node's
     /// number of shards may have changed since the dots were minted.
     fn own(&self, slice: SliceId) -> impl Iterator<Item = Dot> {
-        let of_slice = move |(shard, shards, _): &&(ShardId, u16, Dot)| {
-            shard_of(slice.partition, *shards) == *shard
-        };
+        let of_slice = move |(shard, shards, _): &&(ShardId, u16, Dot)| shard_of(slice.partition, *shards) == *shard;
         let earlier = self.earlier.iter().filter(of_slice);
         let own = self.own.dots().chain(earlier.map(|(_, _, dot)| *dot));
         let lost = self.slices.get(&slice).map(|entry| &entry.lost);
@@ -140,11 +134,7 @@ impl Clocks {
         let newest = self.changed.get(&slice).or(self.pending.get(&slice));
         let newest = newest.or(self.slices.get(&slice));
         let is_lost = |origin: &&Origin| newest.is_some_and(|entry| entry.lost.contains(*origin));
-        let own = self
-            .origins
-            .iter()
-            .filter(|origin| !is_lost(origin))
-            .copied();
+        let own = self.origins.iter().filter(|origin| !is_lost(origin)).copied();
         let joined = newest.into_iter().flat_map(|entry| entry.joined.dots());
         let mut origins = own.chain(joined.map(|dot| dot.origin));
         origins.any(|origin| history.knows(origin))
@@ -152,13 +142,9 @@ impl Clocks {
 
     /// Notes that the open batch has the record of a newly minted dot.
     pub fn minted(&mut self, dot: Dot) {
+        debug_assert!(!self.own.covers(dot), "the clock covers {dot} before it is written");
         debug_assert!(
-            !self.own.covers(dot),
-            "the clock covers {dot} before it is written"
-        );
-        debug_assert!(
-            self.minted
-                .is_none_or(|last| last.origin != dot.origin || last.counter < dot.counter),
+            self.minted.is_none_or(|last| last.origin != dot.origin || last.counter < dot.counter),
             "{dot} is minted after {:?}",
             self.minted
         );
@@ -182,10 +168,7 @@ impl Clocks {
     /// Notes that the slice has lost a record, which may have held any dot. `origin` is the shard's current origin.
     pub fn lose(&mut self, slice: SliceId, origin: Origin) {
         self.origins.insert(origin);
-        let entry = Entry {
-            joined: SliceClock::default(),
-            lost: self.origins.clone(),
-        };
+        let entry = Entry { joined: SliceClock::default(), lost: self.origins.clone() };
         self.pending.remove(&slice);
         self.slices.insert(slice, entry.clone());
         self.changed.insert(slice, entry);

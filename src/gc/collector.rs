@@ -71,13 +71,7 @@ impl Collector {
     }
 
     /// Notes a finished exchange, which must not overlap the previous exchange. Call [`follow`](Self::follow) first.
-    pub fn exchanged(
-        &mut self,
-        ring: &Ring,
-        peer: NodeId,
-        began: Moment,
-        exchanged: Exchanged,
-    ) -> Option<GcRound> {
+    pub fn exchanged(&mut self, ring: &Ring, peer: NodeId, began: Moment, exchanged: Exchanged) -> Option<GcRound> {
         // A peer with another layout does not know which slices this node needs.
         if exchanged.view != ring.layout().view() {
             return None;
@@ -87,10 +81,6 @@ impl Collector {
         let others = |slice| ring.other_owners(slice, self.node);
         let watermark = self.rounds.exchanged(peer, began, exchanged, &others)?;
         let awaited = std::mem::take(&mut self.awaited);
-        Some(GcRound {
-            closed: self.closing.round_ended(&watermark, &awaited),
-            watermark,
-            own_origins,
-        })
+        Some(GcRound { closed: self.closing.round_ended(&watermark, &awaited), watermark, own_origins })
     }
 }

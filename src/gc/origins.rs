@@ -44,11 +44,8 @@ impl OriginClosing {
         }
         let in_use = self.own.iter().chain(&exchanged.origins);
         let in_use: BTreeSet<_> = in_use.copied().collect();
-        self.passed
-            .retain(|(_, origin), _| !in_use.contains(origin));
-        let Exchanged {
-            clocks, complete, ..
-        } = exchanged;
+        self.passed.retain(|(_, origin), _| !in_use.contains(origin));
+        let Exchanged { clocks, complete, .. } = exchanged;
         for ((slice, _), passed) in &mut self.passed {
             let lacks = clocks.contains_key(slice) && !complete.contains_key(slice);
             if lacks || exchanged.stands_in.contains(slice) {
@@ -71,10 +68,7 @@ impl OriginClosing {
             let is_closed = *passed >= ROUNDS;
             if is_closed {
                 let counter = u64::MAX;
-                closed
-                    .entry(slice)
-                    .or_default()
-                    .cover(Dot { origin, counter });
+                closed.entry(slice).or_default().cover(Dot { origin, counter });
             }
             !is_closed
         });
@@ -83,10 +77,7 @@ impl OriginClosing {
                 self.passed.entry((*slice, *origin)).or_default();
             }
         }
-        closed
-            .into_iter()
-            .map(|(slice, clock)| (slice, Arc::new(clock)))
-            .collect()
+        closed.into_iter().map(|(slice, clock)| (slice, Arc::new(clock))).collect()
     }
 }
 
@@ -95,37 +86,20 @@ mod tests {
     use super::*;
     use crate::key::PartitionId;
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(1),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
 
     fn exchanged(own: u64, peer: u64) -> Exchanged {
-        Exchanged {
-            own_origins: vec![Origin(own)],
-            origins: vec![Origin(peer)],
-            ..Exchanged::default()
-        }
+        Exchanged { own_origins: vec![Origin(own)], origins: vec![Origin(peer)], ..Exchanged::default() }
     }
 
     /// The number of rounds until an origin is closed, of ten in which these slices pass.
-    fn rounds(
-        closing: &mut OriginClosing,
-        origin: u64,
-        exchanged: &Exchanged,
-        passes: bool,
-    ) -> Option<u64> {
+    fn rounds(closing: &mut OriginClosing, origin: u64, exchanged: &Exchanged, passes: bool) -> Option<u64> {
         let slices = SliceClocks::from([(SLICE, Arc::default())]);
         let slices = if passes { slices } else { SliceClocks::new() };
         (0..10).find(|_| {
             closing.exchanged(exchanged);
             let closed = closing.round_ended(&slices, &BTreeSet::from([Origin(origin)]));
-            closed.get(&SLICE).is_some_and(|clock| {
-                clock.covers(Dot {
-                    origin: Origin(origin),
-                    counter: 1 << 60,
-                })
-            })
+            closed.get(&SLICE).is_some_and(|clock| clock.covers(Dot { origin: Origin(origin), counter: 1 << 60 }))
         })
     }
 
@@ -141,10 +115,7 @@ mod tests {
 
     #[test]
     fn all_begins_again_when_this_node_may_have_lost_a_record() {
-        let (mut closing, slices) = (
-            OriginClosing::default(),
-            SliceClocks::from([(SLICE, Arc::default())]),
-        );
+        let (mut closing, slices) = (OriginClosing::default(), SliceClocks::from([(SLICE, Arc::default())]));
         let awaited = BTreeSet::from([Origin(7)]);
         for own in 1..20 {
             closing.exchanged(&exchanged(own / 3, 90));

@@ -73,11 +73,7 @@ impl GcRounds {
         others: &dyn Fn(SliceId) -> Vec<NodeId>,
     ) -> Option<SliceClocks> {
         let mut gc_watermark = None;
-        let ignores = [
-            PlantedBug::ForgetWithoutTheAway,
-            PlantedBug::ForgetByTime,
-            PlantedBug::CloseWithoutTheAway,
-        ];
+        let ignores = [PlantedBug::ForgetWithoutTheAway, PlantedBug::ForgetByTime, PlantedBug::CloseWithoutTheAway];
         let ignores = ignores.into_iter().any(failpoints::is_planted);
         if let Stage::Aging(until) = self.step
             && began >= until
@@ -96,11 +92,8 @@ impl GcRounds {
                 }
             }
             Stage::Exchanging(left) => {
-                let Exchanged {
-                    clocks, complete, ..
-                } = &exchanged;
-                candidates
-                    .retain(|slice, _| !clocks.contains_key(slice) || complete.contains_key(slice));
+                let Exchanged { clocks, complete, .. } = &exchanged;
+                candidates.retain(|slice, _| !clocks.contains_key(slice) || complete.contains_key(slice));
                 left.remove(&peer);
                 if left.is_empty() || ignores {
                     gc_watermark = Some(std::mem::take(candidates));
@@ -118,18 +111,12 @@ impl GcRounds {
 }
 
 /// Whether a record is a tombstone at or below the GC watermark. The caller must have verified the checksum.
-pub(crate) fn is_below_watermark(
-    gc_watermark: &SliceClocks,
-    key: &StoredKey,
-    record: &Bytes,
-) -> bool {
+pub(crate) fn is_below_watermark(gc_watermark: &SliceClocks, key: &StoredKey, record: &Bytes) -> bool {
     let clock = gc_watermark.get(&key.slice());
-    clock
-        .filter(|_| !Record::is_plain(record))
-        .is_some_and(|clock| {
-            let record = Record::decode_unchecked(record);
-            record.is_ok_and(|record| record.is_purgeable(|dot| clock.covers(dot)))
-        })
+    clock.filter(|_| !Record::is_plain(record)).is_some_and(|clock| {
+        let record = Record::decode_unchecked(record);
+        record.is_ok_and(|record| record.is_purgeable(|dot| clock.covers(dot)))
+    })
 }
 
 #[cfg(test)]
@@ -140,10 +127,7 @@ mod tests {
     use crate::message::client::TombstoneWait;
     use crate::version::{Dot, History, Origin};
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(1),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
 
     const LIFE: Duration = Duration::from_secs(60);
 
@@ -209,14 +193,8 @@ mod tests {
 
     #[test]
     fn a_slice_waits_while_a_fallback_has_records_or_an_exchange_is_not_complete() {
-        let stands_in = Exchanged {
-            stands_in: BTreeSet::from([SLICE]),
-            ..exchanged(7)
-        };
-        let partial = Exchanged {
-            complete: SliceClocks::new(),
-            ..exchanged(7)
-        };
+        let stands_in = Exchanged { stands_in: BTreeSet::from([SLICE]), ..exchanged(7) };
+        let partial = Exchanged { complete: SliceClocks::new(), ..exchanged(7) };
         for held_up in [stands_in, partial] {
             let mut node = Node::new();
             assert_eq!(node.rounds(&held_up), None);
@@ -227,10 +205,7 @@ mod tests {
     #[test]
     fn a_tombstone_names_each_step_that_it_waits_for() {
         let (mut node, mut history) = (Node::new(), History::new());
-        let dot = Dot {
-            origin: Origin(1),
-            counter: 7,
-        };
+        let dot = Dot { origin: Origin(1), counter: 7 };
         history.insert(dot);
         let tombstone = KeptTombstone {
             node: NodeId(1),
@@ -246,28 +221,12 @@ mod tests {
         node.exchange(2, exchanged(7));
         node.exchange(3, exchanged(5));
         let (owner, counter) = (NodeId(3), 5);
-        assert_eq!(
-            waits(&node, 0),
-            [TombstoneWait::Clock {
-                owner,
-                dot,
-                counter
-            }]
-        );
+        assert_eq!(waits(&node, 0), [TombstoneWait::Clock { owner, dot, counter }]);
         let stands_in = BTreeSet::from([SLICE]);
-        node.exchange(
-            3,
-            Exchanged {
-                stands_in,
-                ..exchanged(7)
-            },
-        );
+        node.exchange(3, Exchanged { stands_in, ..exchanged(7) });
         assert_eq!(waits(&node, 0), [TombstoneWait::Fallback { node: owner }]);
         node.exchange(3, exchanged(7));
-        assert_eq!(
-            waits(&node, 0),
-            [TombstoneWait::GracePeriod { left_ms: 40_000 }]
-        );
+        assert_eq!(waits(&node, 0), [TombstoneWait::GracePeriod { left_ms: 40_000 }]);
         (0..4).for_each(|_| _ = node.exchange(2, exchanged(7)));
         assert_eq!(waits(&node, 0), [TombstoneWait::Exchange { peer: owner }]);
         assert_eq!(waits(&node, 7), [TombstoneWait::Scrub]);

@@ -30,14 +30,8 @@ pub(super) fn floors(
 }
 
 /// The minimum of these owners' clocks of a slice; `None` if an owner has reported no clock for the slice.
-pub fn common_clock(
-    slice: SliceId,
-    owners: &[NodeId],
-    reported: &BTreeMap<NodeId, SliceClocks>,
-) -> Option<SliceClock> {
-    let mut clocks = owners
-        .iter()
-        .map(|owner| Some(reported.get(owner)?.get(&slice)?.as_ref()));
+pub fn common_clock(slice: SliceId, owners: &[NodeId], reported: &BTreeMap<NodeId, SliceClocks>) -> Option<SliceClock> {
+    let mut clocks = owners.iter().map(|owner| Some(reported.get(owner)?.get(&slice)?.as_ref()));
     let first = clocks.next()??.clone();
     clocks.try_fold(first, |common, clock| Some(common.common(clock?)))
 }
@@ -48,10 +42,7 @@ mod tests {
     use crate::key::PartitionId;
     use crate::version::{Dot, Origin};
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(1),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
 
     fn clocks(counters: &[(u64, u64)]) -> SliceClocks {
         let mut clock = SliceClock::default();
@@ -65,10 +56,8 @@ mod tests {
     #[test]
     fn the_floor_is_what_every_owner_has_processed() {
         let own = clocks(&[(1, 9), (2, 4)]);
-        let mut reported = BTreeMap::from([
-            (NodeId(2), clocks(&[(1, 7), (2, 5), (3, 1)])),
-            (NodeId(3), clocks(&[(1, 8), (2, 9)])),
-        ]);
+        let mut reported =
+            BTreeMap::from([(NodeId(2), clocks(&[(1, 7), (2, 5), (3, 1)])), (NodeId(3), clocks(&[(1, 8), (2, 9)]))]);
         let floors = |reported: &BTreeMap<_, _>, others: &[u64]| {
             let others = || others.iter().copied().map(NodeId).collect();
             super::floors(&own, reported, &|_| others())

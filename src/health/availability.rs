@@ -42,9 +42,7 @@ fn serving(seen: &Observations<'_>) -> Vec<Serving> {
     let serving = reached.map(|status| Serving {
         node: status.node,
         reads: !status.lacks_slices(),
-        writes: status
-            .disk
-            .is_none_or(|disk| disk.pressure() < DiskPressure::Full),
+        writes: status.disk.is_none_or(|disk| disk.pressure() < DiskPressure::Full),
     });
     serving.collect()
 }
@@ -54,9 +52,7 @@ fn is_available(bucket: &Bucket, list: &[NodeId], serving: &[Serving]) -> bool {
     let (owners, fallbacks) = list.split_at(usize::from(bucket.n).min(list.len()));
     let n = u8::try_from(owners.len()).unwrap_or(u8::MAX);
     let count = |nodes: &[NodeId], can: fn(&Serving) -> bool| {
-        let able = serving
-            .iter()
-            .filter(|own| can(own) && nodes.contains(&own.node));
+        let able = serving.iter().filter(|own| can(own) && nodes.contains(&own.node));
         able.count()
     };
     let down = owners.len().saturating_sub(count(owners, |_| true));

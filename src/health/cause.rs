@@ -59,30 +59,20 @@ pub enum Cause {
     /// A shard of a node has stopped reporting.
     Blocked { node: NodeId },
     /// An extension is waiting to be restarted, or has stopped.
-    ExtensionFailed {
-        node: NodeId,
-        extension: String,
-        cause: String,
-    },
+    ExtensionFailed { node: NodeId, extension: String, cause: String },
 }
 
 impl Cause {
     /// Describes the cause, with its numbers.
     pub fn message(&self) -> String {
         match self {
-            Self::NoQuorum {
-                partitions,
-                of_partitions,
-                buckets,
-            } => {
+            Self::NoQuorum { partitions, of_partitions, buckets } => {
                 let buckets = buckets.join(", ");
-                format!(
-                    "{partitions} of {of_partitions} partitions have too few owners for the buckets: {buckets}"
-                )
+                format!("{partitions} of {of_partitions} partitions have too few owners for the buckets: {buckets}")
             }
-            Self::NoMajority { up, required } => format!(
-                "layout, buckets and users can't change: {required} members are a majority, and {up} are up"
-            ),
+            Self::NoMajority { up, required } => {
+                format!("layout, buckets and users can't change: {required} members are a majority, and {up} are up")
+            }
             Self::Restoring { backup } => {
                 format!("the restore of the backup {backup} is unfinished")
             }
@@ -94,16 +84,8 @@ impl Cause {
             Self::RemovedOwner { node } => {
                 format!("{node} was removed, and its partitions lack a replica")
             }
-            Self::ChangeWaits {
-                node,
-                epoch,
-                is_removed,
-            } => {
-                let state = if *is_removed {
-                    "was removed"
-                } else {
-                    "is down"
-                };
+            Self::ChangeWaits { node, epoch, is_removed } => {
+                let state = if *is_removed { "was removed" } else { "is down" };
                 format!("the change to epoch {epoch} waits for {node}, which {state}")
             }
             Self::Rebuilding { node } => {
@@ -111,15 +93,9 @@ impl Cause {
             }
             Self::DiskPressure { node, disk } => disk_message(*node, disk),
             Self::ClockOff { node, clock } => {
-                let ClockStatus {
-                    offset_ms,
-                    is_ahead,
-                    limit_ms,
-                } = *clock;
+                let ClockStatus { offset_ms, is_ahead, limit_ms } = *clock;
                 let side = if is_ahead { "ahead" } else { "behind" };
-                format!(
-                    "the clock of {node} is {offset_ms} ms {side}, over the limit of {limit_ms} ms"
-                )
+                format!("the clock of {node} is {offset_ms} ms {side}, over the limit of {limit_ms} ms")
             }
             Self::JobPaused { job } => format!("the background job {job} is paused on all nodes"),
             Self::CertificateExpired { node } => {
@@ -129,75 +105,41 @@ impl Cause {
                 format!("{node} would not start again: it can't load its {files}")
             }
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
-            Self::ExtensionFailed {
-                node,
-                extension,
-                cause,
-            } => format!("extension {extension} of {node} has failed: {cause}"),
+            Self::ExtensionFailed { node, extension, cause } => {
+                format!("extension {extension} of {node} has failed: {cause}")
+            }
         }
     }
 
     /// The action that an operator can take.
     pub fn advice(&self) -> &'static str {
         match self {
-            Self::NoQuorum { .. } => {
-                "Fix the other causes: requests for these keys fail, or miss stored values."
-            }
-            Self::Restoring { .. } => {
-                "Wait for `cartwheel restore`. If it has stopped, run it again with --resume."
-            }
+            Self::NoQuorum { .. } => "Fix the other causes: requests for these keys fail, or miss stored values.",
+            Self::Restoring { .. } => "Wait for `cartwheel restore`. If it has stopped, run it again with --resume.",
             Self::NoMajority { .. } => {
                 "Start the members. If they are permanently lost, see `cartwheel cluster commit --help`."
             }
-            Self::Down { .. } => {
-                "Start the node. If it is permanently lost, see `cartwheel cluster remove --help`."
+            Self::Down { .. } => "Start the node. If it is permanently lost, see `cartwheel cluster remove --help`.",
+            Self::Unreachable { .. } => "Check the node's setting node.bridge, and the network between these nodes.",
+            Self::RemovedOwner { .. } => "Run `cartwheel cluster commit` once no other change is open.",
+            Self::ChangeWaits { is_removed: false, .. } => {
+                "Start or remove the node, or run `cartwheel cluster cancel` during transfers."
             }
-            Self::Unreachable { .. } => {
-                "Check the node's setting node.bridge, and the network between these nodes."
-            }
-            Self::RemovedOwner { .. } => {
-                "Run `cartwheel cluster commit` once no other change is open."
-            }
-            Self::ChangeWaits {
-                is_removed: false, ..
-            } => "Start or remove the node, or run `cartwheel cluster cancel` during transfers.",
-            Self::ChangeWaits {
-                is_removed: true, ..
-            } => "Cancel the layout change with `cartwheel cluster cancel`.",
-            Self::Rebuilding { .. } => {
-                "Keep the other owners running, and wait: `cartwheel jobs` shows the time left."
-            }
-            Self::DiskPressure { .. } => {
-                "Free or add disk space, delete keys, or let another node join."
-            }
-            Self::ClockOff { .. } => {
-                "Correct the node's clock (NTP): until then it refuses last-writer-wins writes."
-            }
-            Self::JobPaused { .. } => {
-                "Run `cartwheel jobs resume KIND` once the pause has served its purpose."
-            }
-            Self::CertificateExpired { .. } => {
-                "Renew the certificate with `cartwheel cert node`, or replace the CA."
-            }
-            Self::WouldNotStart { .. } => {
-                "Correct the files: `cartwheel check-config` on that node names the fault."
-            }
+            Self::ChangeWaits { is_removed: true, .. } => "Cancel the layout change with `cartwheel cluster cancel`.",
+            Self::Rebuilding { .. } => "Keep the other owners running, and wait: `cartwheel jobs` shows the time left.",
+            Self::DiskPressure { .. } => "Free or add disk space, delete keys, or let another node join.",
+            Self::ClockOff { .. } => "Correct the node's clock (NTP): until then it refuses last-writer-wins writes.",
+            Self::JobPaused { .. } => "Run `cartwheel jobs resume KIND` once the pause has served its purpose.",
+            Self::CertificateExpired { .. } => "Renew the certificate with `cartwheel cert node`, or replace the CA.",
+            Self::WouldNotStart { .. } => "Correct the files: `cartwheel check-config` on that node names the fault.",
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
-            Self::ExtensionFailed { .. } => {
-                "Read the node's log: an ended extension restarts only with its node."
-            }
+            Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }
     }
 }
 
 fn disk_message(node: NodeId, disk: &DiskUsage) -> String {
-    let refused = if disk.pressure() < DiskPressure::Full {
-        "transfers and hints"
-    } else {
-        "puts"
-    };
+    let refused = if disk.pressure() < DiskPressure::Full { "transfers and hints" } else { "puts" };
     let (free, reserve) = (disk.free_bytes >> 20, disk.reserve_bytes >> 20);
-    format!(
-        "{node} refuses {refused}: {free} MiB of disk are free, with a reserve of {reserve} MiB"
-    )
+    format!("{node} refuses {refused}: {free} MiB of disk are free, with a reserve of {reserve} MiB")
 }

@@ -21,13 +21,7 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
         }
     }
     let members = &seen.ring.members;
-    let (up, required) = (
-        members
-            .iter()
-            .filter(|member| seen.is_up(member.node))
-            .count(),
-        members.len() / 2 + 1,
-    );
+    let (up, required) = (members.iter().filter(|member| seen.is_up(member.node)).count(), members.len() / 2 + 1);
     if up < required {
         causes.push(Cause::NoMajority { up, required });
     }
@@ -41,11 +35,7 @@ fn of_absent(seen: &Observations<'_>, member: &ClusterMember) -> Option<Cause> {
     let (node, is_removed) = (member.node, member.state == MemberState::Removed);
     if seen.cluster.waits_for.contains(&node) {
         let epoch = seen.cluster.view.epoch;
-        Some(Cause::ChangeWaits {
-            node,
-            epoch,
-            is_removed,
-        })
+        Some(Cause::ChangeWaits { node, epoch, is_removed })
     } else if is_removed {
         member.has_data.then_some(Cause::RemovedOwner { node })
     } else {
@@ -64,38 +54,22 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
     if status.lacks_slices() || status.rebuild.is_some() && all_are_up() {
         causes.push(Cause::Rebuilding { node });
     }
-    if let Some(disk) = status
-        .disk
-        .filter(|disk| disk.pressure() > DiskPressure::Normal)
-    {
+    if let Some(disk) = status.disk.filter(|disk| disk.pressure() > DiskPressure::Normal) {
         causes.push(Cause::DiskPressure { node, disk });
     }
-    if let Some(clock) = status
-        .clock
-        .filter(|clock| clock.offset_ms > clock.limit_ms)
-    {
+    if let Some(clock) = status.clock.filter(|clock| clock.offset_ms > clock.limit_ms) {
         causes.push(Cause::ClockOff { node, clock });
     }
-    if status
-        .shards
-        .iter()
-        .any(|shard| shard.reported_ms >= BLOCKED_MS)
-    {
+    if status.shards.iter().any(|shard| shard.reported_ms >= BLOCKED_MS) {
         causes.push(Cause::Blocked { node });
     }
     for extension in &status.extensions {
         let cause = match &extension.state {
-            ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => {
-                cause.clone()
-            }
+            ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => cause.clone(),
             ExtensionState::Shown(_) | ExtensionState::Silent => continue,
         };
         let extension = extension.name.clone();
-        causes.push(Cause::ExtensionFailed {
-            node,
-            extension,
-            cause,
-        });
+        causes.push(Cause::ExtensionFailed { node, extension, cause });
     }
     causes
 }
@@ -104,27 +78,9 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
 pub(super) fn of_files(status: &StatusDescription) -> Vec<Cause> {
     let (node, tls) = (status.node, status.tls);
     let causes = [
-        (
-            tls.is_some_and(|tls| tls.has_expired),
-            Cause::CertificateExpired { node },
-        ),
-        (
-            tls.is_some_and(|tls| tls.has_bad_files),
-            Cause::WouldNotStart {
-                node,
-                files: "TLS files",
-            },
-        ),
-        (
-            status.has_bad_configuration,
-            Cause::WouldNotStart {
-                node,
-                files: "configuration",
-            },
-        ),
+        (tls.is_some_and(|tls| tls.has_expired), Cause::CertificateExpired { node }),
+        (tls.is_some_and(|tls| tls.has_bad_files), Cause::WouldNotStart { node, files: "TLS files" }),
+        (status.has_bad_configuration, Cause::WouldNotStart { node, files: "configuration" }),
     ];
-    causes
-        .into_iter()
-        .filter_map(|(applies, cause)| applies.then_some(cause))
-        .collect()
+    causes.into_iter().filter_map(|(applies, cause)| applies.then_some(cause)).collect()
 }

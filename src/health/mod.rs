@@ -46,12 +46,7 @@ pub struct Health {
 impl Health {
     pub fn of(seen: &Observations<'_>) -> Self {
         let mut causes = availability::causes(seen);
-        causes.extend(
-            seen.cluster
-                .restoring
-                .clone()
-                .map(|backup| Cause::Restoring { backup }),
-        );
+        causes.extend(seen.cluster.restoring.clone().map(|backup| Cause::Restoring { backup }));
         let is_available = causes.is_empty();
         causes.extend(diagnosis::causes(seen));
         let verdict = if !is_available {
@@ -62,12 +57,7 @@ impl Health {
             Verdict::Degraded
         };
         let nodes = seen.data_nodes();
-        Self {
-            verdict,
-            nodes: nodes.len(),
-            nodes_up: nodes.iter().filter(|node| seen.is_up(**node)).count(),
-            causes,
-        }
+        Self { verdict, nodes: nodes.len(), nodes_up: nodes.iter().filter(|node| seen.is_up(**node)).count(), causes }
     }
 }
 
@@ -78,11 +68,7 @@ impl fmt::Display for Health {
             Verdict::Degraded => "degraded",
             Verdict::Unavailable => "unavailable for some keys",
         };
-        write!(
-            out,
-            "{verdict}: {} of {} nodes are up",
-            self.nodes_up, self.nodes
-        )
+        write!(out, "{verdict}: {} of {} nodes are up", self.nodes_up, self.nodes)
     }
 }
 

@@ -22,11 +22,8 @@ struct Explained {
 
 impl From<&Health> for HealthReport {
     fn from(health: &Health) -> Self {
-        let explain = |cause: &Cause| Explained {
-            cause: cause.clone(),
-            message: cause.message(),
-            advice: cause.advice(),
-        };
+        let explain =
+            |cause: &Cause| Explained { cause: cause.clone(), message: cause.message(), advice: cause.advice() };
         Self {
             verdict: health.verdict,
             nodes: health.nodes,

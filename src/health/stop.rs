@@ -26,23 +26,14 @@ pub struct StopVerdict {
 impl StopVerdict {
     pub fn of(seen: &Observations<'_>, node: NodeId) -> Self {
         let others = seen.statuses.iter().filter(|status| status.node != node);
-        let able: Vec<NodeId> = others
-            .filter(|status| serves(seen, status, node))
-            .map(|status| status.node)
-            .collect();
+        let able: Vec<NodeId> = others.filter(|status| serves(seen, status, node)).map(|status| status.node).collect();
         let short = buckets_without_quorum(seen, node, |owner| able.contains(&owner));
         let never = buckets_without_quorum(seen, node, |owner| owner != node);
         let mut reasons = Vec::new();
         if !never.is_empty() {
-            reasons.push(format!(
-                "these buckets need every owner, whichever node stops: {}",
-                never.join(", ")
-            ));
+            reasons.push(format!("these buckets need every owner, whichever node stops: {}", never.join(", ")));
         } else if !short.is_empty() {
-            let unable = seen
-                .data_nodes()
-                .into_iter()
-                .filter(|other| *other != node && !able.contains(other));
+            let unable = seen.data_nodes().into_iter().filter(|other| *other != node && !able.contains(other));
             let unable: Vec<String> = unable.map(|node| node.to_string()).collect();
             reasons.push(format!(
                 "keys of these buckets would lose their quorum: {}; down, not connected, rebuilding or full: {}",
@@ -50,96 +41,48 @@ impl StopVerdict {
                 unable.join(", ")
             ));
         }
-        let rebuilding = seen
-            .statuses
-            .iter()
-            .filter(|status| status.rebuild.is_some() && status.node != node);
-        let sharing = rebuilding
-            .filter(|status| owned_by(seen, node).any(|owners| owners.contains(&status.node)));
+        let rebuilding = seen.statuses.iter().filter(|status| status.rebuild.is_some() && status.node != node);
+        let sharing = rebuilding.filter(|status| owned_by(seen, node).any(|owners| owners.contains(&status.node)));
         reasons.extend(sharing.map(|status| format!("{} rebuilds from {node}", status.node)));
         // A restarted node can't connect to a peer whose certificate has expired.
         for status in seen.statuses {
-            let matters = |cause: &Cause| {
-                status.node == node || matches!(cause, Cause::CertificateExpired { .. })
-            };
-            reasons.extend(
-                of_files(status)
-                    .into_iter()
-                    .filter(matters)
-                    .map(|cause| cause.message()),
-            );
+            let matters = |cause: &Cause| status.node == node || matches!(cause, Cause::CertificateExpired { .. });
+            reasons.extend(of_files(status).into_iter().filter(matters).map(|cause| cause.message()));
         }
         let view = seen.cluster.view;
         if view.phase != Phase::Stable {
-            reasons.push(format!(
-                "the layout change to epoch {} is in progress",
-                view.epoch
-            ));
+            reasons.push(format!("the layout change to epoch {} is in progress", view.epoch));
         }
-        Self {
-            is_safe: reasons.is_empty(),
-            is_permanent: !never.is_empty(),
-            reasons,
-        }
+        Self { is_safe: reasons.is_empty(), is_permanent: !never.is_empty(), reasons }
     }
 }
 
 /// Whether a node serves reads and writes, and has links to and from all other running nodes but `stopped`.
 fn serves(seen: &Observations<'_>, status: &StatusDescription, stopped: NodeId) -> bool {
     let misses = |from: &StatusDescription, to: NodeId| {
-        from.peers
-            .iter()
-            .any(|peer| peer.node == to && (peer.state == PeerState::Down || peer.links_up == 0))
+        from.peers.iter().any(|peer| peer.node == to && (peer.state == PeerState::Down || peer.links_up == 0))
     };
     let mut running = seen.statuses.iter().filter(|other| other.node != stopped);
-    let is_connected =
-        running.all(|other| !misses(other, status.node) && !misses(status, other.node));
+    let is_connected = running.all(|other| !misses(other, status.node) && !misses(status, other.node));
     let is_full = |disk: DiskUsage| disk.pressure() >= DiskPressure::Full;
     is_connected && status.rebuild.is_none() && !status.disk.is_some_and(is_full)
 }
 
-fn buckets_without_quorum<'a>(
-    seen: &Observations<'a>,
-    node: NodeId,
-    serves: impl Fn(NodeId) -> bool,
-) -> Vec<&'a str> {
+fn buckets_without_quorum<'a>(seen: &Observations<'a>, node: NodeId, serves: impl Fn(NodeId) -> bool) -> Vec<&'a str> {
     let lacks_quorum = |bucket: &Bucket, list: &[NodeId]| {
         let owners = &list[..list.len().min(bucket.n.into())];
         let n = owners.len() as u8;
-        let quorums = [
-            bucket.r.without_zones(n),
-            bucket.w.without_zones(n),
-            bucket.pr,
-            bucket.pw,
-            bucket.dw,
-        ];
+        let quorums = [bucket.r.without_zones(n), bucket.w.without_zones(n), bucket.pr, bucket.pw, bucket.dw];
         let left = owners.iter().filter(|owner| serves(**owner)).count();
-        owners.contains(&node)
-            && quorums
-                .into_iter()
-                .any(|quorum| left < quorum.min(n).into())
+        owners.contains(&node) && quorums.into_iter().any(|quorum| left < quorum.min(n).into())
     };
-    let buckets = seen.buckets.iter().filter(|bucket| {
-        seen.ring
-            .owners
-            .iter()
-            .any(|list| lacks_quorum(bucket, list))
-    });
+    let buckets = seen.buckets.iter().filter(|bucket| seen.ring.owners.iter().any(|list| lacks_quorum(bucket, list)));
     buckets.map(|bucket| &*bucket.name).collect()
 }
 
 /// The owners of each partition of a node, for the largest replication factor.
 fn owned_by<'a>(seen: &Observations<'a>, node: NodeId) -> impl Iterator<Item = &'a [NodeId]> {
-    let n = seen
-        .buckets
-        .iter()
-        .map(|bucket| usize::from(bucket.n))
-        .max()
-        .unwrap_or(0);
-    let owners = seen
-        .ring
-        .owners
-        .iter()
-        .map(move |list| &list[..list.len().min(n)]);
+    let n = seen.buckets.iter().map(|bucket| usize::from(bucket.n)).max().unwrap_or(0);
+    let owners = seen.ring.owners.iter().map(move |list| &list[..list.len().min(n)]);
     owners.filter(move |owners| owners.contains(&node))
 }

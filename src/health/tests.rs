@@ -4,16 +4,13 @@ use crate::failure::PeerState;
 use crate::layout::{Phase, View};
 use crate::membership::MemberState;
 use crate::message::client::{
-    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, JobKind,
-    MemberDescription, PeerStatus, RebuildStatus, RingDescription, StatusDescription,
+    ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, JobKind, MemberDescription,
+    PeerStatus, RebuildStatus, RingDescription, StatusDescription,
 };
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
 
-const VIEW: View = View {
-    epoch: 2,
-    phase: Phase::Stable,
-};
+const VIEW: View = View { epoch: 2, phase: Phase::Stable };
 
 /// A cluster whose partitions go round its members.
 struct World {
@@ -25,11 +22,7 @@ struct World {
 
 impl World {
     fn of(nodes: u64) -> Self {
-        let list = |first: u64| -> Vec<NodeId> {
-            (0..nodes)
-                .map(|at| NodeId((first + at) % nodes + 1))
-                .collect()
-        };
+        let list = |first: u64| -> Vec<NodeId> { (0..nodes).map(|at| NodeId((first + at) % nodes + 1)).collect() };
         Self {
             cluster: ClusterDescription {
                 view: VIEW,
@@ -93,19 +86,8 @@ impl World {
 }
 
 fn described(node: u64) -> MemberDescription {
-    let ClusterMember {
-        node,
-        client,
-        bridge,
-        zone,
-        ..
-    } = member(node);
-    MemberDescription {
-        node,
-        client,
-        bridge,
-        zone,
-    }
+    let ClusterMember { node, client, bridge, zone, .. } = member(node);
+    MemberDescription { node, client, bridge, zone }
 }
 
 fn member(node: u64) -> ClusterMember {
@@ -150,19 +132,12 @@ fn status(node: u64) -> StatusDescription {
 }
 
 fn disk(free_mib: u64) -> DiskUsage {
-    DiskUsage {
-        data_bytes: 0,
-        free_bytes: free_mib << 20,
-        reserve_bytes: 100 << 20,
-    }
+    DiskUsage { data_bytes: 0, free_bytes: free_mib << 20, reserve_bytes: 100 << 20 }
 }
 
 #[test]
 fn a_cluster_whose_nodes_all_reply_is_healthy_also_with_fewer_than_n() {
-    assert_eq!(
-        World::of(3).health().to_string(),
-        "healthy: 3 of 3 nodes are up"
-    );
+    assert_eq!(World::of(3).health().to_string(), "healthy: 3 of 3 nodes are up");
     assert_eq!(World::of(1).health().verdict, Verdict::Healthy);
 }
 
@@ -191,11 +166,7 @@ fn keys_are_unavailable_without_a_quorum_or_without_any_owner() {
 #[test]
 fn a_node_that_has_left_is_not_missed() {
     let mut world = World::of(3);
-    world.cluster.members.push(ClusterMember {
-        state: MemberState::Leaving,
-        has_data: false,
-        ..member(4)
-    });
+    world.cluster.members.push(ClusterMember { state: MemberState::Leaving, has_data: false, ..member(4) });
     world.cut(1, 4);
     assert_eq!(world.health().to_string(), "healthy: 3 of 3 nodes are up");
 }
@@ -206,10 +177,7 @@ fn a_node_that_is_cut_off_is_named_once_unless_it_has_just_started() {
     for (from, to) in [(1, 3), (2, 3), (3, 1), (3, 2)] {
         world.cut(from, to);
     }
-    assert_eq!(
-        world.messages(),
-        ["node-3 runs, but node-1, node-2 can't connect to it"]
-    );
+    assert_eq!(world.messages(), ["node-3 runs, but node-1, node-2 can't connect to it"]);
     world.statuses[2].uptime_ms = 100;
     assert_eq!(world.health().verdict, Verdict::Healthy);
 }
@@ -218,44 +186,26 @@ fn a_node_that_is_cut_off_is_named_once_unless_it_has_just_started() {
 fn a_change_that_waits_for_an_absent_node_is_one_cause() {
     let mut world = World::of(4).without(&[4]);
     world.cluster.waits_for = vec![NodeId(3), NodeId(4)];
-    assert_eq!(
-        world.messages(),
-        ["the change to epoch 2 waits for node-4, which is down"]
-    );
+    assert_eq!(world.messages(), ["the change to epoch 2 waits for node-4, which is down"]);
     world.cluster.members[3].state = MemberState::Removed;
     assert!(world.health().causes[0].advice().contains("cluster cancel"));
     world.cluster.waits_for.clear();
-    assert_eq!(
-        world.health().causes,
-        [Cause::RemovedOwner { node: NodeId(4) }]
-    );
+    assert_eq!(world.health().causes, [Cause::RemovedOwner { node: NodeId(4) }]);
 }
 
 #[test]
 fn an_owner_that_is_being_rebuilt_counts_for_no_read() {
     let mut world = World::of(3);
-    world.statuses[0].rebuild = Some(RebuildStatus {
-        missing_slices: 1,
-        slices: 1,
-    });
-    assert_eq!(
-        world.health().causes,
-        [Cause::Rebuilding { node: NodeId(1) }]
-    );
+    world.statuses[0].rebuild = Some(RebuildStatus { missing_slices: 1, slices: 1 });
+    assert_eq!(world.health().causes, [Cause::Rebuilding { node: NodeId(1) }]);
     assert_eq!(world.without(&[2]).health().verdict, Verdict::Unavailable);
 }
 
 #[test]
 fn a_new_store_serves_reads_but_allows_no_stop_until_it_is_known_to_be_complete() {
     let mut world = World::of(3);
-    world.statuses[0].rebuild = Some(RebuildStatus {
-        missing_slices: 0,
-        slices: 1,
-    });
-    assert_eq!(
-        world.health().causes,
-        [Cause::Rebuilding { node: NodeId(1) }]
-    );
+    world.statuses[0].rebuild = Some(RebuildStatus { missing_slices: 0, slices: 1 });
+    assert_eq!(world.health().causes, [Cause::Rebuilding { node: NodeId(1) }]);
     assert!(!world.stop(2).is_safe);
     let health = world.without(&[2]).health();
     assert_eq!(health.verdict, Verdict::Degraded);
@@ -284,19 +234,13 @@ fn low_disks_degrade_and_full_ones_count_for_no_write() {
 #[test]
 fn a_wrong_clock_and_a_failed_extension_are_named_with_their_nodes() {
     let mut world = World::of(3);
-    let clock = |offset_ms| ClockStatus {
-        offset_ms,
-        is_ahead: true,
-        limit_ms: 500,
-    };
+    let clock = |offset_ms| ClockStatus { offset_ms, is_ahead: true, limit_ms: 500 };
     world.statuses[0].clock = Some(clock(500));
     world.statuses[1].clock = Some(clock(501));
     world.statuses[2].extensions.push(ExtensionStatus {
         name: "expiry".to_owned(),
         restarts: 9,
-        state: ExtensionState::Ended {
-            cause: "it panicked".to_owned(),
-        },
+        state: ExtensionState::Ended { cause: "it panicked".to_owned() },
     });
     let expected = [
         "the clock of node-2 is 501 ms ahead, over the limit of 500 ms",
@@ -310,10 +254,7 @@ fn a_stop_is_safe_while_owners_alone_keep_every_quorum() {
     assert!(World::of(3).stop(1).is_safe);
     // Nodes 1 and 4 of six share no partition; fallbacks don't help nodes 2 and 3.
     let one_down = World::of(6).without(&[1]);
-    assert_eq!(
-        [1, 2, 3, 4].map(|node| one_down.stop(node).is_safe),
-        [true, false, false, true]
-    );
+    assert_eq!([1, 2, 3, 4].map(|node| one_down.stop(node).is_safe), [true, false, false, true]);
     assert!(one_down.stop(2).reasons[0].ends_with("node-1") && !one_down.stop(2).is_permanent);
 
     let mut reconnecting = World::of(3);
@@ -329,10 +270,7 @@ fn a_stop_is_safe_while_owners_alone_keep_every_quorum() {
 fn a_stop_waits_for_a_rebuild_and_for_a_layout_change() {
     let mut world = World::of(5);
     world.bucket = Bucket::default_bucket(5);
-    world.statuses[1].rebuild = Some(RebuildStatus {
-        missing_slices: 1,
-        slices: 5,
-    });
+    world.statuses[1].rebuild = Some(RebuildStatus { missing_slices: 1, slices: 5 });
     assert_eq!(world.stop(1).reasons, ["node-2 rebuilds from node-1"]);
     assert!(world.stop(2).is_safe);
     world.cluster.view.phase = Phase::Copying;
@@ -342,13 +280,7 @@ fn a_stop_waits_for_a_rebuild_and_for_a_layout_change() {
 #[test]
 fn an_expired_certificate_degrades_and_allows_no_stop_of_any_node() {
     let mut world = World::of(3);
-    world.statuses[1].tls = Some(crate::message::client::TlsStatus {
-        has_expired: true,
-        has_bad_files: false,
-    });
-    assert_eq!(
-        world.health().causes,
-        [Cause::CertificateExpired { node: NodeId(2) }]
-    );
+    world.statuses[1].tls = Some(crate::message::client::TlsStatus { has_expired: true, has_bad_files: false });
+    assert_eq!(world.health().causes, [Cause::CertificateExpired { node: NodeId(2) }]);
     assert!(!world.stop(1).is_safe && !world.stop(2).is_safe);
 }

@@ -62,10 +62,7 @@ mod tests {
 
     #[test]
     fn hints_are_bounded_for_each_owner_and_in_all() {
-        let bounds = HintBounds {
-            of_owner: 60,
-            in_all: 200,
-        };
+        let bounds = HintBounds { of_owner: 60, in_all: 200 };
         let mut quota = HintQuota::new(bounds, &HintCounts::default(), 2);
         assert!(quota.take(NodeId(1), 20));
         assert!(!quota.take(NodeId(1), 11), "a shard has half of the room");

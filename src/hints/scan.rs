@@ -53,47 +53,25 @@ mod tests {
     use crate::store::{DirtySlice, HintKey, SliceId, StoredKey, hint_value};
     use crate::time::WallTime;
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(7),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(7), n: 3 };
 
     fn hint(owner: u64, hash: u64, time: u64) -> (Bytes, Bytes) {
-        let (owner, key) = (
-            NodeId(owner),
-            StoredKey::new(SLICE, KeyHash(hash), BucketId(0), b"cart"),
-        );
-        (
-            HintKey { owner, key }.to_bytes(),
-            hint_value(WallTime(time)),
-        )
+        let (owner, key) = (NodeId(owner), StoredKey::new(SLICE, KeyHash(hash), BucketId(0), b"cart"));
+        (HintKey { owner, key }.to_bytes(), hint_value(WallTime(time)))
     }
 
     #[test]
     fn a_survey_adds_up_its_ranges_by_owner() {
         let mut scan = HintScan::default();
-        let first = RangeRead {
-            entries: vec![hint(1, 1, 30), hint(1, 2, 20)],
-            whole: false,
-        };
+        let first = RangeRead { entries: vec![hint(1, 1, 30), hint(1, 2, 20)], whole: false };
         assert_eq!(scan.count(&first), None);
         assert!(scan.range().from > first.entries[1].0, "behind the last");
         let owner = NodeId(2);
-        let mark = DirtySlice {
-            owner,
-            slice: SLICE,
-        };
-        let second = RangeRead {
-            entries: vec![hint(1, 3, 40), (mark.to_bytes(), Bytes::new())],
-            whole: true,
-        };
+        let mark = DirtySlice { owner, slice: SLICE };
+        let second = RangeRead { entries: vec![hint(1, 3, 40), (mark.to_bytes(), Bytes::new())], whole: true };
         let counts = scan.count(&second).expect("the end");
-        let expected = OwnerHints {
-            hints: 3,
-            bytes: 3 * (9 + 15 + 4 + 8),
-            oldest: Some(WallTime(20)),
-            dirty_slices: 0,
-        };
+        let expected =
+            OwnerHints { hints: 3, bytes: 3 * (9 + 15 + 4 + 8), oldest: Some(WallTime(20)), dirty_slices: 0 };
         assert_eq!(counts.of(NodeId(1)), expected);
         assert_eq!(counts.of(owner).dirty_slices, 1);
         assert_eq!(counts.bytes(), expected.bytes);

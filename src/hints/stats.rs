@@ -70,9 +70,7 @@ impl HintStats {
         let owners = owners.into_iter();
         HintsDescription {
             node,
-            counted_ms: self
-                .counted
-                .map(|counted| now.since(counted).as_millis() as u64),
+            counted_ms: self.counted.map(|counted| now.since(counted).as_millis() as u64),
             owners: owners.map(|owner| self.of(owner, now, wall)).collect(),
         }
     }
@@ -113,10 +111,7 @@ mod tests {
     const OWNER: NodeId = NodeId(3);
 
     fn counts(hints: u64) -> HintCounts {
-        let slice = SliceId {
-            partition: PartitionId(0),
-            n: 3,
-        };
+        let slice = SliceId { partition: PartitionId(0), n: 3 };
         let mut counts = HintCounts::default();
         for hash in 0..hints {
             let key = StoredKey::new(slice, KeyHash(hash), BucketId(0), b"");
@@ -137,9 +132,7 @@ mod tests {
         stats.delivered(OWNER, 400, at(2));
         let described = stats.describe(NodeId(1), at(4), WallTime(5000));
         assert_eq!(described.counted_ms, Some(3000));
-        let [own] = &described.owners[..] else {
-            panic!("one owner")
-        };
+        let [own] = &described.owners[..] else { panic!("one owner") };
         assert_eq!((own.hints, own.delivered, own.per_second), (600, 400, 200));
         assert_eq!((own.oldest_ms, own.eta_ms), (Some(4000), Some(3000)));
         stats.counted(counts(600), at(4));

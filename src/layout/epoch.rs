@@ -54,9 +54,7 @@ pub struct Epoch {
 
 /// The position of a layout within its lineage. Each layout is chosen by its own Paxos instance, and advances either
 /// the epoch or the metadata revision.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Revision {
     pub epoch: u64,
     pub metadata: u32,
@@ -90,10 +88,7 @@ impl Epoch {
     }
 
     pub fn revision(&self) -> Revision {
-        Revision {
-            epoch: self.number,
-            metadata: self.metadata.revision,
-        }
+        Revision { epoch: self.number, metadata: self.metadata.revision }
     }
 
     /// The same epoch with the next metadata revision. `change` may add, change and delete metadata entries.

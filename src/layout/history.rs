@@ -37,9 +37,7 @@ impl Epoch {
 
     /// Whether the history shows that the change to an earlier epoch was cancelled.
     pub fn has_cancelled(&self, epoch: u64) -> bool {
-        self.history
-            .iter()
-            .any(|record| record.events == [MemberEvent::Cancelled { epoch }])
+        self.history.iter().any(|record| record.events == [MemberEvent::Cancelled { epoch }])
     }
 
     /// Whether two epochs have the same members and owners. Their histories may differ.
@@ -69,20 +67,12 @@ impl Epoch {
             true => MemberEvent::Lost { node },
             false => MemberEvent::Left { node },
         });
-        joined
-            .chain(left)
-            .chain(self.settings_since(former))
-            .collect()
+        joined.chain(left).chain(self.settings_since(former)).collect()
     }
 
     fn settings_since(&self, former: &Self) -> Vec<MemberEvent> {
         let mut events = Vec::new();
-        for Candidate {
-            node,
-            capacity,
-            zone,
-        } in &self.candidates
-        {
+        for Candidate { node, capacity, zone } in &self.candidates {
             let (node, capacity) = (*node, *capacity);
             let Some((former_capacity, former_zone)) = former.settings_of(node) else {
                 continue;
@@ -105,16 +95,8 @@ mod tests {
     use crate::layout::LayoutMember;
 
     fn epoch(number: u64, nodes: &[u64], capacity: u32) -> Epoch {
-        let member = |node: &u64| LayoutMember {
-            node: NodeId(*node),
-            client: String::new(),
-            bridge: String::new(),
-        };
-        let candidate = |node: &u64| Candidate {
-            node: NodeId(*node),
-            capacity,
-            zone: String::new(),
-        };
+        let member = |node: &u64| LayoutMember { node: NodeId(*node), client: String::new(), bridge: String::new() };
+        let candidate = |node: &u64| Candidate { node: NodeId(*node), capacity, zone: String::new() };
         Epoch {
             number,
             candidates: nodes.iter().map(candidate).collect(),
@@ -153,24 +135,12 @@ mod tests {
 
     #[test]
     fn the_first_commit_names_capacities_and_zones() {
-        let first = Epoch {
-            candidates: Vec::new(),
-            ..epoch(1, &[1, 2], 1)
-        };
+        let first = Epoch { candidates: Vec::new(), ..epoch(1, &[1, 2], 1) };
         let mut next = epoch(2, &[1, 2], 1);
         let (capacity, zone) = (3, "rack-2".to_owned());
         next.candidates[0].capacity = capacity;
         next.candidates[1].zone.clone_from(&zone);
-        let events = [
-            MemberEvent::Capacity {
-                node: NodeId(1),
-                capacity,
-            },
-            MemberEvent::Zone {
-                node: NodeId(2),
-                zone,
-            },
-        ];
+        let events = [MemberEvent::Capacity { node: NodeId(1), capacity }, MemberEvent::Zone { node: NodeId(2), zone }];
         assert_eq!(next.events_since(&first), events);
     }
 }

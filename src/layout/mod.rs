@@ -57,10 +57,7 @@ impl LayoutState {
     }
 
     pub fn view(&self) -> View {
-        View {
-            epoch: self.epoch.number,
-            phase: self.phase,
-        }
+        View { epoch: self.epoch.number, phase: self.phase }
     }
 
     /// Whether a node may switch to `next`, which must descend from this layout and must not force-remove the node.
@@ -74,23 +71,11 @@ impl LayoutState {
     #[must_use]
     pub fn next(&self, epoch: Epoch) -> Self {
         if epoch.number == self.epoch.number {
-            return Self {
-                epoch,
-                ..self.clone()
-            };
+            return Self { epoch, ..self.clone() };
         }
         // The old owners still have all data.
-        let phase = if epoch.is_cancellation() {
-            Phase::Stable
-        } else {
-            Phase::Announced
-        };
-        Self {
-            epoch,
-            phase,
-            former: Some(self.epoch.clone()),
-        }
-        .in_phase(phase)
+        let phase = if epoch.is_cancellation() { Phase::Stable } else { Phase::Announced };
+        Self { epoch, phase, former: Some(self.epoch.clone()) }.in_phase(phase)
     }
 
     /// The layout to follow after a peer has sent `other`; `None` if `other` has nothing newer.
@@ -134,11 +119,7 @@ pub struct Layout {
 impl Layout {
     /// The first layout: `2^partition_bits` partitions, assigned round-robin to the members.
     pub fn first(members: Vec<LayoutMember>, partition_bits: u8) -> Self {
-        Self::new(LayoutState {
-            epoch: Epoch::first(members, partition_bits),
-            phase: Phase::Stable,
-            former: None,
-        })
+        Self::new(LayoutState { epoch: Epoch::first(members, partition_bits), phase: Phase::Stable, former: None })
     }
 
     pub fn new(state: LayoutState) -> Self {
@@ -156,12 +137,7 @@ impl Layout {
             lists: state.epoch.preference_lists(),
             former: former.map(Epoch::preference_lists).unwrap_or_default(),
             lost,
-            zoning: Zoning::new(
-                former
-                    .into_iter()
-                    .chain([&state.epoch])
-                    .flat_map(|epoch| &epoch.candidates),
-            ),
+            zoning: Zoning::new(former.into_iter().chain([&state.epoch]).flat_map(|epoch| &epoch.candidates)),
             state,
         }
     }
@@ -239,9 +215,7 @@ impl Layout {
         match self.state.phase {
             Phase::Announced if lost == 0 => Placement::settled(old),
             // If an old owner is force-removed, a write would otherwise get too few copies while a new owner is down.
-            Phase::Announced | Phase::WritingBoth | Phase::Copying => {
-                Placement::moving(old, new).with_lost(lost)
-            }
+            Phase::Announced | Phase::WritingBoth | Phase::Copying => Placement::moving(old, new).with_lost(lost),
             Phase::ReadingNew | Phase::Closing => Placement::moving(new, old),
             Phase::Stable => Placement::settled(new),
         }

@@ -24,13 +24,7 @@ impl Placement {
     /// The placement of a slice that does not move: the first n nodes own the slice.
     pub(super) fn settled((nodes, n): (&PreferenceList, u8)) -> Self {
         let owners = n.min(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
-        Self {
-            nodes: PreferenceList::clone(nodes),
-            readers: owners,
-            owners,
-            joint: Places::default(),
-            lost: 0,
-        }
+        Self { nodes: PreferenceList::clone(nodes), readers: owners, owners, joint: Places::default(), lost: 0 }
     }
 
     /// The placement of a slice that moves: reads go to the owners in `read`, and writes also to the owners in `other`.

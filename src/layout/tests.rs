@@ -1,11 +1,7 @@
 use super::*;
 
 fn member(node: u64) -> LayoutMember {
-    LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    }
+    LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() }
 }
 
 fn layout(members: u64) -> Layout {
@@ -28,11 +24,7 @@ fn change_with(phase: Phase, decommissioned: Vec<FormerMember>) -> Layout {
     first.for_each(|node| *node = NodeId(4));
     epoch.decommissioned = decommissioned;
     let former = Some(former);
-    Layout::new(LayoutState {
-        epoch,
-        phase,
-        former,
-    })
+    Layout::new(LayoutState { epoch, phase, former })
 }
 
 #[test]
@@ -70,9 +62,7 @@ fn shares_differ_by_one_partition_at_most() {
     let layout = layout(5);
     let shares = (1..=5).map(|node| {
         let lists = layout.preference_lists().iter();
-        lists
-            .filter(|list| list[..3].contains(&NodeId(node)))
-            .count()
+        lists.filter(|list| list[..3].contains(&NodeId(node))).count()
     });
     let shares: Vec<usize> = shares.collect();
     let least = shares.iter().min().unwrap();

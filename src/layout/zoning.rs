@@ -23,10 +23,7 @@ impl Zoning {
     /// The zones of these members. If a member is listed twice, its last entry counts.
     pub(super) fn new<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> Self {
         let candidates: Vec<_> = candidates.collect();
-        Self {
-            zones: numbers(candidates.iter().copied()),
-            former: numbers(candidates.iter().rev().copied()),
-        }
+        Self { zones: numbers(candidates.iter().copied()), former: numbers(candidates.iter().rev().copied()) }
     }
 
     /// The places of the owners in the zone of `node`; none if there is only one zone.
@@ -44,18 +41,11 @@ impl Zoning {
     pub(super) fn zones(&self, owners: &[NodeId], node: NodeId) -> Zones {
         if self.zones.is_empty() {
             let own = Places::first(u8::try_from(owners.len()).unwrap_or(u8::MAX));
-            return Zones {
-                own,
-                ..Zones::default()
-            };
+            return Zones { own, ..Zones::default() };
         }
         let mut zones = sorted(&self.zones, owners);
         let own = self.zones.get(&node).and_then(|own| zones.remove(own));
-        Zones {
-            own: own.unwrap_or_default(),
-            others: zones.into_values().collect(),
-            lost: Places::default(),
-        }
+        Zones { own: own.unwrap_or_default(), others: zones.into_values().collect(), lost: Places::default() }
     }
 
     /// The size of the smallest per-zone majority of these owners, over all zones of the old and the new epoch.
@@ -69,9 +59,7 @@ impl Zoning {
 }
 
 fn numbers<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> Numbers {
-    let names: BTreeMap<_, _> = candidates
-        .map(|one| (one.node, one.zone.as_str()))
-        .collect();
+    let names: BTreeMap<_, _> = candidates.map(|one| (one.node, one.zone.as_str())).collect();
     let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
     for name in names.values() {
         let next = numbers.len();
@@ -111,10 +99,7 @@ impl Layout {
         let lost = readers.filter(|node| self.lost.contains(node));
         let all: Vec<NodeId> = owners.iter().chain(lost).copied().collect();
         let first = |nodes: &[NodeId]| Places::first(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
-        Zones {
-            lost: first(&all).without(first(owners)),
-            ..self.zones(&all, node)
-        }
+        Zones { lost: first(&all).without(first(owners)), ..self.zones(&all, node) }
     }
 }
 
@@ -123,11 +108,7 @@ mod tests {
     use super::*;
 
     fn candidate((node, zone): (u64, &str)) -> Candidate {
-        Candidate {
-            node: NodeId(node),
-            capacity: 1,
-            zone: zone.to_owned(),
-        }
+        Candidate { node: NodeId(node), capacity: 1, zone: zone.to_owned() }
     }
 
     fn places(all: &[usize]) -> Places {
@@ -161,38 +142,26 @@ mod tests {
         let (owners, places) = ([1, 2, 3].map(NodeId), [&[0][..], &[1]].map(places));
         let zones = |node| zoning.zones(&owners, NodeId(node));
         assert_eq!(zones(1).others, [places[1]]);
-        assert_eq!(
-            (zones(3).own, zones(3).others),
-            (Places::default(), places.to_vec())
-        );
+        assert_eq!((zones(3).own, zones(3).others), (Places::default(), places.to_vec()));
     }
 
     #[test]
     fn a_majority_in_one_zone_is_as_small_as_the_zones_of_both_epochs_make_it() {
-        let (one, two) = (
-            [(1, ""), (2, ""), (3, "")],
-            [(1, ""), (2, ""), (3, "south")],
-        );
+        let (one, two) = ([(1, ""), (2, ""), (3, "")], [(1, ""), (2, ""), (3, "south")]);
         let least = |epochs: [[(u64, &str); 3]; 2]| {
             let candidates = epochs.as_flattened().iter().copied().map(candidate);
             let candidates: Vec<_> = candidates.collect();
             Zoning::new(candidates.iter()).least_majority(&[1, 2, 3].map(NodeId))
         };
         assert_eq!(least([one, one]), 2);
-        assert_eq!(
-            [least([one, two]), least([two, one]), least([two, two])],
-            [1; 3]
-        );
+        assert_eq!([least([one, two]), least([two, one]), least([two, two])], [1; 3]);
     }
 
     #[test]
     fn without_zones_all_owners_are_in_one() {
         for members in [vec![], [(1, ""), (2, ""), (3, "")].map(candidate).to_vec()] {
             let zones = Zoning::new(members.iter()).zones(&[1, 2, 3].map(NodeId), NodeId(9));
-            let expected = Zones {
-                own: Places::first(3),
-                ..Zones::default()
-            };
+            let expected = Zones { own: Places::first(3), ..Zones::default() };
             assert_eq!(zones, expected);
         }
     }

@@ -30,9 +30,7 @@ pub(super) struct Cursor {
 /// The position of a cursor: the listing continues after this stored key, or at the first key with this prefix. Only
 /// test checkers use the position; for all other callers a cursor is opaque.
 pub fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
-    let Cursor {
-        partition, after, ..
-    } = Cursor::decode(cursor)?;
+    let Cursor { partition, after, .. } = Cursor::decode(cursor)?;
     let start = Bytes::copy_from_slice(&partition.to_be_bytes());
     Ok(if after.is_empty() { start } else { after })
 }
@@ -40,42 +38,23 @@ pub fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
 impl Cursor {
     /// The start of a bucket.
     pub(super) fn start(bucket: BucketId) -> Self {
-        Self {
-            bucket,
-            partition: 0,
-            after: Bytes::new(),
-        }
+        Self { bucket, partition: 0, after: Bytes::new() }
     }
 
     /// Decodes and checks a cursor for this bucket; an empty cursor means the start of the bucket.
-    pub(super) fn parse(
-        bytes: &Bytes,
-        bucket: BucketId,
-        n: u8,
-        partitions: u32,
-    ) -> Result<Self, CursorError> {
+    pub(super) fn parse(bytes: &Bytes, bucket: BucketId, n: u8, partitions: u32) -> Result<Self, CursorError> {
         if bytes.is_empty() {
             return Ok(Self::start(bucket));
         }
         let cursor = Self::decode(bytes)?;
         if cursor.bucket != bucket {
-            return Err(CursorError::OtherBucket {
-                wanted: bucket,
-                found: cursor.bucket,
-            });
+            return Err(CursorError::OtherBucket { wanted: bucket, found: cursor.bucket });
         }
         let partition = cursor.partition;
         if u32::from(partition) >= partitions {
-            return Err(CursorError::NoPartition {
-                partition,
-                partitions,
-            });
+            return Err(CursorError::NoPartition { partition, partitions });
         }
-        if cursor.after.is_empty() || cursor.is_within(n) {
-            Ok(cursor)
-        } else {
-            Err(CursorError::Damaged)
-        }
+        if cursor.after.is_empty() || cursor.is_within(n) { Ok(cursor) } else { Err(CursorError::Damaged) }
     }
 
     fn decode(bytes: &Bytes) -> Result<Self, CursorError> {
@@ -89,18 +68,13 @@ impl Cursor {
         if sum.get_u64() != xxh3_64(&body) {
             return Err(CursorError::Damaged);
         }
-        Ok(Self {
-            bucket: BucketId(body.get_u32()),
-            partition: body.get_u16(),
-            after: body,
-        })
+        Ok(Self { bucket: BucketId(body.get_u32()), partition: body.get_u16(), after: body })
     }
 
     /// Whether the cursor's stored key lies in the cursor's slice. The key may belong to another bucket.
     fn is_within(&self, n: u8) -> bool {
         let partition = PartitionId(self.partition);
-        StoredKey::parse(self.after.clone())
-            .is_ok_and(|key| key.slice() == SliceId { partition, n })
+        StoredKey::parse(self.after.clone()).is_ok_and(|key| key.slice() == SliceId { partition, n })
     }
 
     pub(super) fn encode(&self) -> Bytes {
@@ -118,9 +92,7 @@ impl Cursor {
         match StoredKey::parse(self.after.clone()) {
             Ok(key) if key.bucket() != self.bucket && !key.key().is_empty() => {
                 let next = BucketId(key.bucket().0.saturating_add(1));
-                StoredKey::new(key.slice(), key.hash(), next, &[])
-                    .as_bytes()
-                    .clone()
+                StoredKey::new(key.slice(), key.hash(), next, &[]).as_bytes().clone()
             }
             _ => self.after.clone(),
         }
@@ -163,11 +135,7 @@ mod tests {
     }
 
     fn cursor(partition: u16, after: Bytes) -> Cursor {
-        Cursor {
-            bucket: BUCKET,
-            partition,
-            after,
-        }
+        Cursor { bucket: BUCKET, partition, after }
     }
 
     #[test]
@@ -189,16 +157,9 @@ mod tests {
 
     #[test]
     fn a_cursor_behind_a_key_of_another_bucket_does_not_hold_that_key() {
-        let slice = SliceId {
-            partition: PartitionId(2),
-            n: 3,
-        };
-        let [short, long, next] =
-            [(7, &b"a"[..]), (7, b"a longer key"), (8, b"a")].map(|(hash, key)| {
-                StoredKey::new(slice, KeyHash(hash), BucketId(9), key)
-                    .as_bytes()
-                    .clone()
-            });
+        let slice = SliceId { partition: PartitionId(2), n: 3 };
+        let [short, long, next] = [(7, &b"a"[..]), (7, b"a longer key"), (8, b"a")]
+            .map(|(hash, key)| StoredKey::new(slice, KeyHash(hash), BucketId(9), key).as_bytes().clone());
         let encoded = cursor(2, long.clone()).encode();
         assert_eq!(encoded, cursor(2, short).encode());
         assert!((long..next).contains(&parse(&encoded).unwrap().after));
@@ -223,10 +184,7 @@ mod tests {
     fn a_cursor_behind_the_last_partition_is_refused() {
         let (partition, partitions) = (4, PARTITIONS);
         let behind = parse(&cursor(partition, Bytes::new()).encode());
-        let expected = CursorError::NoPartition {
-            partition,
-            partitions,
-        };
+        let expected = CursorError::NoPartition { partition, partitions };
         assert_eq!(behind, Err(expected));
     }
 

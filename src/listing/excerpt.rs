@@ -28,10 +28,7 @@ impl Excerpt {
     /// The key range to read. The range includes the keys of other buckets in the same slice.
     pub fn range(&self) -> Range {
         let partition = PartitionId(self.list.partition);
-        let (first, until) = StoredKey::range_of(SliceId {
-            partition,
-            n: self.n,
-        });
+        let (first, until) = StoredKey::range_of(SliceId { partition, n: self.n });
         // A cursor comes from a client, so clamp the range to the slice.
         let from = first.max(match &self.list.after {
             after if failpoints::is_planted(PlantedBug::BeginWithTheLastKey) => after.clone(),
@@ -50,19 +47,14 @@ impl Excerpt {
     /// The reply for the entries read.
     pub fn answer(&self, view: View, read: RangeRead, now: WallTime) -> ReplicaListed {
         let limit = (self.list.limit as usize).max(1);
-        let mut listed = ReplicaListed {
-            view,
-            keys: Vec::new(),
-            through: Bytes::new(),
-        };
+        let mut listed = ReplicaListed { view, keys: Vec::new(), through: Bytes::new() };
         for (key, record) in read.entries {
             if listed.keys.len() >= limit {
                 return listed;
             }
             if self.is_of_bucket(&key) || failpoints::is_planted(PlantedBug::ListOtherBuckets) {
                 // A corrupt record is listed: the key exists, and a read of the key reports the error.
-                let live = Record::decode(&record)
-                    .map_or(true, |record| record.visible(now).next().is_some());
+                let live = Record::decode(&record).map_or(true, |record| record.visible(now).next().is_some());
                 listed.keys.push((key.clone(), live));
             }
             listed.through = key;
@@ -75,13 +67,8 @@ impl Excerpt {
 
     /// Refuses to list keys that expire without a time.
     pub fn check_time(&self, read: &RangeRead, now: WallTime) -> Result<(), RequestError> {
-        let unverified = read
-            .entries
-            .iter()
-            .filter(|(key, _)| now == WallTime::UNKNOWN && self.is_of_bucket(key));
-        unverified
-            .filter_map(|(_, record)| Record::decode(record).ok())
-            .try_for_each(|record| record.check_time(now))
+        let unverified = read.entries.iter().filter(|(key, _)| now == WallTime::UNKNOWN && self.is_of_bucket(key));
+        unverified.filter_map(|(_, record)| Record::decode(record).ok()).try_for_each(|record| record.check_time(now))
     }
 
     fn is_of_bucket(&self, key: &Bytes) -> bool {
@@ -95,12 +82,7 @@ mod tests {
     use crate::key::{BucketId, KeyHash};
 
     fn excerpt(after: Bytes, limit: u32) -> Excerpt {
-        let list = ReplicaList {
-            bucket: BucketId(5),
-            partition: 2,
-            after,
-            limit,
-        };
+        let list = ReplicaList { bucket: BucketId(5), partition: 2, after, limit };
         Excerpt::new(list, 3)
     }
 
@@ -119,10 +101,7 @@ mod tests {
 
     #[test]
     fn a_range_begins_behind_the_cursor_and_stays_within_the_slice() {
-        let (first, until) = StoredKey::range_of(SliceId {
-            partition: PartitionId(2),
-            n: 3,
-        });
+        let (first, until) = StoredKey::range_of(SliceId { partition: PartitionId(2), n: 3 });
         assert_eq!(excerpt(Bytes::new(), 1).range().from, first);
         let behind = excerpt(key(5, 7), 1).range();
         assert!(key(5, 7) < behind.from && behind.from < key(5, 8));
@@ -134,8 +113,7 @@ mod tests {
     #[test]
     fn keys_of_other_buckets_are_skipped() {
         let keys = [key(4, 1), key(5, 2), key(6, 3)];
-        let answer =
-            excerpt(Bytes::new(), 9).answer(View::default(), read(&keys, false), WallTime(0));
+        let answer = excerpt(Bytes::new(), 9).answer(View::default(), read(&keys, false), WallTime(0));
         assert_eq!(answer.keys, [(key(5, 2), true)]);
         assert_eq!(answer.through, key(6, 3), "it is complete up to there");
     }
@@ -143,14 +121,11 @@ mod tests {
     #[test]
     fn a_reply_says_how_far_it_is_complete() {
         let keys = [key(5, 1), key(5, 2), key(5, 3)];
-        let whole =
-            excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, true), WallTime(0));
+        let whole = excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!((whole.keys.len(), whole.through), (3, Bytes::new()));
-        let part =
-            excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, false), WallTime(0));
+        let part = excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, false), WallTime(0));
         assert_eq!((part.keys.len(), part.through), (3, key(5, 3)));
-        let limited =
-            excerpt(Bytes::new(), 2).answer(View::default(), read(&keys, true), WallTime(0));
+        let limited = excerpt(Bytes::new(), 2).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!((limited.keys.len(), limited.through), (2, key(5, 2)));
         let none = excerpt(Bytes::new(), 0).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!(none.through, key(5, 1), "a reply always makes progress");

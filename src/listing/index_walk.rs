@@ -27,40 +27,22 @@ pub struct IndexWalk {
 impl IndexWalk {
     pub fn new(mut scan: ReplicaScan) -> Self {
         scan.limit = scan.limit.clamp(1, LIST_LIMIT_MAX);
-        Self {
-            scan,
-            names: Vec::new(),
-            bytes: 0,
-            reads: 0,
-            is_done: false,
-        }
+        Self { scan, names: Vec::new(), bytes: 0, reads: 0, is_done: false }
     }
 
     /// The next range to read; `None` once the reply is complete.
     pub fn range(&self) -> Option<Range> {
-        let ReplicaScan {
-            bucket,
-            from,
-            until,
-            ..
-        } = &self.scan;
+        let ReplicaScan { bucket, from, until, .. } = &self.scan;
         let wanted = (self.scan.limit as usize).saturating_sub(self.names.len());
         let end = || after_prefix(&index::key_entry(*bucket, &[])).unwrap_or_default();
-        (!self.is_done && wanted > 0 && self.reads < READS_MAX && self.bytes < RANGE_BYTES_MAX)
-            .then(|| Range {
-                family: Family::Index,
-                from: index::key_entry(*bucket, from),
-                until: until
-                    .as_ref()
-                    .map_or_else(end, |until| index::key_entry(*bucket, until)),
-                entries_max: if self.scan.delimiter.is_empty() {
-                    wanted.max(ENTRIES_PER_SEEK)
-                } else {
-                    ENTRIES_PER_SEEK
-                },
-                bytes_max: RANGE_BYTES_MAX,
-                is_reversed: self.scan.reverse,
-            })
+        (!self.is_done && wanted > 0 && self.reads < READS_MAX && self.bytes < RANGE_BYTES_MAX).then(|| Range {
+            family: Family::Index,
+            from: index::key_entry(*bucket, from),
+            until: until.as_ref().map_or_else(end, |until| index::key_entry(*bucket, until)),
+            entries_max: if self.scan.delimiter.is_empty() { wanted.max(ENTRIES_PER_SEEK) } else { ENTRIES_PER_SEEK },
+            bytes_max: RANGE_BYTES_MAX,
+            is_reversed: self.scan.reverse,
+        })
     }
 
     /// Adds the keys of a read that have a value at `now`, in partitions that this node owns.
@@ -82,11 +64,7 @@ impl IndexWalk {
                 return Err(RequestError::TimeUnverified);
             }
             let is_listed = expiry > now && owns(partition);
-            let name = if is_listed {
-                self.name_of(key)
-            } else {
-                (key, false)
-            };
+            let name = if is_listed { self.name_of(key) } else { (key, false) };
             self.is_done = !self.scan.pass(&name);
             if is_listed {
                 self.bytes += name.0.len();
@@ -100,10 +78,7 @@ impl IndexWalk {
     fn name_of(&self, key: Bytes) -> (Bytes, bool) {
         let (delimiter, skipped) = (&self.scan.delimiter, self.scan.prefix_len as usize);
         let rest = key.get(skipped..).filter(|_| !delimiter.is_empty());
-        match rest.and_then(|rest| {
-            rest.windows(delimiter.len())
-                .position(|window| window == delimiter)
-        }) {
+        match rest.and_then(|rest| rest.windows(delimiter.len()).position(|window| window == delimiter)) {
             Some(at) => (key.slice(..skipped + at + delimiter.len()), true),
             None => (key, false),
         }
@@ -111,12 +86,7 @@ impl IndexWalk {
 
     pub fn finish(self, view: View, lacking: Vec<u16>) -> ReplicaScanned {
         let rest = (!self.is_done).then(|| self.scan.bound());
-        ReplicaScanned {
-            view,
-            names: self.names,
-            rest,
-            lacking,
-        }
+        ReplicaScanned { view, names: self.names, rest, lacking }
     }
 }
 
@@ -127,11 +97,7 @@ impl ReplicaScan {
 
     /// The end of the range at which the scan goes on.
     pub(super) fn bound(&self) -> Bytes {
-        if self.reverse {
-            self.until.clone().unwrap_or_default()
-        } else {
-            self.from.clone()
-        }
+        if self.reverse { self.until.clone().unwrap_or_default() } else { self.from.clone() }
     }
 
     /// Moves the range on to a bound, and never back.

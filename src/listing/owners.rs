@@ -21,12 +21,7 @@ pub(super) struct Owners {
 
 impl Owners {
     /// The next owner to ask, if the requests in flight are too few to supply the missing replies.
-    pub(super) fn next(
-        &mut self,
-        owners: &[NodeId],
-        missing: usize,
-        now: Moment,
-    ) -> Option<NodeId> {
+    pub(super) fn next(&mut self, owners: &[NodeId], missing: usize, now: Moment) -> Option<NodeId> {
         if now >= self.hedge_at {
             self.slow.extend(&self.in_flight);
         }

@@ -39,17 +39,11 @@ impl ScanPage {
         if !bucket.ordered {
             return Err(RequestError::NotOrdered { name: scan.bucket });
         }
-        let len = [
-            &scan.prefix,
-            &scan.start,
-            &scan.end,
-            &scan.delimiter,
-            &scan.cursor,
-        ]
-        .map(|bound| bound.len() as u64)
-        .into_iter()
-        .max()
-        .unwrap_or(0);
+        let len = [&scan.prefix, &scan.start, &scan.end, &scan.delimiter, &scan.cursor]
+            .map(|bound| bound.len() as u64)
+            .into_iter()
+            .max()
+            .unwrap_or(0);
         // A cursor is a head, a key and a byte.
         let limit = u64::from(KEY_LEN_CEILING) + CURSOR_HEAD_LEN as u64 + 1;
         if len > limit {
@@ -57,10 +51,7 @@ impl ScanPage {
         }
         let mut request = ReplicaScan {
             bucket: bucket.id,
-            until: after_prefix(&scan.prefix)
-                .into_iter()
-                .chain(Some(scan.end).filter(|end| !end.is_empty()))
-                .min(),
+            until: after_prefix(&scan.prefix).into_iter().chain(Some(scan.end).filter(|end| !end.is_empty())).min(),
             prefix_len: scan.prefix.len() as u32,
             from: scan.prefix.max(scan.start),
             reverse: scan.reverse,
@@ -70,21 +61,11 @@ impl ScanPage {
         if !scan.cursor.is_empty() {
             request.narrow(bound_of(&scan.cursor, &request)?);
         }
-        Ok(Self {
-            ring,
-            bucket,
-            request,
-            replies: Vec::new(),
-        })
+        Ok(Self { ring, bucket, request, replies: Vec::new() })
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {
-        self.ring
-            .layout()
-            .members()
-            .iter()
-            .map(|member| member.node)
-            .collect()
+        self.ring.layout().members().iter().map(|member| member.node).collect()
     }
 
     /// Adds a node's reply. A former owner may lack keys that were written after the layout change.
@@ -98,8 +79,8 @@ impl ScanPage {
     pub fn incomplete(&self) -> Vec<u16> {
         let lacks_replies = |slice: &SliceId| {
             let placement = self.ring.placement(*slice);
-            let r = usize::from(self.bucket.r.without_zones(placement.readers_and_lost()))
-                .min(placement.readers().len());
+            let r =
+                usize::from(self.bucket.r.without_zones(placement.readers_and_lost())).min(placement.readers().len());
             let counts = |(node, reply): &&(NodeId, ReplicaScanned)| {
                 placement.readers().contains(node) && !reply.lacking.contains(&slice.partition.0)
             };
@@ -115,51 +96,33 @@ impl ScanPage {
 
     /// The names up to the bound that every reply has reached.
     pub fn finish(mut self) -> Scanned {
-        let mut page = Scanned {
-            incomplete: self.incomplete(),
-            ..Scanned::default()
-        };
+        let mut page = Scanned { incomplete: self.incomplete(), ..Scanned::default() };
         let (reverse, limit) = (self.request.reverse, self.request.limit as usize);
-        let rests = self
-            .replies
-            .iter()
-            .filter_map(|(_, reply)| reply.rest.clone());
+        let rests = self.replies.iter().filter_map(|(_, reply)| reply.rest.clone());
         let reached = if reverse { rests.max() } else { rests.min() };
         // In reverse, a reply may end among the keys of a common prefix that another reply names.
         let is_reached = |(name, is_prefix): &(Bytes, bool)| {
-            reached.as_ref().is_none_or(|reached| {
-                (name < reached) != reverse || *is_prefix && reached.starts_with(name)
-            })
+            reached
+                .as_ref()
+                .is_none_or(|reached| (name < reached) != reverse || *is_prefix && reached.starts_with(name))
         };
-        let names: BTreeSet<_> = self
-            .replies
-            .into_iter()
-            .flat_map(|(_, reply)| reply.names)
-            .filter(is_reached)
-            .collect();
+        let names: BTreeSet<_> =
+            self.replies.into_iter().flat_map(|(_, reply)| reply.names).filter(is_reached).collect();
         let mut names = Vec::from_iter(names);
         if reverse {
             names.reverse();
         }
         let is_cut = names.len() > limit;
         names.truncate(limit);
-        let goes_on = names.last().is_none_or(|last| self.request.pass(last))
-            && (is_cut || reached.is_some());
+        let goes_on = names.last().is_none_or(|last| self.request.pass(last)) && (is_cut || reached.is_some());
         if let Some(reached) = reached.filter(|_| !is_cut) {
             self.request.narrow(reached);
         }
         if goes_on {
-            page.next = [&cursor_head(&self.request)[..], &self.request.bound()]
-                .concat()
-                .into();
+            page.next = [&cursor_head(&self.request)[..], &self.request.bound()].concat().into();
         }
         for (name, is_prefix) in names {
-            if is_prefix {
-                &mut page.prefixes
-            } else {
-                &mut page.keys
-            }
-            .push(name);
+            if is_prefix { &mut page.prefixes } else { &mut page.keys }.push(name);
         }
         page
     }
@@ -175,10 +138,9 @@ fn bound_of(cursor: &Bytes, request: &ReplicaScan) -> Result<Bytes, CursorError>
     let wanted = cursor_head(request);
     match cursor.first_chunk() {
         Some(head) if *head == wanted => Ok(cursor.slice(CURSOR_HEAD_LEN..)),
-        Some(&[tag, a, b, c, d]) if tag == wanted[0] => Err(CursorError::OtherBucket {
-            wanted: request.bucket,
-            found: BucketId(u32::from_be_bytes([a, b, c, d])),
-        }),
+        Some(&[tag, a, b, c, d]) if tag == wanted[0] => {
+            Err(CursorError::OtherBucket { wanted: request.bucket, found: BucketId(u32::from_be_bytes([a, b, c, d])) })
+        }
         Some([FORWARD | REVERSE, ..]) => Err(CursorError::OtherDirection),
         _ => Err(CursorError::Damaged),
     }

@@ -64,12 +64,7 @@ pub enum NotListed {
 
 impl Listing {
     /// Starts a page at the position where the previous page ended. `wait` is the client's timeout.
-    pub fn begin(
-        ring: Arc<Ring>,
-        list: &List,
-        now: Moment,
-        wait: Duration,
-    ) -> Result<Self, RequestError> {
+    pub fn begin(ring: Arc<Ring>, list: &List, now: Moment, wait: Duration) -> Result<Self, RequestError> {
         ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&list.bucket)?);
         let partitions = 1_u32 << ring.layout().partition_bits();
@@ -88,11 +83,7 @@ impl Listing {
             // Time out before the client does, so that the error can say how many owners replied.
             deadline: now.after(wait - wait / 10),
             has_progress: false,
-            listed: Listed {
-                keys: Vec::new(),
-                next: Bytes::new(),
-                incomplete: Vec::new(),
-            },
+            listed: Listed { keys: Vec::new(), next: Bytes::new(), incomplete: Vec::new() },
             done: false,
         })
     }
@@ -102,11 +93,7 @@ impl Listing {
             let missing = self.r().saturating_sub(self.answers.len());
             // A page that has already read a range ends at the page's time limit. The next page reads the current range
             // again, with a full timeout.
-            let deadline = if self.has_progress {
-                self.page_end
-            } else {
-                self.deadline
-            };
+            let deadline = if self.has_progress { self.page_end } else { self.deadline };
             if missing > 0 && now < deadline {
                 let placement = placement(&self.ring, &self.bucket, &self.cursor);
                 let owners = placement.readers();
@@ -129,12 +116,7 @@ impl Listing {
     }
 
     /// Records the outcome of a request to an owner. The outcome may be late, and belong to an earlier range.
-    pub fn answered(
-        &mut self,
-        owner: NodeId,
-        request: &ReplicaList,
-        answer: Result<ReplicaListed, NotListed>,
-    ) {
+    pub fn answered(&mut self, owner: NodeId, request: &ReplicaList, answer: Result<ReplicaListed, NotListed>) {
         if answer.is_ok() {
             self.owners.answered(owner);
         }
@@ -145,13 +127,9 @@ impl Listing {
         self.busy |= answer == Err(NotListed::Busy);
         // A reply that does not advance the cursor would cause the same request to repeat forever.
         let view = self.ring.layout().view();
-        let makes_progress = |answer: &ReplicaListed| {
-            answer.through.is_empty() || answer.through > self.cursor.after
-        };
+        let makes_progress = |answer: &ReplicaListed| answer.through.is_empty() || answer.through > self.cursor.after;
         // A former owner may lack keys that were written after the layout change.
-        let answer = answer
-            .ok()
-            .filter(|answer| view.counts_for_reads(answer.view));
+        let answer = answer.ok().filter(|answer| view.counts_for_reads(answer.view));
         self.answers.extend(answer.filter(makes_progress));
     }
 

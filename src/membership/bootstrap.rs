@@ -48,9 +48,7 @@ pub enum BootstrapError {
     )]
     Undecided,
     /// The store belongs to a cluster. Left in a service file, `--bootstrap` would found a second one after disk loss.
-    #[error(
-        "--bootstrap is refused, since this store belongs to a cluster already: start without it"
-    )]
+    #[error("--bootstrap is refused, since this store belongs to a cluster already: start without it")]
     Founded,
     /// A seed implies that the cluster exists.
     #[error(
@@ -68,9 +66,7 @@ impl StartFacts {
         let has_cluster = self.has_seed || self.knows_others || self.has_lost;
         match bootstrap {
             Bootstrap::Asked if !self.is_sole_founder => Err(BootstrapError::NotAlone),
-            Bootstrap::Asked if self.is_complete || self.knows_others => {
-                Err(BootstrapError::Founded)
-            }
+            Bootstrap::Asked if self.is_complete || self.knows_others => Err(BootstrapError::Founded),
             Bootstrap::Asked if self.has_seed => Err(BootstrapError::Seeded),
             Bootstrap::Asked => Ok(StartAs::Founder),
             _ if self.is_complete || !self.is_sole_founder => Ok(StartAs::Member),
@@ -86,26 +82,17 @@ mod tests {
     use super::*;
 
     fn wiped() -> StartFacts {
-        StartFacts {
-            is_sole_founder: true,
-            ..StartFacts::default()
-        }
+        StartFacts { is_sole_founder: true, ..StartFacts::default() }
     }
 
     #[test]
     fn an_empty_directory_founds_a_cluster_only_once_and_when_asked() {
         let mut facts = wiped();
-        assert_eq!(
-            facts.start_as(Bootstrap::No),
-            Err(BootstrapError::Undecided)
-        );
+        assert_eq!(facts.start_as(Bootstrap::No), Err(BootstrapError::Undecided));
         assert_eq!(facts.start_as(Bootstrap::Asked), Ok(StartAs::Founder));
         assert_eq!(facts.start_as(Bootstrap::Implied), Ok(StartAs::Founder));
         facts.is_complete = true;
-        assert_eq!(
-            facts.start_as(Bootstrap::Asked),
-            Err(BootstrapError::Founded)
-        );
+        assert_eq!(facts.start_as(Bootstrap::Asked), Err(BootstrapError::Founded));
         assert_eq!(facts.start_as(Bootstrap::No), Ok(StartAs::Member));
     }
 
@@ -121,19 +108,13 @@ mod tests {
         }
         let refused = all[0].start_as(Bootstrap::Asked);
         assert_eq!(refused, Err(BootstrapError::Seeded));
-        assert_eq!(
-            all[1].start_as(Bootstrap::Asked),
-            Err(BootstrapError::Founded)
-        );
+        assert_eq!(all[1].start_as(Bootstrap::Asked), Err(BootstrapError::Founded));
     }
 
     #[test]
     fn one_of_several_founders_needs_no_permission() {
         let facts = StartFacts::default();
         assert_eq!(facts.start_as(Bootstrap::No), Ok(StartAs::Member));
-        assert_eq!(
-            facts.start_as(Bootstrap::Asked),
-            Err(BootstrapError::NotAlone)
-        );
+        assert_eq!(facts.start_as(Bootstrap::Asked), Err(BootstrapError::NotAlone));
     }
 }

@@ -10,9 +10,7 @@ use crate::node::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RefusedCommand {
     /// Removal is permanent: the node's unreplicated writes are abandoned.
-    #[error(
-        "{node} was removed, and its id can't be used again: start the node with a new id and an empty disk"
-    )]
+    #[error("{node} was removed, and its id can't be used again: start the node with a new id and an empty disk")]
     Removed { node: NodeId },
     /// The node is up, so the node can be decommissioned instead of force-removed.
     #[error(
@@ -56,11 +54,7 @@ pub fn check_replaced(
 }
 
 /// Checks the command of an operator on a member.
-pub fn check_command(
-    list: &MemberList,
-    change: MemberChange,
-    presence: Presence,
-) -> Result<(), RefusedCommand> {
+pub fn check_command(list: &MemberList, change: MemberChange, presence: Presence) -> Result<(), RefusedCommand> {
     let MemberChange { node, state } = change;
     match (list.is_lost(node), state) {
         (true, MemberState::Removed) => Ok(()),
@@ -74,11 +68,9 @@ pub fn check_command(
 pub fn check_force_removal(node: NodeId, presence: Presence) -> Result<(), RefusedCommand> {
     match presence {
         Presence::Up => Err(RefusedCommand::Up { node }),
-        Presence::Silent(Silence { lasts, left }) => Err(RefusedCommand::Silent {
-            node,
-            silent_s: lasts.as_secs(),
-            left_s: left.as_secs() + 1,
-        }),
+        Presence::Silent(Silence { lasts, left }) => {
+            Err(RefusedCommand::Silent { node, silent_s: lasts.as_secs(), left_s: left.as_secs() + 1 })
+        }
         Presence::Down => Ok(()),
     }
 }
@@ -117,18 +109,10 @@ mod tests {
 
     #[test]
     fn a_node_that_was_just_heard_of_is_not_given_up() {
-        let (node, lasts, left) = (
-            NodeId(4),
-            Duration::from_secs(6),
-            Duration::from_millis(200),
-        );
+        let (node, lasts, left) = (NodeId(4), Duration::from_secs(6), Duration::from_millis(200));
         let refused = check_force_removal(node, Presence::Silent(Silence { lasts, left }));
         let (silent_s, left_s) = (6, 1);
-        let silent = RefusedCommand::Silent {
-            node,
-            silent_s,
-            left_s,
-        };
+        let silent = RefusedCommand::Silent { node, silent_s, left_s };
         assert_eq!(refused, Err(silent));
     }
 }

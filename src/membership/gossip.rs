@@ -66,11 +66,7 @@ pub struct UnknownMember {
 impl Gossip {
     /// The gossip state of a starting node. The configured members are active, unless an operator has changed their
     /// state.
-    pub fn new(
-        options: GossipOptions,
-        configured: impl IntoIterator<Item = NodeId>,
-        now: Moment,
-    ) -> Self {
+    pub fn new(options: GossipOptions, configured: impl IntoIterator<Item = NodeId>, now: Moment) -> Self {
         let life = Life::first(options.incarnation);
         let pause_min = options.round * ROUNDS_PER_PAUSE;
         let mut gossip = Self {
@@ -140,18 +136,12 @@ impl Gossip {
         // The member list may have dropped members when it reached its size limit.
         let list = &self.list;
         self.heard.retain(|node, _| list.get(*node).is_some());
-        let others = self
-            .list
-            .iter()
-            .filter(|member| member.node != self.options.node && !self.list.is_lost(member.node));
+        let others =
+            self.list.iter().filter(|member| member.node != self.options.node && !self.list.is_lost(member.node));
         let is_live = |node: &NodeId| self.phi(*node, now) < PHI_SILENT;
         let (live, silent) = others.map(|member| member.node).partition(is_live);
         let seeds = &self.options.seeds;
-        let candidates = Candidates {
-            live,
-            silent,
-            seeds,
-        };
+        let candidates = Candidates { live, silent, seeds };
         candidates.choose(entropy)
     }
 
@@ -167,12 +157,7 @@ impl Gossip {
     }
 
     /// Records the heartbeats in a peer's digest. Returns the entries that the peer lacks, as many as fit one message.
-    pub fn answer(
-        &mut self,
-        digest: &[MemberVersions],
-        now: Moment,
-        entropy: &mut dyn Entropy,
-    ) -> Vec<Member> {
+    pub fn answer(&mut self, digest: &[MemberVersions], now: Moment, entropy: &mut dyn Entropy) -> Vec<Member> {
         self.wakefulness.wake(now);
         for versions in digest {
             self.observe(versions, now);
@@ -218,10 +203,7 @@ impl Gossip {
     pub fn report(&mut self, progress: Progress) {
         let profile = self.options.profile.clone();
         if profile.progress != progress {
-            self.publish(Profile {
-                progress,
-                ..profile
-            });
+            self.publish(Profile { progress, ..profile });
         }
     }
 
@@ -231,10 +213,7 @@ impl Gossip {
         let pressure = |disk: Option<DiskUsage>| disk.map(|disk| disk.pressure());
         if pressure(low_disk) != pressure(self.options.profile.low_disk) {
             let profile = self.options.profile.clone();
-            self.publish(Profile {
-                low_disk,
-                ..profile
-            });
+            self.publish(Profile { low_disk, ..profile });
         }
     }
 

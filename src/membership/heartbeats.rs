@@ -37,12 +37,7 @@ pub struct Heartbeats {
 impl Heartbeats {
     /// Starts tracking a member from its first known heartbeat.
     pub fn new(first: Beat) -> Self {
-        Self {
-            newest: first,
-            heard: None,
-            intervals: VecDeque::new(),
-            known: Duration::ZERO,
-        }
+        Self { newest: first, heard: None, intervals: VecDeque::new(), known: Duration::ZERO }
     }
 
     pub fn newest(&self) -> Beat {
@@ -56,10 +51,7 @@ impl Heartbeats {
             return;
         }
         self.newest = beat;
-        let silence = self
-            .heard
-            .replace(awake)
-            .map(|heard| awake.saturating_sub(heard));
+        let silence = self.heard.replace(awake).map(|heard| awake.saturating_sub(heard));
         if let Some(interval) = silence.filter(|silence| *silence <= outage) {
             self.intervals.push_back(interval);
             self.known += interval;
@@ -102,10 +94,7 @@ mod tests {
 
     fn beat(generation: u64, count: u64) -> Beat {
         let incarnation = IncarnationId(7);
-        let life = Life {
-            generation,
-            incarnation,
-        };
+        let life = Life { generation, incarnation };
         Beat { life, count }
     }
 

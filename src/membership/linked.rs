@@ -24,9 +24,7 @@ pub fn linked_peers<'a>(
     let listed = listed.filter(|node| !members.is_lost(*node));
     let mut peers = BTreeMap::new();
     for node in listed.chain(owners.keys().copied()) {
-        let published = members
-            .get(node)
-            .and_then(|member| member.published.as_ref());
+        let published = members.get(node).and_then(|member| member.published.as_ref());
         let named = named.values().flatten().filter(|(peer, _)| *peer == node);
         let known = addresses(
             published.map(|published| &published.profile),
@@ -52,9 +50,7 @@ fn addresses<'a>(
     let uses_stored = configured.is_none() || profile.is_some_and(|profile| profile.own_bridge);
     let published = profile.map(|profile| profile.bridge.as_str());
     let all = published.filter(|_| uses_stored).into_iter().chain(named);
-    let all = all
-        .chain(configured)
-        .chain(of_layout.filter(|_| uses_stored));
+    let all = all.chain(configured).chain(of_layout.filter(|_| uses_stored));
     let mut distinct = Vec::new();
     for address in all {
         if !distinct.contains(&address) {
@@ -80,10 +76,7 @@ mod tests {
                 ..Profile::default()
             },
         };
-        Member {
-            published: Some(published),
-            ..Member::new(NodeId(node), state)
-        }
+        Member { published: Some(published), ..Member::new(NodeId(node), state) }
     }
 
     #[test]

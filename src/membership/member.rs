@@ -26,11 +26,7 @@ impl Member {
     /// A member in this state that no operator command has changed yet.
     pub fn new(node: NodeId, state: MemberState) -> Self {
         let command = StateCommand::new(0, state);
-        Self {
-            node,
-            command,
-            published: None,
-        }
+        Self { node, command, published: None }
     }
 
     /// Keeps the newer value of each register. Returns whether either register has changed.
@@ -69,11 +65,7 @@ impl Member {
     pub fn next_command(&self) -> Self {
         let mut command = self.command.clone();
         command.number = command.number.saturating_add(1);
-        Self {
-            node: self.node,
-            command,
-            published: None,
-        }
+        Self { node: self.node, command, published: None }
     }
 
     /// The same member with another state. `replaces` is kept only if the member stays active.
@@ -116,11 +108,7 @@ pub struct MemberSettings {
 impl StateCommand {
     /// A command without settings.
     pub fn new(number: u64, state: MemberState) -> Self {
-        Self {
-            number,
-            state,
-            settings: MemberSettings::default(),
-        }
+        Self { number, state, settings: MemberSettings::default() }
     }
 
     fn rank(&self) -> (bool, u64, MemberState, &MemberSettings) {
@@ -192,10 +180,7 @@ pub struct Life {
 impl Life {
     /// The life with which a process starts, at generation 1.
     pub fn first(incarnation: IncarnationId) -> Self {
-        Self {
-            generation: 1,
-            incarnation,
-        }
+        Self { generation: 1, incarnation }
     }
 
     /// The life of this process after it learns of another run of the same node; unchanged if `other` is older.

@@ -31,8 +31,6 @@ pub use gossip::{Gossip, GossipOptions, UnknownMember};
 pub use heartbeats::Beat;
 pub use linked::{NamedBySeeds, linked_peers};
 pub use list::{MemberList, MemberVersions};
-pub use member::{
-    Life, Member, MemberSettings, Profile, ProfileVersion, PublishedProfile, StateCommand,
-};
+pub use member::{Life, Member, MemberSettings, Profile, ProfileVersion, PublishedProfile, StateCommand};
 pub use peer_addresses::PeerAddresses;
 pub use presence::{PHI_DOWN, Presence, Silence};

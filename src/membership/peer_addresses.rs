@@ -22,18 +22,11 @@ impl PeerAddresses {
     /// Replaces the known addresses. Returns whether the link has to switch addresses. A link that is up keeps its
     /// address if the address is still known; a link that is down tries a new address first.
     pub fn replace(&mut self, known: &[&str], is_up: bool) -> bool {
-        if self
-            .known
-            .iter()
-            .map(String::as_str)
-            .eq(known.iter().copied())
-        {
+        if self.known.iter().map(String::as_str).eq(known.iter().copied()) {
             return false;
         }
         let kept = known.iter().position(|address| *address == self.current());
-        let new = known
-            .iter()
-            .position(|address| self.position(address).is_none());
+        let new = known.iter().position(|address| self.position(address).is_none());
         let at = if is_up { kept.or(new) } else { new.or(kept) };
         *self = Self::new(known);
         self.at = at.unwrap_or(0);

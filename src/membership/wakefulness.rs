@@ -19,11 +19,7 @@ pub struct Wakefulness {
 impl Wakefulness {
     /// A clock that starts at zero. A gap longer than `pause_min` between two gossip events counts as a pause.
     pub fn new(pause_min: Duration, now: Moment) -> Self {
-        Self {
-            pause_min,
-            input: now,
-            awake: Duration::ZERO,
-        }
+        Self { pause_min, input: now, awake: Duration::ZERO }
     }
 
     /// Records a gossip event, which shows that this node is running.

@@ -40,10 +40,7 @@ pub struct Forest {
 impl Forest {
     /// The trees of a shard without records, on a ring of `2^partition_bits` partitions.
     pub fn new(partition_bits: u8) -> Self {
-        Self {
-            partition_bits,
-            ..Self::default()
-        }
+        Self { partition_bits, ..Self::default() }
     }
 
     /// Brings the leaves of these keys into the processor's cache.
@@ -77,9 +74,8 @@ impl Forest {
     /// Empties the tree of a slice whose records are all removed.
     pub fn clear(&mut self, slice: SliceId) {
         let leaves = (0..LEAVES).map(|leaf| LeafKey { slice, leaf });
-        let stored: Vec<_> = leaves
-            .filter(|key| self.sum(TreeNode::leaf(slice, key.leaf)) != Some(Sum::default()))
-            .collect();
+        let stored: Vec<_> =
+            leaves.filter(|key| self.sum(TreeNode::leaf(slice, key.leaf)) != Some(Sum::default())).collect();
         self.changed.extend(stored);
         self.trees.remove(&slice);
     }
@@ -98,10 +94,7 @@ impl Forest {
                 Some(sum) if sum == Sum::default() => batch.delete(Family::Trees, stored),
                 Some(sum) => {
                     bytes.extend_from_slice(&sum.to_bytes());
-                    let buckets = self
-                        .trees
-                        .get(&key.slice)
-                        .map_or(0, |tree| tree.buckets[usize::from(key.leaf)]);
+                    let buckets = self.trees.get(&key.slice).map_or(0, |tree| tree.buckets[usize::from(key.leaf)]);
                     bytes.extend_from_slice(&buckets.to_be_bytes());
                     batch.put(Family::Trees, stored, bytes.split().freeze());
                 }
@@ -125,28 +118,16 @@ impl Forest {
     /// Adds a leaf in its stored form.
     pub(super) fn load_stored(&mut self, key: LeafKey, stored: &[u8]) {
         self.load(key, Sum::from_bytes(stored));
-        let buckets = stored
-            .get(Sum::LEN..)
-            .and_then(|bits| bits.try_into().ok())
-            .map_or(u32::MAX, u32::from_be_bytes);
-        self.trees
-            .entry(key.slice)
-            .or_default()
-            .add_buckets(key.leaf, buckets);
+        let buckets = stored.get(Sum::LEN..).and_then(|bits| bits.try_into().ok()).map_or(u32::MAX, u32::from_be_bytes);
+        self.trees.entry(key.slice).or_default().add_buckets(key.leaf, buckets);
     }
 
     /// For each leaf of a slice, the bits of the buckets that may have a record there; empty if the slice has no record.
     pub fn buckets(&self, slice: SliceId) -> Vec<u32> {
-        if self
-            .unreadable
-            .is_some_and(|first| slice.partition >= first)
-        {
+        if self.unreadable.is_some_and(|first| slice.partition >= first) {
             return vec![u32::MAX; usize::from(LEAVES)];
         }
-        self.trees
-            .get(&slice)
-            .map(|tree| tree.buckets.clone())
-            .unwrap_or_default()
+        self.trees.get(&slice).map(|tree| tree.buckets.clone()).unwrap_or_default()
     }
 
     /// Notes that the sums of all leaves of a slice are unknown.

@@ -66,10 +66,7 @@ mod tests {
         let key = LeafKey { slice, leaf };
         assert_eq!(LeafKey::parse(&key.to_bytes()), Some(key));
         assert!(key.to_bytes() < LeafKey::end());
-        let beyond = LeafKey {
-            slice,
-            leaf: LEAVES,
-        };
+        let beyond = LeafKey { slice, leaf: LEAVES };
         assert_eq!(LeafKey::parse(&beyond.to_bytes()), None);
     }
 }

@@ -22,12 +22,7 @@ pub struct LeafLoad {
 impl LeafLoad {
     /// Starts to load the leaves of one of `shards` shards, on a ring of `2^partition_bits` partitions.
     pub fn new(partition_bits: u8, shard: ShardId, shards: u16) -> Self {
-        Self {
-            forest: Forest::new(partition_bits),
-            shard,
-            shards,
-            after: Bytes::new(),
-        }
+        Self { forest: Forest::new(partition_bits), shard, shards, after: Bytes::new() }
     }
 
     /// The next range to read.
@@ -45,8 +40,7 @@ impl LeafLoad {
     /// Adds the leaves of one range read. Returns the trees after the last range. Unreadable leaves get unknown sums.
     pub fn loaded(&mut self, read: Result<RangeRead, StoreError>) -> Option<Forest> {
         let Ok(read) = read else {
-            let next =
-                LeafKey::parse(&self.after).map_or(PartitionId(0), |key| key.slice.partition);
+            let next = LeafKey::parse(&self.after).map_or(PartitionId(0), |key| key.slice.partition);
             self.forest.forget_from(next);
             return Some(std::mem::take(&mut self.forest));
         };

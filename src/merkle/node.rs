@@ -32,20 +32,12 @@ pub struct TreeNode {
 impl TreeNode {
     pub fn root(slice: SliceId) -> Self {
         let (level, index) = (0, 0);
-        Self {
-            slice,
-            level,
-            index,
-        }
+        Self { slice, level, index }
     }
 
     pub fn leaf(slice: SliceId, index: u16) -> Self {
         let level = LEAF_LEVEL;
-        Self {
-            slice,
-            level,
-            index,
-        }
+        Self { slice, level, index }
     }
 
     pub fn is_leaf(self) -> bool {
@@ -59,11 +51,7 @@ impl TreeNode {
 
     pub(crate) fn parent(self) -> Option<Self> {
         let level = self.level.checked_sub(1)?;
-        Some(Self {
-            slice: self.slice,
-            level,
-            index: self.index / CHILDREN,
-        })
+        Some(Self { slice: self.slice, level, index: self.index / CHILDREN })
     }
 
     /// The children in order; a leaf has none.
@@ -79,10 +67,7 @@ impl TreeNode {
     /// The leaves below this tree node; a leaf yields itself.
     pub(crate) fn as_leaves(self) -> impl Iterator<Item = Self> {
         let leaves = self.leaves();
-        (0..LEAVES)
-            .skip(leaves.start)
-            .take(leaves.len())
-            .map(move |leaf| Self::leaf(self.slice, leaf))
+        (0..LEAVES).skip(leaves.start).take(leaves.len()).map(move |leaf| Self::leaf(self.slice, leaf))
     }
 
     /// The leaves below this tree node, as a range of their numbers.

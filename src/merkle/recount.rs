@@ -27,39 +27,24 @@ pub struct Recount {
 impl Recount {
     /// Removes the stored leaves up to the first damaged entry, since a replica loads no leaf after that entry. Fails
     /// on any store error other than damage.
-    pub fn new(
-        partition_bits: u8,
-        leaves: impl Iterator<Item = Entry>,
-    ) -> Result<Self, StoreError> {
+    pub fn new(partition_bits: u8, leaves: impl Iterator<Item = Entry>) -> Result<Self, StoreError> {
         let (mut slices, mut batch) = (BTreeSet::new(), Batch::new());
         read_until_damage(leaves, |key, _| {
             slices.extend(LeafKey::parse(&key).map(|key| key.slice));
             batch.delete(Family::Trees, key);
         })?;
-        Ok(Self {
-            partition_bits,
-            slices,
-            batch,
-            indexes: false,
-        })
+        Ok(Self { partition_bits, slices, batch, indexes: false })
     }
 
     /// Makes the recount write the index entries of the records as well.
     #[must_use]
     pub fn with_indexes(self) -> Self {
-        Self {
-            indexes: true,
-            ..self
-        }
+        Self { indexes: true, ..self }
     }
 
     /// Adds all records of a partition. If the partition is damaged, the sums of its known slices become unknown. Fails
     /// on any store error other than damage.
-    pub fn add(
-        &mut self,
-        partition: PartitionId,
-        records: impl Iterator<Item = Entry>,
-    ) -> Result<(), StoreError> {
+    pub fn add(&mut self, partition: PartitionId, records: impl Iterator<Item = Entry>) -> Result<(), StoreError> {
         let mut forest = Forest::new(self.partition_bits);
         let is_whole = read_until_damage(records, |key, record| {
             if let Ok(key) = StoredKey::parse(key) {
@@ -71,10 +56,7 @@ impl Recount {
             }
         })?;
         if !is_whole {
-            let unread = self
-                .slices
-                .iter()
-                .filter(|slice| slice.partition == partition);
+            let unread = self.slices.iter().filter(|slice| slice.partition == partition);
             unread.for_each(|slice| forest.forget_slice(*slice));
         }
         forest.write(&mut self.batch);
@@ -83,11 +65,7 @@ impl Recount {
 
     /// The batch that resets a store after lost writes. The batch replaces all leaves, removes the clocks with these
     /// keys, and sets the store state to rebuilding, since the saved store state may be lost or outdated.
-    pub fn after_lost_writes(
-        self,
-        clocks: impl Iterator<Item = Bytes>,
-        store_state: Option<&Bytes>,
-    ) -> Batch {
+    pub fn after_lost_writes(self, clocks: impl Iterator<Item = Bytes>, store_state: Option<&Bytes>) -> Batch {
         let mut batch = self.into_batch();
         if !failpoints::is_planted(PlantedBug::KeepClocksWithoutLogs) {
             clocks.for_each(|clock| batch.delete(Family::Meta, clock));
@@ -95,11 +73,7 @@ impl Recount {
         let store_state = store_state.and_then(|store_state| StoreState::parse(store_state).ok());
         let mut store_state = store_state.unwrap_or_default();
         store_state.lose();
-        batch.put(
-            Family::Meta,
-            Bytes::from_static(StoreState::KEY),
-            store_state.to_bytes(),
-        );
+        batch.put(Family::Meta, Bytes::from_static(StoreState::KEY), store_state.to_bytes());
         batch
     }
 
@@ -138,25 +112,16 @@ mod tests {
     use crate::merkle::node::LEAVES;
     use crate::store::StoreOperation;
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(0),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
 
     /// The numbers of known and unknown leaves that a recount writes.
     fn written(records: Vec<Result<Bytes, StoreError>>) -> Result<(usize, usize), StoreError> {
         let key = StoredKey::new(SLICE, KeyHash(0), BucketId(0), b"key");
         let entry = |record| (key.as_bytes().clone(), record);
         let mut recount = Recount::new(8, std::iter::empty())?;
-        recount.add(
-            SLICE.partition,
-            records.into_iter().map(|record| record.map(entry)),
-        )?;
+        recount.add(SLICE.partition, records.into_iter().map(|record| record.map(entry)))?;
         let batch = recount.into_batch();
-        let sums = batch
-            .entries()
-            .iter()
-            .filter_map(|entry| entry.value.as_ref());
+        let sums = batch.entries().iter().filter_map(|entry| entry.value.as_ref());
         let unknown = sums.filter(|sum| sum.is_empty()).count();
         Ok((batch.len() - unknown, unknown))
     }
@@ -178,9 +143,6 @@ mod tests {
     /// A retry may succeed, whereas an unknown sum would stay unknown.
     #[test]
     fn a_failed_read_ends_the_recount() {
-        assert_eq!(
-            written(vec![failed(StoreOperation::Read)]),
-            failed(StoreOperation::Read)
-        );
+        assert_eq!(written(vec![failed(StoreOperation::Read)]), failed(StoreOperation::Read));
     }
 }

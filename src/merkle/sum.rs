@@ -104,9 +104,7 @@ mod tests {
     fn the_order_of_changes_does_not_matter() {
         let (mut one, mut other) = (Sum::default(), Sum::default());
         (1..=3).for_each(|number| one.add(fingerprint(number)));
-        [3, 9, 1]
-            .iter()
-            .for_each(|number| other.add(fingerprint(*number)));
+        [3, 9, 1].iter().for_each(|number| other.add(fingerprint(*number)));
         other.remove(fingerprint(9));
         assert_ne!(one, other);
         other.add(fingerprint(2));

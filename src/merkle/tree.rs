@@ -32,12 +32,7 @@ impl SliceTree {
     }
 
     /// Replaces a record of a leaf.
-    pub(super) fn replace(
-        &mut self,
-        leaf: u16,
-        old: Option<Fingerprint>,
-        new: Option<Fingerprint>,
-    ) {
+    pub(super) fn replace(&mut self, leaf: u16, old: Option<Fingerprint>, new: Option<Fingerprint>) {
         if let Some(sum) = self.leaves.get_mut(usize::from(leaf)) {
             old.into_iter().for_each(|old| sum.remove(old));
             new.into_iter().for_each(|new| sum.add(new));

@@ -17,8 +17,8 @@ use crate::layout::paxos::{Ballot, Promise, Refused};
 use crate::layout::{Epoch, LayoutState};
 
 pub use cartwheel_wire::message::{
-    Access, DecodeError, Kind, Message, Path, Permission, Sender, TABLE, TableEntry, client,
-    decode, encode, encode_as, frame, hello, messagepack,
+    Access, DecodeError, Kind, Message, Path, Permission, Sender, TABLE, TableEntry, client, decode, encode, encode_as,
+    frame, hello, messagepack,
 };
 
 macro_rules! bind_for_nodes {

@@ -56,11 +56,7 @@ struct OwnerSet {
 impl OwnerSet {
     /// If the set has fewer places than `required`, as in a small cluster, all must reply. An empty set has no quorum.
     fn new(places: Places, required: u8) -> Self {
-        Self {
-            places,
-            required: required.min(places.len().max(1)),
-            by_owners: 0,
-        }
+        Self { places, required: required.min(places.len().max(1)), by_owners: 0 }
     }
 }
 
@@ -97,12 +93,7 @@ impl Tracker {
     #[must_use]
     pub fn with_majorities(mut self, sets: impl IntoIterator<Item = Majority>) -> Self {
         let sets = sets.into_iter();
-        self.zones
-            .extend(sets.map(|Majority { places, required }| OwnerSet {
-                places,
-                required,
-                by_owners: required,
-            }));
+        self.zones.extend(sets.map(|Majority { places, required }| OwnerSet { places, required, by_owners: required }));
         self
     }
 
@@ -172,18 +163,14 @@ impl Tracker {
     pub fn lacking(&self, expected: Places) -> Places {
         let (held, own) = (self.covered().or(expected), self.acknowledged.or(expected));
         let lacking = self.sets().filter(|owners| {
-            held.and(owners.places).len() < owners.required
-                || own.and(owners.places).len() < owners.by_owners
+            held.and(owners.places).len() < owners.required || own.and(owners.places).len() < owners.by_owners
         });
         lacking.fold(Places::default(), |all, owners| all.or(owners.places))
     }
 
     /// Whether the request has its quorum.
     pub fn progress(&self) -> Progress {
-        debug_assert!(
-            self.acknowledged.and(self.failed).is_empty(),
-            "a place has acknowledged and failed: {self:?}"
-        );
+        debug_assert!(self.acknowledged.and(self.failed).is_empty(), "a place has acknowledged and failed: {self:?}");
         let mut progress = Progress::Met;
         for (owners, tally) in self.tallies() {
             match progress_of(owners, tally) {
@@ -200,13 +187,7 @@ impl Tracker {
         let missing = |tally: &Tally| tally.required.saturating_sub(tally.acknowledged);
         let tallies = self.tallies().map(|(_, tally)| tally);
         let first = self.tally_of(&self.owners);
-        tallies.fold(first, |most, tally| {
-            if missing(&tally) > missing(&most) {
-                tally
-            } else {
-                most
-            }
-        })
+        tallies.fold(first, |most, tally| if missing(&tally) > missing(&most) { tally } else { most })
     }
 
     /// For each condition of the quorum, the number of places involved and the tally of their replies.
@@ -230,20 +211,13 @@ impl Tracker {
             let both = self.acknowledged.and(self.stood_in);
             acknowledged += both.and(owners.places).len();
         }
-        Tally {
-            required: owners.required,
-            acknowledged,
-            failed: self.lost().and(owners.places).len(),
-        }
+        Tally { required: owners.required, acknowledged, failed: self.lost().and(owners.places).len() }
     }
 
     fn tally_by_owners(&self, owners: &OwnerSet) -> Tally {
         if failpoints::is_planted(PlantedBug::CountAFallbackAsOwner) {
             let required = owners.by_owners;
-            return Tally {
-                required,
-                ..self.tally_of(owners)
-            };
+            return Tally { required, ..self.tally_of(owners) };
         }
         Tally {
             required: owners.by_owners,
@@ -320,19 +294,11 @@ mod tests {
         for place in 0..3 {
             tracker.acknowledge(place);
         }
-        assert_eq!(
-            tracker.progress(),
-            Progress::Pending,
-            "one zone has nothing"
-        );
+        assert_eq!(tracker.progress(), Progress::Pending, "one zone has nothing");
         tracker.fail(3);
         tracker.await_fallback(3);
         tracker.acknowledge_by_fallback(3);
-        assert_eq!(
-            tracker.progress(),
-            Progress::Unreachable,
-            "a fallback is elsewhere"
-        );
+        assert_eq!(tracker.progress(), Progress::Unreachable, "a fallback is elsewhere");
         let tally = tracker.tally();
         assert_eq!((tally.required, tally.acknowledged), (1, 0));
         tracker.acknowledge(3);

@@ -27,10 +27,7 @@ impl Majority {
     /// every write that an earlier majority acknowledged and that a remaining owner still holds.
     fn of(all: Places, lost: Places) -> Self {
         let places = all.without(lost);
-        Self {
-            places,
-            required: majority(all.len()).min(places.len()),
-        }
+        Self { places, required: majority(all.len()).min(places.len()) }
     }
 }
 
@@ -92,11 +89,8 @@ mod tests {
 
     #[test]
     fn a_quorum_needs_majorities_of_the_zones_that_have_owners() {
-        let zones = Zones {
-            own: places(&[0, 3]),
-            others: vec![places(&[1, 2]), places(&[4])],
-            lost: Places::default(),
-        };
+        let zones =
+            Zones { own: places(&[0, 3]), others: vec![places(&[1, 2]), places(&[4])], lost: Places::default() };
         let all = Places::first(3);
         assert_eq!(zones.majorities(QuorumKind::Count(2), all), []);
         assert_eq!(zones.majorities(QuorumKind::Local, all), [of(1, &[0])]);
@@ -108,11 +102,7 @@ mod tests {
 
     #[test]
     fn owners_without_a_zone_are_needed_for_a_majority_of_all_alone() {
-        let zones = Zones {
-            own: places(&[0]),
-            others: vec![places(&[1])],
-            lost: Places::default(),
-        };
+        let zones = Zones { own: places(&[0]), others: vec![places(&[1])], lost: Places::default() };
         let each = zones.majorities(QuorumKind::Each, Places::first(3));
         let all = of(2, &[0, 1, 2]);
         assert_eq!(each, [of(1, &[0]), of(1, &[1]), all], "without the third");

@@ -108,10 +108,7 @@ impl Descent {
 
     /// Defers the differing slices that `defers` selects to a later exchange. Returns the number of deferred slices.
     pub(super) fn defer(&mut self, defers: impl Fn(SliceId) -> bool) -> u64 {
-        let deferred: Vec<_> = self
-            .differing
-            .extract_if(.., |root| defers(root.slice))
-            .collect();
+        let deferred: Vec<_> = self.differing.extract_if(.., |root| defers(root.slice)).collect();
         self.leave(&deferred);
         deferred.len() as u64
     }
@@ -168,9 +165,7 @@ impl Descent {
         let width = usize::from(CHILDREN).pow(max.ilog(CHILDREN.into()));
         let group = |node: &TreeNode| (node.slice, node.level, node.leaves().start / width);
         let (left, run) = self.differing.split_at(self.run_start(max));
-        let cut = run
-            .iter()
-            .take_while(|leaf| left.last().map(group) == Some(group(leaf)));
+        let cut = run.iter().take_while(|leaf| left.last().map(group) == Some(group(leaf)));
         let first = left.len() + cut.count().min(run.len() - 1);
         gathered(self.differing.split_off(first), width, &self.long)
     }
@@ -178,12 +173,7 @@ impl Descent {
     /// Compares the local sums with the peer's sums for the children of inner nodes. An unknown sum (`None`) counts as
     /// different. Returns false if the peer has sent the wrong number of sums.
     #[must_use]
-    pub fn compare(
-        &mut self,
-        nodes: &[TreeNode],
-        here: &[Option<u64>],
-        there: &[Option<u64>],
-    ) -> bool {
+    pub fn compare(&mut self, nodes: &[TreeNode], here: &[Option<u64>], there: &[Option<u64>]) -> bool {
         let expected = nodes.len() * usize::from(CHILDREN);
         if here.len() != expected || there.len() != expected {
             return false;
@@ -207,12 +197,7 @@ impl Descent {
     }
 
     /// Adds the tree nodes whose sums differ.
-    fn add(
-        &mut self,
-        nodes: impl Iterator<Item = TreeNode>,
-        here: &[Option<u64>],
-        there: &[Option<u64>],
-    ) {
+    fn add(&mut self, nodes: impl Iterator<Item = TreeNode>, here: &[Option<u64>], there: &[Option<u64>]) {
         for (node, (here, there)) in nodes.zip(here.iter().zip(there)) {
             let is_empty = [here, there].contains(&&Some(Sum::EMPTY));
             match here.is_none() || here != there {
@@ -358,10 +343,7 @@ mod tests {
     #[test]
     fn steps_of_any_size_read_each_leaf_of_a_slice_once() {
         for max in [1, 3, 17, 40, 89, 200, 256] {
-            let mut descent = Descent {
-                differing: root(3).as_leaves().collect(),
-                ..Descent::default()
-            };
+            let mut descent = Descent { differing: root(3).as_leaves().collect(), ..Descent::default() };
             let mut read = Vec::new();
             while let Found::Records(nodes) = descent.next(max) {
                 let before = read.len();
@@ -379,15 +361,9 @@ mod tests {
         let leaf = |index| TreeNode::leaf(slice, index);
         let parent = |leaf: TreeNode| leaf.parent().unwrap();
         let (short, long) = (BTreeSet::new(), BTreeSet::from([slice]));
-        assert_eq!(
-            gathered(vec![leaf(9), leaf(2)], 1024, &short),
-            [leaf(2), leaf(9)]
-        );
+        assert_eq!(gathered(vec![leaf(9), leaf(2)], 1024, &short), [leaf(2), leaf(9)]);
         let three = vec![leaf(900), leaf(8), leaf(11)];
-        assert_eq!(
-            gathered(three.clone(), 1024, &short),
-            [parent(leaf(8)), leaf(900)]
-        );
+        assert_eq!(gathered(three.clone(), 1024, &short), [parent(leaf(8)), leaf(900)]);
         assert_eq!(gathered(three, 1024, &long), [leaf(8), leaf(11), leaf(900)]);
         for long in [short, long] {
             let all = (0..1024).map(leaf).collect();

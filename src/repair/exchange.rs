@@ -30,16 +30,7 @@ impl TreeRootsRead {
             let sum = sum.map(|sum| (sum.short(), sum.records));
             (slice, sum, number(clock, &mut clocks))
         });
-        Self {
-            as_of,
-            state,
-            view,
-            origins_digest,
-            origins,
-            slices: slices.collect(),
-            clocks,
-            stands_in,
-        }
+        Self { as_of, state, view, origins_digest, origins, slices: slices.collect(), clocks, stands_in }
     }
 }
 
@@ -103,41 +94,24 @@ impl Exchanged {
 
 impl Exchange {
     /// Begins an exchange from the peer's first reply, and from the sums and clocks of this node's slices.
-    pub fn new(
-        there: TreeRootsRead,
-        here: Vec<(SliceId, Option<Sum>, SliceClock)>,
-        own_origins: Vec<Origin>,
-    ) -> Self {
+    pub fn new(there: TreeRootsRead, here: Vec<(SliceId, Option<Sum>, SliceClock)>, own_origins: Vec<Origin>) -> Self {
         let clocks: Vec<_> = there.clocks.into_iter().map(Arc::new).collect();
         let sums: BTreeMap<_, _> = here.iter().map(|(slice, sum, _)| (*slice, *sum)).collect();
         let named = there.slices.len();
         let slices = there.slices.into_iter();
-        let shared: Vec<_> = slices
-            .filter(|(slice, _, _)| sums.contains_key(slice))
-            .collect();
-        let roots: Vec<_> = shared
-            .iter()
-            .map(|(slice, _, _)| TreeNode::root(*slice))
-            .collect();
+        let shared: Vec<_> = slices.filter(|(slice, _, _)| sums.contains_key(slice)).collect();
+        let roots: Vec<_> = shared.iter().map(|(slice, _, _)| TreeNode::root(*slice)).collect();
         let own = shared.iter().map(|(slice, _, _)| sums[slice]);
         let theirs = shared.iter().map(|(_, sum, _)| *sum);
         let records = own.clone().zip(theirs.clone()).map(|(own, theirs)| {
             let theirs = theirs.map_or(0, |(_, records)| records);
             (own.map_or(0, |own| own.records), theirs)
         });
-        let records: BTreeMap<_, _> = shared
-            .iter()
-            .map(|(slice, ..)| *slice)
-            .zip(records)
-            .collect();
-        let most = records
-            .iter()
-            .map(|(slice, (own, theirs))| (*slice, *own.max(theirs)));
+        let records: BTreeMap<_, _> = shared.iter().map(|(slice, ..)| *slice).zip(records).collect();
+        let most = records.iter().map(|(slice, (own, theirs))| (*slice, *own.max(theirs)));
         let own: Vec<_> = own.map(|sum| sum.map(Sum::short)).collect();
         let theirs: Vec<_> = theirs.map(|sum| sum.map(|(sum, _)| sum)).collect();
-        let of_peer = shared
-            .iter()
-            .map(|(slice, _, number)| (*slice, numbered(*number, &clocks)));
+        let of_peer = shared.iter().map(|(slice, _, number)| (*slice, numbered(*number, &clocks)));
         let here = here.into_iter();
         Self {
             as_of: there.as_of,
@@ -147,14 +121,9 @@ impl Exchange {
             origins: there.origins,
             descent: Descent::new(&roots, &own, &theirs).with_records(most),
             records,
-            own_records: sums
-                .iter()
-                .map(|(slice, sum)| (*slice, sum.map_or(0, |sum| sum.records)))
-                .collect(),
+            own_records: sums.iter().map(|(slice, sum)| (*slice, sum.map_or(0, |sum| sum.records))).collect(),
             clocks: of_peer.collect(),
-            own: here
-                .map(|(slice, _, clock)| (slice, Arc::new(clock)))
-                .collect(),
+            own: here.map(|(slice, _, clock)| (slice, Arc::new(clock))).collect(),
             stands_in: there.stands_in.into_iter().collect(),
             knows_all: shared.len() == named,
             source: (there.state, there.view),
@@ -163,11 +132,7 @@ impl Exchange {
 
     /// Leaves a slice to the rebalance if this node (`here`) or the peer (`there`) gains the slice and still lacks over
     /// a tenth of its records. Deferred slices count as incomplete. Returns the number of deferred slices.
-    pub fn defer_transfers(
-        &mut self,
-        here: impl Fn(SliceId) -> bool,
-        there: impl Fn(SliceId) -> bool,
-    ) -> u64 {
+    pub fn defer_transfers(&mut self, here: impl Fn(SliceId) -> bool, there: impl Fn(SliceId) -> bool) -> u64 {
         self.descent.defer(|slice| {
             let (own, theirs) = self.records.get(&slice).copied().unwrap_or_default();
             lacks(own, theirs) && here(slice) || lacks(theirs, own) && there(slice)
@@ -176,10 +141,8 @@ impl Exchange {
 
     /// Those of these slices in which this node lacks so many of the peer's records that a stream beats an exchange.
     pub fn to_stream(&self, slices: &BTreeSet<SliceId>) -> Vec<SliceId> {
-        let wanted = self
-            .records
-            .iter()
-            .filter(|(slice, (own, theirs))| slices.contains(slice) && lacks(*own, *theirs));
+        let wanted =
+            self.records.iter().filter(|(slice, (own, theirs))| slices.contains(slice) && lacks(*own, *theirs));
         wanted.map(|(slice, _)| *slice).collect()
     }
 
@@ -212,9 +175,7 @@ impl Exchange {
     pub fn progress(&self, slices: &BTreeSet<SliceId>) -> Option<JobProgress> {
         let theirs = slices.iter().filter_map(|slice| self.records.get(slice));
         let sum: u64 = theirs.clone().map(|(_, theirs)| u64::from(*theirs)).sum();
-        let own = slices
-            .iter()
-            .filter_map(|slice| self.own_records.get(slice));
+        let own = slices.iter().filter_map(|slice| self.own_records.get(slice));
         Some(JobProgress {
             done: own.copied().map(u64::from).sum(),
             total: (sum * slices.len() as u64).checked_div(theirs.count() as u64)?,
@@ -265,26 +226,15 @@ mod tests {
     fn sums_of_a_peer_that_has_reopened_void_the_exchange() {
         let roots = TreeRootsRead::new(Default::default(), 7, vec![], vec![], vec![]);
         let mut exchange = Exchange::new(roots, vec![], vec![]);
-        let mut compare = |origins_digest| {
-            exchange.compare(
-                &[],
-                &[],
-                &TreeChildrenRead {
-                    sums: vec![],
-                    origins_digest,
-                },
-            )
-        };
+        let mut compare =
+            |origins_digest| exchange.compare(&[], &[], &TreeChildrenRead { sums: vec![], origins_digest });
         assert_eq!(compare(7), Ok(true));
         assert_eq!(compare(8), Err(PullError::Reopened));
     }
 
     #[test]
     fn a_slice_that_the_peer_still_copies_is_not_read_and_proves_nothing() {
-        let slice = |partition| SliceId {
-            partition: PartitionId(partition),
-            n: 3,
-        };
+        let slice = |partition| SliceId { partition: PartitionId(partition), n: 3 };
         let with = |(partition, records)| {
             let mut sum = Sum::default();
             (0..records).for_each(|key| sum.add(Fingerprint::of(KeyHash(key), Digest([0; 16]))));
@@ -293,15 +243,9 @@ mod tests {
         let theirs = (0..).zip([10, 95, 10]).map(with).collect();
         let roots = TreeRootsRead::new(Default::default(), 7, vec![], theirs, vec![]);
         let mut exchange = Exchange::new(roots, (0..).zip([100; 3]).map(with).collect(), vec![]);
-        assert_eq!(
-            exchange.defer_transfers(|_| false, |taken| taken != slice(2)),
-            1
-        );
+        assert_eq!(exchange.defer_transfers(|_| false, |taken| taken != slice(2)), 1);
         let others = [slice(1), slice(2)];
-        assert_eq!(
-            exchange.descent.next(1),
-            Found::Inner(others.map(TreeNode::root).into())
-        );
+        assert_eq!(exchange.descent.next(1), Found::Inner(others.map(TreeNode::root).into()));
         let exchanged = exchange.finish();
         assert!(exchanged.complete.keys().eq(&others) && exchanged.readable.iter().eq(&others));
     }

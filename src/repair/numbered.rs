@@ -28,10 +28,7 @@ impl SliceClocksRead {
         let mut clocks = Vec::new();
         let slices = slices.into_iter();
         let slices = slices.map(|(slice, clock)| (slice, number(clock, &mut clocks)));
-        Self {
-            slices: slices.collect(),
-            clocks,
-        }
+        Self { slices: slices.collect(), clocks }
     }
 
     /// The clock of each slice.

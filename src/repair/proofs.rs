@@ -25,8 +25,7 @@ impl Proofs {
 
     /// The proof of convergence for a slice whose other owners are `others`.
     pub fn of(&self, slice: SliceId, others: &[NodeId], now: Moment) -> SliceProof {
-        let earlier =
-            |earliest: Moment, peer: &NodeId| Some(earliest.min(*self.0.get(&(slice, *peer))?));
+        let earlier = |earliest: Moment, peer: &NodeId| Some(earliest.min(*self.0.get(&(slice, *peer))?));
         let earliest = others.iter().try_fold(now, earlier);
         SliceProof {
             partition: slice.partition.0,
@@ -48,24 +47,11 @@ mod tests {
     #[test]
     fn a_slice_is_proven_by_the_oldest_of_the_last_complete_exchanges() {
         let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
-        let slice = SliceId {
-            partition: PartitionId(1),
-            n: 3,
-        };
-        let age = |proofs: &Proofs| {
-            proofs
-                .of(slice, &[NodeId(2), NodeId(3)], at(10))
-                .complete_ms
-        };
+        let slice = SliceId { partition: PartitionId(1), n: 3 };
+        let age = |proofs: &Proofs| proofs.of(slice, &[NodeId(2), NodeId(3)], at(10)).complete_ms;
         let clocks = SliceClocks::from([(slice, Default::default())]);
-        let partial = Exchanged {
-            clocks: clocks.clone(),
-            ..Exchanged::default()
-        };
-        let complete = Exchanged {
-            complete: clocks,
-            ..partial.clone()
-        };
+        let partial = Exchanged { clocks: clocks.clone(), ..Exchanged::default() };
+        let complete = Exchanged { complete: clocks, ..partial.clone() };
         let mut proofs = Proofs::default();
         proofs.exchanged(NodeId(2), at(4), &complete);
         assert_eq!(age(&proofs), None, "node 3 is missing");

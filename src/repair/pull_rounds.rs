@@ -27,11 +27,7 @@ pub struct PullRounds {
 
 impl PullRounds {
     pub fn new(nodes: &[TreeNode]) -> Self {
-        Self {
-            next: Some(Detail::Sums),
-            nodes: nodes.to_vec(),
-            held_back: BTreeSet::new(),
-        }
+        Self { next: Some(Detail::Sums), nodes: nodes.to_vec(), held_back: BTreeSet::new() }
     }
 
     /// The detail and the tree nodes of the next pull; `None` if no tree node is left.
@@ -75,29 +71,17 @@ mod tests {
             held_back: held_back.iter().copied().map(leaf).collect(),
         };
         let mut rounds = PullRounds::new(&[1, 2, 3].map(leaf));
-        assert_eq!(
-            rounds.next_round(),
-            Some((Detail::Sums, [1, 2, 3].map(leaf).into()))
-        );
+        assert_eq!(rounds.next_round(), Some((Detail::Sums, [1, 2, 3].map(leaf).into())));
         rounds.ended(open(&[2], &[3]));
-        assert_eq!(
-            rounds.next_round(),
-            Some((Detail::Fingerprints, vec![leaf(2)]))
-        );
+        assert_eq!(rounds.next_round(), Some((Detail::Fingerprints, vec![leaf(2)])));
         rounds.ended(open(&[], &[2]));
-        assert_eq!(
-            rounds.next_round(),
-            Some((Detail::Everything, [2, 3].map(leaf).into()))
-        );
+        assert_eq!(rounds.next_round(), Some((Detail::Everything, [2, 3].map(leaf).into())));
         rounds.ended(Doubtful::default());
         assert_eq!(rounds.next_round(), None);
 
         let mut rounds = PullRounds::new(&[leaf(1)]);
         rounds.next_round();
         rounds.ended(open(&[], &[1]));
-        assert_eq!(
-            rounds.next_round(),
-            Some((Detail::Everything, vec![leaf(1)]))
-        );
+        assert_eq!(rounds.next_round(), Some((Detail::Everything, vec![leaf(1)])));
     }
 }

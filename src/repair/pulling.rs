@@ -98,18 +98,11 @@ impl Pulling {
             node: contents.node,
             fingerprints: to_bytes(&contents.fingerprints),
             sums: contents.sums,
-            clock: contents
-                .clock
-                .as_ref()
-                .map(|clock| number(Arc::clone(clock), &mut clocks)),
+            clock: contents.clock.as_ref().map(|clock| number(Arc::clone(clock), &mut clocks)),
         });
         let nodes: Vec<_> = nodes.collect();
         let clocks = clocks.iter().map(|clock| SliceClock::clone(clock));
-        (!nodes.is_empty()).then(|| RecordsPull {
-            nodes,
-            clocks: clocks.collect(),
-            after: self.after.clone(),
-        })
+        (!nodes.is_empty()).then(|| RecordsPull { nodes, clocks: clocks.collect(), after: self.after.clone() })
     }
 
     /// Processes the peer's reply. After an error, the caller must not merge any record of the reply.
@@ -161,8 +154,7 @@ impl Pulling {
             }
         }
         let sent: Vec<_> = pulled.records.iter().map(|(key, _)| key).collect();
-        self.doubtful
-            .retain(|_, key| sent.binary_search(&key.as_bytes()).is_err());
+        self.doubtful.retain(|_, key| sent.binary_search(&key.as_bytes()).is_err());
     }
 
     /// Whether the peer has sent all its records; false if the peer could not read some record.
@@ -173,17 +165,12 @@ impl Pulling {
     /// The local records that the peer has neither confirmed nor replaced.
     pub fn doubtful(self, partition_bits: u8) -> Doubtful {
         let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
-        let leaf =
-            |key: StoredKey| TreeNode::leaf(key.slice(), leaf_of(key.hash(), partition_bits));
+        let leaf = |key: StoredKey| TreeNode::leaf(key.slice(), leaf_of(key.hash(), partition_bits));
         let trusts = failpoints::is_planted(PlantedBug::TakeTheHeldBackForGone);
         let (obsolete, held_back) = match self.holds_back && !trusts {
             true => (Vec::new(), keys.map(leaf).collect()),
             false => (keys.filter(|_| self.is_whole).collect(), BTreeSet::new()),
         };
-        Doubtful {
-            obsolete,
-            unclear,
-            held_back,
-        }
+        Doubtful { obsolete, unclear, held_back }
     }
 }

@@ -92,10 +92,7 @@ impl RecordsReply {
         let _has_time = COMPARED_BYTES_MAX.checked_sub(self.read)?;
         // A tree node that was requested with sums must be read whole. The reply has at most one of its records.
         let bytes_max = next.sums.map_or(left + 1, |_| BYTES_MAX);
-        Some(Range {
-            bytes_max,
-            ..range(next.node, self.partition_bits, &self.after)
-        })
+        Some(Range { bytes_max, ..range(next.node, self.partition_bits, &self.after) })
     }
 
     /// Adds the records of one range read. Corrupt records are left out, so that corruption does not spread.
@@ -117,9 +114,7 @@ impl RecordsReply {
                 None => self.is_whole = false,
             }
         }
-        self.after = last
-            .unwrap_or_default()
-            .max(std::mem::take(&mut self.after));
+        self.after = last.unwrap_or_default().max(std::mem::take(&mut self.after));
         if !read.whole {
             self.nodes.push(next);
         }
@@ -142,12 +137,9 @@ impl RecordsReply {
         let difference = SetSums::of(own.keys().copied()).difference(sums);
         let difference = difference.filter(|difference| {
             let is_own = |residue| own.contains_key(&residue);
-            read.whole
-                && difference.first.is_none_or(is_own)
-                && !difference.second.is_some_and(is_own)
+            read.whole && difference.first.is_none_or(is_own) && !difference.second.is_some_and(is_own)
         });
-        self.summed
-            .push(difference.map(|difference| difference.second.unwrap_or(0)));
+        self.summed.push(difference.map(|difference| difference.second.unwrap_or(0)));
         let first = difference.and_then(|difference| difference.first);
         if let Some((key, record)) = first.and_then(|first| own.get(&first)) {
             self.add(known, key, record.clone());
@@ -212,10 +204,7 @@ mod tests {
 
     fn live(counter: u64) -> Bytes {
         let mut record = Record::new();
-        let dot = Dot {
-            origin: Origin(1),
-            counter,
-        };
+        let dot = Dot { origin: Origin(1), counter };
         let version = Version {
             dot,
             aliases: Vec::new(),
@@ -223,10 +212,7 @@ mod tests {
             repeated: false,
             request: RequestId::new(u128::from(counter)),
             stamp: Stamp::ZERO,
-            value: Value::Live {
-                bytes: Bytes::from_static(b"value"),
-                attributes: None,
-            },
+            value: Value::Live { bytes: Bytes::from_static(b"value"), attributes: None },
         };
         record.write(version, ConflictRule::Siblings);
         record.encode()
@@ -246,10 +232,7 @@ mod tests {
     }
 
     fn leaves(records: &Records) -> Vec<TreeNode> {
-        let keys = records
-            .keys()
-            .cloned()
-            .map(|key| StoredKey::parse(key).unwrap());
+        let keys = records.keys().cloned().map(|key| StoredKey::parse(key).unwrap());
         let leaf = |key: StoredKey| {
             let leaf = crate::merkle::node::leaf_of(key.hash(), BITS);
             TreeNode::leaf(key.slice(), leaf)
@@ -261,10 +244,7 @@ mod tests {
 
     /// Reads at most three entries at once.
     fn read(records: &Records, range: &Range) -> RangeRead {
-        let range = Range {
-            entries_max: 3,
-            ..range.clone()
-        };
+        let range = Range { entries_max: 3, ..range.clone() };
         let inside = records.range(range.from.clone()..range.until.clone());
         let entries = inside.map(|(key, record)| Ok::<_, ()>((key.clone(), record.clone())));
         range.read(entries).unwrap()
@@ -301,10 +281,7 @@ mod tests {
         }
         let doubtful = pulling.doubtful(BITS);
         assert!(doubtful.held_back.is_empty());
-        let obsolete = doubtful
-            .obsolete
-            .into_iter()
-            .map(|key| key.as_bytes().clone());
+        let obsolete = doubtful.obsolete.into_iter().map(|key| key.as_bytes().clone());
         (pulled, obsolete.collect())
     }
 
@@ -330,9 +307,7 @@ mod tests {
         let keys = records().into_keys().step_by(100);
         let to: Records = keys.zip((1..).map(live)).collect();
         let mut from = to.clone();
-        let [_same, other, purged, ..] = &to.keys().collect::<Vec<_>>()[..] else {
-            panic!("five keys")
-        };
+        let [_same, other, purged, ..] = &to.keys().collect::<Vec<_>>()[..] else { panic!("five keys") };
         from.insert((*other).clone(), live(7));
         from.retain(|key, _| key <= *other);
         let mut clock = SliceClock::default();
@@ -340,11 +315,7 @@ mod tests {
         clock.cover(Dot { origin, counter });
         let (pulled, obsolete) = exchanged(&from, &to, clock);
         assert_eq!(pulled.len(), 1);
-        assert_eq!(
-            obsolete,
-            [(*purged).clone()],
-            "it has never seen the last two"
-        );
+        assert_eq!(obsolete, [(*purged).clone()], "it has never seen the last two");
     }
 
     #[test]
@@ -363,10 +334,7 @@ mod tests {
         let (origin, counter) = (Origin(1), 1);
         clock.cover(Dot { origin, counter });
         let nothing = Records::new();
-        assert_eq!(
-            exchanged(&nothing, &to, clock.clone()).1,
-            std::slice::from_ref(&key)
-        );
+        assert_eq!(exchanged(&nothing, &to, clock.clone()).1, std::slice::from_ref(&key));
         let corrupt = Records::from([(key, Bytes::from_static(b"not a record"))]);
         assert!(exchanged(&corrupt, &to, clock).1.is_empty());
     }
@@ -375,10 +343,7 @@ mod tests {
     fn pulled_with_sums(from: &Records, to: &Records) -> (Pulling, RecordsPulled) {
         let first = StoredKey::parse(to.keys().next().unwrap().clone()).unwrap();
         let (mut clock, origin) = (SliceClock::default(), Origin(1));
-        clock.cover(Dot {
-            origin,
-            counter: 1000,
-        });
+        clock.cover(Dot { origin, counter: 1000 });
         let read = |records: &Records, range: &Range| {
             let inside = records.range(range.from.clone()..range.until.clone());
             let entries = inside.map(|(key, record)| Ok::<_, ()>((key.clone(), record.clone())));

@@ -69,14 +69,7 @@ struct OfPeer {
 impl RepairSchedule {
     pub fn new(node: NodeId, round: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
         let peers = peers.into_iter();
-        Self {
-            node,
-            round,
-            peers: peers.map(|peer| (peer, OfPeer::default())).collect(),
-            last: None,
-
-            at_once: 0,
-        }
+        Self { node, round, peers: peers.map(|peer| (peer, OfPeer::default())).collect(), last: None, at_once: 0 }
     }
 
     /// Sets the current peers: new peers are scheduled, and former peers are dropped.
@@ -84,9 +77,7 @@ impl RepairSchedule {
         // A decommissioning node is listed twice: as a member, and as a decommissioned node.
         let peers = BTreeSet::from_iter(peers).into_iter();
         let mut known = std::mem::take(&mut self.peers);
-        self.peers = peers
-            .map(|peer| (peer, known.remove(&peer).unwrap_or_default()))
-            .collect();
+        self.peers = peers.map(|peer| (peer, known.remove(&peer).unwrap_or_default())).collect();
     }
 
     /// Schedules one immediate exchange with each peer.
@@ -96,11 +87,7 @@ impl RepairSchedule {
 
     /// The time until the next exchange begins.
     pub fn wait(&self) -> Duration {
-        if self.at_once == 0 {
-            self.round
-        } else {
-            Duration::ZERO
-        }
+        if self.at_once == 0 { self.round } else { Duration::ZERO }
     }
 
     /// The peer of the next exchange, round robin. `None` if there is no peer.
@@ -141,17 +128,10 @@ impl RepairSchedule {
     }
 
     /// The current repair status. `missing_slices` is `None` unless the store is rebuilding.
-    pub fn describe(
-        &self,
-        now: Moment,
-        missing_slices: Option<u64>,
-        slices: Vec<SliceProof>,
-    ) -> RepairDescription {
+    pub fn describe(&self, now: Moment, missing_slices: Option<u64>, slices: Vec<SliceProof>) -> RepairDescription {
         let of_peer = |(peer, of_peer): (&NodeId, &OfPeer)| PeerRepair {
             peer: *peer,
-            complete_ms: of_peer
-                .complete
-                .map(|started| now.since(started).as_millis() as u64),
+            complete_ms: of_peer.complete.map(|started| now.since(started).as_millis() as u64),
             received: of_peer.received,
             compared: of_peer.compared,
             error: of_peer.error.clone(),
@@ -172,9 +152,7 @@ impl RepairSchedule {
 fn fault(failed: u64, unread: u64) -> String {
     let advice = match unread {
         0 => "",
-        _ => {
-            ": if this persists, check the disks of both nodes, and restart the damaged node with an empty directory"
-        }
+        _ => ": if this persists, check the disks of both nodes, and restart the damaged node with an empty directory",
     };
     format!("{failed} records could not be stored, {unread} key ranges could not be read{advice}")
 }
@@ -205,10 +183,7 @@ mod tests {
         }
         schedule.peers_are([3, 4].map(NodeId));
         schedule.ended(NodeId(2), at(6), Ok(ExchangeStats::default()));
-        let described = schedule
-            .describe(at(10), None, Vec::new())
-            .peers
-            .into_iter();
+        let described = schedule.describe(at(10), None, Vec::new()).peers.into_iter();
         let described: Vec<_> = described.map(|own| (own.peer, own.complete_ms)).collect();
         assert_eq!(described, [(NodeId(3), Some(5000)), (NodeId(4), None)]);
         let turns: Vec<_> = (0..3).filter_map(|_| schedule.next_peer()).collect();
@@ -248,13 +223,9 @@ mod tests {
         assert_eq!(complete.error, None);
         let partly = described(Ok(found(2)), 6);
         assert_eq!((partly.complete_ms, partly.received), (Some(6000), 8));
-        let expected =
-            Some("2 records could not be stored, 0 key ranges could not be read".to_owned());
+        let expected = Some("2 records could not be stored, 0 key ranges could not be read".to_owned());
         assert_eq!(partly.error, expected);
-        let deferred = ExchangeStats {
-            deferred: 1,
-            ..found(0)
-        };
+        let deferred = ExchangeStats { deferred: 1, ..found(0) };
         assert_eq!(described(Ok(deferred), 7).complete_ms, Some(6000));
         let failed = described(Err("no reply".to_owned()), 8);
         assert_eq!(failed.complete_ms, Some(6000));
@@ -264,15 +235,9 @@ mod tests {
     #[test]
     fn a_peer_that_is_named_twice_keeps_its_figures() {
         let mut schedule = RepairSchedule::new(NodeId(1), Duration::ZERO, [NodeId(2)]);
-        let found = ExchangeStats {
-            records: 5,
-            ..ExchangeStats::default()
-        };
+        let found = ExchangeStats { records: 5, ..ExchangeStats::default() };
         schedule.ended(NodeId(2), at(1), Ok(found));
         schedule.peers_are([NodeId(2), NodeId(2)]);
-        assert_eq!(
-            schedule.describe(at(2), None, Vec::new()).peers[0].received,
-            5
-        );
+        assert_eq!(schedule.describe(at(2), None, Vec::new()).peers[0].received, 5);
     }
 }

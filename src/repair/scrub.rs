@@ -65,10 +65,7 @@ impl Scrubbed {
         let covers = |dot| clock.covers(dot);
         if record.is_purgeable(covers) || record.has_prunable_dedup_ids(covers) {
             self.purgeable.push(key);
-        } else if is_tombstone
-            || !dedup_ids.is_empty()
-            || record.history().len() > COUNTERS_KEPT_MAX
-        {
+        } else if is_tombstone || !dedup_ids.is_empty() || record.history().len() > COUNTERS_KEPT_MAX {
             let beyond = record.history().beyond(covers);
             self.awaited.extend(beyond.map(|dot| dot.origin));
         }
@@ -78,10 +75,7 @@ impl Scrubbed {
 impl Scrub {
     /// A scrub whose first pass starts at `partition`.
     pub fn from_partition(partition: u16) -> Self {
-        Self {
-            after: Bytes::copy_from_slice(&partition.to_be_bytes()),
-            ..Self::default()
-        }
+        Self { after: Bytes::copy_from_slice(&partition.to_be_bytes()), ..Self::default() }
     }
 
     /// The next range to read.
@@ -93,11 +87,7 @@ impl Scrub {
             from: successor(&self.after),
             until: next.map_or(end, |next| Bytes::copy_from_slice(&next.to_be_bytes())),
             entries_max: usize::MAX,
-            bytes_max: if is_under_load {
-                SHORT_RANGE_BYTES
-            } else {
-                RANGE_BYTES_MAX
-            },
+            bytes_max: if is_under_load { SHORT_RANGE_BYTES } else { RANGE_BYTES_MAX },
             is_reversed: false,
         }
     }
@@ -167,16 +157,8 @@ mod tests {
 
     #[test]
     fn a_scrub_finds_corrupt_records_and_those_at_or_below_the_clock_of_their_slice() {
-        let (keys, clock) = (
-            [key(1, b"a"), key(1, b"b"), key(1, b"c"), key(2, b"d")],
-            deleted(5).0,
-        );
-        let records = [
-            deleted(5).1,
-            deleted(6).1,
-            Bytes::from_static(b"?"),
-            deleted(5).1,
-        ];
+        let (keys, clock) = ([key(1, b"a"), key(1, b"b"), key(1, b"c"), key(2, b"d")], deleted(5).0);
+        let records = [deleted(5).1, deleted(6).1, Bytes::from_static(b"?"), deleted(5).1];
         let entries = keys.iter().map(|key| key.as_bytes().clone()).zip(records);
         let mut gc_watermark = SliceClocks::new();
         let mut of_slice = SliceClock::default();
@@ -186,23 +168,13 @@ mod tests {
         let whole = false;
         let scrubbed = scrub.read(&RangeRead { entries, whole }, &gc_watermark);
         assert_eq!(scrubbed.purgeable, keys[..1]);
-        assert_eq!(
-            (scrubbed.counters.records, scrubbed.counters.tombstones),
-            (4, 3)
-        );
+        assert_eq!((scrubbed.counters.records, scrubbed.counters.tombstones), (4, 3));
         assert_eq!(scrubbed.corrupt, keys[2..3]);
         assert_eq!(scrubbed.awaited, BTreeSet::from([Origin(1)]));
         assert!(scrub.range(false).from > *keys[3].as_bytes(), "it goes on");
-        let nothing = RangeRead {
-            entries: Vec::new(),
-            whole: true,
-        };
+        let nothing = RangeRead { entries: Vec::new(), whole: true };
         scrub.read(&nothing, &gc_watermark);
-        assert_eq!(
-            scrub.range(false),
-            Scrub::default().range(false),
-            "it begins again"
-        );
+        assert_eq!(scrub.range(false), Scrub::default().range(false), "it begins again");
     }
 
     #[test]
@@ -211,10 +183,7 @@ mod tests {
         let [first, second] = [0, 1].map(|partition| key(partition, b"").as_bytes().clone());
         assert_eq!(scrub.failed(), None);
         assert!(scrub.range(false).until <= second, "one by one");
-        let nothing = RangeRead {
-            entries: Vec::new(),
-            whole: true,
-        };
+        let nothing = RangeRead { entries: Vec::new(), whole: true };
         assert!(!scrub.read(&nothing, &gc_watermark).is_last);
         assert!(scrub.range(false).from > first && scrub.range(false).from <= second);
         assert_eq!(scrub.failed(), Some(1));
@@ -228,10 +197,7 @@ mod tests {
     fn the_pass_after_one_from_a_partition_begins_with_the_first_key() {
         let mut scrub = Scrub::from_partition(7);
         assert!(scrub.range(false).from.starts_with(&[0, 7]));
-        let rest = RangeRead {
-            entries: Vec::new(),
-            whole: true,
-        };
+        let rest = RangeRead { entries: Vec::new(), whole: true };
         assert!(scrub.read(&rest, &SliceClocks::new()).is_last);
         assert_eq!(scrub.range(false).from, Scrub::default().range(false).from);
     }

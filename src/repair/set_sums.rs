@@ -52,10 +52,7 @@ impl SetSums {
         }
         let more = multiply(squares, inverse(less));
         let named = |twice: u64| Some(half(twice)).filter(|residue| *residue != 0);
-        Some(Difference {
-            first: named(add(more, less)),
-            second: named(subtract(more, less)),
-        })
+        Some(Difference { first: named(add(more, less)), second: named(subtract(more, less)) })
     }
 }
 
@@ -96,10 +93,7 @@ mod tests {
 
     #[test]
     fn sums_beyond_the_prime_are_taken() {
-        let wrong = SetSums {
-            sum: u64::MAX,
-            squares: u64::MAX,
-        };
+        let wrong = SetSums { sum: u64::MAX, squares: u64::MAX };
         let _any = wrong.difference(SetSums::of([7]));
         let _any = SetSums::of([u64::MAX, PRIME]).difference(wrong);
         assert_eq!(wrong.difference(wrong), Some(Difference::default()));

@@ -48,13 +48,7 @@ impl<A: Clone> Replica<A> {
         self.holds.end_with(slice, batch);
     }
 
-    fn hold(
-        &mut self,
-        command: &Command<A>,
-        number: u64,
-        keys: std::ops::Range<Bytes>,
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    fn hold(&mut self, command: &Command<A>, number: u64, keys: std::ops::Range<Bytes>, effects: &mut Vec<Effect<A>>) {
         if !self.holds.begin(command.key.slice(), number, keys.clone()) {
             return effects.push(command.refuse(ReplicaError::Overloaded));
         }
@@ -77,9 +71,7 @@ impl<A: Clone> Replica<A> {
 
     fn count(&mut self, table: &Table) {
         for (key, record) in &table.records {
-            self.pipeline
-                .trees
-                .replace(key, Replaced::Nothing, Record::digest_unchecked(record));
+            self.pipeline.trees.replace(key, Replaced::Nothing, Record::digest_unchecked(record));
         }
     }
 

@@ -59,16 +59,9 @@ impl RecordCache {
     /// of several keys overlap (Chen et al., "Improving Hash Join Performance through Prefetching", 2004).
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a StoredKey>) {
         let hashes: Vec<u64> = keys.map(|key| self.hash(key)).collect();
-        let entries = hashes
-            .into_iter()
-            .map(|hash| self.tables[table_of(hash)].get(&hash));
+        let entries = hashes.into_iter().map(|hash| self.tables[table_of(hash)].get(&hash));
         let entries: Vec<_> = entries.collect();
-        black_box(
-            entries
-                .iter()
-                .flatten()
-                .fold(0, |all, entry| all ^ entry.touch()),
-        );
+        black_box(entries.iter().flatten().fold(0, |all, entry| all ^ entry.touch()));
     }
 
     pub(super) fn get(&mut self, key: &StoredKey) -> Option<Bytes> {
@@ -144,9 +137,7 @@ impl RecordCache {
             && let Some(hash) = self.clock.pop_front()
         {
             let table = &mut self.tables[table_of(hash)];
-            let was_used = table
-                .get_mut(&hash)
-                .is_some_and(|entry| std::mem::take(&mut entry.used));
+            let was_used = table.get_mut(&hash).is_some_and(|entry| std::mem::take(&mut entry.used));
             if was_used && spared < SPARED_MAX {
                 spared += 1;
                 self.clock.push_back(hash);
@@ -169,10 +160,7 @@ mod tests {
     use crate::store::SliceId;
 
     fn key(at: u64) -> StoredKey {
-        let slice = SliceId {
-            partition: PartitionId(0),
-            n: 3,
-        };
+        let slice = SliceId { partition: PartitionId(0), n: 3 };
         StoredKey::new(slice, KeyHash(at), BucketId(0), b"")
     }
 
@@ -198,10 +186,7 @@ mod tests {
         (0..1_000).for_each(|at| cache.insert(&key(hash(at)), &once));
         let kept = (0..1_000).filter(|at| cache.get(&key(hash(*at))).is_some());
         let kept: Vec<u64> = kept.collect();
-        assert!(
-            kept.len() > 140 && kept.iter().all(|at| *at < 160),
-            "{kept:?}"
-        );
+        assert!(kept.len() > 140 && kept.iter().all(|at| *at < 160), "{kept:?}");
         for at in 2_000..3_000 {
             cache.insert(&key(hash(at)), &once);
             cache.insert(&key(hash(at)), &once);
@@ -219,16 +204,9 @@ mod tests {
             cache.remove(&key(at * 7 % 50 + 1));
             assert!(cache.get(&key(at % 50)).is_none_or(|kept| kept == record));
         }
-        let costs: usize = cache
-            .clock
-            .iter()
-            .map(|hash| cache.tables[table_of(*hash)].get(hash).unwrap().cost())
-            .sum();
+        let costs: usize = cache.clock.iter().map(|hash| cache.tables[table_of(*hash)].get(hash).unwrap().cost()).sum();
         assert_eq!(cache.bytes, costs);
-        assert_eq!(
-            cache.tables.iter().map(UnorderedMap::len).sum::<usize>(),
-            cache.clock.len()
-        );
+        assert_eq!(cache.tables.iter().map(UnorderedMap::len).sum::<usize>(), cache.clock.len());
     }
 
     #[test]

@@ -110,10 +110,7 @@ impl Delivery {
 impl<A> Command<A> {
     /// Whether the reply reveals the replica's state.
     pub fn is_read(&self) -> bool {
-        matches!(
-            self.action,
-            Action::Read(_) | Action::ReadWithLeaf | Action::HasProcessed(_)
-        )
+        matches!(self.action, Action::Read(_) | Action::ReadWithLeaf | Action::HasProcessed(_))
     }
 
     /// A copy of the command with another sender.
@@ -142,11 +139,7 @@ impl<A> Command<A> {
     where
         A: Clone,
     {
-        Effect::Reply {
-            requester: self.requester.clone(),
-            operation: self.operation,
-            reply,
-        }
+        Effect::Reply { requester: self.requester.clone(), operation: self.operation, reply }
     }
 
     /// The reply to a command that has failed.
@@ -223,18 +216,12 @@ impl ClientWrite {
     }
 
     pub fn is_increment(&self) -> bool {
-        self.terms
-            .as_ref()
-            .is_some_and(|terms| matches!(terms.update, Some(Update::Increment(_))))
+        self.terms.as_ref().is_some_and(|terms| matches!(terms.update, Some(Update::Increment(_))))
     }
 
     /// Whether the write is a delete in a bucket of this type.
     pub fn deletes_from(&self, value_type: ValueType) -> bool {
-        self.value.is_none()
-            && self
-                .terms
-                .as_ref()
-                .is_some_and(|terms| terms.value_type == value_type)
+        self.value.is_none() && self.terms.as_ref().is_some_and(|terms| terms.value_type == value_type)
     }
 
     /// Whether the write deletes only the values that its context covers.
@@ -260,11 +247,7 @@ pub enum Effect<A> {
     /// shard's coordinator before passing on any replies.
     Lost(StoredKey),
     /// Reply to a command.
-    Reply {
-        requester: A,
-        operation: OperationId,
-        reply: ReplicaReply,
-    },
+    Reply { requester: A, operation: OperationId, reply: ReplicaReply },
 }
 
 /// Replies of a replica. A write gets two replies: `Prepared`, then `Stored`.
@@ -302,9 +285,7 @@ impl ReplicaReply {
         match self {
             Self::Got(_) | Self::GotWithLeaf(..) => Self::Got(RecordReply::Failed(error)),
             Self::Processed(_) => Self::Processed(false),
-            Self::Prepared(_) | Self::Outranked(_) | Self::Refused(_) | Self::Stored(_) => {
-                Self::Stored(Err(error))
-            }
+            Self::Prepared(_) | Self::Outranked(_) | Self::Refused(_) | Self::Stored(_) => Self::Stored(Err(error)),
         }
     }
 }

@@ -31,12 +31,7 @@ impl Excerpt {
         named.for_each(|dot| history.insert(dot));
         Self {
             values: shown.iter().filter_map(sibling).collect(),
-            context: Context {
-                history,
-                stamp: record.stamp(),
-                dedup_ids: record.dedup_ids_for(shown),
-                observed: None,
-            },
+            context: Context { history, stamp: record.stamp(), dedup_ids: record.dedup_ids_for(shown), observed: None },
         }
     }
 }
@@ -64,19 +59,13 @@ pub(super) fn obsolete_of(history: &History, versions: &[Version]) -> History {
         let known = first.entry(dot.origin).or_insert(dot.counter);
         *known = dot.counter.min(*known);
     }
-    let before = |origin| {
-        first
-            .get(&origin)
-            .map_or(u64::MAX, |first| first.saturating_sub(1))
-    };
+    let before = |origin| first.get(&origin).map_or(u64::MAX, |first| first.saturating_sub(1));
     let mut seen = History::new();
     for (origin, up_to) in history.covered() {
         seen.cover(origin, up_to.min(before(origin)));
     }
     let single = history.dots();
-    single
-        .filter(|dot| dot.counter <= before(dot.origin))
-        .for_each(|dot| seen.insert(dot));
+    single.filter(|dot| dot.counter <= before(dot.origin)).for_each(|dot| seen.insert(dot));
     seen
 }
 
@@ -109,10 +98,7 @@ mod tests {
                 dot,
                 request: RequestId::new(u128::from(dot.origin.0 * 100 + dot.counter)),
                 stamp: Stamp::ZERO,
-                value: Value::Live {
-                    bytes: Bytes::from(vec![dot.counter as u8; 10]),
-                    attributes: None,
-                },
+                value: Value::Live { bytes: Bytes::from(vec![dot.counter as u8; 10]), attributes: None },
             };
             record.write(version, ConflictRule::Siblings);
         }
@@ -127,11 +113,7 @@ mod tests {
             assert_eq!(excerpt.values.len(), shown, "of {bytes_max} bytes");
             let seen = &excerpt.context.history;
             for (at, dot) in record.dots().enumerate() {
-                assert_eq!(
-                    seen.contains(dot),
-                    at < shown,
-                    "{dot:?} of {bytes_max} bytes"
-                );
+                assert_eq!(seen.contains(dot), at < shown, "{dot:?} of {bytes_max} bytes");
             }
             assert!(record.history().includes(seen));
             assert!(seen.contains(dot(3, 7)), "obsolete dots are covered");

@@ -23,11 +23,7 @@ pub(super) struct FinishedRequests {
 
 impl FinishedRequests {
     pub(super) fn seeded(seed: u64) -> Self {
-        Self {
-            writes: UnorderedMap::seeded(seed),
-            order: VecDeque::new(),
-            seed,
-        }
+        Self { writes: UnorderedMap::seeded(seed), order: VecDeque::new(), seed }
     }
 
     pub(super) fn remember(&mut self, request: RequestId, key: &StoredKey, write: (Dot, Stamp)) {
@@ -64,10 +60,7 @@ mod tests {
 
     #[test]
     fn the_oldest_request_is_forgotten_first() {
-        let slice = SliceId {
-            partition: PartitionId(0),
-            n: 3,
-        };
+        let slice = SliceId { partition: PartitionId(0), n: 3 };
         let key = StoredKey::new(slice, KeyHash(0), BucketId(0), b"cart");
         let mut finished = FinishedRequests::seeded(7);
         let write = |counter| {

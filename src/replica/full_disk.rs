@@ -8,11 +8,7 @@ use crate::store::{DiskPressure, DiskUsage};
 use crate::version::Record;
 
 /// The disk usage, if the disk is too full for this action on this record.
-pub(super) fn refuses(
-    disk: Option<DiskUsage>,
-    action: &Action,
-    found: &Found,
-) -> Option<DiskUsage> {
+pub(super) fn refuses(disk: Option<DiskUsage>, action: &Action, found: &Found) -> Option<DiskUsage> {
     let full = DiskUsage::reaches(disk, DiskPressure::Full)?;
     let incoming = match action {
         Action::Write(write) => return write.value.is_some().then_some(full),

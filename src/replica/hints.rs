@@ -69,13 +69,7 @@ impl HintWriter {
 
     /// Adds a hint for an owner, or marks the slice as dirty if the quota is used up. A fallback always stores the
     /// hint: only owners take part in anti-entropy, so nothing else would deliver the fallback's record.
-    pub(super) fn record(
-        &mut self,
-        owner: NodeId,
-        key: &StoredKey,
-        on_fallback: bool,
-        batch: &mut Batch,
-    ) {
+    pub(super) fn record(&mut self, owner: NodeId, key: &StoredKey, on_fallback: bool, batch: &mut Batch) {
         let (hint, value) = (hint(owner, key), hint_value(self.now));
         let has_room = self.counted.is_none() || self.quota.take(owner, hint.len() + value.len());
         if has_room || on_fallback {

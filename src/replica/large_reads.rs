@@ -27,12 +27,7 @@ pub(super) struct LargeReads<A> {
 
 impl<A> Default for LargeReads<A> {
     fn default() -> Self {
-        Self {
-            known: BTreeMap::new(),
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
-            spent: 0,
-        }
+        Self { known: BTreeMap::new(), waiting: VecDeque::new(), waiting_bytes: 0, spent: 0 }
     }
 }
 

@@ -21,10 +21,7 @@ pub(super) struct LoadsFull<A>(pub(super) Command<A>);
 
 impl<A> Default for Loads<A> {
     fn default() -> Self {
-        Self {
-            queues: BTreeMap::new(),
-            keys: BTreeMap::new(),
-        }
+        Self { queues: BTreeMap::new(), keys: BTreeMap::new() }
     }
 }
 
@@ -44,11 +41,7 @@ impl<A> Loads<A> {
     }
 
     /// Starts the load of a command's record.
-    pub(super) fn start(
-        &mut self,
-        ticket: Ticket,
-        command: Command<A>,
-    ) -> Result<(), LoadsFull<A>> {
+    pub(super) fn start(&mut self, ticket: Ticket, command: Command<A>) -> Result<(), LoadsFull<A>> {
         if refuses(self.keys.len() >= LOADS_MAX) {
             return Err(LoadsFull(command));
         }
@@ -66,9 +59,7 @@ impl<A> Loads<A> {
     /// Ends the loads of these keys, whose results are then ignored. Returns the queued commands.
     pub(super) fn cancel(&mut self, keys: &std::ops::Range<Bytes>) -> Vec<Command<A>> {
         self.keys.retain(|_, key| !keys.contains(key.as_bytes()));
-        let cancelled = self
-            .queues
-            .extract_if(.., |key, _| keys.contains(key.as_bytes()));
+        let cancelled = self.queues.extract_if(.., |key, _| keys.contains(key.as_bytes()));
         cancelled.flat_map(|(_, queue)| queue).collect()
     }
 

@@ -24,9 +24,7 @@ use crate::gc::{Clocks, SliceClock, SliceClocks};
 use crate::hints::HintQuota;
 use crate::merkle::{Forest, Replaced, Sum, TreeNode};
 use crate::node::ShardId;
-use crate::store::{
-    Completion, DirtySlice, DiskUsage, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
-};
+use crate::store::{Completion, DirtySlice, DiskUsage, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket};
 use crate::time::WallTime;
 use crate::version::{ContextSecret, Origin, Record};
 
@@ -46,12 +44,7 @@ pub struct Replica<A> {
 
 impl<A: Clone> Replica<A> {
     /// Creates an empty replica; its records are in the store. `cache_bytes` is the size of the record cache.
-    pub fn new(
-        shard: ShardId,
-        secret: ContextSecret,
-        cache_bytes: usize,
-        entropy: &mut dyn Entropy,
-    ) -> Self {
+    pub fn new(shard: ShardId, secret: ContextSecret, cache_bytes: usize, entropy: &mut dyn Entropy) -> Self {
         Self {
             policy: Policy::new(shard, secret, entropy),
             pipeline: Pipeline::new(shard, cache_bytes, entropy),
@@ -77,12 +70,7 @@ impl<A: Clone> Replica<A> {
 
     /// Joins a peer's slice clocks after all of the peer's records in those slices are merged; call [`Self::flush`]
     /// next. Does nothing if the shard has drawn a new origin since, as it may have lost a merged record.
-    pub fn join_clocks(
-        &mut self,
-        origin: Origin,
-        clocks: &[(SliceId, Arc<SliceClock>)],
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub fn join_clocks(&mut self, origin: Origin, clocks: &[(SliceId, Arc<SliceClock>)], effects: &mut Vec<Effect<A>>) {
         if self.failed.is_none() && origin == self.origin() {
             self.pipeline.join_clocks(clocks, effects);
         }
@@ -194,16 +182,11 @@ impl<A: Clone> Replica<A> {
         if let Action::RecordHints(owners) = &command.action {
             // Hints are exempt from backpressure: without a hint, the owners would stay stale.
             self.policy.counters.hints += owners.len() as u64;
-            let change = HintChange {
-                missed_by: owners,
-                on_fallback: command.stands_in_for.is_some(),
-                ..HintChange::default()
-            };
+            let change =
+                HintChange { missed_by: owners, on_fallback: command.stands_in_for.is_some(), ..HintChange::default() };
             // Only the hints change; the record is not replaced.
             let replaced = Replaced::Nothing;
-            return self
-                .pipeline
-                .change_hints(&command, replaced, change, effects);
+            return self.pipeline.change_hints(&command, replaced, change, effects);
         }
         if let Action::Bulk(number, step) = &command.action {
             return self.bulk(&command, (*number, step), entropy, effects);
@@ -300,12 +283,7 @@ impl<A: Clone> Replica<A> {
     }
 
     /// Handles a completion of the store.
-    pub fn complete(
-        &mut self,
-        completion: Completion,
-        entropy: &mut dyn Entropy,
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub fn complete(&mut self, completion: Completion, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         match completion {
             Completion::Committed { ticket } => {
                 let written = self.pipeline.committed(ticket, effects);
@@ -323,12 +301,7 @@ impl<A: Clone> Replica<A> {
     fn fail(&mut self, error: StoreError, effects: &mut Vec<Effect<A>>) {
         self.pipeline.fail(&error, effects);
         let reason = ReplicaError::StoreFailed(error.to_string());
-        for command in self
-            .loads
-            .drain()
-            .chain(self.large_reads.drain())
-            .chain(self.holds.drain())
-        {
+        for command in self.loads.drain().chain(self.large_reads.drain()).chain(self.holds.drain()) {
             effects.push(command.reply(command.failure(reason.clone())));
         }
         self.failed.get_or_insert(error);
@@ -369,9 +342,7 @@ impl<A: Clone> Replica<A> {
         effects: &mut Vec<Effect<A>>,
     ) {
         match &found {
-            Found::Record(record) if command.is_read() => {
-                self.pipeline.remember(&command.key, record)
-            }
+            Found::Record(record) if command.is_read() => self.pipeline.remember(&command.key, record),
             Found::Corrupt => self.policy.counters.corrupt += 1,
             Found::Record(_) | Found::Nothing => {}
         }
@@ -406,30 +377,18 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    fn run(
-        &mut self,
-        command: &Command<A>,
-        found: Found,
-        entropy: &mut dyn Entropy,
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    fn run(&mut self, command: &Command<A>, found: Found, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         if let Found::Record(record) = &found {
             self.large_reads.found(&command.key, record.len());
         }
         let (replaced, is_corrupt) = (found.replaced(), matches!(found, Found::Corrupt));
         let expiry = (!command.is_read()).then(|| found.expiry()).flatten();
-        let change_to = |record| Change {
-            replaced,
-            expiry,
-            record,
-        };
+        let change_to = |record| Change { replaced, expiry, record };
         let origin = self.policy.origin();
         if self.policy.forgets(&command.key, &found, entropy) {
             effects.push(Effect::Lost(command.key.clone()));
             // Update the Merkle leaf: with its old sum, anti-entropy would not notice the lost record.
-            self.pipeline
-                .trees
-                .replace(&command.key, Replaced::Unreadable, None);
+            self.pipeline.trees.replace(&command.key, Replaced::Unreadable, None);
             self.lose(command, origin, effects);
         }
         let Pipeline { clocks, trees, .. } = &self.pipeline;
@@ -453,34 +412,26 @@ impl<A: Clone> Replica<A> {
                     self.policy.renew_origin(entropy);
                     self.lose(command, origin, effects);
                 }
-                self.pipeline
-                    .store(command, Some(change_to(record)), effects);
+                self.pipeline.store(command, Some(change_to(record)), effects);
             }
             Decision::Keep => self.pipeline.store(command, None, effects),
             Decision::ChangeHints(change) => {
-                if let (Action::Delivered(delivery), true) =
-                    (&command.action, change.removes_record)
-                {
+                if let (Action::Delivered(delivery), true) = (&command.action, change.removes_record) {
                     self.release(command, &delivery.record, entropy, effects);
                 }
-                self.pipeline
-                    .change_hints(command, replaced, change, effects);
+                self.pipeline.change_hints(command, replaced, change, effects);
             }
             Decision::Purge => {
-                self.policy.counters.purged +=
-                    u64::from(matches!(command.action, Action::Purge(_)));
+                self.policy.counters.purged += u64::from(matches!(command.action, Action::Purge(_)));
                 self.pipeline.purge(command, replaced, effects);
             }
             Decision::Write(prepared) => {
                 let record = prepared.record.clone();
                 let minted = prepared.dot.filter(|_| !prepared.repeated);
                 effects.push(command.reply(ReplicaReply::Prepared(prepared)));
-                self.pipeline
-                    .store(command, Some(change_to(record)), effects);
+                self.pipeline.store(command, Some(change_to(record)), effects);
                 // Add the dot to the clocks only now: an earlier batch without the record may have been submitted.
-                minted
-                    .into_iter()
-                    .for_each(|dot| self.pipeline.clocks.minted(dot));
+                minted.into_iter().for_each(|dot| self.pipeline.clocks.minted(dot));
             }
         }
     }

@@ -28,24 +28,19 @@ impl<'a> Processed<'a> {
     }
 
     fn covers(&self, dot: Dot) -> bool {
-        self.0
-            .is_some_and(|(clocks, slice)| clocks.covers(slice, dot))
+        self.0.is_some_and(|(clocks, slice)| clocks.covers(slice, dot))
     }
 
     /// Whether a dot is at or below the slice's GC watermark: every owner has processed it.
     pub(super) fn is_at_watermark(&self, slice: SliceId, dot: Dot) -> bool {
-        self.0
-            .is_some_and(|(clocks, _)| clocks.is_at_watermark(slice, dot))
+        self.0.is_some_and(|(clocks, _)| clocks.is_at_watermark(slice, dot))
     }
 
     /// Whether every attempt of the write with this dot has ended and is known to this replica. A dot at or below the
     /// GC watermark qualifies, unless this store has since lost a record of the slice.
     pub(super) fn has_ended(&self, dot: Dot) -> bool {
-        let is_at_watermark = self
-            .0
-            .is_some_and(|(clocks, slice)| clocks.is_at_watermark(slice, dot));
-        is_at_watermark && self.covers(dot)
-            || failpoints::is_planted(PlantedBug::DropDedupIdsAtOnce)
+        let is_at_watermark = self.0.is_some_and(|(clocks, slice)| clocks.is_at_watermark(slice, dot));
+        is_at_watermark && self.covers(dot) || failpoints::is_planted(PlantedBug::DropDedupIdsAtOnce)
     }
 
     /// Whether a dot's counter was pruned from the record: the dot was processed, but the record lacks its origin.
@@ -75,9 +70,7 @@ pub(super) fn merge(
     let mut other = Record::decode(incoming)?;
     // Compare the records before either record drops a version.
     let (replaces_ours, replaces_theirs) = (other.replaces(&record), record.replaces(&other));
-    let is_stale = other.drop_obsolete(&record, |dot| {
-        proves_obsolete(|dot| ours.covers(dot), dot, replaces_ours)
-    });
+    let is_stale = other.drop_obsolete(&record, |dot| proves_obsolete(|dot| ours.covers(dot), dot, replaces_ours));
     if local.is_none() {
         let is_known = other.is_purgeable(|dot| ours.covers(dot));
         let record = match is_stale {
@@ -89,9 +82,7 @@ pub(super) fn merge(
     let ended = record.ended_writes(|dot| ours.has_ended(dot));
     other.settle(|dot| ours.has_taken(&record, dot));
     if let Some(theirs) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepTheCovered)) {
-        record.drop_obsolete(&other, |dot| {
-            proves_obsolete(|dot| theirs.covers(dot), dot, replaces_theirs)
-        });
+        record.drop_obsolete(&other, |dot| proves_obsolete(|dot| theirs.covers(dot), dot, replaces_theirs));
         record.settle(|dot| theirs.covers(dot) && !other.history().knows(dot.origin));
     }
     let losses = record.merge(&other, rule);
@@ -108,12 +99,7 @@ pub(super) fn merge(
 /// The clock of a closed origin also covers writes that no owner received. An owner that still has the value replaced
 /// by such a write has not processed the write; dropping the write's version would lose both values (decision 69).
 fn proves_obsolete(covers: impl Fn(Dot) -> bool, dot: Dot, replaces_a_value: bool) -> bool {
-    let is_closed = || {
-        covers(Dot {
-            counter: u64::MAX,
-            ..dot
-        })
-    };
+    let is_closed = || covers(Dot { counter: u64::MAX, ..dot });
     let trusts = failpoints::is_planted(PlantedBug::TrustAClosedOrigin);
     covers(dot) && (trusts || !replaces_a_value || !is_closed())
 }
@@ -127,10 +113,7 @@ mod tests {
     use crate::version::Extras;
     use crate::version::{Context, Origin, RequestId, Stamp, Value, Version};
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(0),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
 
     fn dot(counter: u64) -> Dot {
         let origin = Origin(1);
@@ -147,10 +130,7 @@ mod tests {
             repeated: false,
             request: RequestId::new(u128::from(counter)),
             stamp: Stamp(counter),
-            value: Value::Live {
-                bytes: Bytes::from_static(b"value"),
-                attributes: None,
-            },
+            value: Value::Live { bytes: Bytes::from_static(b"value"), attributes: None },
         };
         record.write(version, ConflictRule::Siblings);
         record
@@ -181,14 +161,7 @@ mod tests {
         let (clocks, local) = (clocks(ours), local.map(Record::encode));
         let theirs = theirs.map(clocks_of);
         let ours = Processed(Some((&clocks, SLICE)));
-        let merged = merge(
-            rule,
-            local.as_ref(),
-            &incoming.encode(),
-            &ours,
-            theirs.as_ref(),
-            |_, _| {},
-        );
+        let merged = merge(rule, local.as_ref(), &incoming.encode(), &ours, theirs.as_ref(), |_, _| {});
         let (record, _) = merged.unwrap();
         record.map(|record| Record::decode(&record).unwrap())
     }
@@ -235,14 +208,7 @@ mod tests {
     #[test]
     fn a_fallback_drops_nothing() {
         let old = value(5).encode();
-        let merged = merge(
-            ConflictRule::Siblings,
-            None,
-            &old,
-            &Processed(None),
-            None,
-            |_, _| {},
-        );
+        let merged = merge(ConflictRule::Siblings, None, &old, &Processed(None), None, |_, _| {});
         assert_eq!(merged.unwrap().0, Some(old));
     }
 

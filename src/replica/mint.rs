@@ -29,10 +29,7 @@ impl Mint {
 
     pub(super) fn next(&mut self) -> Dot {
         self.counter += 1;
-        Dot {
-            origin: self.origin,
-            counter: self.counter,
-        }
+        Dot { origin: self.origin, counter: self.counter }
     }
 
     /// Refuses a context that covers dots which were never minted.

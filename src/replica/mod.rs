@@ -43,8 +43,7 @@ mod terms;
 mod write;
 
 pub use command::{
-    Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply,
-    Terms,
+    Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply, Terms,
 };
 pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;

@@ -29,23 +29,14 @@ impl Overlay {
     }
 
     /// Adds a key's newest record. Returns the ticket of the uncommitted record that the new record replaces.
-    pub(super) fn insert(
-        &mut self,
-        key: StoredKey,
-        record: Option<Bytes>,
-        ticket: Ticket,
-    ) -> Option<Ticket> {
+    pub(super) fn insert(&mut self, key: StoredKey, record: Option<Bytes>, ticket: Ticket) -> Option<Ticket> {
         let older = self.records.insert(key, Unwritten { record, ticket });
         older.map(|older| older.ticket)
     }
 
     /// Removes the record of a committed batch, unless a newer record has replaced it.
     pub(super) fn written(&mut self, key: &StoredKey, ticket: Ticket) {
-        if let Some(newer) = self
-            .records
-            .remove(key)
-            .filter(|newest| newest.ticket != ticket)
-        {
+        if let Some(newer) = self.records.remove(key).filter(|newest| newest.ticket != ticket) {
             self.records.insert(key.clone(), newer);
         }
     }

@@ -26,10 +26,7 @@ use crate::hints::HintQuota;
 use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, ShardId};
-use crate::store::{
-    Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket,
-    index,
-};
+use crate::store::{Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket, index};
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
 
@@ -152,10 +149,8 @@ impl<A: Clone> Pipeline<A> {
         // Most digest reads are answered from the Merkle leaf, without the record.
         let is_compared = |command: &&Command<A>| matches!(command.action, Action::Read(Some(_)));
         let needing_records = commands.iter().filter(|command| !is_compared(command));
-        self.cache
-            .prefetch(needing_records.map(|command| &command.key));
-        self.trees
-            .prefetch(commands.iter().map(|command| &command.key));
+        self.cache.prefetch(needing_records.map(|command| &command.key));
+        self.trees.prefetch(commands.iter().map(|command| &command.key));
     }
 
     /// The state of a key, if memory has it.
@@ -167,8 +162,7 @@ impl<A: Clone> Pipeline<A> {
     /// Whether memory shows that the record of a key is committed and has this summary.
     pub(super) fn has_written(&mut self, key: &StoredKey, summary: &Summary) -> bool {
         self.overlay.get(key).is_none()
-            && (summary.has_leaf(self.trees.leaf_sum(key))
-                || self.cache.digest(key) == Some(summary.digest))
+            && (summary.has_leaf(self.trees.leaf_sum(key)) || self.cache.digest(key) == Some(summary.digest))
     }
 
     /// Caches a record that was read from the store.
@@ -178,12 +172,7 @@ impl<A: Clone> Pipeline<A> {
 
     /// Queues a record if it has changed; a fallback also queues a hint. Replies once record and hint are as durable as
     /// the command requires.
-    pub(super) fn store(
-        &mut self,
-        command: &Command<A>,
-        change: Option<Change>,
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub(super) fn store(&mut self, command: &Command<A>, change: Option<Change>, effects: &mut Vec<Effect<A>>) {
         let key = &command.key;
         let ticket = self.batch_for(command.durability, effects);
         let batch = self.batches.entry(ticket).or_default();
@@ -195,17 +184,11 @@ impl<A: Clone> Pipeline<A> {
             batch.replies.push(reply);
         }
         if let (Action::Expire { due, .. }, Some(open)) = (&command.action, &mut self.open) {
-            open.batch
-                .delete(Family::Index, index::expiry_entry(*due, key.as_bytes()));
+            open.batch.delete(Family::Index, index::expiry_entry(*due, key.as_bytes()));
         }
         // An unchanged record is not written again, but the reply still waits for a batch of its
         // durability: the record may have been written without a sync.
-        if let Some(Change {
-            replaced,
-            expiry,
-            record,
-        }) = change
-        {
+        if let Some(Change { replaced, expiry, record }) = change {
             self.index(key, expiry, Some(&record));
             let digest = Record::digest_unchecked(&record);
             self.trees.replace(key, replaced, digest);
@@ -259,12 +242,7 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Purges a committed record, and replies once the removal is committed.
-    pub(super) fn purge(
-        &mut self,
-        command: &Command<A>,
-        replaced: Replaced,
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub(super) fn purge(&mut self, command: &Command<A>, replaced: Replaced, effects: &mut Vec<Effect<A>>) {
         let (key, stored) = (&command.key, ReplicaReply::Stored(Ok(())));
         if self.overlay.get(key).is_some() {
             return effects.push(command.reply(stored));
@@ -291,11 +269,7 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Removes dirty slices that their owner has repaired since. Sends no reply.
-    pub(super) fn remove_dirty_slices(
-        &mut self,
-        marks: &[DirtySlice],
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub(super) fn remove_dirty_slices(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
         if self.open.is_none() {
             self.batch_for(Durability::Buffered, effects);
         }
@@ -306,11 +280,7 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Joins a peer's slice clocks into the local clocks, once all earlier batches are written. Sends no reply.
-    pub(super) fn join_clocks(
-        &mut self,
-        clocks: &[(SliceId, Arc<SliceClock>)],
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub(super) fn join_clocks(&mut self, clocks: &[(SliceId, Arc<SliceClock>)], effects: &mut Vec<Effect<A>>) {
         let clocks = clocks.iter();
         clocks.for_each(|(slice, clock)| self.clocks.join(*slice, clock));
         if self.clocks.are_behind() {
@@ -328,9 +298,7 @@ impl<A: Clone> Pipeline<A> {
 
     /// Puts the record into the open batch, replacing an older record of its key: a hot key takes one entry per batch.
     fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket, observed: bool) {
-        let older = self
-            .overlay
-            .insert(key.clone(), Some(record.clone()), ticket);
+        let older = self.overlay.insert(key.clone(), Some(record.clone()), ticket);
         // Insert into the overlay now, while the preceding read still has the entry in the CPU cache.
         match failpoints::is_planted(PlantedBug::SkipTheOverlay) {
             false => self.cache.insert(key, &record),
@@ -366,11 +334,7 @@ impl<A: Clone> Pipeline<A> {
             self.submit(effects);
         }
         let ticket = self.ticket();
-        self.open = Some(OpenBatch {
-            ticket,
-            batch: Batch::new(),
-            durability,
-        });
+        self.open = Some(OpenBatch { ticket, batch: Batch::new(), durability });
         ticket
     }
 
@@ -416,15 +380,8 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Handles the commit of a batch. Returns the keys that the batch has written.
-    pub(super) fn committed(
-        &mut self,
-        ticket: Ticket,
-        effects: &mut Vec<Effect<A>>,
-    ) -> Vec<StoredKey> {
-        debug_assert!(
-            self.open.as_ref().is_none_or(|open| open.ticket != ticket),
-            "an open batch is committed"
-        );
+    pub(super) fn committed(&mut self, ticket: Ticket, effects: &mut Vec<Effect<A>>) -> Vec<StoredKey> {
+        debug_assert!(self.open.as_ref().is_none_or(|open| open.ticket != ticket), "an open batch is committed");
         let Some(batch) = self.batches.remove(&ticket) else {
             return Vec::new();
         };
@@ -440,11 +397,7 @@ impl<A: Clone> Pipeline<A> {
         let observed = batch.observed.into_iter();
         effects.extend(observed.map(|(key, record)| Effect::Accepted { key, record }));
         let replies = batch.replies.into_iter();
-        effects.extend(replies.map(|(requester, operation, reply)| Effect::Reply {
-            requester,
-            operation,
-            reply,
-        }));
+        effects.extend(replies.map(|(requester, operation, reply)| Effect::Reply { requester, operation, reply }));
         batch.keys
     }
 
@@ -466,6 +419,5 @@ impl<A: Clone> Pipeline<A> {
 
 fn acknowledges_early(durability: Durability) -> bool {
     failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite)
-        || failpoints::is_planted(PlantedBug::AcknowledgeUnbuffered)
-            && durability != Durability::Synced
+        || failpoints::is_planted(PlantedBug::AcknowledgeUnbuffered) && durability != Durability::Synced
 }

@@ -6,9 +6,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::command::{
-    Action, ClientWrite, Command, Delivery, Prepared, PulledRecord, ReplicaReply,
-};
+use super::command::{Action, ClientWrite, Command, Delivery, Prepared, PulledRecord, ReplicaReply};
 use super::finished::FinishedRequests;
 use super::found::Found;
 use super::hints::HintChange;
@@ -29,9 +27,7 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
-use crate::version::{
-    ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp,
-};
+use crate::version::{ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp};
 
 /// The replica's response to a command.
 pub(super) enum Decision<'a> {
@@ -88,10 +84,7 @@ impl Policy {
             read_bytes: 0,
             disk: None,
             outranked: None,
-            counters: ReplicaCounters {
-                origins: 1,
-                ..ReplicaCounters::default()
-            },
+            counters: ReplicaCounters { origins: 1, ..ReplicaCounters::default() },
         }
     }
 
@@ -126,9 +119,7 @@ impl Policy {
                 Decision::ReplyOnceDurable(ReplicaReply::Got(self.read(digest, found)))
             }
             Action::ReadWithLeaf => {
-                let reply = self
-                    .read(None, found)
-                    .with_leaf(trees.leaf_sum(&command.key));
+                let reply = self.read(None, found).with_leaf(trees.leaf_sum(&command.key));
                 Decision::ReplyOnceDurable(reply)
             }
             Action::Merge(record) => self.merge(command, (record, None), found, clocks),
@@ -140,9 +131,7 @@ impl Policy {
             Action::Expire { .. } if matches!(found, Found::Corrupt) => {
                 Decision::Reply(command.failure(ReplicaError::Corrupt))
             }
-            Action::Expire { now, .. } => found
-                .expired(*now, command.rule)
-                .map_or(Decision::Keep, Decision::Store),
+            Action::Expire { now, .. } => found.expired(*now, command.rule).map_or(Decision::Keep, Decision::Store),
             Action::Discard if matches!(found, Found::Nothing) => Decision::Keep,
             Action::Discard => Decision::Purge,
             Action::Rewrite => match found {
@@ -163,12 +152,7 @@ impl Policy {
     /// Draws a new origin if a record is found corrupt, since the record may have had a dot of this shard. Returns
     /// whether an origin was drawn. Finding the same corrupt record again draws no origin: the record can't have a dot
     /// of the new origin, and every additional origin enlarges version vectors.
-    pub(super) fn forgets(
-        &mut self,
-        key: &StoredKey,
-        found: &Found,
-        entropy: &mut dyn Entropy,
-    ) -> bool {
+    pub(super) fn forgets(&mut self, key: &StoredKey, found: &Found, entropy: &mut dyn Entropy) -> bool {
         let claims = failpoints::is_planted(PlantedBug::ClaimForgottenDots);
         if !matches!(found, Found::Corrupt) || claims || self.corrupt_keys.contains(key) {
             return false;
@@ -228,9 +212,7 @@ impl Policy {
         match found {
             Found::Nothing => RecordReply::Absent,
             Found::Corrupt => RecordReply::Failed(ReplicaError::Corrupt),
-            Found::Record(record)
-                if digest.is_some() && Record::digest_unchecked(&record) == digest =>
-            {
+            Found::Record(record) if digest.is_some() && Record::digest_unchecked(&record) == digest => {
                 RecordReply::Same
             }
             Found::Record(record) => self.whole(record),
@@ -273,14 +255,11 @@ impl Policy {
         let ours = Processed::of(command, clocks);
         let settle = |record: &mut Record, incoming: &Record| {
             if command.rule == ConflictRule::Lww && matches!(command.action, Action::Merge(_)) {
-                self.outranked = outranking(record, incoming.stamp(), |id| {
-                    incoming.written_by(id).is_some()
-                });
+                self.outranked = outranking(record, incoming.stamp(), |id| incoming.written_by(id).is_some());
             }
             if ours.is_owner() {
                 let is_at_watermark = |slice, dot| ours.is_at_watermark(slice, dot);
-                self.pruning
-                    .settle(&command.key, local, record, is_at_watermark);
+                self.pruning.settle(&command.key, local, record, is_at_watermark);
             }
         };
         let merged = merge::merge(command.rule, local, incoming, &ours, theirs, settle);
@@ -307,9 +286,7 @@ impl Policy {
             // Store even an empty record, or the corrupt record would stay.
             Found::Corrupt if Record::decode(incoming).is_ok() => Decision::Store(incoming.clone()),
             Found::Corrupt => Decision::Reply(command.failure(ReplicaError::Malformed)),
-            Found::Nothing | Found::Record(_) => {
-                self.merge(command, (incoming, None), found, clocks)
-            }
+            Found::Nothing | Found::Record(_) => self.merge(command, (incoming, None), found, clocks),
         }
     }
 
@@ -332,10 +309,7 @@ impl Policy {
             Found::Record(record) => Some(record),
         };
         // A record that was encoded wrongly has a valid checksum. It is left unchanged, for the scrub to report.
-        let Ok(existing) = before
-            .as_ref()
-            .map_or_else(|| Ok(Record::new()), Record::decode_unchecked)
-        else {
+        let Ok(existing) = before.as_ref().map_or_else(|| Ok(Record::new()), Record::decode_unchecked) else {
             return Decision::Reply(command.failure(ReplicaError::Corrupt));
         };
         let ours = Processed::of(command, clocks);
@@ -345,8 +319,7 @@ impl Policy {
             Ok((mut written, repeated)) => {
                 self.settle(command, before.as_ref(), &mut written, &ours);
                 if command.rule == ConflictRule::Lww {
-                    self.outranked =
-                        outranking(&written.record, written.stamp, |id| id == write.request);
+                    self.outranked = outranking(&written.record, written.stamp, |id| id == write.request);
                 }
                 Decision::Write(Box::new(Prepared {
                     record: written.record.encode(),
@@ -361,21 +334,13 @@ impl Policy {
     }
 
     /// Prunes old counters from the record that a write produces, and from the write's context.
-    fn settle<A>(
-        &mut self,
-        command: &Command<A>,
-        before: Option<&Bytes>,
-        written: &mut Written,
-        ours: &Processed<'_>,
-    ) {
+    fn settle<A>(&mut self, command: &Command<A>, before: Option<&Bytes>, written: &mut Written, ours: &Processed<'_>) {
         if !ours.is_owner() {
             return;
         }
         let is_at_watermark = |slice, dot| ours.is_at_watermark(slice, dot);
         let record = &mut written.record;
-        let settled = self
-            .pruning
-            .settle(&command.key, before, record, is_at_watermark);
+        let settled = self.pruning.settle(&command.key, before, record, is_at_watermark);
         written.context.history.forget(&settled);
     }
 
@@ -393,11 +358,7 @@ impl Policy {
         let ended = existing.ended_writes(|dot| ours.has_ended(dot));
         let mint = &mut self.mint;
         terms::check(write, &existing, command.rule)?;
-        let written = match write
-            .terms
-            .as_deref()
-            .filter(|terms| terms.value_type == ValueType::Counter)
-        {
+        let written = match write.terms.as_deref().filter(|terms| terms.value_type == ValueType::Counter) {
             Some(terms) => Ok(terms::change_counter(existing, (write, terms), mint, ours)?),
             None => {
                 let write = terms::resolved(write, &existing, ours)?;
@@ -418,18 +379,12 @@ impl Policy {
         self.counters.dedup_ids_dropped += written.dedup_ids_dropped as u64;
         if let Some(dot) = written.dot {
             let finished = (dot, written.stamp);
-            self.finished
-                .remember(write.request, &command.key, finished);
+            self.finished.remember(write.request, &command.key, finished);
         }
         Ok((written, false))
     }
 
-    fn earlier_attempt<A>(
-        &self,
-        existing: &Record,
-        write: &ClientWrite,
-        command: &Command<A>,
-    ) -> Option<Earlier> {
+    fn earlier_attempt<A>(&self, existing: &Record, write: &ClientWrite, command: &Command<A>) -> Option<Earlier> {
         let request = write.request;
         if failpoints::is_planted(PlantedBug::ForgetTheRequestId) {
             return None;
@@ -438,13 +393,10 @@ impl Policy {
         let kept = kept.map(|version| (version.dot, version.stamp));
         let known = kept.or_else(|| self.finished.find(request, &command.key));
         match known {
-            Some((_, stamp)) if command.rule == ConflictRule::Lww && is_restamped(write, stamp) => {
-                None
-            }
+            Some((_, stamp)) if command.rule == ConflictRule::Lww && is_restamped(write, stamp) => None,
             Some((dot, stamp)) => Some(Earlier::Known(dot, stamp)),
             None => {
-                let is_known_remove =
-                    write.deletes_from(ValueType::Set) && write.context.dedup_ids.contains(request);
+                let is_known_remove = write.deletes_from(ValueType::Set) && write.context.dedup_ids.contains(request);
                 let replaced = existing.dedup_ids().contains(request) || is_known_remove;
                 replaced.then_some(Earlier::Replaced)
             }
@@ -455,11 +407,7 @@ impl Policy {
 /// Returns the write without those context counters that were pruned from the record; with them, the context's dedup
 /// ids would count as newer than the record's. If all counters were pruned, drops the context's long obsolete dedup ids
 /// instead, because an empty context would turn the write into a blind write.
-fn without_taken<'a>(
-    write: &'a ClientWrite,
-    existing: &Record,
-    ours: &Processed<'_>,
-) -> Cow<'a, ClientWrite> {
+fn without_taken<'a>(write: &'a ClientWrite, existing: &Record, ours: &Processed<'_>) -> Cow<'a, ClientWrite> {
     let counters = write.context.history.covered();
     let taken = counters.filter(|&(origin, counter)| {
         let dot = Dot { origin, counter };

@@ -6,12 +6,7 @@ use crate::entropy::Entropy;
 use crate::store::ReplicaStore;
 
 impl<A: Clone> Replica<A> {
-    pub(super) fn postpone(
-        &mut self,
-        command: Command<A>,
-        len: usize,
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub(super) fn postpone(&mut self, command: Command<A>, len: usize, effects: &mut Vec<Effect<A>>) {
         if let Err(command) = self.large_reads.wait(command, len) {
             self.refuse(&command, effects);
         }
@@ -25,12 +20,7 @@ impl<A: Clone> Replica<A> {
 
     /// Executes the commands of ended holds, and the postponed reads of large records that fit into this burst. At least one read is executed, since
     /// other large records could otherwise fill every burst and starve the queue.
-    pub fn resume(
-        &mut self,
-        store: &dyn ReplicaStore,
-        entropy: &mut dyn Entropy,
-        effects: &mut Vec<Effect<A>>,
-    ) {
+    pub fn resume(&mut self, store: &dyn ReplicaStore, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         for command in std::mem::take(&mut self.holds.released) {
             self.begin(command, store, entropy, effects);
         }

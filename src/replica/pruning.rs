@@ -64,12 +64,7 @@ impl Pruning {
     }
 
     /// Adds a key, unless `keys` is full.
-    fn add(
-        &mut self,
-        key: &StoredKey,
-        before: Option<&Bytes>,
-        is_at_watermark: impl Fn(SliceId, Dot) -> bool,
-    ) -> bool {
+    fn add(&mut self, key: &StoredKey, before: Option<&Bytes>, is_at_watermark: impl Fn(SliceId, Dot) -> bool) -> bool {
         if self.keys.len() >= PRUNING_KEYS_MAX {
             self.refused += 1;
             if self.refused.is_multiple_of(PRUNING_KEYS_MAX) {
@@ -83,10 +78,7 @@ impl Pruning {
         }
         let before = before.and_then(|before| Record::decode_unchecked(before).ok());
         let before = before.unwrap_or_default();
-        let counters = Counters {
-            seen: before.history().clone(),
-            replaced: before.replaced().collect(),
-        };
+        let counters = Counters { seen: before.history().clone(), replaced: before.replaced().collect() };
         self.keys.insert(key.clone(), counters);
         true
     }
@@ -124,10 +116,7 @@ mod tests {
             repeated: false,
             request,
             stamp: Stamp::ZERO,
-            value: Value::Live {
-                bytes: Bytes::from_static(b"value"),
-                attributes: None,
-            },
+            value: Value::Live { bytes: Bytes::from_static(b"value"), attributes: None },
         };
         record.write(version, ConflictRule::Siblings);
         record

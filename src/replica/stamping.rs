@@ -28,11 +28,7 @@ pub(super) fn is_restamped(write: &ClientWrite, earlier: Stamp) -> bool {
 }
 
 /// The stamp of the record's winning version; `None` if the winner is this write, or a delete of this write's value.
-pub(super) fn outranking(
-    record: &Record,
-    own: Stamp,
-    is_own: impl Fn(RequestId) -> bool,
-) -> Option<Stamp> {
+pub(super) fn outranking(record: &Record, own: Stamp, is_own: impl Fn(RequestId) -> bool) -> Option<Stamp> {
     let winner = record.versions().first()?;
     let deletes_it = winner.value == Value::Tombstone && winner.stamp == own;
     (!is_own(winner.request) && !deletes_it).then_some(winner.stamp)

@@ -8,8 +8,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ANSWER_VALUES_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::client::RequestError;
 use crate::version::{
-    ConflictRule, Context, ContextSecret, Dot, EndedWrites, Extras, History, Record, RequestId,
-    Stamp, Value, Version,
+    ConflictRule, Context, ContextSecret, Dot, EndedWrites, Extras, History, Record, RequestId, Stamp, Value, Version,
 };
 
 /// The record after a write.
@@ -60,13 +59,7 @@ pub(super) fn repeat(mut record: Record, write: &ClientWrite, earlier: Earlier) 
         }
     };
     let context = answered_context(&record, seen, write, dot, stamp);
-    Written {
-        record,
-        dot,
-        stamp,
-        context,
-        dedup_ids_dropped: 0,
-    }
+    Written { record, dot, stamp, context, dedup_ids_dropped: 0 }
 }
 
 /// Applies a write. `mint` is called at most once, and only if the write is accepted.
@@ -96,13 +89,7 @@ pub(super) fn apply(
         add_version(&mut record, write, rule, dot, stamp);
     }
     let context = answered_context(&record, seen, write, dot, stamp);
-    Ok(Written {
-        record,
-        dot,
-        stamp,
-        context,
-        dedup_ids_dropped: losses.dedup_ids,
-    })
+    Ok(Written { record, dot, stamp, context, dedup_ids_dropped: losses.dedup_ids })
 }
 
 /// Reason to refuse a write.
@@ -120,11 +107,7 @@ pub(super) enum Refusal {
 
 impl Refusal {
     /// The error for the client, with the siblings to resolve.
-    pub(super) fn answer(
-        self,
-        write: &ClientWrite,
-        seal: impl Fn(&Context) -> bytes::Bytes,
-    ) -> RequestError {
+    pub(super) fn answer(self, write: &ClientWrite, seal: impl Fn(&Context) -> bytes::Bytes) -> RequestError {
         match self {
             Self::ContextRequired => RequestError::ContextRequired,
             Self::TooMany { existing, size } => {
@@ -144,11 +127,7 @@ impl Refusal {
 
 /// Checks the limits of the record after a put, including the new value. Deletes and last-writer-wins puts need no
 /// check: a delete only removes values, and last-writer-wins keeps a single value.
-fn check_limits(
-    existing: &mut Record,
-    write: &ClientWrite,
-    rule: ConflictRule,
-) -> Result<(), Refusal> {
+fn check_limits(existing: &mut Record, write: &ClientWrite, rule: ConflictRule) -> Result<(), Refusal> {
     if rule == ConflictRule::Lww || write.value.is_none() {
         return Ok(());
     }
@@ -181,27 +160,14 @@ impl Size {
 
 fn size_with(record: &Record, write: &ClientWrite) -> Size {
     let value = write.value.as_ref();
-    let added = value.map_or(0, |(value, attributes)| {
-        value.len() + attributes.as_ref().map_or(0, |attributes| attributes.len())
-    });
-    Size {
-        siblings: record.siblings() + 1,
-        bytes: record.values_len() + added,
-    }
+    let added = value
+        .map_or(0, |(value, attributes)| value.len() + attributes.as_ref().map_or(0, |attributes| attributes.len()));
+    Size { siblings: record.siblings() + 1, bytes: record.values_len() + added }
 }
 
-fn add_version(
-    record: &mut Record,
-    write: &ClientWrite,
-    rule: ConflictRule,
-    dot: Dot,
-    stamp: Stamp,
-) {
+fn add_version(record: &mut Record, write: &ClientWrite, rule: ConflictRule, dot: Dot, stamp: Stamp) {
     let value = match &write.value {
-        Some((bytes, attributes)) => Value::Live {
-            bytes: bytes.clone(),
-            attributes: attributes.clone(),
-        },
+        Some((bytes, attributes)) => Value::Live { bytes: bytes.clone(), attributes: attributes.clone() },
         // Only a last-writer-wins delete needs a tombstone version; other buckets record a delete in the history alone.
         None if rule == ConflictRule::Lww => Value::Tombstone,
         None => {
@@ -220,10 +186,7 @@ fn add_version(
     let version = Version {
         dot,
         aliases: Vec::new(),
-        extras: Extras {
-            expires_ms: write.terms.as_ref().map_or(0, |terms| terms.expires_ms),
-            ..Extras::default()
-        },
+        extras: Extras { expires_ms: write.terms.as_ref().map_or(0, |terms| terms.expires_ms), ..Extras::default() },
         repeated: write.repeated,
         request,
         stamp,
@@ -234,13 +197,7 @@ fn add_version(
 
 /// The client's context after its write. If the record has no other version, the context covers the record's whole
 /// history, since the contexts of earlier writes have covered every dot in that history.
-fn answered_context(
-    record: &Record,
-    seen: Context,
-    write: &ClientWrite,
-    dot: Option<Dot>,
-    stamp: Stamp,
-) -> Context {
+fn answered_context(record: &Record, seen: Context, write: &ClientWrite, dot: Option<Dot>, stamp: Stamp) -> Context {
     // Don't use the record's stamp: it may belong to a newer value that the client has not seen.
     let stamp = seen.stamp.max(stamp);
     let own = record.written_by(write.request);
@@ -260,12 +217,7 @@ fn answered_context(
             dedup_ids.pin(write.request, dot);
         }
     }
-    Context {
-        history,
-        stamp,
-        dedup_ids,
-        observed: None,
-    }
+    Context { history, stamp, dedup_ids, observed: None }
 }
 
 /// Extends `seen` to all counters up to a new dot, if the client has seen the origin's earlier dots on this key; the
@@ -321,22 +273,13 @@ mod tests {
 
     #[test]
     fn attributes_count_against_the_limit_of_a_record() {
-        let dot = Dot {
-            origin: Origin(1),
-            counter: 1,
-        };
+        let dot = Dot { origin: Origin(1), counter: 1 };
         let full = Bytes::from(vec![0; RECORD_LEN_MAX]);
         let content_type = "t".to_owned();
-        let attributes = Attributes {
-            content_type,
-            ..Attributes::default()
-        };
+        let attributes = Attributes { content_type, ..Attributes::default() };
         for (attributes, taken) in [(None, true), (Some(Box::new(attributes)), false)] {
             let value = Some((full.clone(), attributes));
-            let write = ClientWrite {
-                value,
-                ..put(1, 100, Context::default())
-            };
+            let write = ClientWrite { value, ..put(1, 100, Context::default()) };
             let written = apply(Record::new(), &write, ConflictRule::Siblings, || dot);
             assert_eq!(written.is_ok(), taken);
         }
@@ -347,48 +290,24 @@ mod tests {
         let at = |request, time, expires_ms| ClientWrite {
             siblings_max: 2,
             time: WallTime(time),
-            terms: Some(Box::new(super::super::Terms {
-                expires_ms,
-                ..Default::default()
-            })),
+            terms: Some(Box::new(super::super::Terms { expires_ms, ..Default::default() })),
             ..put(request, time, Context::default())
         };
         let short = beside_siblings(Record::new(), &at(1, 10, 50), dot(1)).record;
         let full = beside_siblings(short, &at(2, 10, 0), dot(2)).record;
-        assert!(
-            apply(full.clone(), &at(3, 49, 0), ConflictRule::Siblings, || dot(
-                3
-            ))
-            .is_err()
-        );
-        assert_eq!(
-            beside_siblings(full.clone(), &at(3, 50, 0), dot(3))
-                .record
-                .siblings(),
-            2
-        );
-        let one_too_many = ClientWrite {
-            siblings_max: 1,
-            ..at(3, 50, 0)
-        };
+        assert!(apply(full.clone(), &at(3, 49, 0), ConflictRule::Siblings, || dot(3)).is_err());
+        assert_eq!(beside_siblings(full.clone(), &at(3, 50, 0), dot(3)).record.siblings(), 2);
+        let one_too_many = ClientWrite { siblings_max: 1, ..at(3, 50, 0) };
         let refusal = apply(full, &one_too_many, ConflictRule::Siblings, || dot(3));
-        assert!(
-            matches!(refusal, Err(Refusal::TooMany { existing, .. }) if existing.siblings() == 1)
-        );
+        assert!(matches!(refusal, Err(Refusal::TooMany { existing, .. }) if existing.siblings() == 1));
     }
 
     fn dot(counter: u64) -> Dot {
-        Dot {
-            origin: Origin(1),
-            counter,
-        }
+        Dot { origin: Origin(1), counter }
     }
 
     fn delete(request: u128, context: Context) -> ClientWrite {
-        ClientWrite {
-            value: None,
-            ..put(request, 200, context)
-        }
+        ClientWrite { value: None, ..put(request, 200, context) }
     }
 
     /// Otherwise the client's next write could be stamped below a version that it covers.
@@ -432,10 +351,7 @@ mod tests {
 
     /// A record with a value of another origin, which no writer of these tests has seen.
     fn with_an_unseen_value() -> Record {
-        let elsewhere = Dot {
-            origin: Origin(2),
-            counter: 1,
-        };
+        let elsewhere = Dot { origin: Origin(2), counter: 1 };
         beside_siblings(Record::new(), &put(100, 0, Context::default()), elsewhere).record
     }
 
@@ -449,11 +365,7 @@ mod tests {
         let (mut record, mut context) = (with_an_unseen_value(), Context::default());
         for request in 1..10 {
             let write = put(request.into(), 0, context);
-            Written {
-                record,
-                context,
-                ..
-            } = beside_siblings(record, &write, dot(request * 5));
+            Written { record, context, .. } = beside_siblings(record, &write, dot(request * 5));
         }
         assert_eq!(context.history.len(), 1);
         assert_eq!(record.siblings(), 2);
@@ -473,10 +385,7 @@ mod tests {
         let blind = |request| put(request, 0, Context::default());
         let bread = beside_siblings(Record::new(), &blind(1), dot(1));
         let milk = beside_siblings(bread.record, &blind(2), dot(2));
-        let elsewhere = Dot {
-            origin: Origin(2),
-            counter: 1,
-        };
+        let elsewhere = Dot { origin: Origin(2), counter: 1 };
         let deleted = beside_siblings(milk.record.clone(), &delete(3, milk.context), elsewhere);
         let retried = repeat(deleted.record, &blind(4), Earlier::Replaced);
         let missed = beside_siblings(milk.record, &put(5, 0, retried.context), dot(3)).record;

@@ -44,12 +44,7 @@ pub struct Target {
 impl Ring {
     /// The ring of a layout with these buckets.
     pub fn new(layout: SharedLayout, buckets: impl IntoIterator<Item = Bucket>) -> Self {
-        let mut ring = Self {
-            layout,
-            buckets: BTreeMap::new(),
-            names: BTreeMap::new(),
-            emptied: BTreeMap::new(),
-        };
+        let mut ring = Self { layout, buckets: BTreeMap::new(), names: BTreeMap::new(), emptied: BTreeMap::new() };
         buckets.into_iter().for_each(|bucket| ring.insert(bucket));
         ring
     }
@@ -59,17 +54,13 @@ impl Ring {
     pub fn with_layout(&self, layout: Layout) -> Self {
         let before = &self.layout.state().epoch.metadata.buckets;
         let deleted = &layout.state().epoch.metadata.deleted;
-        let is_kept = |own: &&Arc<Bucket>| {
-            before.iter().all(|bucket| bucket.id != own.id) && !deleted.contains(&own.id)
-        };
+        let is_kept =
+            |own: &&Arc<Bucket>| before.iter().all(|bucket| bucket.id != own.id) && !deleted.contains(&own.id);
         let kept = self.buckets().filter(is_kept);
         let kept: Vec<_> = kept.map(|bucket| Bucket::clone(bucket)).collect();
         let buckets = layout.state().epoch.metadata.buckets.clone();
         let mut ring = Self::new(Arc::new(layout), kept.into_iter().chain(buckets));
-        let emptied = self
-            .emptied
-            .iter()
-            .filter(|(id, _)| ring.names.contains_key(id));
+        let emptied = self.emptied.iter().filter(|(id, _)| ring.names.contains_key(id));
         ring.emptied = emptied.map(|(id, at)| (*id, *at)).collect();
         ring
     }
@@ -114,14 +105,9 @@ impl Ring {
     }
 
     pub fn bucket(&self, name: &str) -> Result<&Arc<Bucket>, RequestError> {
-        self.buckets
-            .get(name)
-            .ok_or_else(|| RequestError::UnknownBucket {
-                name: name
-                    .chars()
-                    .take(crate::limits::BUCKET_NAME_LEN_MAX)
-                    .collect(),
-            })
+        self.buckets.get(name).ok_or_else(|| RequestError::UnknownBucket {
+            name: name.chars().take(crate::limits::BUCKET_NAME_LEN_MAX).collect(),
+        })
     }
 
     pub fn bucket_of(&self, id: BucketId) -> Option<&Arc<Bucket>> {
@@ -130,16 +116,7 @@ impl Ring {
 
     /// Whether a bucket was deleted or truncated, as opposed to one that this node does not know yet.
     pub fn is_deleted(&self, id: BucketId) -> bool {
-        !self.names.contains_key(&id)
-            && self
-                .layout
-                .state()
-                .epoch
-                .metadata
-                .deleted
-                .iter()
-                .rev()
-                .any(|own| *own == id)
+        !self.names.contains_key(&id) && self.layout.state().epoch.metadata.deleted.iter().rev().any(|own| *own == id)
     }
 
     pub fn last_deleted(&self) -> Option<BucketId> {
@@ -219,12 +196,7 @@ impl Ring {
         self.least(slice, owners, |bucket| bucket.r)
     }
 
-    fn least(
-        &self,
-        slice: SliceId,
-        owners: &[NodeId],
-        of: impl Fn(&Bucket) -> QuorumKind,
-    ) -> usize {
+    fn least(&self, slice: SliceId, owners: &[NodeId], of: impl Fn(&Bucket) -> QuorumKind) -> usize {
         let buckets = self.buckets().filter(|bucket| bucket.n == slice.n);
         let least = buckets.map(|bucket| self.layout.least(of(bucket), owners));
         let least = least.min();
@@ -235,10 +207,7 @@ impl Ring {
     pub fn target(&self, bucket: &Arc<Bucket>, key: &Bytes) -> Target {
         let hash = KeyHash::of(bucket.id, key);
         let partition = hash.partition(self.layout.partition_bits());
-        let slice = SliceId {
-            partition,
-            n: bucket.n,
-        };
+        let slice = SliceId { partition, n: bucket.n };
         Target {
             bucket: Arc::clone(bucket),
             key: key.clone(),

@@ -27,13 +27,7 @@ pub enum Family {
 
 impl Family {
     /// Every family of the core, in the order of their numbers.
-    pub const OURS: [Self; 5] = [
-        Self::Objects,
-        Self::Trees,
-        Self::Hints,
-        Self::Meta,
-        Self::Index,
-    ];
+    pub const OURS: [Self; 5] = [Self::Objects, Self::Trees, Self::Hints, Self::Meta, Self::Index];
 
     /// The name of the family on disk.
     pub fn name(self) -> Cow<'static, str> {
@@ -92,10 +86,7 @@ impl Batch {
     pub fn replace(&mut self, family: Family, key: Bytes, value: Bytes) -> usize {
         let mut entries = self.entries.iter_mut().rev();
         let older = entries.find(|entry| entry.family == family && entry.key == key);
-        if let Some(BatchEntry {
-            value: Some(older), ..
-        }) = older
-        {
+        if let Some(BatchEntry { value: Some(older), .. }) = older {
             return std::mem::replace(older, value).len();
         }
         self.put(family, key, value);

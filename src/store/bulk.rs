@@ -27,10 +27,7 @@ pub struct Table {
 impl Table {
     /// The bytes of keys and records.
     pub fn bytes(&self) -> usize {
-        self.records
-            .iter()
-            .map(|(key, record)| key.as_bytes().len() + record.len())
-            .sum()
+        self.records.iter().map(|(key, record)| key.as_bytes().len() + record.len()).sum()
     }
 }
 

@@ -40,10 +40,7 @@ impl HintKey {
         let Some(owner) = owner.and_then(<[u8]>::first_chunk) else {
             return Err(StoredKeyError { len: bytes.len() });
         };
-        Ok(Self {
-            owner: NodeId(u64::from_be_bytes(*owner)),
-            key: StoredKey::parse(bytes.slice(PREFIX_LEN..))?,
-        })
+        Ok(Self { owner: NodeId(u64::from_be_bytes(*owner)), key: StoredKey::parse(bytes.slice(PREFIX_LEN..))? })
     }
 
     /// The key range of an owner's hints.

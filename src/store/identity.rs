@@ -61,11 +61,7 @@ impl Identity {
         if stored.get_u32() != crc32c::crc32c(&whole[..BODY_LEN]) {
             return Err(IdentityError::Damaged { len });
         }
-        Ok(Self {
-            store,
-            node,
-            cluster,
-        })
+        Ok(Self { store, node, cluster })
     }
 
     /// Checks that the store belongs to the node and cluster of `wanted`. The store's id is not
@@ -112,11 +108,8 @@ pub enum IdentityError {
 mod tests {
     use super::*;
 
-    const IDENTITY: Identity = Identity {
-        store: StoreId(0x0102_0304_0506_0708),
-        node: NodeId(3),
-        cluster: ClusterId(0xc1),
-    };
+    const IDENTITY: Identity =
+        Identity { store: StoreId(0x0102_0304_0506_0708), node: NodeId(3), cluster: ClusterId(0xc1) };
 
     #[test]
     fn an_identity_is_read_as_it_was_written() {
@@ -125,11 +118,7 @@ mod tests {
 
     #[test]
     fn golden_bytes_of_the_identity() {
-        let hex: String = IDENTITY
-            .encode()
-            .iter()
-            .map(|b| format!("{b:02x}"))
-            .collect();
+        let hex: String = IDENTITY.encode().iter().map(|b| format!("{b:02x}")).collect();
         assert_eq!(
             hex,
             "00000006\
@@ -178,16 +167,10 @@ mod tests {
         let (found, wanted) = (IDENTITY.node, node);
         let refused = IDENTITY.check(&other);
         assert_eq!(refused, Err(IdentityError::AnotherNode { found, wanted }));
-        let other = Identity {
-            cluster,
-            ..IDENTITY
-        };
+        let other = Identity { cluster, ..IDENTITY };
         let (found, wanted) = (IDENTITY.cluster, cluster);
         let refused = IDENTITY.check(&other);
-        assert_eq!(
-            refused,
-            Err(IdentityError::AnotherCluster { found, wanted })
-        );
+        assert_eq!(refused, Err(IdentityError::AnotherCluster { found, wanted }));
     }
 
     #[test]

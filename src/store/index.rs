@@ -17,22 +17,13 @@ const KEYS: u8 = 1;
 const EXPIRIES: u8 = 2;
 
 /// Indexes the new record of a key; `None` if the record is removed. `expiry` is the first expiry of the old record.
-pub fn update(
-    batch: &mut Batch,
-    key: &StoredKey,
-    expiry: Option<WallTime>,
-    record: Option<&Bytes>,
-) {
+pub fn update(batch: &mut Batch, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
     let next = record.and_then(Record::first_expiry_of);
     if let Some(expiry) = expiry.filter(|_| expiry != next) {
         batch.delete(Family::Index, expiry_entry(expiry, key.as_bytes()));
     }
     if let Some(next) = next {
-        batch.put(
-            Family::Index,
-            expiry_entry(next, key.as_bytes()),
-            Bytes::new(),
-        );
+        batch.put(Family::Index, expiry_entry(next, key.as_bytes()), Bytes::new());
     }
     if key.bucket().is_ordered() {
         let entry = key_entry(key.bucket(), &key.key());
@@ -40,12 +31,7 @@ pub fn update(
             Some(last) => batch.put(
                 Family::Index,
                 entry,
-                [
-                    &key.slice().partition.0.to_be_bytes()[..],
-                    &last.to_be_bytes(),
-                ]
-                .concat()
-                .into(),
+                [&key.slice().partition.0.to_be_bytes()[..], &last.to_be_bytes()].concat().into(),
             ),
             None => batch.delete(Family::Index, entry),
         }
@@ -55,10 +41,7 @@ pub fn update(
 /// The time from which a record has no visible value; `None` for a tombstone.
 fn last_expiry(record: &Bytes) -> Option<u64> {
     let record = Record::decode_unchecked(record).ok()?;
-    record
-        .live()
-        .map(|version| version.expiry().map_or(u64::MAX, |expiry| expiry.0))
-        .max()
+    record.live().map(|version| version.expiry().map_or(u64::MAX, |expiry| expiry.0)).max()
 }
 
 /// The entry of a key of an ordered bucket. Entries sort as their keys do.
@@ -73,25 +56,16 @@ pub fn key_entry(bucket: BucketId, key: &[u8]) -> Bytes {
 /// The key, its partition, and the time from which it has no visible value.
 pub fn parse_key_entry((entry, value): &(Bytes, Bytes)) -> Option<(Bytes, PartitionId, WallTime)> {
     let (mut value, key) = (&value[..], entry.get(5..)?);
-    Some((
-        entry.slice_ref(key),
-        PartitionId(value.try_get_u16().ok()?),
-        WallTime(value.try_get_u64().ok()?),
-    ))
+    Some((entry.slice_ref(key), PartitionId(value.try_get_u16().ok()?), WallTime(value.try_get_u64().ok()?)))
 }
 
 /// The entry of a record that expires. With an empty key, the bound between earlier and later entries.
 pub fn expiry_entry(expiry: WallTime, key: &[u8]) -> Bytes {
-    [&[EXPIRIES][..], &expiry.0.to_be_bytes(), key]
-        .concat()
-        .into()
+    [&[EXPIRIES][..], &expiry.0.to_be_bytes(), key].concat().into()
 }
 
 pub fn parse_expiry_entry(entry: &Bytes) -> Option<(WallTime, StoredKey)> {
     let mut rest = entry.clone();
     rest.try_get_u8().ok()?;
-    Some((
-        WallTime(rest.try_get_u64().ok()?),
-        StoredKey::parse(rest).ok()?,
-    ))
+    Some((WallTime(rest.try_get_u64().ok()?), StoredKey::parse(rest).ok()?))
 }

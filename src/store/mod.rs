@@ -80,10 +80,7 @@ pub enum Completion {
         value: Result<Option<Bytes>, StoreError>,
     },
     /// A range read from disk.
-    RangeLoaded {
-        ticket: Ticket,
-        read: Result<RangeRead, StoreError>,
-    },
+    RangeLoaded { ticket: Ticket, read: Result<RangeRead, StoreError> },
 }
 
 /// Receives the completions of one shard, in order, on any thread.
@@ -166,13 +163,7 @@ pub trait ReplicaStore: Committer {
 
     /// Reads up to `limit` entries from `from` (inclusive) to `until` (exclusive), in key order. `scan` blocks the
     /// caller's thread on the disk, so use `scan` only while opening a store.
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
+    fn scan(&self, family: Family, from: &[u8], until: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
 }
 
 /// The error of a store that can't be read or written.
@@ -187,10 +178,7 @@ pub struct StoreError {
 impl StoreError {
     /// The error for a stored value that can't be decoded.
     pub fn malformed(what: &str, error: impl fmt::Display) -> Self {
-        Self {
-            operation: StoreOperation::Verify,
-            cause: format!("the {what} is malformed: {error}"),
-        }
+        Self { operation: StoreOperation::Verify, cause: format!("the {what} is malformed: {error}") }
     }
 
     /// Whether the store's files are damaged, so that a retry would fail too.

@@ -40,10 +40,7 @@ pub struct RangeRead {
 
 impl Range {
     /// Collects entries up to the range's limits. All store implementations use this function.
-    pub fn read<E>(
-        &self,
-        entries: impl IntoIterator<Item = Result<(Bytes, Bytes), E>>,
-    ) -> Result<RangeRead, E> {
+    pub fn read<E>(&self, entries: impl IntoIterator<Item = Result<(Bytes, Bytes), E>>) -> Result<RangeRead, E> {
         let mut read = RangeRead::default();
         let mut bytes = 0;
         for entry in entries {
@@ -94,9 +91,7 @@ mod tests {
 
     #[test]
     fn a_read_stops_at_its_limits() {
-        for (entries_max, bytes_max, enough) in
-            [(3, 1000, 3), (100, 30, 3), (100, 31, 4), (1, 1, 1)]
-        {
+        for (entries_max, bytes_max, enough) in [(3, 1000, 3), (100, 30, 3), (100, 31, 4), (1, 1, 1)] {
             let (read, taken) = taken(10, entries_max, bytes_max);
             assert_eq!((read.entries.len(), read.whole), (enough, false));
             assert_eq!(taken, enough, "not one more");
@@ -113,13 +108,7 @@ mod tests {
     fn a_range_that_ends_before_its_limits_is_whole() {
         let (read, _) = taken(3, 4, 31);
         assert_eq!((read.entries.len(), read.whole), (3, true));
-        assert_eq!(
-            taken(0, 4, 31).0,
-            RangeRead {
-                entries: vec![],
-                whole: true
-            }
-        );
+        assert_eq!(taken(0, 4, 31).0, RangeRead { entries: vec![], whole: true });
     }
 
     #[test]

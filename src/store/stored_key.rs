@@ -47,10 +47,7 @@ impl StoredKey {
     }
 
     pub fn slice(&self) -> SliceId {
-        SliceId {
-            partition: PartitionId(u16::from_be_bytes(self.field(0))),
-            n: self.0[2],
-        }
+        SliceId { partition: PartitionId(u16::from_be_bytes(self.field(0))), n: self.0[2] }
     }
 
     /// The hash of bucket and key.
@@ -109,10 +106,7 @@ mod tests {
     use super::*;
 
     fn slice(partition: u16, n: u8) -> SliceId {
-        SliceId {
-            partition: PartitionId(partition),
-            n,
-        }
+        SliceId { partition: PartitionId(partition), n }
     }
 
     #[test]

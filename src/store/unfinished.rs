@@ -39,13 +39,7 @@ pub type Loaded = (Ticket, Result<Option<bytes::Bytes>, StoreError>);
 
 impl Unfinished {
     /// Adds a batch. Batches must be added in submission order.
-    pub fn add(
-        &mut self,
-        shard: ShardId,
-        sink: Arc<dyn CompletionSink>,
-        ticket: Ticket,
-        durability: Durability,
-    ) {
+    pub fn add(&mut self, shard: ShardId, sink: Arc<dyn CompletionSink>, ticket: Ticket, durability: Durability) {
         let entry = (ticket, durability);
         let queue = self.queues.iter_mut().find(|queue| queue.is(shard, &sink));
         match queue {
@@ -66,10 +60,7 @@ impl Unfinished {
 
     /// Call when the store has failed. Returns a failure for every unfinished batch.
     pub fn after_failure(&mut self, error: &StoreError) -> Vec<Delivery> {
-        let failed = |ticket| Completion::Failed {
-            ticket,
-            error: error.clone(),
-        };
+        let failed = |ticket| Completion::Failed { ticket, error: error.clone() };
         self.take(Queue::all, failed)
     }
 
@@ -78,11 +69,7 @@ impl Unfinished {
         self.queues.is_empty()
     }
 
-    fn take(
-        &mut self,
-        how_many: impl Fn(&Queue) -> usize,
-        completion: impl Fn(Ticket) -> Completion,
-    ) -> Vec<Delivery> {
+    fn take(&mut self, how_many: impl Fn(&Queue) -> usize, completion: impl Fn(Ticket) -> Completion) -> Vec<Delivery> {
         let taken = self.queues.iter_mut().filter_map(|queue| {
             let count = how_many(queue);
             let tickets = queue.waiting.drain(..count).map(|(ticket, _)| ticket);
@@ -99,11 +86,7 @@ impl Unfinished {
 impl Queue {
     fn new(shard: ShardId, sink: Arc<dyn CompletionSink>, first: (Ticket, Durability)) -> Self {
         let waiting = VecDeque::from([first]);
-        Self {
-            shard,
-            sink,
-            waiting,
-        }
+        Self { shard, sink, waiting }
     }
 
     /// A shard that was attached again has a queue for each sink.
@@ -141,11 +124,7 @@ impl Delivery {
     }
 
     /// The completion of a range load.
-    pub fn of_range(
-        sink: Arc<dyn CompletionSink>,
-        ticket: Ticket,
-        read: Result<RangeRead, StoreError>,
-    ) -> Self {
+    pub fn of_range(sink: Arc<dyn CompletionSink>, ticket: Ticket, read: Result<RangeRead, StoreError>) -> Self {
         let completions = vec![Completion::RangeLoaded { ticket, read }];
         Self { sink, completions }
     }
@@ -204,12 +183,7 @@ mod tests {
     #[test]
     fn a_buffered_batch_does_not_overtake_a_synced_one_of_its_shard() {
         let (mut unfinished, sink) = (Unfinished::default(), Arc::default());
-        add(
-            &mut unfinished,
-            0,
-            &sink,
-            &[Buffered, SyncLater, Synced, Buffered],
-        );
+        add(&mut unfinished, 0, &sink, &[Buffered, SyncLater, Synced, Buffered]);
         deliver(unfinished.after_write());
         assert_eq!(sink.tickets(), [vec![0, 1]]);
         deliver(unfinished.after_sync());

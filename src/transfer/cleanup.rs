@@ -28,10 +28,7 @@ impl Cleanup {
 mod tests {
     use super::*;
 
-    const VIEW: View = View {
-        epoch: 2,
-        phase: Phase::Stable,
-    };
+    const VIEW: View = View { epoch: 2, phase: Phase::Stable };
 
     fn pass(tried: u32, delivered: u32) -> Delivered {
         Delivered { tried, delivered }
@@ -40,23 +37,13 @@ mod tests {
     #[test]
     fn only_an_empty_pass_proves_a_node_drained() {
         let passes = [pass(2, 1), pass(1, 1), pass(0, 0)];
-        assert_eq!(
-            passes.map(|pass| Cleanup::default().passed(VIEW, pass)),
-            [0, 0, 2]
-        );
+        assert_eq!(passes.map(|pass| Cleanup::default().passed(VIEW, pass)), [0, 0, 2]);
     }
 
     #[test]
     fn a_fallback_keeps_its_records_after_one_complete_pass() {
         let mut cleanup = Cleanup::default();
-        assert!(!cleanup.is_due(
-            View {
-                phase: Phase::Closing,
-                ..VIEW
-            },
-            true,
-            false
-        ));
+        assert!(!cleanup.is_due(View { phase: Phase::Closing, ..VIEW }, true, false));
         cleanup.passed(VIEW, pass(2, 1));
         assert!(cleanup.is_due(VIEW, true, true));
         cleanup.passed(VIEW, pass(1, 1));

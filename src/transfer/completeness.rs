@@ -30,12 +30,7 @@ impl Completeness {
         if store_state.has_lost {
             progress.begin();
         }
-        Self {
-            node,
-            is_rebuilding: !store_state.is_complete,
-            store_state,
-            progress,
-        }
+        Self { node, is_rebuilding: !store_state.is_complete, store_state, progress }
     }
 
     /// Whether the store started empty or was rolled back, and has not been saved as complete since.
@@ -74,9 +69,7 @@ impl Completeness {
     /// Marks the store complete if all its slices are complete. If true is returned, the caller saves the store state.
     pub fn complete(&mut self, ring: &Ring) -> bool {
         let mut slices = ring.slices_of(self.node, self.node).into_iter();
-        if !self.is_rebuilding
-            || slices.any(|slice| self.state_of(ring, slice) != SliceState::Complete)
-        {
+        if !self.is_rebuilding || slices.any(|slice| self.state_of(ring, slice) != SliceState::Complete) {
             return false;
         }
         if self.store_state.has_lost {
@@ -105,11 +98,7 @@ mod tests {
     const NODE: NodeId = NodeId(1);
 
     fn ring() -> Ring {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = Layout::first((1..=3).map(member).collect(), 2);
         Ring::new(Arc::new(layout), [Bucket::default_bucket(3)])
     }
@@ -156,10 +145,7 @@ mod tests {
         assert!(!store.complete(&ring()));
         merge_all(&mut store);
         assert!(store.complete(&ring()));
-        assert_eq!(
-            store.store_state.lost_vote_after,
-            ring().layout().view().epoch
-        );
+        assert_eq!(store.store_state.lost_vote_after, ring().layout().view().epoch);
     }
 
     #[test]

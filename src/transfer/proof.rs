@@ -20,11 +20,9 @@ impl DropProof {
     pub fn add(&mut self, key: &StoredKey, stored: &Bytes, common: &SliceClock) -> bool {
         let trusts = failpoints::is_planted(PlantedBug::DropBeforeTheProof);
         // The drop of a range would leave the index entries of an ordered bucket.
-        let is_implied = !key.bucket().is_ordered()
-            && Record::decode(stored).is_ok_and(|record| trusts || common.implies(&record));
+        let is_implied =
+            !key.bucket().is_ordered() && Record::decode(stored).is_ok_and(|record| trusts || common.implies(&record));
         let digest = Record::digest_unchecked(stored).filter(|_| is_implied);
-        digest
-            .inspect(|digest| self.sum.add(Fingerprint::of(key.hash(), *digest)))
-            .is_some()
+        digest.inspect(|digest| self.sum.add(Fingerprint::of(key.hash(), *digest))).is_some()
     }
 }

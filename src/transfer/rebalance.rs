@@ -83,8 +83,7 @@ impl Rebalance {
     /// The number of slices that a node gains in the open change and has not received yet.
     pub fn missing(&self, ring: &Ring, list: &MemberList, node: NodeId) -> usize {
         let is_open = self.epoch == ring.layout().view().epoch;
-        let missing =
-            gained(ring, node).filter(|moved| !is_open || !self.has_copied(moved, ring, list));
+        let missing = gained(ring, node).filter(|moved| !is_open || !self.has_copied(moved, ring, list));
         missing.count()
     }
 
@@ -95,10 +94,7 @@ impl Rebalance {
     fn has_copied(&self, moved: &Move, ring: &Ring, list: &MemberList) -> bool {
         let merged = self.merged.get(&moved.slice);
         let merged = |owner: &NodeId| merged.and_then(|merged| merged.get(owner)).copied();
-        let whole = moved
-            .from
-            .iter()
-            .filter(|owner| merged(owner) == Some(true));
+        let whole = moved.from.iter().filter(|owner| merged(owner) == Some(true));
         let w = ring.least_w(moved.slice, &moved.from);
         let mut from = moved.from.iter();
         let all = from.all(|owner| list.is_lost(*owner) || merged(owner).is_some());
@@ -128,18 +124,11 @@ mod tests {
     use crate::layout::{Epoch, Layout, LayoutMember, LayoutState, Lineage, Revision};
     use crate::membership::{self, MemberState};
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(0),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
 
     /// Node 4 takes the place of node 1.
     fn ring() -> Ring {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let former = Epoch::first((1..=3).map(member).collect(), 0);
         let epoch = Epoch {
             number: 2,
@@ -152,11 +141,7 @@ mod tests {
             candidates: Vec::new(),
             history: Vec::new(),
         };
-        let state = LayoutState {
-            epoch,
-            phase: Phase::Copying,
-            former: Some(former),
-        };
+        let state = LayoutState { epoch, phase: Phase::Copying, former: Some(former) };
         Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])
     }
 
@@ -198,11 +183,7 @@ mod tests {
         assert_eq!(missing(&[]), 1);
         assert_eq!(missing(&[(1, whole())]), 1, "2 and 3 may have a write");
         assert_eq!(missing(&[(1, whole()), (3, whole())]), 0);
-        assert_eq!(
-            missing(&[(1, whole()), (4, whole())]),
-            1,
-            "4 is no old owner"
-        );
+        assert_eq!(missing(&[(1, whole()), (4, whole())]), 1, "4 is no old owner");
         let part = || exchanged(Phase::Copying, RebuildState::Complete, false);
         assert_eq!(missing(&[(1, whole()), (3, part())]), 1);
         assert_eq!(missing(&[(1, whole()), (2, part()), (3, part())]), 0);
@@ -240,11 +221,7 @@ mod tests {
     #[test]
     fn a_lost_owner_has_no_records_to_wait_for_and_proves_nothing() {
         let whole = || exchanged(Phase::Copying, RebuildState::Complete, true);
-        assert_eq!(
-            missing_without(&[1], &[(2, whole())]),
-            1,
-            "3 may have a write"
-        );
+        assert_eq!(missing_without(&[1], &[(2, whole())]), 1, "3 may have a write");
         assert_eq!(missing_without(&[1, 3], &[(2, whole())]), 0);
     }
 }

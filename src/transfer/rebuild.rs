@@ -94,13 +94,7 @@ impl Rebuild {
     /// Any n − w + 1 of the n owners include an owner of each acknowledged write. A rebuilding owner does not count,
     /// since it may have lost the write. Once every other owner is copied from or force-removed, the slice is complete
     /// even if some records were corrupt: no other source is left.
-    pub fn state(
-        &self,
-        slice: SliceId,
-        owners: &[NodeId],
-        w: usize,
-        lost: &BTreeSet<NodeId>,
-    ) -> SliceState {
+    pub fn state(&self, slice: SliceId, owners: &[NodeId], w: usize, lost: &BTreeSet<NodeId>) -> SliceState {
         let merged = self.merged.get(&slice);
         let merged = |owner: &NodeId| match self.empty.contains(owner) {
             true => Some(true),
@@ -108,8 +102,7 @@ impl Rebuild {
         };
         let others = || owners.iter().filter(|owner| **owner != self.node);
         let is_new = |owner: &NodeId| self.peers.get(owner).copied();
-        let whole =
-            others().filter(|owner| merged(owner) == Some(true) && is_new(owner) == Some(false));
+        let whole = others().filter(|owner| merged(owner) == Some(true) && is_new(owner) == Some(false));
         let lost_at_most = w.saturating_sub(1);
         let is_lost = |owner| lost.contains(owner) || self.removed.contains(owner);
         let all = others().all(|owner| is_lost(owner) || merged(owner).is_some());
@@ -130,10 +123,7 @@ mod tests {
     use super::*;
     use crate::key::PartitionId;
 
-    const SLICE: SliceId = SliceId {
-        partition: PartitionId(1),
-        n: 3,
-    };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
 
     const OWNERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
 
@@ -171,21 +161,13 @@ mod tests {
         let (old, new) = (RebuildState::Complete, RebuildState::Partial);
         let (missing, complete) = (SliceState::Missing, SliceState::Complete);
         assert_eq!(state(3, 2, &[], &[]), missing, "it knows of nobody");
-        assert_eq!(
-            state(3, 2, &[(2, old)], &[2]),
-            missing,
-            "2 may have missed it"
-        );
+        assert_eq!(state(3, 2, &[(2, old)], &[2]), missing, "2 may have missed it");
         assert_eq!(state(3, 2, &[(2, old), (3, old)], &[2, 3]), complete);
         let four = [(2, old), (3, old), (4, old)];
         assert_eq!(state(4, 2, &four, &[2, 3]), missing, "w is no majority");
         assert_eq!(state(4, 3, &four, &[2, 3]), complete);
         let five = [(2, new), (3, old), (4, old), (5, old)];
-        assert_eq!(
-            state(5, 3, &five, &[2, 3, 4]),
-            missing,
-            "2 has lost it, too"
-        );
+        assert_eq!(state(5, 3, &five, &[2, 3, 4]), missing, "2 has lost it, too");
         assert_eq!(state(5, 3, &five, &[3, 4, 5]), complete);
     }
 
@@ -200,11 +182,7 @@ mod tests {
         assert_eq!(state(3, 2, &both, &[]), SliceState::Complete);
         let data = [(2, new), (3, old)];
         assert_eq!(state(3, 2, &data, &[2]), SliceState::Missing, "3 has data");
-        assert_eq!(
-            state(3, 2, &data, &[3]),
-            SliceState::Missing,
-            "2 may have some"
-        );
+        assert_eq!(state(3, 2, &data, &[3]), SliceState::Missing, "2 may have some");
         assert_eq!(state(3, 2, &data, &[2, 3]), SliceState::Complete);
     }
 
@@ -227,10 +205,7 @@ mod tests {
     /// Else its repair would wait for this store, and this store for the repair.
     #[test]
     fn a_corrupt_record_holds_nothing_up_once_all_others_are_merged() {
-        let mut rebuild = rebuild(
-            &[(2, RebuildState::Complete), (3, RebuildState::Complete)],
-            &[3],
-        );
+        let mut rebuild = rebuild(&[(2, RebuildState::Complete), (3, RebuildState::Complete)], &[3]);
         rebuild.merged(SLICE, NodeId(2), false);
         assert_eq!(state_of(&rebuild, &OWNERS[..3], 2), SliceState::Complete);
         assert_eq!(state_of(&rebuild, &OWNERS[..4], 3), SliceState::Missing);
@@ -239,13 +214,8 @@ mod tests {
     #[test]
     fn an_exchange_counts_only_with_the_queued_records_of_the_peer() {
         let mut rebuild = rebuild(&[(2, RebuildState::Complete)], &[]);
-        for (includes_queued, state) in [(false, SliceState::Missing), (true, SliceState::Complete)]
-        {
-            let exchanged = Exchanged {
-                readable: [SLICE].into(),
-                includes_queued,
-                ..Exchanged::default()
-            };
+        for (includes_queued, state) in [(false, SliceState::Missing), (true, SliceState::Complete)] {
+            let exchanged = Exchanged { readable: [SLICE].into(), includes_queued, ..Exchanged::default() };
             rebuild.exchanged(NodeId(2), &exchanged);
             assert_eq!(state_of(&rebuild, &OWNERS[..2], 2), state);
         }
@@ -256,10 +226,7 @@ mod tests {
     fn a_peer_that_was_merged_while_it_was_new_has_to_be_merged_again() {
         let old = RebuildState::Complete;
         let mut rebuild = rebuild(&[(2, old), (3, old), (4, old)], &[3, 4]);
-        for (state, expected) in [
-            (RebuildState::Partial, SliceState::Missing),
-            (old, SliceState::Complete),
-        ] {
+        for (state, expected) in [(RebuildState::Partial, SliceState::Missing), (old, SliceState::Complete)] {
             let exchanged = Exchanged {
                 readable: [SLICE].into(),
                 complete: [(SLICE, Default::default())].into(),

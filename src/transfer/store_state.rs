@@ -57,12 +57,7 @@ impl StoreState {
     #[must_use]
     pub fn started(mut self, store: StoreId, incarnation: IncarnationId) -> Self {
         let start = self.age().map_or(1, |age| age.start + 1);
-        self.add(StoreAge {
-            store,
-            start,
-            incarnation,
-            exchanges: 0,
-        });
+        self.add(StoreAge { store, start, incarnation, exchanges: 0 });
         self
     }
 
@@ -118,11 +113,7 @@ impl StoreState {
         }
         // Earlier ages, which other peers may remember, must not restart the rebuild.
         self.starts.clear();
-        self.add(StoreAge {
-            start: remembered.start.max(now.start) + 1,
-            exchanges: 0,
-            ..now
-        });
+        self.add(StoreAge { start: remembered.start.max(now.start) + 1, exchanges: 0, ..now });
         self.lose();
         true
     }
@@ -231,11 +222,7 @@ mod tests {
         assert!(alone.check(remembered));
         assert!(!alone.is_complete && alone.has_lost);
         assert!(!alone.check(remembered), "it is known by then");
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let layout = |members| Layout::first((1..=members).map(member).collect(), 0);
         assert!(alone.is_behind(&layout(1)) && !alone.is_behind(&layout(2)));
         let mut later = layout(1).state().clone();
@@ -253,10 +240,7 @@ mod tests {
         assert!(store_state.hear(peer, restarted) && !store_state.hear(peer, later));
         assert_eq!(store_state.of(peer), Some(restarted));
         let store = StoreId(2);
-        assert!(
-            store_state.hear(peer, StoreAge { store, ..early }),
-            "a new disk"
-        );
+        assert!(store_state.hear(peer, StoreAge { store, ..early }), "a new disk");
     }
 
     #[test]

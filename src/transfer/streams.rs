@@ -18,9 +18,7 @@ pub struct Stream {
 
 impl Streams {
     pub fn offer(&mut self, source: NodeId, slices: impl IntoIterator<Item = SliceId>) {
-        slices
-            .into_iter()
-            .for_each(|slice| self.0.entry(slice).or_default().push(source));
+        slices.into_iter().for_each(|slice| self.0.entry(slice).or_default().push(source));
     }
 
     /// Takes each slice from the node's own zone if possible, and otherwise from the source with the fewest slices so far.
@@ -44,16 +42,9 @@ mod tests {
 
     fn first_sources(is_near: impl Fn(NodeId) -> bool) -> Vec<u64> {
         let mut streams = Streams::default();
-        let slices = (0..4).map(|partition| SliceId {
-            partition: PartitionId(partition),
-            n: 3,
-        });
+        let slices = (0..4).map(|partition| SliceId { partition: PartitionId(partition), n: 3 });
         (1..=3).for_each(|source| streams.offer(NodeId(source), slices.clone()));
-        streams
-            .plan(is_near)
-            .iter()
-            .map(|stream| stream.sources[0].0)
-            .collect()
+        streams.plan(is_near).iter().map(|stream| stream.sources[0].0).collect()
     }
 
     #[test]

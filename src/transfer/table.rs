@@ -26,10 +26,7 @@ impl NewTable {
         if ends.is_some_and(|((last, _), (first, _))| last >= first) {
             return false;
         }
-        self.bytes += records
-            .iter()
-            .map(|(key, record)| key.as_bytes().len() + record.len())
-            .sum::<usize>();
+        self.bytes += records.iter().map(|(key, record)| key.as_bytes().len() + record.len()).sum::<usize>();
         self.records.extend(records);
         true
     }
@@ -41,20 +38,13 @@ impl NewTable {
     /// The key range to hold, with an exclusive end; `None` without records.
     pub fn range(&self) -> Option<(Bytes, Bytes)> {
         let ((first, _), (last, _)) = self.records.first().zip(self.records.last())?;
-        Some((
-            Bytes::copy_from_slice(first.as_bytes()),
-            successor(last.as_bytes()),
-        ))
+        Some((Bytes::copy_from_slice(first.as_bytes()), successor(last.as_bytes())))
     }
 
     /// Leaves out the keys of these local records, which are in key order: a local record may be newer.
     pub fn leave_out(&mut self, local: &[(Bytes, Bytes)]) {
         if !local.is_empty() && !failpoints::is_planted(PlantedBug::IngestOverNewerWrites) {
-            self.records.retain(|(key, _)| {
-                local
-                    .binary_search_by(|(own, _)| own.cmp(key.as_bytes()))
-                    .is_err()
-            });
+            self.records.retain(|(key, _)| local.binary_search_by(|(own, _)| own.cmp(key.as_bytes())).is_err());
         }
     }
 
@@ -62,12 +52,7 @@ impl NewTable {
     pub fn finish(mut self, clock: &SliceClock, is_known: impl Fn(&StoredKey) -> bool) -> Table {
         let covers = |dot| clock.covers(dot);
         let is_new = |record: Record| !record.dots().any(covers) && !record.is_purgeable(covers);
-        self.records.retain(|(key, record)| {
-            is_known(key) && Record::decode_unchecked(record).is_ok_and(is_new)
-        });
-        Table {
-            records: self.records,
-            file: None,
-        }
+        self.records.retain(|(key, record)| is_known(key) && Record::decode_unchecked(record).is_ok_and(is_new));
+        Table { records: self.records, file: None }
     }
 }

@@ -36,11 +36,7 @@ impl RestartBudget {
     /// Counts a failure. Returns whether the actor restarts.
     pub fn failed(&mut self, now: Moment) -> bool {
         let window = self.rule.window;
-        while self
-            .recent
-            .front()
-            .is_some_and(|at| now.since(*at) > window)
-        {
+        while self.recent.front().is_some_and(|at| now.since(*at) > window) {
             self.recent.pop_front();
         }
         self.recent.push_back(now);
@@ -65,10 +61,7 @@ impl RestartBudget {
 mod tests {
     use super::*;
 
-    const RULE: RestartRule = RestartRule {
-        restarts_max: 9,
-        window: Duration::from_secs(120),
-    };
+    const RULE: RestartRule = RestartRule { restarts_max: 9, window: Duration::from_secs(120) };
 
     #[test]
     fn delays_grow_to_their_maximum_until_the_budget_is_spent() {
@@ -98,20 +91,14 @@ mod tests {
     #[test]
     fn a_budget_of_no_restarts_ends_at_the_first_failure() {
         let restarts_max = 0;
-        let mut restarts = RestartBudget::new(RestartRule {
-            restarts_max,
-            ..RULE
-        });
+        let mut restarts = RestartBudget::new(RestartRule { restarts_max, ..RULE });
         assert!(!restarts.failed(Moment::default()));
     }
 
     #[test]
     fn the_delay_is_bounded_for_any_number_of_failures() {
         let restarts_max = u32::MAX;
-        let mut restarts = RestartBudget::new(RestartRule {
-            restarts_max,
-            ..RULE
-        });
+        let mut restarts = RestartBudget::new(RestartRule { restarts_max, ..RULE });
         assert!((0..100).all(|_| restarts.failed(Moment::default())));
         assert_eq!(restarts.delay(), EXTENSION_DELAY_MAX);
     }

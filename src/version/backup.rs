@@ -31,15 +31,9 @@ mod tests {
     fn the_parts_of_a_record_merge_into_its_siblings_in_any_order() {
         let (mut whole, rule) = (Record::new(), ConflictRule::Siblings);
         for counter in [1, 2, 5] {
-            let value = Value::Live {
-                bytes: Bytes::from("value"),
-                attributes: None,
-            };
+            let value = Value::Live { bytes: Bytes::from("value"), attributes: None };
             let version = Version {
-                dot: Dot {
-                    origin: Origin(7),
-                    counter,
-                },
+                dot: Dot { origin: Origin(7), counter },
                 aliases: Vec::new(),
                 repeated: false,
                 request: RequestId::new(counter.into()),

@@ -78,9 +78,7 @@ impl Context {
         fields.history(&self.history, |_| true);
         fields.number(self.stamp.0);
         fields.bytes(&self.dedup_ids.to_bytes());
-        self.observed
-            .iter()
-            .for_each(|observed| fields.bytes(observed));
+        self.observed.iter().for_each(|observed| fields.bytes(observed));
         let mut bytes = fields.into_vec();
         let seal = secret.seal(bucket, key, &bytes[BODY_AT..]);
         bytes[1..BODY_AT].copy_from_slice(&seal);
@@ -88,12 +86,7 @@ impl Context {
     }
 
     /// Verifies and decodes a context. Empty bytes are the empty context.
-    pub fn open(
-        bytes: &[u8],
-        secret: &ContextSecret,
-        bucket: BucketId,
-        key: &[u8],
-    ) -> Result<Self, ContextError> {
+    pub fn open(bytes: &[u8], secret: &ContextSecret, bucket: BucketId, key: &[u8]) -> Result<Self, ContextError> {
         let len = bytes.len();
         match len {
             0 => return Ok(Self::default()),
@@ -122,17 +115,9 @@ impl Context {
         let history = fields.history()?;
         let stamp = Stamp(fields.number()?);
         let dedup_ids = DedupIds::from_bytes(fields.bytes()?);
-        let observed = has_observed
-            .then(|| fields.bytes())
-            .transpose()?
-            .map(Bytes::copy_from_slice);
+        let observed = has_observed.then(|| fields.bytes()).transpose()?.map(Bytes::copy_from_slice);
         fields.end()?;
-        Ok(dedup_ids.map(|dedup_ids| Self {
-            history,
-            stamp,
-            dedup_ids,
-            observed,
-        }))
+        Ok(dedup_ids.map(|dedup_ids| Self { history, stamp, dedup_ids, observed }))
     }
 
     /// An upper bound on the context's encoded length.
@@ -143,10 +128,7 @@ impl Context {
     /// This context without its dedup ids, which differ between the reads of an unchanged key.
     #[must_use]
     pub fn without_dedup_ids(self) -> Self {
-        Self {
-            dedup_ids: DedupIds::default(),
-            ..self
-        }
+        Self { dedup_ids: DedupIds::default(), ..self }
     }
 
     /// This context of an acknowledged write, without the dots and dedup ids of the values that the write and its
@@ -155,9 +137,7 @@ impl Context {
     pub fn without_replaced(self) -> Self {
         let newest: BTreeMap<_, _> = self.history.dots().map(|dot| (dot.origin, dot)).collect();
         let mut history = History::new();
-        self.history
-            .covered()
-            .for_each(|(origin, counter)| history.cover(origin, counter));
+        self.history.covered().for_each(|(origin, counter)| history.cover(origin, counter));
         newest.into_values().for_each(|dot| history.insert(dot));
         Self { history, ..self }.without_dedup_ids()
     }
@@ -182,10 +162,7 @@ mod tests {
     fn example() -> Context {
         let mut context = Context::default();
         context.history.cover(Origin(9), 5);
-        context.history.insert(Dot {
-            origin: Origin(2),
-            counter: 8,
-        });
+        context.history.insert(Dot { origin: Origin(2), counter: 8 });
         context.stamp = Stamp(3);
         context.dedup_ids.insert(RequestId::new(7 << 64));
         context
@@ -221,13 +198,7 @@ mod tests {
     fn no_bytes_are_the_empty_context_and_a_wrong_length_is_refused() {
         assert_eq!(open(b"", b"cart"), Ok(Context::default()));
         let long = vec![1; CONTEXT_LEN_MAX + 1];
-        assert_eq!(
-            open(&long, b"cart"),
-            Err(ContextError::too_long(long.len()))
-        );
-        assert_eq!(
-            open(&[1; 16], b"cart"),
-            Err(ContextError::TooShort { len: 16 })
-        );
+        assert_eq!(open(&long, b"cart"), Err(ContextError::too_long(long.len())));
+        assert_eq!(open(&[1; 16], b"cart"), Err(ContextError::TooShort { len: 16 }));
     }
 }

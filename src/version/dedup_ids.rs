@@ -35,11 +35,7 @@ impl EndedWrites {
     }
 
     pub(super) fn new(dedup_ids: &DedupIds, live: impl Iterator<Item = RequestId>) -> Self {
-        let ids = dedup_ids
-            .ids()
-            .iter()
-            .copied()
-            .chain(dedup_ids.retried.ids());
+        let ids = dedup_ids.ids().iter().copied().chain(dedup_ids.retried.ids());
         Self(ids.chain(live.map(short)).collect())
     }
 }
@@ -161,10 +157,7 @@ impl DedupIds {
         let (count, rest) = bytes.split_first()?;
         let (ids, retried) = rest.split_at_checked(usize::from(*count) * SHORT_ID_LEN)?;
         let retried = Retried::decode(retried)?;
-        Some(Self {
-            retried,
-            ..Self::from_ids(ids)?
-        })
+        Some(Self { retried, ..Self::from_ids(ids)? })
     }
 
     fn from_ids(bytes: &[u8]) -> Option<Self> {

@@ -29,9 +29,7 @@ impl Digest {
         push_len(&mut bytes, history.dots().len());
         history.dots().for_each(|dot| push(&mut bytes, dot));
         push_len(&mut bytes, versions.len());
-        versions
-            .iter()
-            .for_each(|version| push(&mut bytes, version.dot));
+        versions.iter().for_each(|version| push(&mut bytes, version.dot));
         push_attempts(&mut bytes, versions);
         Self(xxh3_128(&bytes).to_be_bytes())
     }
@@ -65,10 +63,7 @@ mod tests {
     /// A separator byte would not do: an origin may begin with any byte.
     #[test]
     fn a_counter_is_not_taken_for_a_dot() {
-        let last = Dot {
-            origin: Origin(u64::MAX),
-            counter: u64::MAX,
-        };
+        let last = Dot { origin: Origin(u64::MAX), counter: u64::MAX };
         let (mut counters, mut dots) = (History::new(), History::new());
         counters.cover(last.origin, last.counter);
         dots.insert(last);

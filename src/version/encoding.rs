@@ -45,10 +45,7 @@ const REST_LEN: usize = 8;
 impl Record {
     pub fn encode(&self) -> Bytes {
         let mut header = Vec::with_capacity(self.encoded_len_max());
-        let expires = self
-            .versions
-            .iter()
-            .any(|version| version.extras.expires_ms > 0);
+        let expires = self.versions.iter().any(|version| version.extras.expires_ms > 0);
         header.push(if expires { FORMAT_WITH_EXPIRY } else { FORMAT });
         header.extend_from_slice(&[0; DIGEST_AT - CRC_AT]);
         header.extend_from_slice(&self.digest().0);
@@ -100,8 +97,7 @@ impl Record {
             record.versions.push(version);
         }
         let dedup_ids = fields.bytes()?;
-        record.dedup_ids =
-            DedupIds::from_bytes(dedup_ids).ok_or(Cause::DedupIds(dedup_ids.len()))?;
+        record.dedup_ids = DedupIds::from_bytes(dedup_ids).ok_or(Cause::DedupIds(dedup_ids.len()))?;
         fields.end()?;
         record.versions.sort_unstable_by_key(|version| version.dot);
         record.versions.dedup_by_key(|version| version.dot);
@@ -151,11 +147,7 @@ impl Version {
             Value::Reset(bytes) => (TAG_RESET, None, &bytes[..]),
         };
         let has_extras = self.extras != Extras::default();
-        fields.tuple(if has_extras {
-            FIELDS_WITH_EXTRAS
-        } else {
-            VERSION_FIELDS
-        });
+        fields.tuple(if has_extras { FIELDS_WITH_EXTRAS } else { VERSION_FIELDS });
         fields.number(tag);
         fields.dot(self.dot);
         fields.bytes(&self.request.0);
@@ -172,19 +164,12 @@ impl Version {
 
     fn read_fields(fields: &mut FieldReader<'_>, bytes: &Bytes) -> Result<Self, Cause> {
         let has_extras = fields.clone().list()? == FIELDS_WITH_EXTRAS;
-        fields.tuple(if has_extras {
-            FIELDS_WITH_EXTRAS
-        } else {
-            VERSION_FIELDS
-        })?;
+        fields.tuple(if has_extras { FIELDS_WITH_EXTRAS } else { VERSION_FIELDS })?;
         let tag = fields.number()?;
         let (dot, request, stamp) = (fields.dot()?, fields.request()?, Stamp(fields.number()?));
         let (attributes, value) = (fields.attributes()?, fields.bytes()?);
         let value = match tag {
-            TAG_LIVE => Value::Live {
-                bytes: bytes.slice_ref(value),
-                attributes,
-            },
+            TAG_LIVE => Value::Live { bytes: bytes.slice_ref(value), attributes },
             TAG_TOMBSTONE => Value::Tombstone,
             TAG_RESET => Value::Reset(bytes.slice_ref(value)),
             tag => return Err(Cause::Tag(tag)),
@@ -197,15 +182,7 @@ impl Version {
         if has_extras {
             (extras.expires_ms, extras.value_type) = (fields.number()?, fields.number()?);
         }
-        Ok(Self {
-            dot,
-            aliases,
-            repeated,
-            extras,
-            request,
-            stamp,
-            value,
-        })
+        Ok(Self { dot, aliases, repeated, extras, request, stamp, value })
     }
 }
 
@@ -219,10 +196,7 @@ enum Cause {
 impl Cause {
     fn of(self, bytes: &Bytes) -> RecordError {
         match self {
-            Self::Malformed(Malformed { cause }) => RecordError::Malformed {
-                len: bytes.len(),
-                cause,
-            },
+            Self::Malformed(Malformed { cause }) => RecordError::Malformed { len: bytes.len(), cause },
             Self::Tag(tag) => RecordError::UnknownTag { tag },
             Self::DedupIds(len) => RecordError::DedupIds { len },
         }
@@ -243,10 +217,7 @@ mod tests {
     fn example() -> Record {
         let mut record = Record::new();
         let mut context = History::new();
-        context.insert(Dot {
-            origin: Origin(3),
-            counter: 8,
-        });
+        context.insert(Dot { origin: Origin(3), counter: 8 });
         record.cover(&context);
         for (origin, value) in [(Origin(7), Some("milk")), (Origin(9), None)] {
             let value = value.map_or(Value::Tombstone, |value| Value::Live {

@@ -36,14 +36,8 @@ impl Record {
 
     /// The earliest expiry of a verified record. Only a record with an expiry is decoded.
     pub fn first_expiry_of(record: &Bytes) -> Option<WallTime> {
-        record
-            .first()
-            .filter(|format| **format == FORMAT_WITH_EXPIRY)?;
-        Self::decode_unchecked(record)
-            .ok()?
-            .live()
-            .filter_map(Version::expiry)
-            .min()
+        record.first().filter(|format| **format == FORMAT_WITH_EXPIRY)?;
+        Self::decode_unchecked(record).ok()?.live().filter_map(Version::expiry).min()
     }
 
     /// Deletes the expired versions. Their dots stay in the history, so every owner gets the same versions, and no
@@ -52,22 +46,14 @@ impl Record {
         let has_expired = self.versions.iter().any(|version| version.has_expired(now));
         if rule == ConflictRule::Lww {
             // The stamp has to stay, or an older write would win.
-            for version in self
-                .versions
-                .iter_mut()
-                .filter(|version| version.has_expired(now))
-            {
+            for version in self.versions.iter_mut().filter(|version| version.has_expired(now)) {
                 (version.value, version.extras) = (Value::Tombstone, Extras::default());
             }
         } else if has_expired && failpoints::is_planted(PlantedBug::ExpireConcurrentWrites) {
             self.versions.clear();
         } else {
             // A late attempt of a retried write would bring the value back for another time to live.
-            for version in self
-                .versions
-                .iter()
-                .filter(|version| version.repeated && version.has_expired(now))
-            {
+            for version in self.versions.iter().filter(|version| version.repeated && version.has_expired(now)) {
                 self.dedup_ids.pin(version.request, version.dot);
             }
             self.versions.retain(|version| !version.has_expired(now));

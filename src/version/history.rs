@@ -60,8 +60,7 @@ impl History {
 
     /// Removes each of these counters, unless the history now has a higher counter for that origin.
     pub fn forget(&mut self, counters: &BTreeMap<Origin, u64>) {
-        self.covered
-            .retain(|dot| counters.get(&dot.origin) != Some(&dot.counter));
+        self.covered.retain(|dot| counters.get(&dot.origin) != Some(&dot.counter));
     }
 
     /// Whether every dot of another set is in this one.
@@ -109,10 +108,7 @@ impl History {
             return;
         }
         let mut up_to = self.up_to(origin);
-        let all = Dot { origin, counter: 0 }..=Dot {
-            origin,
-            counter: u64::MAX,
-        };
+        let all = Dot { origin, counter: 0 }..=Dot { origin, counter: u64::MAX };
         let singles: Vec<Dot> = self.dots.range(all).copied().collect();
         for dot in singles {
             if dot.counter > up_to.saturating_add(1) {
@@ -122,10 +118,7 @@ impl History {
             self.dots.remove(&dot);
         }
         if up_to > 0 {
-            self.covered.raise(Dot {
-                origin,
-                counter: up_to,
-            });
+            self.covered.raise(Dot { origin, counter: up_to });
         }
     }
 }

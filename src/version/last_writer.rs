@@ -41,8 +41,7 @@ impl Record {
         let Some((dot, request)) = winner.map(|version| (version.dot, version.request)) else {
             return 0;
         };
-        let lost =
-            |version: &&Version| version.request != request && !obsolete.contains(&version.dot);
+        let lost = |version: &&Version| version.request != request && !obsolete.contains(&version.dot);
         let lost = self.versions.iter().filter(lost).count();
         self.versions.retain(|version| version.dot == dot);
         lost

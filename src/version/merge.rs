@@ -45,18 +45,12 @@ impl Record {
                 self.dedup_ids.pin(version.request, version.dot);
             }
         }
-        self.versions
-            .retain(|version| !replaced.contains(&version.request));
+        self.versions.retain(|version| !replaced.contains(&version.request));
         self.cover(&context.history);
         // The ids of the versions just replaced count as the newest, even if the context lists them as older.
-        let earlier = replaced
-            .iter()
-            .fold(drained_epoch, |dedup_ids, id| dedup_ids.without(*id));
+        let earlier = replaced.iter().fold(drained_epoch, |dedup_ids, id| dedup_ids.without(*id));
         let dedup_ids = self.join_dedup_ids(&earlier, is_older) + self.dedup_ids.extend(&replaced);
-        Losses {
-            values: 0,
-            dedup_ids,
-        }
+        Losses { values: 0, dedup_ids }
     }
 
     /// Drops the versions that another replica has processed but no longer holds, since that replica has replaced them.
@@ -110,14 +104,10 @@ impl Record {
 
     pub(super) fn merge_record(&mut self, other: &Self, rule: ConflictRule) -> Losses {
         let losses = match rule {
-            ConflictRule::Lww => Losses {
-                values: self.merge_last_writers(other),
-                dedup_ids: 0,
-            },
-            ConflictRule::Siblings | ConflictRule::Refuse => Losses {
-                values: 0,
-                dedup_ids: self.merge_siblings(other),
-            },
+            ConflictRule::Lww => Losses { values: self.merge_last_writers(other), dedup_ids: 0 },
+            ConflictRule::Siblings | ConflictRule::Refuse => {
+                Losses { values: 0, dedup_ids: self.merge_siblings(other) }
+            }
         };
         self.history.join(&other.history);
         self.sort();

@@ -23,12 +23,7 @@ pub(super) fn merge_bug() -> Option<PlantedBug> {
 }
 
 impl Record {
-    pub(super) fn merge_with(
-        &mut self,
-        bug: PlantedBug,
-        other: &Self,
-        rule: ConflictRule,
-    ) -> Losses {
+    pub(super) fn merge_with(&mut self, bug: PlantedBug, other: &Self, rule: ConflictRule) -> Losses {
         let last_writer = rule == ConflictRule::Lww;
         let mut other = other.clone();
         match bug {

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{
-    Attributes, Context, DedupIds, Digest, Dot, EndedWrites, History, Origin, RequestId, Stamp,
-};
+use super::{Attributes, Context, DedupIds, Digest, Dot, EndedWrites, History, Origin, RequestId, Stamp};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::DEDUP_IDS_MAX;
 
@@ -163,8 +161,7 @@ impl Record {
         }
         let first_attempts = self.live().filter(|version| !version.repeated);
         // Leave room for the ids of live retried writes; only the oldest dedup ids may be evicted.
-        let room =
-            DEDUP_IDS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
+        let room = DEDUP_IDS_MAX.saturating_sub(self.live().filter(|version| version.repeated).count());
         for version in first_attempts.take(room) {
             context.dedup_ids.insert(version.request);
         }
@@ -173,10 +170,7 @@ impl Record {
 
     /// The dedup ids for a context that covers these versions: the record's dedup ids, and the ids of retried writes,
     /// which may have other attempts.
-    pub fn dedup_ids_for<'version>(
-        &self,
-        named: impl IntoIterator<Item = &'version Version>,
-    ) -> DedupIds {
+    pub fn dedup_ids_for<'version>(&self, named: impl IntoIterator<Item = &'version Version>) -> DedupIds {
         let mut dedup_ids = self.dedup_ids.clone();
         for version in named.into_iter().filter(|version| version.repeated) {
             dedup_ids.insert(version.request);
@@ -187,9 +181,7 @@ impl Record {
 
     /// The version that a request has written.
     pub fn written_by(&self, request: RequestId) -> Option<&Version> {
-        self.versions
-            .iter()
-            .find(|version| version.request == request)
+        self.versions.iter().find(|version| version.request == request)
     }
 
     /// Whether the record is a tombstone whose dots all pass `covers`, and so adds nothing to the slice clock.
@@ -247,10 +239,7 @@ impl Record {
 
     /// The record without its dedup ids: the part on which replicas converge.
     pub fn without_dedup_ids(&self) -> Self {
-        Self {
-            dedup_ids: DedupIds::default(),
-            ..self.clone()
-        }
+        Self { dedup_ids: DedupIds::default(), ..self.clone() }
     }
 
     /// Whether this record has replaced a version that another record still holds.

@@ -24,9 +24,7 @@ pub enum RecordError {
     #[error("version tag {tag} is unknown")]
     UnknownTag { tag: u64 },
     /// The dedup ids are not a list of short ids.
-    #[error(
-        "invalid dedup ids: {len} bytes, expected 8 per id (at most {DEDUP_IDS_MAX}) and 24 per retried write"
-    )]
+    #[error("invalid dedup ids: {len} bytes, expected 8 per id (at most {DEDUP_IDS_MAX}) and 24 per retried write")]
     DedupIds { len: usize },
     /// The checksum matches, but the body does not decode.
     #[error("a record of {len} bytes is malformed: {cause}")]

@@ -49,8 +49,7 @@ impl Retried {
     /// Decodes the entries; `None` if the bytes are not a whole number of entries, from one up to the limit.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let entries = bytes.len() / ENTRY_LEN;
-        if !bytes.len().is_multiple_of(ENTRY_LEN) || !(1..=RETRIED_DEDUP_IDS_MAX).contains(&entries)
-        {
+        if !bytes.len().is_multiple_of(ENTRY_LEN) || !(1..=RETRIED_DEDUP_IDS_MAX).contains(&entries) {
             return None;
         }
         let entries = bytes.as_chunks::<8>().0.as_chunks::<3>().0.iter();

@@ -28,10 +28,7 @@ impl ContextSecret {
         }
         let nonce = self.derive(b"nonce of a cursor", cursor);
         // Only a plaintext of 256 GiB fails.
-        let sealed = self
-            .cipher()
-            .encrypt(&padded(&nonce), cursor)
-            .unwrap_or_default();
+        let sealed = self.cipher().encrypt(&padded(&nonce), cursor).unwrap_or_default();
         [&nonce[..], &sealed].concat().into()
     }
 
@@ -43,10 +40,7 @@ impl ContextSecret {
                 let cursor = self.cipher().decrypt(&padded(nonce), rest);
                 cursor.map(Bytes::from).map_err(|_| CursorError::Damaged)
             }
-            _ => Err(CursorError::TooShort {
-                len: sealed.len() as u64,
-                len_min: (NONCE_LEN + TAG_LEN + 1) as u64,
-            }),
+            _ => Err(CursorError::TooShort { len: sealed.len() as u64, len_min: (NONCE_LEN + TAG_LEN + 1) as u64 }),
         }
     }
 
@@ -83,17 +77,11 @@ mod tests {
         let sealed = secret.seal_cursor(b"session:1234");
         assert!(!sealed.windows(7).any(|bytes| bytes == b"session"));
         assert_eq!(secret.open_cursor(&sealed).unwrap(), b"session:1234"[..]);
-        assert_eq!(
-            ContextSecret::new([2; 16]).open_cursor(&sealed),
-            Err(CursorError::Damaged)
-        );
+        assert_eq!(ContextSecret::new([2; 16]).open_cursor(&sealed), Err(CursorError::Damaged));
         for at in 0..sealed.len() {
             let mut flipped = sealed.to_vec();
             flipped[at] ^= 1;
-            assert!(
-                secret.open_cursor(&flipped).is_err()
-                    && secret.open_cursor(&sealed[..at.max(1)]).is_err()
-            );
+            assert!(secret.open_cursor(&flipped).is_err() && secret.open_cursor(&sealed[..at.max(1)]).is_err());
         }
     }
 }

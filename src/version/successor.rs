@@ -14,11 +14,7 @@ impl Record {
     /// Checks whether merging two records yields just the newer record, in a bucket with siblings. Returns the new dot
     /// and the merge's losses, or `None` if a full merge is needed. The older record's checksum must already be
     /// verified. The older write needs no dedup id if `has_ended` is true for all dots of the older record.
-    pub fn succeeds(
-        newer: &Bytes,
-        older: &Bytes,
-        has_ended: impl Fn(Dot) -> bool,
-    ) -> Option<(Dot, Losses)> {
+    pub fn succeeds(newer: &Bytes, older: &Bytes, has_ended: impl Fn(Dot) -> bool) -> Option<(Dot, Losses)> {
         if Self::check(newer).is_err() || planted::merge_bug().is_some() {
             return None;
         }
@@ -29,9 +25,8 @@ impl Record {
 
     /// Whether a verified record has nothing to prune: one value, few counters and no dedup id, like most records.
     pub(crate) fn is_plain(record: &Bytes) -> bool {
-        Outline::of(record).is_some_and(|outline| {
-            outline.covered.left as usize <= COUNTERS_KEPT_MAX && outline.dedup_ids.is_empty()
-        })
+        Outline::of(record)
+            .is_some_and(|outline| outline.covered.left as usize <= COUNTERS_KEPT_MAX && outline.dedup_ids.is_empty())
     }
 }
 
@@ -71,13 +66,7 @@ impl<'record> Outline<'record> {
         let repeated = fields.flag().ok()?;
         let dedup_ids = DedupIds::from_bytes(fields.bytes().ok()?)?;
         fields.end().ok()?;
-        let outline = Self {
-            covered,
-            dot,
-            request,
-            repeated,
-            dedup_ids,
-        };
+        let outline = Self { covered, dot, request, repeated, dedup_ids };
         let is_simple = is_live && (singles, versions, aliases) == (0, 1, 0);
         (is_simple && outline.covers(dot)).then_some(outline)
     }
@@ -99,10 +88,7 @@ impl<'record> Outline<'record> {
         }
         // A retry of the older write would pass the checks above, but is not a successor.
         let is_dedup_id = older.dedup_ids.contains(self.request) || self.request == older.request;
-        (is_newer && !is_dedup_id && merged == self.dedup_ids).then_some(Losses {
-            values: 0,
-            dedup_ids,
-        })
+        (is_newer && !is_dedup_id && merged == self.dedup_ids).then_some(Losses { values: 0, dedup_ids })
     }
 }
 
@@ -124,8 +110,7 @@ impl Covered<'_> {
     /// Whether these counters are at least as high as the other list's. Both lists are sorted, so one pass is enough.
     fn includes(mut self, other: &Self) -> bool {
         let mut others = other.clone();
-        others
-            .all(|other| self.any(|own| own.origin == other.origin && own.counter >= other.counter))
+        others.all(|other| self.any(|own| own.origin == other.origin && own.counter >= other.counter))
     }
 }
 
@@ -148,10 +133,7 @@ mod tests {
             repeated: false,
             request,
             stamp: Stamp::ZERO,
-            value: Value::Live {
-                bytes: Bytes::from_static(b"value"),
-                attributes: Some(Box::default()),
-            },
+            value: Value::Live { bytes: Bytes::from_static(b"value"), attributes: Some(Box::default()) },
         };
         record.write(version, ConflictRule::Siblings);
         record
@@ -168,10 +150,7 @@ mod tests {
         for counter in 2..20 {
             let next = after(&record, counter % 3, counter);
             let dedup_ids = usize::from(record.dedup_ids().len() == DEDUP_IDS_MAX);
-            let losses = Losses {
-                values: 0,
-                dedup_ids,
-            };
+            let losses = Losses { values: 0, dedup_ids };
             assert_eq!(succeeds(&next, &record), Some(losses), "write {counter}");
             assert_eq!(succeeds(&record, &next), None, "write {counter}");
             assert_eq!(succeeds(&next, &next), None, "write {counter}");
@@ -187,11 +166,7 @@ mod tests {
         let mut both = one.clone();
         both.merge(&other, ConflictRule::Siblings);
         assert_eq!(succeeds(&both, &one), None);
-        assert_eq!(
-            succeeds(&after(&both, 1, 2), &both),
-            None,
-            "it replaces two"
-        );
+        assert_eq!(succeeds(&after(&both, 1, 2), &both), None, "it replaces two");
     }
 
     #[test]

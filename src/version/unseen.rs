@@ -7,8 +7,7 @@ impl Record {
     /// Values that were replaced long ago also count as unseen, since the cluster has purged their history.
     pub fn unseen(&self, read: &Context) -> impl Iterator<Item = &Version> {
         self.live().filter(|version| {
-            !read.dedup_ids.contains(version.request)
-                && !version.dots().any(|dot| read.history.contains(dot))
+            !read.dedup_ids.contains(version.request) && !version.dots().any(|dot| read.history.contains(dot))
         })
     }
 }

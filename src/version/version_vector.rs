@@ -40,9 +40,7 @@ impl VersionVector {
 impl FromIterator<(Origin, u64)> for VersionVector {
     fn from_iter<I: IntoIterator<Item = (Origin, u64)>>(counters: I) -> Self {
         let mut vector = Self::default();
-        counters
-            .into_iter()
-            .for_each(|(origin, counter)| vector.raise(Dot { origin, counter }));
+        counters.into_iter().for_each(|(origin, counter)| vector.raise(Dot { origin, counter }));
         vector
     }
 }

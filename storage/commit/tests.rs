@@ -40,11 +40,7 @@ impl Noted {
         let mut done = self.done.lock().unwrap();
         *done += 1;
         let cause = format!("failure {done}");
-        if *done == self.fails_at {
-            Err(StoreError { operation, cause })
-        } else {
-            Ok(())
-        }
+        if *done == self.fails_at { Err(StoreError { operation, cause }) } else { Ok(()) }
     }
 }
 
@@ -88,25 +84,15 @@ struct Bench {
 
 impl Bench {
     fn new(fails_at: usize) -> Self {
-        let journal = Noted {
-            fails_at,
-            ..Noted::default()
-        };
+        let journal = Noted { fails_at, ..Noted::default() };
         let (commands, taken) = sync_channel(2 * ROUND_BATCHES_MAX);
         let health = Arc::default();
-        Self {
-            committing: Committing::new(journal.clone(), health, taken),
-            journal,
-            commands,
-        }
+        Self { committing: Committing::new(journal.clone(), health, taken), journal, commands }
     }
 
     /// Queues batches numbered from one, each of which writes its number.
     fn queue(&self, batches: &[(u16, Durability)]) {
-        let sink = |shard| RecordingSink {
-            shard,
-            events: self.journal.events.clone(),
-        };
+        let sink = |shard| RecordingSink { shard, events: self.journal.events.clone() };
         let sinks = [0, 1].map(|shard| Arc::new(sink(shard)) as Arc<dyn CompletionSink>);
         for (number, (shard, durability)) in (1..).zip(batches) {
             let sink = Arc::clone(&sinks[usize::from(*shard)]);
@@ -139,12 +125,7 @@ fn submission(number: u64, shard: u16, durability: Durability) -> Submission {
     let mut batch = Batch::new();
     let key = Bytes::from(number.to_string());
     batch.put(Family::Objects, key, Bytes::new());
-    Submission {
-        shard: ShardId(shard),
-        ticket: Ticket(number),
-        batch,
-        durability,
-    }
+    Submission { shard: ShardId(shard), ticket: Ticket(number), batch, durability }
 }
 
 #[test]
@@ -159,13 +140,7 @@ fn all_queued_batches_share_one_write_and_one_sync() {
 fn a_batch_without_sync_completes_before_the_sync() {
     let bench = Bench::new(0);
     bench.queue(&[(0, Buffered), (0, Synced), (0, Buffered), (1, SyncLater)]);
-    let expected = [
-        "write 1 2 3 4",
-        "shard 0: 1",
-        "shard 1: 4",
-        "sync",
-        "shard 0: 2 3",
-    ];
+    let expected = ["write 1 2 3 4", "shard 0: 1", "shard 1: 4", "sync", "shard 0: 2 3"];
     assert_eq!(bench.closed(), expected);
 }
 
@@ -186,10 +161,7 @@ fn an_empty_batch_causes_no_sync_behind_durable_ones() {
     let mut bench = Bench::new(0);
     bench.commit(1, Synced, true);
     bench.commit(2, Synced, false);
-    assert_eq!(
-        bench.closed(),
-        ["write 1", "sync", "shard 0: 1", "shard 0: 2"]
-    );
+    assert_eq!(bench.closed(), ["write 1", "sync", "shard 0: 1", "shard 0: 2"]);
 }
 
 #[test]
@@ -197,10 +169,7 @@ fn an_empty_batch_waits_for_the_sync_of_earlier_ones() {
     let mut bench = Bench::new(0);
     bench.commit(1, Buffered, true);
     bench.commit(2, Synced, false);
-    assert_eq!(
-        bench.closed(),
-        ["write 1", "shard 0: 1", "sync", "shard 0: 2"]
-    );
+    assert_eq!(bench.closed(), ["write 1", "shard 0: 1", "sync", "shard 0: 2"]);
 }
 
 #[test]
@@ -222,23 +191,15 @@ fn a_failed_write_fails_its_round_and_all_later_ones() {
     };
     assert!(write.starts_with("write 1 2 3"));
     assert!(first.ends_with(" 1024 the store failed to write: failure 1;"));
-    assert_eq!(
-        second,
-        "shard 0: 1025 the store failed to write: failure 1;"
-    );
+    assert_eq!(second, "shard 0: 1025 the store failed to write: failure 1;");
 }
 
 #[test]
 fn a_failed_sync_is_never_retried() {
     let bench = Bench::new(2);
     bench.queue(&[(0, Buffered), (0, Synced), (1, SyncLater)]);
-    let expected = [
-        "write 1 2 3",
-        "shard 0: 1",
-        "shard 1: 3",
-        "sync",
-        "shard 0: 2 the store failed to sync: failure 2;",
-    ];
+    let expected =
+        ["write 1 2 3", "shard 0: 1", "shard 1: 3", "sync", "shard 0: 2 the store failed to sync: failure 2;"];
     assert_eq!(bench.closed(), expected);
 }
 
@@ -255,16 +216,11 @@ fn a_round_is_bounded_in_batches() {
 #[test]
 fn a_round_is_bounded_in_bytes() {
     let bench = Bench::new(0);
-    let sink = Arc::new(RecordingSink {
-        shard: 0,
-        events: bench.journal.events.clone(),
-    });
+    let sink = Arc::new(RecordingSink { shard: 0, events: bench.journal.events.clone() });
     for number in 1..=3 {
         let mut submission = submission(number, 0, Synced);
         let value = Bytes::from(vec![0; ROUND_BYTES_MAX / 2]);
-        submission
-            .batch
-            .put(Family::Hints, Bytes::from("large"), value);
+        submission.batch.put(Family::Hints, Bytes::from("large"), value);
         let sink = Arc::clone(&sink) as Arc<dyn CompletionSink>;
         let command = Command::Commit(Queued { submission, sink });
         bench.commands.send(command).unwrap();

@@ -21,10 +21,7 @@ thread_local! {
     pub(super) static STEPS: Cell<u64> = const { Cell::new(0) };
 }
 
-const SLICE: SliceId = SliceId {
-    partition: PartitionId(0),
-    n: 3,
-};
+const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
 
 /// The yields and the milliseconds of a task with 100 ms of work in a thousand steps.
 fn task(each_yield: Duration) -> (u32, u128) {
@@ -51,12 +48,8 @@ fn a_task_keeps_a_quarter_of_its_speed_on_saturated_cores() {
 }
 
 pub(crate) fn open(directory: &TempDir) -> Engine {
-    let resources = Resources {
-        block_cache_bytes: 1 << 20,
-        memtable_bytes: 4 << 20,
-        open_files_max: None,
-        preallocates: false,
-    };
+    let resources =
+        Resources { block_cache_bytes: 1 << 20, memtable_bytes: 4 << 20, open_files_max: None, preallocates: false };
     let lock = directory::take(directory.path()).unwrap();
     Engine::open(directory.path(), resources, &[], lock, false).unwrap()
 }
@@ -67,10 +60,7 @@ fn the_table_writer_and_background_reads_yield_and_foreground_reads_do_not() {
     let engine = open(&directory);
     let key = |hash| StoredKey::new(SLICE, KeyHash(hash), BucketId(0), b"key");
     let records = (0..5).map(|hash| (key(hash), Bytes::from(vec![0; STEP_BYTES])));
-    let table = Table {
-        records: records.collect(),
-        file: None,
-    };
+    let table = Table { records: records.collect(), file: None };
     let file = StagedFile::write(engine.path(), &table, 0, &mut TableCompression::default());
     assert_eq!(STEPS.take(), 5);
 
@@ -96,10 +86,10 @@ fn a_compaction_with_a_full_backlog_yields_only_while_the_limits_of_level_0_are_
     let directory = TempDir::new().unwrap();
     let engine = open(&directory);
     engine.throttle.set_urgency(Urgency::Backlog(1.0));
-    let mut compaction = engine.throttle.clone().create(CompactionFilterContext {
-        is_full_compaction: false,
-        is_manual_compaction: false,
-    });
+    let mut compaction = engine
+        .throttle
+        .clone()
+        .create(CompactionFilterContext { is_full_compaction: false, is_manual_compaction: false });
     let mut steps = || {
         compaction.filter(0, b"key", &vec![0; STEP_BYTES]);
         STEPS.take()

@@ -16,11 +16,7 @@ pub(super) struct Disk {
 
 impl Disk {
     pub(super) fn holding(image: Image) -> Self {
-        Self {
-            synced: image.clone(),
-            current: image,
-            tail: VecDeque::new(),
-        }
+        Self { synced: image.clone(), current: image, tail: VecDeque::new() }
     }
 
     /// The data that readers see, synced or not.
@@ -65,10 +61,8 @@ fn corrupted(batch: &Batch, family: Family, key: &[u8], at: usize) -> Batch {
     let mut copy = Batch::new();
     copy.bulk = batch.bulk.clone();
     if let Some(Bulk::Ingest(table)) = &batch.bulk
-        && let Some((stored, record)) = table
-            .records
-            .iter()
-            .find(|(own, _)| family == Family::Objects && own.as_bytes() == key)
+        && let Some((stored, record)) =
+            table.records.iter().find(|(own, _)| family == Family::Objects && own.as_bytes() == key)
     {
         copy.put(family, stored.as_bytes().clone(), flipped(record, at));
     }
@@ -91,11 +85,7 @@ mod tests {
 
     fn put(value: &'static [u8]) -> Batch {
         let mut batch = Batch::new();
-        batch.put(
-            Family::Objects,
-            Bytes::from_static(b"key"),
-            Bytes::from_static(value),
-        );
+        batch.put(Family::Objects, Bytes::from_static(b"key"), Bytes::from_static(value));
         batch
     }
 
@@ -114,11 +104,7 @@ mod tests {
         disk.crash(1);
         assert_eq!(value(&disk).unwrap(), "2");
         disk.crash(0);
-        assert_eq!(
-            value(&disk).unwrap(),
-            "2",
-            "a second crash has nothing to lose"
-        );
+        assert_eq!(value(&disk).unwrap(), "2", "a second crash has nothing to lose");
     }
 
     #[test]

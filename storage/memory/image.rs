@@ -32,12 +32,7 @@ impl Image {
         let records = self.families.entry(Family::Objects).or_default();
         match bulk {
             Bulk::Ingest(table) => {
-                records.extend(
-                    table
-                        .records
-                        .iter()
-                        .map(|(key, record)| (key.as_bytes().clone(), record.clone())),
-                );
+                records.extend(table.records.iter().map(|(key, record)| (key.as_bytes().clone(), record.clone())));
             }
             Bulk::Drop(slice) => {
                 let (from, until) = StoredKey::range_of(*slice);
@@ -74,20 +69,14 @@ impl Image {
         // `range` panics on inverted bounds; the store's contract treats them as an empty range.
         let family = self.families.get(&family).filter(|_| from < until);
         let bounds = (Bound::Included(from), Bound::Excluded(until));
-        let entries = family
-            .into_iter()
-            .flat_map(move |map| map.range::<[u8], _>(bounds));
+        let entries = family.into_iter().flat_map(move |map| map.range::<[u8], _>(bounds));
         entries.map(|(key, value)| (key.clone(), value.clone()))
     }
 
     pub(super) fn range(&self, range: &Range) -> RangeRead {
         let entries = self.scan(range.family, &range.from, &range.until);
         let entries = entries.map(Ok::<_, Infallible>);
-        let Ok(read) = if range.is_reversed {
-            range.read(entries.rev())
-        } else {
-            range.read(entries)
-        };
+        let Ok(read) = if range.is_reversed { range.read(entries.rev()) } else { range.read(entries) };
         read
     }
 

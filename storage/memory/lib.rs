@@ -18,8 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Committer, CompletionSink, Delivery, Family, Identity, IdentityError, Peek, Range,
-    ReadPriority, ReplicaStore, StoreError, StoreOperation, Submission, Ticket,
+    Committer, CompletionSink, Delivery, Family, Identity, IdentityError, Peek, Range, ReadPriority, ReplicaStore,
+    StoreError, StoreOperation, Submission, Ticket,
 };
 
 use self::state::{Load, State, Wanted};
@@ -175,13 +175,7 @@ impl ReplicaStore for MemoryStore {
         deliver(deliveries);
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+    fn scan(&self, family: Family, from: &[u8], until: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.state().scan(family, from, until, limit)
     }
 }

@@ -14,8 +14,8 @@ use super::{MemoryMode, MemoryOpenError};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, CompletionSink, Delivery, Family, Identity, Peek, Range, Sinks, StoreError,
-    StoreOperation, Submission, Ticket, Unfinished,
+    Batch, CompletionSink, Delivery, Family, Identity, Peek, Range, Sinks, StoreError, StoreOperation, Submission,
+    Ticket, Unfinished,
 };
 
 pub(super) struct State {
@@ -53,13 +53,7 @@ pub(super) enum Wanted {
 
 impl State {
     pub(super) fn new(mode: MemoryMode) -> Self {
-        Self {
-            mode,
-            disk: Disk::default(),
-            opening: Opening::default(),
-            cold: false,
-            planned: Vec::new(),
-        }
+        Self { mode, disk: Disk::default(), opening: Opening::default(), cold: false, planned: Vec::new() }
     }
 
     pub(super) fn open(&mut self, wanted: Identity) -> Result<Identity, MemoryOpenError> {
@@ -107,9 +101,7 @@ impl State {
                 deliveries.extend(self.opening.written.after_write());
             }
             let (shard, ticket) = (submission.shard, submission.ticket);
-            self.opening
-                .written
-                .add(shard, sink, ticket, submission.durability);
+            self.opening.written.add(shard, sink, ticket, submission.durability);
             if let Err(error) = written {
                 deliveries.extend(self.opening.written.after_failure(&error));
             }
@@ -122,10 +114,7 @@ impl State {
         if self.disk.unsynced() == 0 && self.opening.written.is_empty() {
             return Vec::new();
         }
-        match self
-            .usable()
-            .and_then(|()| self.happen(StoreOperation::Sync))
-        {
+        match self.usable().and_then(|()| self.happen(StoreOperation::Sync)) {
             Ok(()) => {
                 if !failpoints::is_planted(PlantedBug::SkipTheSync) {
                     self.disk.sync();
@@ -241,10 +230,7 @@ impl State {
 
     /// Fails if a failure was injected for this operation.
     fn happen(&mut self, operation: StoreOperation) -> Result<(), StoreError> {
-        let planned = self
-            .planned
-            .iter()
-            .position(|planned| *planned == operation);
+        let planned = self.planned.iter().position(|planned| *planned == operation);
         let Some(at) = planned else {
             return Ok(());
         };

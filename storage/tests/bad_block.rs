@@ -3,9 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cartwheel::store::{
-    Completion, Durability, Family, Range, RangeRead, StoreError, StoreOperation,
-};
+use cartwheel::store::{Completion, Durability, Family, Range, RangeRead, StoreError, StoreOperation};
 use tempfile::TempDir;
 
 use crate::contract::{Shard, Subject, key, range};
@@ -25,10 +23,7 @@ fn a_range_with_a_bad_block_is_a_typed_error_and_the_rest_is_read() {
     let shard = Shard::attach(&subject, 0, 1);
     let bad = load(&shard, range("", "z"));
     assert_eq!(bad.unwrap_err().operation, StoreOperation::Verify);
-    let good = Range {
-        from: key(RECORDS - 5),
-        ..range("", "z")
-    };
+    let good = Range { from: key(RECORDS - 5), ..range("", "z") };
     let good = load(&shard, good).unwrap();
     assert_eq!((good.entries.len(), good.whole), (5, true));
 }
@@ -57,9 +52,7 @@ fn write(path: &Path) {
     let subject = Rocks::at(path);
     let shard = Shard::attach(&subject, 0, 1);
     for number in 0..RECORDS {
-        let value: Vec<u8> = (0..500_u64)
-            .map(|at| (((at + number) * 167) >> 3) as u8)
-            .collect();
+        let value: Vec<u8> = (0..500_u64).map(|at| (((at + number) * 167) >> 3) as u8).collect();
         shard.put(&key(number), &value, Durability::Synced);
     }
     shard.wait_for(usize::try_from(RECORDS).unwrap());
@@ -75,9 +68,7 @@ fn load<S: Subject>(shard: &Shard<S>, range: Range) -> Result<RangeRead, StoreEr
 
 /// The file of the objects; the others are almost empty.
 fn largest(path: &Path) -> PathBuf {
-    let files = fs::read_dir(path)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
+    let files = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
     let tables = files.filter(|file| file.extension().is_some_and(|end| end == "sst"));
     let len = |file: &PathBuf| file.metadata().unwrap().len();
     tables.max_by_key(len).unwrap()

@@ -23,10 +23,7 @@ const RECORDS: u64 = 4000;
 const TABLES_BESIDE_WRITES: u8 = 20;
 
 fn slice(n: u8) -> SliceId {
-    SliceId {
-        partition: PartitionId(0),
-        n,
-    }
+    SliceId { partition: PartitionId(0), n }
 }
 
 fn table(n: u8) -> Table {
@@ -35,20 +32,8 @@ fn table(n: u8) -> Table {
 
 /// Long random keys make the table large.
 pub fn table_of(n: u8, records: u64) -> Table {
-    let key = |number| {
-        StoredKey::new(
-            slice(n),
-            KeyHash(number * 2),
-            BucketId(0),
-            &rand::random::<[u8; 500]>(),
-        )
-    };
-    Table {
-        records: (0..records)
-            .map(|number| (key(number), Record::new().encode()))
-            .collect(),
-        file: None,
-    }
+    let key = |number| StoredKey::new(slice(n), KeyHash(number * 2), BucketId(0), &rand::random::<[u8; 500]>());
+    Table { records: (0..records).map(|number| (key(number), Record::new().encode())).collect(), file: None }
 }
 
 fn commit(store: &Rocks, bulk: Bulk) {
@@ -59,9 +44,7 @@ fn commit(store: &Rocks, bulk: Bulk) {
 
 pub fn ingest(store: &Rocks, table: Table) {
     let (sender, staged) = sync_channel(1);
-    store
-        .store()
-        .stage(table, Box::new(move |table| sender.send(table).unwrap()));
+    store.store().stage(table, Box::new(move |table| sender.send(table).unwrap()));
     commit(store, Bulk::Ingest(Arc::new(staged.recv().unwrap())));
 }
 
@@ -69,11 +52,7 @@ pub fn ingest(store: &Rocks, table: Table) {
 fn write_between(store: &Rocks, n: u8) {
     let between = StoredKey::new(slice(n), KeyHash(101), BucketId(0), b"local");
     let mut batch = Batch::new();
-    batch.put(
-        Family::Objects,
-        between.as_bytes().clone(),
-        Record::new().encode(),
-    );
+    batch.put(Family::Objects, between.as_bytes().clone(), Record::new().encode());
     Shard::attach(store, 0, 1).commit(batch, Durability::Synced);
 }
 
@@ -86,10 +65,7 @@ pub fn until(what: &str, holds: impl Fn() -> bool) {
 }
 
 pub fn entries(store: &Rocks, family: Family) -> Vec<(Bytes, Bytes)> {
-    store
-        .store()
-        .scan(family, b"", b"\xfe", usize::MAX)
-        .unwrap()
+    store.store().scan(family, b"", b"\xfe", usize::MAX).unwrap()
 }
 
 fn bytes_of(path: &Path, extension: &str) -> u64 {
@@ -110,19 +86,12 @@ fn a_table_bypasses_the_log_also_around_an_unflushed_record_and_survives_a_kill(
     write_between(&store, 3);
     // The staging waits only briefly for the flush, which may take longer on a busy machine.
     let (sender, staged) = sync_channel(1);
-    store
-        .store()
-        .stage(table(3), Box::new(move |table| sender.send(table).unwrap()));
+    store.store().stage(table(3), Box::new(move |table| sender.send(table).unwrap()));
     let table = staged.recv().unwrap();
-    until("the record is flushed", || {
-        store.store().stats().level_files[0] > 0
-    });
+    until("the record is flushed", || store.store().stats().level_files[0] > 0);
     commit(&store, Bulk::Ingest(Arc::new(table)));
     assert!(bytes_of(directory.path(), "log") < 100_000);
-    assert_eq!(
-        entries(&store.killed(), Family::Objects).len() as u64,
-        RECORDS + 1
-    );
+    assert_eq!(entries(&store.killed(), Family::Objects).len() as u64, RECORDS + 1);
 }
 
 #[test]
@@ -133,9 +102,7 @@ fn a_crash_between_a_table_and_its_leaves_makes_the_store_recount_the_partition(
     let marker = directory.path().join("cartwheel.ingesting-0-7");
     File::create(&marker).unwrap();
     let leaves = entries(&Rocks::at(directory.path()), Family::Trees);
-    let counts = leaves
-        .iter()
-        .map(|(_, sum)| u64::from(Sum::from_bytes(sum).unwrap().records));
+    let counts = leaves.iter().map(|(_, sum)| u64::from(Sum::from_bytes(sum).unwrap().records));
     assert_eq!(counts.sum::<u64>(), RECORDS);
     assert!(!marker.exists());
 }
@@ -149,9 +116,7 @@ fn the_space_of_a_dropped_slice_returns_also_after_a_restart() {
     commit(&store, Bulk::Drop(slice(2)));
     drop(store);
     let store = Rocks::at(directory.path());
-    until("the space returns", || {
-        bytes_of(directory.path(), "sst") <= before * 6 / 10
-    });
+    until("the space returns", || bytes_of(directory.path(), "sst") <= before * 6 / 10);
     let left = entries(&store, Family::Objects);
     assert!(left.len() as u64 == RECORDS && left.iter().all(|(key, _)| key[2] == 3));
 }
@@ -184,9 +149,7 @@ fn small_tables_are_flushed_long_before_the_memtable_is_full() {
         assert!(small.bytes() < STAGED_BYTES_MIN);
         ingest(&store, small);
     }
-    until("the tables are flushed", || {
-        bytes_of(directory.path(), "sst") > 1_000_000
-    });
+    until("the tables are flushed", || bytes_of(directory.path(), "sst") > 1_000_000);
     assert_eq!(entries(&store, Family::Objects).len(), 5000);
 }
 
@@ -218,9 +181,5 @@ fn the_compaction_throttle_is_installed_and_starts_no_periodic_compactions() {
     let options = fs::read_to_string(files.next().unwrap().path()).unwrap();
     let mut families = options.split("[CFOptions");
     let throttled = families.find(|own| own.contains("cartwheel.throttle"));
-    assert!(
-        throttled
-            .unwrap()
-            .contains("periodic_compaction_seconds=0\n")
-    );
+    assert!(throttled.unwrap().contains("periodic_compaction_seconds=0\n"));
 }

@@ -19,9 +19,7 @@ pub fn directory() -> Option<PathBuf> {
 pub fn words(test: &str) -> Vec<String> {
     let this = env::current_exe().unwrap().into_os_string();
     let this = this.into_string().unwrap();
-    [&this, test, "--exact", "--nocapture"]
-        .map(str::to_owned)
-        .into()
+    [&this, test, "--exact", "--nocapture"].map(str::to_owned).into()
 }
 
 /// A child that works in the directory, run by the command `behind`, such as `strace`.

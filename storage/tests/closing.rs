@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Committer, Completion, CompletionSink, Durability, Family, ReadPriority, ReplicaStore,
-    StoreOperation, Submission, Ticket,
+    Batch, Committer, Completion, CompletionSink, Durability, Family, ReadPriority, ReplicaStore, StoreOperation,
+    Submission, Ticket,
 };
 use cartwheel_storage::{RocksStore, is_open};
 use tempfile::TempDir;
@@ -23,21 +23,14 @@ struct Forward(SyncSender<Completion>);
 
 impl CompletionSink for Forward {
     fn complete(&self, completions: Vec<Completion>) {
-        completions
-            .into_iter()
-            .for_each(|one| self.0.send(one).unwrap());
+        completions.into_iter().for_each(|one| self.0.send(one).unwrap());
     }
 }
 
 fn submission(number: u64, durability: Durability) -> Submission {
     let mut batch = Batch::new();
     batch.put(Family::Objects, key(number), key(number));
-    Submission {
-        shard: ShardId(0),
-        ticket: Ticket(number),
-        batch,
-        durability,
-    }
+    Submission { shard: ShardId(0), ticket: Ticket(number), batch, durability }
 }
 
 #[test]
@@ -50,9 +43,7 @@ fn closing_commits_queued_batches() {
         store.submit(submission(number, Durability::Buffered));
     }
     store.close();
-    let committed = (0..1000).map(|number| Completion::Committed {
-        ticket: Ticket(number),
-    });
+    let committed = (0..1000).map(|number| Completion::Committed { ticket: Ticket(number) });
     assert!(completions.try_iter().eq(committed));
     drop(store);
     let store = RocksStore::open(options(directory.path())).unwrap();
@@ -71,12 +62,7 @@ fn requests_after_closing_fail() {
     store.close();
     store.submit(submission(2, Durability::Synced));
     store.load(ShardId(0), Ticket(3), Family::Objects, key(1));
-    store.load_range(
-        ShardId(0),
-        Ticket(4),
-        range("", "z"),
-        ReadPriority::Foreground,
-    );
+    store.load_range(ShardId(0), Ticket(4), range("", "z"), ReadPriority::Foreground);
     let error = store.peek(Family::Objects, &key(1)).unwrap_err();
     assert_eq!(error.operation, StoreOperation::Write);
     assert_eq!(error.cause, "it is closed");
@@ -84,18 +70,9 @@ fn requests_after_closing_fail() {
     let heard: Vec<_> = completions.try_iter().collect();
     let expected = [
         Completion::Committed { ticket: Ticket(1) },
-        Completion::Failed {
-            ticket: Ticket(2),
-            error: error.clone(),
-        },
-        Completion::Loaded {
-            ticket: Ticket(3),
-            value: Err(error.clone()),
-        },
-        Completion::RangeLoaded {
-            ticket: Ticket(4),
-            read: Err(error),
-        },
+        Completion::Failed { ticket: Ticket(2), error: error.clone() },
+        Completion::Loaded { ticket: Ticket(3), value: Err(error.clone()) },
+        Completion::RangeLoaded { ticket: Ticket(4), read: Err(error) },
     ];
     assert_eq!(heard, expected);
 }
@@ -118,10 +95,7 @@ fn a_store_dropped_by_its_own_sink_does_not_deadlock() {
     let directory = TempDir::new().unwrap();
     let store = Arc::new(RocksStore::open(options(directory.path())).unwrap());
     let (done, wait) = sync_channel(1);
-    let sink = Arc::new(LastHandle {
-        store: Mutex::default(),
-        done,
-    });
+    let sink = Arc::new(LastHandle { store: Mutex::default(), done });
     store.attach(ShardId(0), Arc::clone(&sink) as Arc<dyn CompletionSink>);
     let mut held = sink.store.lock().unwrap();
     store.submit(submission(1, Durability::Synced));

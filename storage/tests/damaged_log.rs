@@ -38,9 +38,7 @@ fn a_log_that_is_damaged_before_synced_writes_is_refused_until_the_loss_is_accep
     let store = RocksStore::open(options(directory.path())).unwrap();
     assert!((1..WRITES).contains(&left(&store)));
     let until = [StoreState::KEY, b"\xff"].concat();
-    let mark = store
-        .scan(Family::Meta, StoreState::KEY, &until, 1)
-        .unwrap();
+    let mark = store.scan(Family::Meta, StoreState::KEY, &until, 1).unwrap();
     let mark = StoreState::parse(&mark[0].1).unwrap();
     assert!(mark.has_lost && !mark.is_complete, "it is rebuilt");
 }

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Committer, Completion, CompletionSink, Durability, Family, Peek, ReplicaStore, SliceId,
-    StoredKey, Submission, Ticket,
+    Batch, Committer, Completion, CompletionSink, Durability, Family, Peek, ReplicaStore, SliceId, StoredKey,
+    Submission, Ticket,
 };
 use cartwheel_storage::{OpenOptions, RocksStore};
 use tempfile::TempDir;
@@ -108,9 +108,7 @@ fn key(number: u64) -> Bytes {
     let hash = KeyHash::of(bucket, key.as_bytes());
     let partition = hash.partition(8);
     let slice = SliceId { partition, n: 3 };
-    StoredKey::new(slice, hash, bucket, key.as_bytes())
-        .as_bytes()
-        .clone()
+    StoredKey::new(slice, hash, bucket, key.as_bytes()).as_bytes().clone()
 }
 
 /// A sixth of the keys, each tenth of which is deleted.
@@ -151,17 +149,13 @@ fn packed_entries_are_found_within_any_bounds_after_flushes_and_openings() {
         for (at, batch) in round.chunks(BATCH).enumerate() {
             subject.write(Family::Trees, at as u64, batch);
         }
-        let some = round
-            .chunks(200)
-            .map(|entries| [entries[0].0.clone(), entries[1].0.clone()]);
+        let some = round.chunks(200).map(|entries| [entries[0].0.clone(), entries[1].0.clone()]);
         model.extend(round.clone());
         for mut bounds in some.chain([[Bytes::new(), Bytes::from_static(b"\xff")]]) {
             bounds.sort();
             let [from, until] = bounds;
             let found = subject.store.scan(Family::Trees, &from, &until, usize::MAX);
-            let wanted = model
-                .range(from..until)
-                .filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+            let wanted = model.range(from..until).filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
             assert!(wanted.eq(found.unwrap()), "round {number}");
         }
     }

@@ -69,9 +69,7 @@ fn write(directory: &Path, numbers: Range<u64>) -> Rocks {
 }
 
 fn value(number: u64) -> Vec<u8> {
-    (0..400_u64)
-        .map(|at| (((at + number) * 167) >> 3) as u8)
-        .collect()
+    (0..400_u64).map(|at| (((at + number) * 167) >> 3) as u8).collect()
 }
 
 /// The files with content, but for RocksDB's own log of events.

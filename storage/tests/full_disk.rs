@@ -32,9 +32,7 @@ fn a_full_disk_fails_everything_later_and_nothing_earlier() {
         let test = "a_full_disk_fails_everything_later_and_nothing_earlier";
         return child::skip(test, "no mount namespace for a small disk");
     }
-    let ran = child::command(&fence, CHILD, directory.path())
-        .output()
-        .unwrap();
+    let ran = child::command(&fence, CHILD, directory.path()).output().unwrap();
     let printed = String::from_utf8_lossy(&ran.stdout);
     assert!(ran.status.success(), "{printed}");
     assert!(printed.contains("1 passed"), "{printed}");
@@ -42,15 +40,7 @@ fn a_full_disk_fails_everything_later_and_nothing_earlier() {
 
 fn fence(directory: &Path) -> Vec<String> {
     let directory = directory.to_str().unwrap();
-    let words = [
-        "unshare",
-        "--mount",
-        "--map-root-user",
-        "sh",
-        "-c",
-        ON_A_SMALL_DISK,
-        directory,
-    ];
+    let words = ["unshare", "--mount", "--map-root-user", "sh", "-c", ON_A_SMALL_DISK, directory];
     words.map(str::to_owned).into()
 }
 

@@ -9,8 +9,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Committer, Completion, CompletionSink, Durability, Family, ReplicaStore, Submission,
-    Ticket,
+    Batch, Committer, Completion, CompletionSink, Durability, Family, ReplicaStore, Submission, Ticket,
 };
 use cartwheel_storage::RocksStore;
 use tempfile::TempDir;
@@ -116,12 +115,7 @@ fn submission(number: u64) -> Submission {
         1 => Durability::SyncLater,
         _ => Durability::Synced,
     };
-    Submission {
-        shard: ShardId(0),
-        ticket: Ticket(number),
-        batch,
-        durability,
-    }
+    Submission { shard: ShardId(0), ticket: Ticket(number), batch, durability }
 }
 
 fn value_of(number: u64) -> Bytes {

@@ -36,10 +36,7 @@ fn no_write_behind_a_gap_is_replayed() {
 #[test]
 fn a_gap_in_synced_writes_is_refused() {
     let opened = open(&with_gap(Durability::Synced));
-    assert!(
-        matches!(opened, Err(OpenError::LostSynced { .. })),
-        "{opened:?}"
-    );
+    assert!(matches!(opened, Err(OpenError::LostSynced { .. })), "{opened:?}");
 }
 
 #[test]
@@ -47,10 +44,7 @@ fn a_missing_log_between_others_is_refused() {
     let (directory, _) = written(Durability::Synced);
     fs::remove_file(&logs(directory.path())[1]).unwrap();
     let opened = open(&directory);
-    assert!(
-        matches!(opened, Err(OpenError::LostSynced { .. })),
-        "{opened:?}"
-    );
+    assert!(matches!(opened, Err(OpenError::LostSynced { .. })), "{opened:?}");
 }
 
 /// RocksDB passes over zeros in silence if the next block begins with a write.
@@ -93,8 +87,7 @@ fn written(durability: Durability) -> (TempDir, u64) {
     let (own, copy) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let rocks = Rocks::at(own.path());
     let shard = Shard::attach(&rocks, 0, 0);
-    let write =
-        |number| _ = shard.wait_for_ticket(shard.put(&key(number), &[7; VALUE_LEN], durability));
+    let write = |number| _ = shard.wait_for_ticket(shard.put(&key(number), &[7; VALUE_LEN], durability));
     (1..=KEPT).for_each(write);
     let len = fs::metadata(&logs(own.path())[0]).unwrap().len();
     (KEPT + 1..=WRITES).for_each(write);
@@ -105,12 +98,8 @@ fn written(durability: Durability) -> (TempDir, u64) {
 
 /// The logs, the oldest first.
 fn logs(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory)
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    let mut logs: Vec<_> = paths
-        .filter(|path| path.extension().is_some_and(|end| end == "log"))
-        .collect();
+    let paths = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
+    let mut logs: Vec<_> = paths.filter(|path| path.extension().is_some_and(|end| end == "log")).collect();
     logs.sort();
     logs
 }

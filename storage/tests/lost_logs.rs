@@ -26,15 +26,10 @@ fn a_store_without_logs_is_refused_and_whole_once_they_are_back() {
     let directory = with_a_record_only_in_the_log();
     let logs = files(directory.path(), "log");
     let moved = |log: &Path| log.with_extension("moved");
-    logs.iter()
-        .for_each(|log| fs::rename(log, moved(log)).unwrap());
+    logs.iter().for_each(|log| fs::rename(log, moved(log)).unwrap());
     let refused = RocksStore::open(options(directory.path())).err();
-    assert!(
-        matches!(refused, Some(OpenError::LogsMissing { .. })),
-        "{refused:?}"
-    );
-    logs.iter()
-        .for_each(|log| fs::rename(moved(log), log).unwrap());
+    assert!(matches!(refused, Some(OpenError::LogsMissing { .. })), "{refused:?}");
+    logs.iter().for_each(|log| fs::rename(moved(log), log).unwrap());
     let store = RocksStore::open(options(directory.path())).unwrap();
     assert_eq!(all(&store, Family::Objects).len(), 2);
 }
@@ -80,17 +75,14 @@ fn neither_leaves_nor_clocks_speak_of_records_that_were_lost_with_the_logs() {
     }
     let (from, until) = ClockKey::RANGE;
     assert_eq!(store.scan(Family::Meta, from, until, 1).unwrap(), []);
-    let mark = store
-        .scan(Family::Meta, StoreState::KEY, b"\xff", 1)
-        .unwrap();
+    let mark = store.scan(Family::Meta, StoreState::KEY, b"\xff", 1).unwrap();
     assert!(StoreState::parse(&mark[0].1).unwrap().has_lost);
 }
 
 /// Tables have the leaves and clocks of two records, and one of the records.
 fn with_a_record_only_in_the_log() -> TempDir {
     let directory = TempDir::new().unwrap();
-    let commit =
-        |rocks: &Rocks, batch| Shard::attach(rocks, 0, 0).commit(batch, Durability::Synced);
+    let commit = |rocks: &Rocks, batch| Shard::attach(rocks, 0, 0).commit(batch, Durability::Synced);
     commit(&Rocks::at(directory.path()), write_of(b"flushed"));
     let rocks = Rocks::at(directory.path());
     commit(&rocks, write_of(b"logged"));
@@ -127,10 +119,6 @@ fn all(store: &RocksStore, family: Family) -> Vec<(Bytes, Bytes)> {
 }
 
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory)
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    paths
-        .filter(|path| path.extension().is_some_and(|end| end == extension))
-        .collect()
+    let paths = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|end| end == extension)).collect()
 }

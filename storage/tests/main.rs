@@ -1,8 +1,5 @@
 //! RocksStore on real disks: the contract of every store, and failures specific to disks.
-#![allow(
-    clippy::unwrap_used,
-    reason = "a suite: what it does outside of test functions may panic too"
-)]
+#![allow(clippy::unwrap_used, reason = "a suite: what it does outside of test functions may panic too")]
 
 mod bad_block;
 mod broken_disk;

@@ -18,10 +18,7 @@ const TABLES: u8 = 160;
 const RECORDS: u64 = 1100;
 
 fn limited(path: &Path) -> OpenOptions {
-    OpenOptions {
-        open_files_max: Some(OPEN_FILES_MAX),
-        ..options(path)
-    }
+    OpenOptions { open_files_max: Some(OPEN_FILES_MAX), ..options(path) }
 }
 
 fn filled(path: &Path) -> Rocks {
@@ -90,9 +87,7 @@ fn after_removals(path: &Path, step: usize) -> (Rocks, Vec<PathBuf>) {
 fn many_removals_compact_the_tables_that_a_restart_has_not_opened() {
     let directory = TempDir::new().unwrap();
     let (_store, before) = after_removals(directory.path(), 5);
-    until("the tables are compacted", || {
-        !before.iter().any(|table| table.exists())
-    });
+    until("the tables are compacted", || !before.iter().any(|table| table.exists()));
 }
 
 #[test]

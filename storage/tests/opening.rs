@@ -42,25 +42,13 @@ fn a_store_can_t_be_opened_twice() {
 fn the_store_of_another_node_is_refused() {
     let directory = TempDir::new().unwrap();
     open(directory.path(), |_| {}).unwrap();
-    let refused = open(directory.path(), |options| options.node = NodeId(2))
-        .err()
-        .unwrap();
+    let refused = open(directory.path(), |options| options.node = NodeId(2)).err().unwrap();
     assert!(
-        matches!(
-            &refused,
-            OpenError::BelongsToAnotherNode {
-                found: NodeId(1),
-                wanted: NodeId(2),
-                ..
-            }
-        ),
+        matches!(&refused, OpenError::BelongsToAnotherNode { found: NodeId(1), wanted: NodeId(2), .. }),
         "{refused}"
     );
     let place = directory.path().display();
-    assert_eq!(
-        refused.to_string(),
-        format!("{place} belongs to node-1, not to node-2")
-    );
+    assert_eq!(refused.to_string(), format!("{place} belongs to node-1, not to node-2"));
     open(directory.path(), |_| {}).unwrap();
 }
 
@@ -71,11 +59,7 @@ fn the_store_of_another_cluster_is_refused() {
     let refused = open(directory.path(), |options| options.cluster = ClusterId(2));
     assert!(matches!(
         refused.err().unwrap(),
-        OpenError::BelongsToAnotherCluster {
-            found: ClusterId(1),
-            wanted: ClusterId(2),
-            ..
-        }
+        OpenError::BelongsToAnotherCluster { found: ClusterId(1), wanted: ClusterId(2), .. }
     ));
 }
 
@@ -105,14 +89,9 @@ fn a_store_that_was_created_with_another_fixed_setting_is_refused() {
 fn the_error_of_another_setting_names_the_directory_and_both_values() {
     let directory = TempDir::new().unwrap();
     open(directory.path(), |_| {}).unwrap();
-    let refused = open(directory.path(), |options| {
-        options.settings.partitions = 128
-    });
+    let refused = open(directory.path(), |options| options.settings.partitions = 128);
     let place = directory.path().display();
-    assert_eq!(
-        refused.err().unwrap().to_string(),
-        format!("{place} was created with ring.partitions = 256, not 128")
-    );
+    assert_eq!(refused.err().unwrap().to_string(), format!("{place} was created with ring.partitions = 256, not 128"));
 }
 
 #[test]
@@ -124,10 +103,7 @@ fn a_store_without_its_fixed_settings_is_refused() {
         database.delete_cf(meta, FixedSettings::KEY).unwrap();
     });
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(
-        matches!(refused, OpenError::DamagedSettings { .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, OpenError::DamagedSettings { .. }), "{refused}");
 }
 
 #[test]
@@ -140,22 +116,10 @@ fn a_store_of_a_later_format_is_refused_by_its_number() {
         let meta = database.cf_handle(&Family::Meta.name()).unwrap();
         database.put_cf(meta, Identity::KEY, &later).unwrap();
         // RocksDB refuses to open some families and not others.
-        database
-            .create_cf("a family of later", &Options::default())
-            .unwrap();
+        database.create_cf("a family of later", &Options::default()).unwrap();
     });
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(
-        matches!(
-            refused,
-            OpenError::UnknownFormat {
-                found: 99,
-                supported: STORE_FORMAT,
-                ..
-            }
-        ),
-        "{refused}"
-    );
+    assert!(matches!(refused, OpenError::UnknownFormat { found: 99, supported: STORE_FORMAT, .. }), "{refused}");
 }
 
 #[test]
@@ -165,9 +129,7 @@ fn a_directory_of_a_later_format_stays_untouched() {
     let named = |format| directory.path().join(format!("cartwheel.format-{format}"));
     std::fs::rename(named(STORE_FORMAT), named(99)).unwrap();
     let files = || {
-        let paths = std::fs::read_dir(directory.path())
-            .unwrap()
-            .map(|file| file.unwrap().path());
+        let paths = std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path());
         let files = paths.map(|path| (std::fs::read(&path).unwrap(), path));
         files.collect::<std::collections::BTreeSet<_>>()
     };
@@ -189,10 +151,7 @@ fn a_damaged_identity_is_refused() {
         database.put_cf(meta, Identity::KEY, &damaged).unwrap();
     });
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(
-        matches!(refused, OpenError::DamagedIdentity { len: 40, .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, OpenError::DamagedIdentity { len: 40, .. }), "{refused}");
 }
 
 #[test]
@@ -212,10 +171,7 @@ fn a_directory_with_other_files_is_refused_and_unchanged() {
     let directory = TempDir::new().unwrap();
     fs::write(directory.path().join("letters.txt"), "mine").unwrap();
     let refused = open(directory.path(), |_| {}).err().unwrap();
-    assert!(
-        matches!(&refused, OpenError::NotAStore { file, .. } if file == "letters.txt"),
-        "{refused}"
-    );
+    assert!(matches!(&refused, OpenError::NotAStore { file, .. } if file == "letters.txt"), "{refused}");
     assert!(!directory.path().join("CURRENT").exists());
 }
 
@@ -233,14 +189,7 @@ fn a_store_that_lost_its_manifest_is_not_taken_for_an_empty_directory() {
 #[test]
 fn an_interrupted_creation_starts_again() {
     let directory = TempDir::new().unwrap();
-    for early in [
-        "LOCK",
-        "LOG",
-        "IDENTITY",
-        "MANIFEST-000001",
-        "000001.dbtmp",
-        "cartwheel.synced",
-    ] {
+    for early in ["LOCK", "LOG", "IDENTITY", "MANIFEST-000001", "000001.dbtmp", "cartwheel.synced"] {
         fs::write(directory.path().join(early), "").unwrap();
     }
     fs::create_dir(directory.path().join("lost+found")).unwrap();
@@ -269,24 +218,11 @@ fn data_of_an_absent_extension_is_preserved() {
     let kept = |store: &RocksStore| store.scan(family, b"", b"\xff", 10);
     let store = open(directory.path(), with_it).unwrap();
     let mut batch = Batch::new();
-    batch.put(
-        family,
-        Bytes::from_static(b"key"),
-        Bytes::from_static(b"value"),
-    );
-    store.submit(Submission {
-        shard: ShardId(0),
-        ticket: Ticket(1),
-        batch,
-        durability: Durability::Synced,
-    });
+    batch.put(family, Bytes::from_static(b"key"), Bytes::from_static(b"value"));
+    store.submit(Submission { shard: ShardId(0), ticket: Ticket(1), batch, durability: Durability::Synced });
     drop(store);
     let without_it = open(directory.path(), |_| {}).unwrap();
-    assert_eq!(
-        kept(&without_it).unwrap().len(),
-        1,
-        "it is opened, and unchanged"
-    );
+    assert_eq!(kept(&without_it).unwrap().len(), 1, "it is opened, and unchanged");
     drop(without_it);
     let store = open(directory.path(), with_it).unwrap();
     assert_eq!(kept(&store).unwrap().len(), 1);
@@ -321,19 +257,11 @@ fn writes_that_a_tool_without_the_merge_operator_has_dropped_are_noticed() {
     let mut batch = Batch::new();
     batch.put(Family::Objects, Bytes::from("key"), Bytes::from("record"));
     batch.put(Family::Trees, Bytes::from("leaf"), Bytes::from("sum"));
-    store.submit(Submission {
-        shard: ShardId(0),
-        ticket: Ticket(1),
-        batch,
-        durability: Durability::Synced,
-    });
+    store.submit(Submission { shard: ShardId(0), ticket: Ticket(1), batch, durability: Durability::Synced });
     drop(store);
     edit(directory.path(), |_| {});
     let refused = open(directory.path(), |_| {}).err();
-    assert!(
-        matches!(refused, Some(OpenError::LostSynced { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Some(OpenError::LostSynced { .. })), "{refused:?}");
 }
 
 /// Changes the database behind the store's back.

@@ -50,10 +50,7 @@ fn emptied() -> TempDir {
 fn a_compaction_that_meets_a_damaged_table_leaves_its_mark() {
     let directory = emptied();
     let files = fs::read_dir(directory.path()).unwrap().flatten();
-    let table = files
-        .max_by_key(|file| file.metadata().unwrap().len())
-        .unwrap()
-        .path();
+    let table = files.max_by_key(|file| file.metadata().unwrap().len()).unwrap().path();
     let mut bytes = fs::read(&table).unwrap();
     bytes[4_000_000] ^= 1;
     fs::write(table, bytes).unwrap();
@@ -76,11 +73,7 @@ fn removed_records_leave_the_disk_without_another_write_also_after_a_restart() {
     let (store, began) = (Rocks::at(path), Instant::now());
     assert!(megabytes(path) >= 8);
     while megabytes(path) > 0 || path.join(MARK).exists() {
-        assert!(
-            began.elapsed() < PATIENCE,
-            "{} MB are left",
-            megabytes(path)
-        );
+        assert!(began.elapsed() < PATIENCE, "{} MB are left", megabytes(path));
         park_timeout(Duration::from_millis(200));
     }
     let shard = Shard::attach(&store, 0, 1);

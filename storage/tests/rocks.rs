@@ -50,11 +50,7 @@ impl Rocks {
     }
 
     pub fn with(options: OpenOptions) -> Self {
-        Self {
-            path: options.path.clone(),
-            store: RocksStore::open(options).unwrap(),
-            temporary: None,
-        }
+        Self { path: options.path.clone(), store: RocksStore::open(options).unwrap(), temporary: None }
     }
 
     fn within(directory: TempDir) -> Self {
@@ -83,11 +79,7 @@ pub fn options(path: &Path) -> OpenOptions {
 
 /// The fixed settings of the test stores.
 pub fn settings() -> FixedSettings {
-    FixedSettings {
-        partitions: 256,
-        members: vec![NodeId(1), NodeId(2), NodeId(3)],
-        secret: SecretDigest([1; 16]),
-    }
+    FixedSettings { partitions: 256, members: vec![NodeId(1), NodeId(2), NodeId(3)], secret: SecretDigest([1; 16]) }
 }
 
 /// Copies the files of a directory without subdirectories.
@@ -103,10 +95,7 @@ pub fn copy_files(from: &Path, to: &Path) {
 /// Reopening writes the log's records into files whose blocks are not cached yet.
 #[test]
 fn a_loaded_value_stays_in_memory_unless_it_is_a_record() {
-    let kept = [
-        (Family::Extension(EXTENSION), Peek::Found("value".into())),
-        (Family::Objects, Peek::NotInMemory),
-    ];
+    let kept = [(Family::Extension(EXTENSION), Peek::Found("value".into())), (Family::Objects, Peek::NotInMemory)];
     for (family, kept) in kept {
         let (subject, mut batch) = (Rocks::new(), Batch::new());
         batch.put(family, key(1), "value".into());

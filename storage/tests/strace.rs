@@ -61,11 +61,7 @@ fn call(beginning: &str, end: &str) -> Option<Call> {
     let (_, file) = arguments.split_once('<')?;
     let (file, _) = file.split_once('>')?;
     let (_, answer) = end.rsplit_once(" = ")?;
-    Some(Call {
-        name: name.to_owned(),
-        file: file.to_owned(),
-        answer: answer.to_owned(),
-    })
+    Some(Call { name: name.to_owned(), file: file.to_owned(), answer: answer.to_owned() })
 }
 
 #[test]
@@ -77,18 +73,11 @@ fn a_call_counts_when_it_has_returned() {
 11 <... fdatasync resumed>)          = -1 EIO (Input/output error) (INJECTED)
 11 +++ exited with 0 +++
 ";
-    let calls: Vec<_> = parse(trace)
-        .into_iter()
-        .map(|call| [call.name, call.file, call.answer])
-        .collect();
+    let calls: Vec<_> = parse(trace).into_iter().map(|call| [call.name, call.file, call.answer]).collect();
     let expected = [
         ["write", "/s/000004.log", "51"],
         ["write", "/s/LOG", "7"],
-        [
-            "fdatasync",
-            "/s/000004.log",
-            "-1 EIO (Input/output error) (INJECTED)",
-        ],
+        ["fdatasync", "/s/000004.log", "-1 EIO (Input/output error) (INJECTED)"],
     ];
     assert_eq!(calls, expected);
 }

@@ -7,9 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::node::ShardId;
-use cartwheel::store::{
-    Batch, Committer, Completion, CompletionSink, Durability, Family, Submission, Ticket,
-};
+use cartwheel::store::{Batch, Committer, Completion, CompletionSink, Durability, Family, Submission, Ticket};
 use cartwheel_storage::RocksStore;
 use tempfile::TempDir;
 
@@ -87,17 +85,11 @@ fn the_check_distinguishes_the_violations() {
     let batch = 1;
     assert_eq!(check(vec![written(), synced("0"), acknowledged()]), Ok(1));
     let too_early = Err(Violation::AcknowledgedBeforeSynced { batch });
-    assert_eq!(
-        check(vec![written(), elsewhere(), acknowledged()]),
-        too_early
-    );
+    assert_eq!(check(vec![written(), elsewhere(), acknowledged()]), too_early);
     let failed = synced("-1 EIO (Input/output error)");
     assert_eq!(check(vec![written(), failed, acknowledged()]), too_early);
     let too_early = Err(Violation::AcknowledgedBeforeWritten { batch });
-    assert_eq!(
-        check(vec![acknowledged(), written(), synced("0")]),
-        too_early
-    );
+    assert_eq!(check(vec![acknowledged(), written(), synced("0")]), too_early);
 }
 
 mod planted {
@@ -158,12 +150,7 @@ fn child_that_acknowledges_into_a_file() {
     for number in 0..u64::try_from(BATCHES).unwrap() {
         let mut batch = Batch::new();
         batch.put(Family::Objects, key(number), key(number));
-        store.submit(Submission {
-            shard: ShardId(0),
-            ticket: Ticket(number),
-            batch,
-            durability: Durability::Synced,
-        });
+        store.submit(Submission { shard: ShardId(0), ticket: Ticket(number), batch, durability: Durability::Synced });
         hear.recv().unwrap();
     }
 }

@@ -6,11 +6,7 @@ fn files_with(folder: &str, words: &[&str]) -> Vec<std::path::PathBuf> {
     let mut files = workspace::sources();
     files.retain(|path| path.starts_with(folder));
     assert!(!files.is_empty(), "{folder}");
-    files.retain(|path| {
-        words
-            .iter()
-            .any(|word| workspace::read(path).contains(word))
-    });
+    files.retain(|path| words.iter().any(|word| workspace::read(path).contains(word)));
     files
 }
 

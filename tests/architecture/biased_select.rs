@@ -13,10 +13,7 @@ fn every_select_is_biased() {
         .map(|path| (random_selects(&workspace::read(&path)), path))
         .filter(|(lines, _)| !lines.is_empty())
         .collect();
-    assert!(
-        random.is_empty(),
-        "begin these with `biased;`, they are not decided by the seed: {random:?}"
-    );
+    assert!(random.is_empty(), "begin these with `biased;`, they are not decided by the seed: {random:?}");
 }
 
 /// The lines of all uses of the macro that don't begin with `biased;`.
@@ -30,10 +27,7 @@ fn random_selects(source: &str) -> Vec<usize> {
 
 /// Keeps the lines, so that they can still be counted.
 fn without_comments(source: &str) -> String {
-    source
-        .lines()
-        .map(|line| line.split("//").next().unwrap_or_default().to_owned() + "\n")
-        .collect()
+    source.lines().map(|line| line.split("//").next().unwrap_or_default().to_owned() + "\n").collect()
 }
 
 /// The name of another macro may end in the same letters.
@@ -43,9 +37,7 @@ fn is_a_use(before: &str) -> bool {
 
 fn is_biased(after: &str) -> bool {
     let body = after.trim_start().trim_start_matches(['{', '(', '[']);
-    body.trim_start()
-        .strip_prefix("biased")
-        .is_some_and(|rest| rest.trim_start().starts_with(';'))
+    body.trim_start().strip_prefix("biased").is_some_and(|rest| rest.trim_start().starts_with(';'))
 }
 
 #[test]

@@ -8,50 +8,20 @@ use crate::workspace;
 /// Each with the sentence why it may be there.
 const ALLOWED: [(&str, &str); 15] = [
     ("cartwheel-wire", "the types that clients share"),
-    (
-        "bytes",
-        "values travel from frame to store as slices of one buffer",
-    ),
-    (
-        "chacha20poly1305",
-        "the cipher that seals cursors; key and nonce are arguments",
-    ),
+    ("bytes", "values travel from frame to store as slices of one buffer"),
+    ("chacha20poly1305", "the cipher that seals cursors; key and nonce are arguments"),
     ("crc32c", "the checksum of a stored record, a pure function"),
-    (
-        "derive_more",
-        "sums of counters, field by field, at compile time only",
-    ),
+    ("derive_more", "sums of counters, field by field, at compile time only"),
     ("rmp", "records are MessagePack, written field by field"),
-    (
-        "rmp-serde",
-        "message bodies are MessagePack, to and from bytes in memory",
-    ),
-    (
-        "schemars",
-        "schemas of the wire types, derived at compile time; only with the feature `schema`",
-    ),
+    ("rmp-serde", "message bodies are MessagePack, to and from bytes in memory"),
+    ("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),
     ("serde", "messages and configuration derive their encoding"),
-    (
-        "serde_bytes",
-        "byte strings in MessagePack without seven times the cost",
-    ),
-    (
-        "siphasher",
-        "the keyed hash that seals contexts; the key is an argument",
-    ),
+    ("serde_bytes", "byte strings in MessagePack without seven times the cost"),
+    ("siphasher", "the keyed hash that seals contexts; the key is an argument"),
     ("strsim", "how much two names are alike, a pure function"),
-    (
-        "thiserror",
-        "error types with numbers, at compile time only",
-    ),
-    (
-        "toml",
-        "parses the text of the configuration; reading the file is the shell's",
-    ),
-    (
-        "xxhash-rust",
-        "placement and record digests, pure functions",
-    ),
+    ("thiserror", "error types with numbers, at compile time only"),
+    ("toml", "parses the text of the configuration; reading the file is the shell's"),
+    ("xxhash-rust", "placement and record digests, pure functions"),
 ];
 
 #[test]
@@ -60,10 +30,7 @@ fn the_core_depends_on_nothing_outside_its_list() {
     let mut actual = dependencies(&workspace::manifest("."));
     actual.extend(dependencies(&workspace::manifest("wire")));
     let strangers: Vec<_> = actual.difference(&allowed).collect();
-    assert!(
-        strangers.is_empty(),
-        "not in the list of tests/architecture: {strangers:?}"
-    );
+    assert!(strangers.is_empty(), "not in the list of tests/architecture: {strangers:?}");
 }
 
 #[test]
@@ -78,23 +45,15 @@ fn the_client_depends_on_the_wire_types_alone() {
 fn every_dependency_in_the_list_is_used_by_the_core() {
     let mut actual = dependencies(&workspace::manifest("."));
     actual.extend(dependencies(&workspace::manifest("wire")));
-    let gone: Vec<_> = ALLOWED
-        .iter()
-        .filter(|(name, _)| !actual.contains(*name))
-        .collect();
-    assert!(
-        gone.is_empty(),
-        "in the list but not in Cargo.toml: {gone:?}"
-    );
+    let gone: Vec<_> = ALLOWED.iter().filter(|(name, _)| !actual.contains(*name)).collect();
+    assert!(gone.is_empty(), "in the list but not in Cargo.toml: {gone:?}");
 }
 
 /// What a manifest builds with, build scripts and per-target tables included; tests may use more.
 fn dependencies(manifest: &toml::Table) -> BTreeSet<String> {
     let targets = manifest.get("target").and_then(toml::Value::as_table);
     let per_target = targets.into_iter().flat_map(|targets| targets.values());
-    let tables = per_target
-        .filter_map(toml::Value::as_table)
-        .chain([manifest]);
+    let tables = per_target.filter_map(toml::Value::as_table).chain([manifest]);
     tables.flat_map(of_one_table).collect()
 }
 

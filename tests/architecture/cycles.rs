@@ -17,16 +17,7 @@ const CYCLE_MAX: usize = 4;
 const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
-const PACKAGES: [&str; 8] = [
-    "wire",
-    "src",
-    "actors",
-    "storage",
-    "clients/rust",
-    "cli",
-    "http",
-    "simulation",
-];
+const PACKAGES: [&str; 8] = ["wire", "src", "actors", "storage", "clients/rust", "cli", "http", "simulation"];
 
 #[test]
 fn no_more_than_four_files_use_each_other_in_a_circle() {
@@ -48,11 +39,7 @@ fn few_folders_of_the_shell_use_each_other() {
     let arrows = arrows.map(|(from, to)| (folder(&from), folder(&to)));
     let arrows: BTreeSet<_> = arrows.filter(|(from, to)| from != to).collect();
     assert!(arrows.len() > 10, "the walk missed the uses");
-    assert!(
-        arrows.len() <= ARROWS_MAX,
-        "{} arrows: {arrows:?}",
-        arrows.len()
-    );
+    assert!(arrows.len() <= ARROWS_MAX, "{} arrows: {arrows:?}", arrows.len());
 }
 
 /// Each pair of files of which the first uses a name of the second, through re-exports too.
@@ -71,24 +58,15 @@ fn arrows(package: &str) -> BTreeSet<(PathBuf, PathBuf)> {
     for (file, uses) in modules.values() {
         for path in &uses.used {
             let used = resolve(path, &modules, 0);
-            arrows.extend(
-                used.filter(|used| used != file)
-                    .map(|used| (file.clone(), used)),
-            );
+            arrows.extend(used.filter(|used| used != file).map(|used| (file.clone(), used)));
         }
     }
     arrows
 }
 
 /// The file in which a name is defined.
-fn resolve(
-    path: &[String],
-    modules: &BTreeMap<Vec<String>, (PathBuf, Uses)>,
-    depth: usize,
-) -> Option<PathBuf> {
-    let known = (1..=path.len())
-        .rev()
-        .find(|len| modules.contains_key(&path[..*len]))?;
+fn resolve(path: &[String], modules: &BTreeMap<Vec<String>, (PathBuf, Uses)>, depth: usize) -> Option<PathBuf> {
+    let known = (1..=path.len()).rev().find(|len| modules.contains_key(&path[..*len]))?;
     let (file, uses) = &modules[&path[..known]];
     // A re-export of the wire types leaves the package.
     if path.iter().any(|name| name == "cartwheel_wire") {

@@ -8,17 +8,11 @@ use crate::workspace;
 #[test]
 fn every_dependency_says_why_it_is_there() {
     let silent = entries_without_reason(&workspace::read("Cargo.toml"));
-    assert!(
-        silent.is_empty(),
-        "no comment above these in [workspace.dependencies]: {silent:?}"
-    );
+    assert!(silent.is_empty(), "no comment above these in [workspace.dependencies]: {silent:?}");
 }
 
 fn entries_without_reason(manifest: &str) -> Vec<String> {
-    let section = manifest
-        .lines()
-        .skip_while(|line| *line != "[workspace.dependencies]")
-        .skip(1);
+    let section = manifest.lines().skip_while(|line| *line != "[workspace.dependencies]").skip(1);
     let section: Vec<_> = section.take_while(|line| !line.starts_with('[')).collect();
     assert!(!section.is_empty(), "the section is missing");
     section
@@ -43,8 +37,7 @@ fn entry_name(line: &str) -> Option<&str> {
 }
 
 fn share_a_word(one: &str, other: &str) -> bool {
-    one.split(['-', '_'])
-        .any(|word| other.split(['-', '_']).any(|other| word == other))
+    one.split(['-', '_']).any(|word| other.split(['-', '_']).any(|other| word == other))
 }
 
 #[test]

@@ -24,10 +24,7 @@ fn the_code_of_the_page_is_what_is_compiled_and_tested() {
         ]
     );
     for Shown { file, code } in &shown {
-        assert!(
-            *code == workspace::read(file),
-            "docs/EXTENDING.md shows another {file} than there is"
-        );
+        assert!(*code == workspace::read(file), "docs/EXTENDING.md shows another {file} than there is");
     }
 }
 
@@ -53,9 +50,6 @@ fn shown(page: &str) -> Vec<Shown> {
 #[test]
 fn a_block_is_found_with_the_file_that_it_shows() {
     let found = shown("words\n\n`a.rs`:\n\n```rust\nfn a() {}\n```\n");
-    let found: Vec<_> = found
-        .into_iter()
-        .map(|shown| (shown.file, shown.code))
-        .collect();
+    let found: Vec<_> = found.into_iter().map(|shown| (shown.file, shown.code)).collect();
     assert_eq!(found, [("a.rs".to_owned(), "fn a() {}\n".to_owned())]);
 }

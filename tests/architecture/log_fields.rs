@@ -32,8 +32,7 @@ fn debug_fields(source: &str) -> Vec<usize> {
 
 #[test]
 fn a_debug_field_is_found() {
-    let source =
-        "LOG(%peer, \"why ?\");\nLOG(?saved, \"a\");\nLOG(\n    door = ?door,\n    \"b\"\n);";
+    let source = "LOG(%peer, \"why ?\");\nLOG(?saved, \"a\");\nLOG(\n    door = ?door,\n    \"b\"\n);";
     let source = source.replace("LOG", concat!("tracing::", "warn!"));
     assert_eq!(debug_fields(&source), [2, 3]);
 }

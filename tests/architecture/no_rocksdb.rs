@@ -28,11 +28,7 @@ fn core_shell_and_simulation_never_see_rocksdb() {
     for package in WITHOUT_ROCKSDB {
         let tree = tree(package);
         let seen: Vec<_> = tree.iter().filter(|name| is_forbidden(name)).collect();
-        assert!(
-            seen.is_empty(),
-            "{package} sees {seen:?}: run `cargo tree -p {package} -i {}`",
-            seen[0]
-        );
+        assert!(seen.is_empty(), "{package} sees {seen:?}: run `cargo tree -p {package} -i {}`", seen[0]);
     }
 }
 
@@ -40,24 +36,15 @@ fn core_shell_and_simulation_never_see_rocksdb() {
 fn the_tree_shows_rocksdb_where_it_is() {
     let seen = tree(WITH_ROCKSDB);
     for name in FORBIDDEN {
-        assert!(
-            seen.contains(name),
-            "{name} is not in the tree of {WITH_ROCKSDB}"
-        );
+        assert!(seen.contains(name), "{name} is not in the tree of {WITH_ROCKSDB}");
     }
 }
 
 #[test]
 fn the_fast_tests_are_exactly_these_packages() {
     let makefile = workspace::read("Makefile");
-    let line = makefile
-        .lines()
-        .find_map(|line| line.strip_prefix("FAST := "))
-        .expect("a FAST list");
-    let packages: Vec<_> = line
-        .split_whitespace()
-        .filter(|word| *word != "-p")
-        .collect();
+    let line = makefile.lines().find_map(|line| line.strip_prefix("FAST := ")).expect("a FAST list");
+    let packages: Vec<_> = line.split_whitespace().filter(|word| *word != "-p").collect();
     assert_eq!(packages, WITHOUT_ROCKSDB);
 }
 
@@ -68,9 +55,7 @@ fn is_forbidden(name: &str) -> bool {
 /// The names of all packages that `package` may be built and tested with, on any platform and with
 /// any feature: the closure over `Cargo.lock`, which needs neither cargo nor downloaded crates.
 fn tree(package: &str) -> BTreeSet<String> {
-    let lock = workspace::read("Cargo.lock")
-        .parse()
-        .expect("Cargo.lock is TOML");
+    let lock = workspace::read("Cargo.lock").parse().expect("Cargo.lock is TOML");
     closure(&edges(&lock), package)
 }
 
@@ -94,11 +79,7 @@ fn closure(edges: &BTreeMap<&str, BTreeSet<&str>>, package: &str) -> BTreeSet<St
     let mut open = vec![package];
     while let Some(name) = open.pop() {
         if found.insert(name.to_owned()) {
-            open.extend(
-                edges
-                    .get(name)
-                    .unwrap_or_else(|| panic!("{name} is not in Cargo.lock")),
-            );
+            open.extend(edges.get(name).unwrap_or_else(|| panic!("{name} is not in Cargo.lock")));
         }
     }
     found

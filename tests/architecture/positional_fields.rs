@@ -7,12 +7,7 @@ use std::path::Path;
 use crate::workspace;
 
 /// Attributes of serde under which a value is written in another shape than it is read.
-const FORBIDDEN: [&str; 4] = [
-    "skip_serializing_if",
-    "skip_serializing",
-    "skip_deserializing",
-    "untagged",
-];
+const FORBIDDEN: [&str; 4] = ["skip_serializing_if", "skip_serializing", "skip_deserializing", "untagged"];
 
 /// Its untagged enum is only read, and tells a tagged error from anything else.
 const SKIPS_UNKNOWN_ERRORS: &str = "message/client/error_kind.rs";
@@ -62,9 +57,7 @@ fn forbidden_attributes(source: &str) -> Vec<usize> {
         let mut words = attribute.split(|c: char| !c.is_alphanumeric() && c != '_');
         words.any(|word| FORBIDDEN.contains(&word))
     });
-    forbidden
-        .map(|start| source[..start].matches('\n').count() + 1)
-        .collect()
+    forbidden.map(|start| source[..start].matches('\n').count() + 1).collect()
 }
 
 /// Neither a comment nor a text.

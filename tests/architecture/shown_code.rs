@@ -15,10 +15,7 @@ fn the_first_scenario_stands_in_contributing_as_it_is_run() {
     let scenario = workspace::read(SCENARIO);
     let shown = format!("```rust\n{scenario}```\n");
     let document = workspace::read("CONTRIBUTING.md");
-    assert!(
-        document.contains(&shown),
-        "CONTRIBUTING.md shows another {SCENARIO}"
-    );
+    assert!(document.contains(&shown), "CONTRIBUTING.md shows another {SCENARIO}");
 }
 
 #[test]

@@ -19,29 +19,21 @@ pub struct Uses {
 
 /// The module of a file, given from the folder of `lib.rs`.
 pub fn module(file: &Path) -> Name {
-    let mut names: Name = file
-        .with_extension("")
-        .iter()
-        .map(|name| name.to_string_lossy().into_owned())
-        .collect();
+    let mut names: Name = file.with_extension("").iter().map(|name| name.to_string_lossy().into_owned()).collect();
     names.pop_if(|last| ["mod", "lib", "main"].contains(&last.as_str()));
     names
 }
 
 /// Whether a file holds tests, which may use everything.
 pub fn is_test(file: &Path) -> bool {
-    file.iter()
-        .any(|name| name == "tests" || name == "tests.rs")
+    file.iter().any(|name| name == "tests" || name == "tests.rs")
 }
 
 impl Uses {
     /// The names that a source uses, which is this module.
     pub fn of(text: &str, module: &[String]) -> Self {
         let file = syn::parse_file(text).expect("a source that compiles");
-        let mut uses = Self {
-            module: module.to_vec(),
-            ..Self::default()
-        };
+        let mut uses = Self { module: module.to_vec(), ..Self::default() };
         uses.visit_file(&file);
         uses
     }
@@ -55,10 +47,7 @@ impl Uses {
             "self" | "super" => {}
             _ => return None,
         }
-        while let Some(first) = rest
-            .first()
-            .filter(|name| ["self", "super"].contains(&name.as_str()))
-        {
+        while let Some(first) = rest.first().filter(|name| ["self", "super"].contains(&name.as_str())) {
             if first == "super" {
                 module.pop();
             }
@@ -109,11 +98,7 @@ impl<'ast> Visit<'ast> for Uses {
     }
 
     fn visit_path(&mut self, path: &'ast syn::Path) {
-        let names: Name = path
-            .segments
-            .iter()
-            .map(|part| part.ident.to_string())
-            .collect();
+        let names: Name = path.segments.iter().map(|part| part.ident.to_string()).collect();
         self.used.extend(self.absolute(&names));
         visit::visit_path(self, path);
     }

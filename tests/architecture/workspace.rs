@@ -9,10 +9,7 @@ const NOT_OURS: [&str; 2] = ["target", "data"];
 /// The folder of the root manifest.
 pub fn root() -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-    tests
-        .parent()
-        .expect("tests/ lies in the workspace")
-        .to_path_buf()
+    tests.parent().expect("tests/ lies in the workspace").to_path_buf()
 }
 
 /// The text of a file, given from the root.
@@ -24,20 +21,14 @@ pub fn read(path: impl AsRef<Path>) -> String {
 /// A manifest, given by its folder.
 pub fn manifest(folder: &str) -> toml::Table {
     let path = Path::new(folder).join("Cargo.toml");
-    read(&path)
-        .parse()
-        .unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+    read(&path).parse().unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// The folders of all packages, the root's (".") first.
 pub fn packages() -> Vec<String> {
     let manifest = manifest(".");
-    let members = manifest["workspace"]["members"]
-        .as_array()
-        .expect("members is a list");
-    let members = members
-        .iter()
-        .map(|member| member.as_str().expect("a folder").to_owned());
+    let members = manifest["workspace"]["members"].as_array().expect("members is a list");
+    let members = members.iter().map(|member| member.as_str().expect("a folder").to_owned());
     std::iter::once(".".to_owned()).chain(members).collect()
 }
 
@@ -46,19 +37,10 @@ pub fn sources() -> Vec<PathBuf> {
     let root = root();
     let mut found = Vec::new();
     collect(&root, &mut found);
-    let mut found: Vec<_> = found
-        .iter()
-        .map(|path| {
-            path.strip_prefix(&root)
-                .expect("lies below the root")
-                .to_path_buf()
-        })
-        .collect();
+    let mut found: Vec<_> =
+        found.iter().map(|path| path.strip_prefix(&root).expect("lies below the root").to_path_buf()).collect();
     found.sort();
-    assert!(
-        found.contains(&PathBuf::from("src/lib.rs")),
-        "the walk missed the core"
-    );
+    assert!(found.contains(&PathBuf::from("src/lib.rs")), "the walk missed the core");
     found
 }
 

@@ -38,12 +38,7 @@ fn an_oversized_frame_is_refused_by_its_length_and_the_connection_closed() {
         raw.send(&(CLIENT_FRAME_LEN_MAX + 1).to_be_bytes()).await;
         let error = raw.error().await;
         assert!(matches!(error, RequestError::BadFrame { .. }), "{error:?}");
-        assert!(
-            error
-                .to_string()
-                .contains(&CLIENT_FRAME_LEN_MAX.to_string()),
-            "{error}"
-        );
+        assert!(error.to_string().contains(&CLIENT_FRAME_LEN_MAX.to_string()), "{error}");
         raw.assert_closed().await;
         Raw::greeted(&cluster).await.assert_alive().await;
     });
@@ -54,8 +49,7 @@ fn what_was_asked_before_a_bad_frame_is_answered_before_the_end() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::greeted(&cluster).await;
         raw.assert_alive().await;
-        raw.send(b"\0\0\0\x10\x09rest of a frame of version 9")
-            .await;
+        raw.send(b"\0\0\0\x10\x09rest of a frame of version 9").await;
         let error = raw.error().await;
         assert!(error.to_string().contains("version 9"), "{error}");
         raw.assert_closed().await;
@@ -116,20 +110,14 @@ fn lying_and_deep_bodies_are_malformed_and_the_connection_lives() {
         let mut deep = vec![0x91; 100_000];
         deep.push(0xc0);
         let lying = b"\xdd\xff\xff\xff\xff".to_vec();
-        let whole = encode(&put(
-            Bytes::from_static(b"key"),
-            Bytes::from_static(b"value"),
-        ));
+        let whole = encode(&put(Bytes::from_static(b"key"), Bytes::from_static(b"value")));
         let cut = whole[..whole.len() - 3].to_vec();
         let mut longer = whole.to_vec();
         longer.push(0);
         for body in [deep, lying, cut, longer, Vec::new(), vec![0xc1]] {
             raw.ask(Put::KIND, 6, Bytes::from(body)).await;
             let error = raw.error().await;
-            assert!(
-                matches!(error, RequestError::Malformed { kind: 17, .. }),
-                "{error:?}"
-            );
+            assert!(matches!(error, RequestError::Malformed { kind: 17, .. }), "{error:?}");
         }
         raw.assert_alive().await;
     });
@@ -141,41 +129,20 @@ fn keys_and_values_over_the_limit_are_refused_with_the_numbers() {
         let mut raw = Raw::greeted(&cluster).await;
         let long = put(Bytes::from(vec![b'k'; 1025]), Bytes::new());
         raw.ask(Put::KIND, 7, encode(&long)).await;
-        assert_eq!(
-            raw.error().await,
-            RequestError::KeyLength {
-                len: 1025,
-                limit: 1024
-            }
-        );
-        raw.ask(Put::KIND, 8, encode(&put(Bytes::new(), Bytes::new())))
-            .await;
-        assert_eq!(
-            raw.error().await,
-            RequestError::KeyLength {
-                len: 0,
-                limit: 1024
-            }
-        );
+        assert_eq!(raw.error().await, RequestError::KeyLength { len: 1025, limit: 1024 });
+        raw.ask(Put::KIND, 8, encode(&put(Bytes::new(), Bytes::new()))).await;
+        assert_eq!(raw.error().await, RequestError::KeyLength { len: 0, limit: 1024 });
         let len = 1024 * 1024 + 1;
         let large = put(Bytes::from_static(b"key"), Bytes::from(vec![0; len]));
         raw.ask(Put::KIND, 9, encode(&large)).await;
         let (len, limit) = (len as u64, 1024 * 1024);
-        assert_eq!(
-            raw.error().await,
-            RequestError::ValueTooLarge { len, limit }
-        );
+        assert_eq!(raw.error().await, RequestError::ValueTooLarge { len, limit });
         let mut empty = put(Bytes::from_static(b"key"), Bytes::new());
-        empty.attributes = Some(Box::new(Attributes {
-            content_type: String::new(),
-            metadata: vec![Default::default(); 1025],
-        }));
+        empty.attributes =
+            Some(Box::new(Attributes { content_type: String::new(), metadata: vec![Default::default(); 1025] }));
         raw.ask(Put::KIND, 10, encode(&empty)).await;
         let (len, limit) = (2050, 2048);
-        assert_eq!(
-            raw.error().await,
-            RequestError::AttributesTooLarge { len, limit }
-        );
+        assert_eq!(raw.error().await, RequestError::AttributesTooLarge { len, limit });
         raw.assert_alive().await;
     });
 }
@@ -205,10 +172,7 @@ fn who_does_not_greet_or_means_another_cluster_is_cut_off() {
         let mut stranger = Raw::connect(&address).await;
         stranger.ask(Hello::KIND, 1, encode(&hello(Some(1)))).await;
         let error = stranger.error().await;
-        assert!(
-            matches!(error, RequestError::WrongCluster { .. }),
-            "{error:?}"
-        );
+        assert!(matches!(error, RequestError::WrongCluster { .. }), "{error:?}");
         stranger.assert_closed().await;
     });
 }
@@ -294,10 +258,7 @@ fn a_node_of_another_cluster_s_settings_is_cut_off() {
         };
         raw.ask(Hello::KIND, 1, encode(&stranger)).await;
         let error = raw.error().await;
-        assert!(
-            matches!(error, RequestError::SettingDiffers { .. }),
-            "{error:?}"
-        );
+        assert!(matches!(error, RequestError::SettingDiffers { .. }), "{error:?}");
         raw.assert_closed().await;
         Raw::greeted(&cluster).await.assert_alive().await;
     });
@@ -310,12 +271,7 @@ fn a_member_that_asks_more_at_once_than_its_credits_is_refused_the_rest() {
         let (credits, asked) = (BACKGROUND_CREDITS as usize, 4 * BACKGROUND_CREDITS as usize);
         let mut bytes = BytesMut::new();
         for call in 0..asked as u64 {
-            bytes.extend(encoded(
-                Flags::REQUEST,
-                LayoutPull::KIND,
-                call + 2,
-                encode(&LayoutPull),
-            ));
+            bytes.extend(encoded(Flags::REQUEST, LayoutPull::KIND, call + 2, encode(&LayoutPull)));
         }
         raw.send(&bytes).await;
         let mut told = 0;
@@ -323,10 +279,7 @@ fn a_member_that_asks_more_at_once_than_its_credits_is_refused_the_rest() {
             let answer = raw.answer().await.expect("every question has an answer");
             if answer.flags.is_error() {
                 let error: RequestError = decode(answer.kind, &answer.body).unwrap();
-                assert!(
-                    matches!(error, RequestError::Overloaded { .. }),
-                    "{error:?}"
-                );
+                assert!(matches!(error, RequestError::Overloaded { .. }), "{error:?}");
             } else {
                 told += 1;
             }
@@ -334,9 +287,6 @@ fn a_member_that_asks_more_at_once_than_its_credits_is_refused_the_rest() {
         assert!((credits..asked).contains(&told), "{told} of {asked}");
         raw.ask(LayoutPull::KIND, 1, encode(&LayoutPull)).await;
         let answer = raw.answer().await.unwrap();
-        assert!(
-            answer.flags.is_reply() && !answer.flags.is_error(),
-            "its credits came back"
-        );
+        assert!(answer.flags.is_reply() && !answer.flags.is_error(), "its credits came back");
     });
 }

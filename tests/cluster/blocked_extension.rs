@@ -58,8 +58,7 @@ fn an_extension_that_stops_its_own_thread_is_said_to_have_ended() {
         let client = once(&cluster, 0).await;
         // The answer may be out before the thread ends, or be lost with it.
         let _ = client.ask(&Harm::StopItsThread).await;
-        let ended =
-            async { while !matches!(status(&client).await.state, ExtensionState::Ended { .. }) {} };
+        let ended = async { while !matches!(status(&client).await.state, ExtensionState::Ended { .. }) {} };
         tokio::time::timeout(SOON, ended).await.expect("in time");
         all_is_well(&cluster, &client).await;
     });
@@ -123,10 +122,7 @@ fn what_nobody_waits_for_any_more_is_not_put_to_an_extension_that_was_blocked() 
         let harm = encode(&Harm::Answer);
         hasty.ask_within(50, Harm::KIND, 2, harm).await;
         let given_up = hasty.error().await;
-        assert!(
-            matches!(given_up, RequestError::TimedOut { .. }),
-            "{given_up:?}"
-        );
+        assert!(matches!(given_up, RequestError::TimedOut { .. }), "{given_up:?}");
         watched.release();
         blocked.await.unwrap().unwrap();
         client.ask(&Harm::Answer).await.unwrap();

@@ -15,8 +15,7 @@ use cartwheel_actors::HostFacts;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{Node, NodeOptions, StartError, start};
 use cartwheel_actors::runtime::{
-    ArbiterShards, Clock, EntropySource, LocalShards, MonotonicClock, Runtime, SeededEntropy,
-    Shards,
+    ArbiterShards, Clock, EntropySource, LocalShards, MonotonicClock, Runtime, SeededEntropy, Shards,
 };
 use cartwheel_client::{Client, ClientBuilder};
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
@@ -85,18 +84,12 @@ pub fn with_extensions<F: Future<Output = ()>>(
     settings: &str,
     test: impl FnOnce(Cluster) -> F,
 ) {
-    run(
-        Cluster::start(&vec![0; nodes], extensions, settings, local),
-        test,
-    );
+    run(Cluster::start(&vec![0; nodes], extensions, settings, local), test);
 }
 
 /// Runs a test with a node whose shards and extensions have threads of their own, as in earnest; it
 /// has to stop the node. What it gives is given back when its event loop has ended.
-pub fn with_threads<F: Future>(
-    extensions: &[Extension],
-    test: impl FnOnce(Cluster) -> F,
-) -> F::Output {
+pub fn with_threads<F: Future>(extensions: &[Extension], test: impl FnOnce(Cluster) -> F) -> F::Output {
     let system = System::new();
     system.block_on(async {
         let shards = || Arc::new(ArbiterShards::default()) as Arc<dyn Shards>;
@@ -115,15 +108,10 @@ fn run<F: Future<Output = ()>>(
     starting: impl Future<Output = Result<Cluster, StartError>>,
     test: impl FnOnce(Cluster) -> F,
 ) {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     LocalSet::new().block_on(&runtime, async {
         let cluster = starting.await.unwrap();
-        tokio::time::timeout(TEST_LIMIT, test(cluster))
-            .await
-            .expect("the test ends in time");
+        tokio::time::timeout(TEST_LIMIT, test(cluster)).await.expect("the test ends in time");
     });
 }
 
@@ -136,9 +124,7 @@ impl Cluster {
     ) -> Result<Self, StartError> {
         let count = errors_ms.len();
         let network = Arc::new(BoundPorts::new(2 * count));
-        let stores: Vec<_> = (0..count)
-            .map(|_| Arc::new(MemoryStore::new(MemoryMode::Immediate)))
-            .collect();
+        let stores: Vec<_> = (0..count).map(|_| Arc::new(MemoryStore::new(MemoryMode::Immediate))).collect();
         let started = (0..count).map(|at| {
             let clock = WrongClock(MonotonicClock::new(), errors_ms[at]);
             let config = config(at, &network.ports, settings);
@@ -153,11 +139,7 @@ impl Cluster {
             )
         });
         let nodes = futures::future::try_join_all(started).await?;
-        Ok(Self {
-            nodes,
-            stores,
-            network,
-        })
+        Ok(Self { nodes, stores, network })
     }
 
     /// Starts another process with the id of a node, at other ports and with a store of its own;
@@ -245,20 +227,10 @@ async fn start_node(
     fatal: Arc<dyn Fn(&str) + Send + Sync>,
 ) -> Result<Node, StartError> {
     let entropy = SeededEntropy::new(OPENED.fetch_add(1, Ordering::Relaxed));
-    let identity = Identity {
-        store: StoreId(entropy.fork().next_u64()),
-        node: config.node.id,
-        cluster: config.cluster.id,
-    };
+    let identity =
+        Identity { store: StoreId(entropy.fork().next_u64()), node: config.node.id, cluster: config.cluster.id };
     store.open(identity).unwrap();
-    let runtime = Runtime {
-        tls: None,
-        network,
-        clock: Arc::new(clock),
-        entropy: Arc::new(entropy),
-        shards,
-        store,
-    };
+    let runtime = Runtime { tls: None, network, clock: Arc::new(clock), entropy: Arc::new(entropy), shards, store };
     let options = NodeOptions {
         config,
         runtime,
@@ -276,10 +248,7 @@ async fn start_node(
 fn config(at: usize, ports: &[u16], settings: &str) -> Config {
     let members = ports.chunks(2).enumerate().map(|(node, ports)| {
         let (client, bridge) = (ports[0], ports[1]);
-        format!(
-            "{{ id = {}, client = \"127.0.0.1:{client}\", bridge = \"127.0.0.1:{bridge}\" }}",
-            node + 1
-        )
+        format!("{{ id = {}, client = \"127.0.0.1:{client}\", bridge = \"127.0.0.1:{bridge}\" }}", node + 1)
     });
     let members = members.collect::<Vec<_>>().join(", ");
     let text = format!(

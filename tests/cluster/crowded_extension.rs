@@ -39,10 +39,7 @@ async fn crowd(cluster: &Cluster, watched: &Watched, count: usize, len: usize) {
     skip(WAIT).await;
     for mut requester in askers {
         let given_up = requester.error().await;
-        assert!(
-            matches!(given_up, RequestError::TimedOut { .. }),
-            "{given_up:?}"
-        );
+        assert!(matches!(given_up, RequestError::TimedOut { .. }), "{given_up:?}");
     }
 }
 
@@ -58,10 +55,7 @@ async fn is_full(client: &Client) -> bool {
         Ok(()) => false,
         asked => {
             let refused = refusal(asked);
-            assert!(
-                matches!(refused, RequestError::Overloaded { .. }),
-                "{refused:?}"
-            );
+            assert!(matches!(refused, RequestError::Overloaded { .. }), "{refused:?}");
             true
         }
     }
@@ -76,12 +70,7 @@ fn questions_that_nobody_waits_for_keep_their_places_until_their_handlers_have_e
         assert!(!is_full(&client).await);
         crowd(&cluster, &watched, 1, 0).await;
         assert!(is_full(&client).await);
-        client
-            .bucket("default")
-            .put("key", "value")
-            .send()
-            .await
-            .unwrap();
+        client.bucket("default").put("key", "value").send().await.unwrap();
         watched.answers.add_permits(1);
         while is_full(&client).await {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -99,10 +88,7 @@ fn questions_are_bounded_by_their_bytes_too() {
         assert!(!is_full(&client).await, "a small one has room");
         let large = Harm::Wait(Bytes::from(vec![7; 8000]));
         let refused = refusal(client.ask(&large).await);
-        assert!(
-            matches!(refused, RequestError::Overloaded { .. }),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, RequestError::Overloaded { .. }), "{refused:?}");
         watched.answers.add_permits(100);
         while client.ask(&large).await.is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -115,10 +101,7 @@ fn an_extension_that_does_not_answer_a_member_leaves_the_members_own_questions_a
     let (extension, watched) = harmful();
     with_extensions(3, &[extension], "", |cluster| async move {
         let mut raw = Raw::of_member(&cluster, 0, 2).await;
-        let (credits, harm) = (
-            u64::from(EXTENSION_CREDITS),
-            encode(&Harm::Wait(Bytes::new())),
-        );
+        let (credits, harm) = (u64::from(EXTENSION_CREDITS), encode(&Harm::Wait(Bytes::new())));
         for call in 0..=credits {
             let frame = encoded(Flags::REQUEST, Harm::KIND, call + 2, harm.clone());
             raw.send(&frame).await;
@@ -126,10 +109,7 @@ fn an_extension_that_does_not_answer_a_member_leaves_the_members_own_questions_a
         let refused = raw.answer().await.expect("an answer");
         let error: RequestError = decode(refused.kind, &refused.body).unwrap();
         assert_eq!(refused.call, credits + 2);
-        assert!(
-            matches!(error, RequestError::Overloaded { .. }),
-            "{error:?}"
-        );
+        assert!(matches!(error, RequestError::Overloaded { .. }), "{error:?}");
         raw.ask(LayoutPull::KIND, 1, encode(&LayoutPull)).await;
         let answer = raw.answer().await.unwrap();
         assert_eq!((answer.call, answer.flags), (1, Flags::REPLY));

@@ -14,9 +14,7 @@ use crate::raw::{Raw, encoded, hello};
 
 const CONNECTIONS_MAX: usize = 8;
 const SETTINGS: &str = "[clients]\nconnections_max = 8\n";
-const FULL: RequestError = RequestError::TooManyConnections {
-    limit: CONNECTIONS_MAX as u64,
-};
+const FULL: RequestError = RequestError::TooManyConnections { limit: CONNECTIONS_MAX as u64 };
 
 const GREEDY: [u8; 4] = [127, 0, 0, 1];
 const OTHER: [u8; 4] = [127, 0, 0, 2];
@@ -68,11 +66,7 @@ fn connections_that_say_nothing_keep_nobody_out() {
             silents.push(silent(&cluster, GREEDY).await);
         }
         for source in [OTHER, GREEDY] {
-            greeted(&cluster, source)
-                .await
-                .unwrap()
-                .assert_alive()
-                .await;
+            greeted(&cluster, source).await.unwrap().assert_alive().await;
         }
         polite.assert_alive().await;
     });
@@ -85,8 +79,7 @@ fn busy_connections_are_replaced_only_for_an_address_that_has_fewer() {
         let mut busy = Vec::new();
         for _ in 0..CONNECTIONS_MAX {
             let mut raw = greeted(&cluster, GREEDY).await.unwrap();
-            raw.ask(Harm::KIND, 2, encode(&Harm::Wait(Bytes::new())))
-                .await;
+            raw.ask(Harm::KIND, 2, encode(&Harm::Wait(Bytes::new()))).await;
             busy.push(raw);
         }
         while watched.handled.load(std::sync::atomic::Ordering::Relaxed) < CONNECTIONS_MAX as u64 {

@@ -10,9 +10,7 @@ use cartwheel::message::layout::LayoutPull;
 use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
 use cartwheel_actors::bridge::Peers;
-use cartwheel_actors::extension::{
-    Extension, Inspect, NoSettings, NodeHandle, Reach, Request, State,
-};
+use cartwheel_actors::extension::{Extension, Inspect, NoSettings, NodeHandle, Reach, Request, State};
 use futures::FutureExt;
 use serde::{Deserialize, Serialize};
 
@@ -34,11 +32,7 @@ struct Settings {
 impl Greeter {
     fn new(node: NodeHandle, settings: Settings) -> Self {
         let greeted = 0;
-        Self {
-            node,
-            settings,
-            greeted,
-        }
+        Self { node, settings, greeted }
     }
 }
 
@@ -89,9 +83,7 @@ impl Handler<Inspect> for Greeter {
     fn handle(&mut self, _: Inspect, _: &mut Self::Context) -> State {
         let greeting = &self.settings.greeting;
         assert!(greeting != "silence", "{ASKED}");
-        State::new()
-            .with("greeted", self.greeted)
-            .with("greeting", greeting)
+        State::new().with("greeted", self.greeted).with("greeting", greeting)
     }
 }
 
@@ -130,18 +122,12 @@ impl Handler<Request<GreetAll>> for Crier {
 }
 
 fn greeter(reach: Reach) -> Extension {
-    Extension::new("greeter", Greeter::new)
-        .answers::<Greet>(reach)
-        .shows_state()
-        .build()
+    Extension::new("greeter", Greeter::new).answers::<Greet>(reach).shows_state().build()
 }
 
 fn crier() -> Extension {
     let make = |node: NodeHandle, _: NoSettings| Crier(node.peers().clone(), node.id());
-    Extension::new("crier", make)
-        .answers::<GreetAll>(Reach::Clients)
-        .asks::<Greet>()
-        .build()
+    Extension::new("crier", make).answers::<GreetAll>(Reach::Clients).asks::<Greet>().build()
 }
 
 /// What those panics say.
@@ -160,11 +146,7 @@ fn a_message_is_answered_by_the_own_node_by_others_and_to_clients() {
     with_extensions(3, &extensions, SETTINGS, |cluster| async move {
         let client = cluster.client(&[1]).await;
         let own = client.ask(&greet("you")).await.unwrap();
-        let expected = Greeted {
-            text: "hello you".to_owned(),
-            by: NodeId(2),
-            times: 1,
-        };
+        let expected = Greeted { text: "hello you".to_owned(), by: NodeId(2), times: 1 };
         assert_eq!(own, expected);
         // Links come up in their own time.
         let all = loop {
@@ -197,11 +179,7 @@ fn a_message_for_nodes_is_unknown_to_clients_and_one_for_clients_to_nodes() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         let all = client.ask(&GreetAll("all".to_owned())).await.unwrap();
-        assert_eq!(
-            all.len(),
-            1,
-            "only its own node's greeter answers the crier"
-        );
+        assert_eq!(all.len(), 1, "only its own node's greeter answers the crier");
     });
 }
 
@@ -213,10 +191,7 @@ fn an_actor_that_panics_starts_again_and_its_asker_hears_of_it() {
         assert_eq!(client.ask(&greet("one")).await.unwrap().times, 1);
         assert_eq!(client.ask(&greet("two")).await.unwrap().times, 2);
         let lost = client.ask(&greet("nobody")).await.unwrap_err();
-        let expected = RequestError::CallLost {
-            node: NodeId(1),
-            extension: "greeter".to_owned(),
-        };
+        let expected = RequestError::CallLost { node: NodeId(1), extension: "greeter".to_owned() };
         assert_eq!(lost.refusal(), Some(&expected));
         let times = client.ask(&greet("three")).await.unwrap().times;
         assert_eq!(times, 1, "its state was built anew");
@@ -229,40 +204,27 @@ fn an_actor_that_panics_starts_again_and_its_asker_hears_of_it() {
 
 #[test]
 fn a_node_refuses_to_start_with_extensions_that_do_not_go_together() {
-    let refused =
-        |extensions: &[Extension], settings: &str| refusal(extensions, settings).to_string();
+    let refused = |extensions: &[Extension], settings: &str| refusal(extensions, settings).to_string();
     let twice = refused(&[greeter(Reach::Nodes), greeter(Reach::Nodes)], SETTINGS);
     assert_eq!(twice, "two extensions have the name \"greeter\"");
     let same_kind = Extension::new("other", Greeter::new).answers::<Greet>(Reach::Nodes);
     let settings = "[extensions]\ngreeter.greeting = \"hello\"\nother.greeting = \"hi\"\n";
     let collision = refused(&[greeter(Reach::Nodes), same_kind.build()], settings);
-    assert!(
-        collision.starts_with("kind 0x8000 is used for two messages:"),
-        "{collision}"
-    );
+    assert!(collision.starts_with("kind 0x8000 is used for two messages:"), "{collision}");
     let nobody = refused(&[crier()], "");
-    assert!(
-        nobody.ends_with("Greet (kind 0x8000), but no extension here handles it"),
-        "{nobody}"
-    );
+    assert!(nobody.ends_with("Greet (kind 0x8000), but no extension here handles it"), "{nobody}");
 }
 
 #[test]
 fn a_node_refuses_to_start_with_settings_of_no_extension_or_such_that_it_does_not_take() {
     let unknown = refusal(&[], SETTINGS).to_string();
-    assert_eq!(
-        unknown,
-        "unknown setting \"[extensions.greeter]\"; known settings: none"
-    );
+    assert_eq!(unknown, "unknown setting \"[extensions.greeter]\"; known settings: none");
     let greeter = [greeter(Reach::Nodes)];
     let missing = refusal(&greeter, "").to_string();
     assert_eq!(missing, "[extensions.greeter]: missing field `greeting`");
     let more = format!("{SETTINGS}volume = 11\n");
     let more = refusal(&greeter, &more).to_string();
-    assert!(
-        more.starts_with("[extensions.greeter]: unknown field `volume`"),
-        "{more}"
-    );
+    assert!(more.starts_with("[extensions.greeter]: unknown field `volume`"), "{more}");
 }
 
 #[test]
@@ -284,28 +246,16 @@ fn the_status_of_a_node_has_the_state_of_each_extension() {
 #[test]
 fn an_extension_that_fails_over_its_state_spoils_nothing_but_its_own_line_of_the_status() {
     let settings = "[extensions.greeter]\ngreeting = \"silence\"\n";
-    with_extensions(
-        1,
-        &[greeter(Reach::Nodes)],
-        settings,
-        |cluster| async move {
-            let status = cluster.client(&[0]).await.status().await.unwrap();
-            let state = ExtensionState::BackingOff {
-                delay_ms: 100,
-                cause: "the actor panicked: ".to_owned() + ASKED,
-            };
-            assert_eq!(status.extensions, [extension_status("greeter", state)]);
-        },
-    );
+    with_extensions(1, &[greeter(Reach::Nodes)], settings, |cluster| async move {
+        let status = cluster.client(&[0]).await.status().await.unwrap();
+        let state = ExtensionState::BackingOff { delay_ms: 100, cause: "the actor panicked: ".to_owned() + ASKED };
+        assert_eq!(status.extensions, [extension_status("greeter", state)]);
+    });
 }
 
 fn extension_status(name: &str, state: ExtensionState) -> ExtensionStatus {
     let (name, restarts) = (name.to_owned(), 0);
-    ExtensionStatus {
-        name,
-        restarts,
-        state,
-    }
+    ExtensionStatus { name, restarts, state }
 }
 
 /// Does to a key what it is told, as a client of its own node would.
@@ -421,9 +371,7 @@ where
 
 fn keeper() -> Extension {
     let make = |node: NodeHandle, _: NoSettings| Keeper(node);
-    Extension::new("keeper", make)
-        .answers::<Keep>(Reach::Clients)
-        .build()
+    Extension::new("keeper", make).answers::<Keep>(Reach::Clients).build()
 }
 
 #[test]
@@ -447,12 +395,7 @@ fn an_extension_gets_the_errors_of_a_client_and_no_more_room_than_its_own() {
         let client = cluster.client(&[0]).await;
         let errors = client.ask(&Keep::Many(EXTENSION_REQUESTS_MAX + 3));
         let errors = errors.await.unwrap();
-        let of = |start: &str| {
-            errors
-                .iter()
-                .filter(|error| error.starts_with(start))
-                .count()
-        };
+        let of = |start: &str| errors.iter().filter(|error| error.starts_with(start)).count();
         assert_eq!(of("there is no bucket"), EXTENSION_REQUESTS_MAX);
         assert_eq!(of("overloaded"), 3);
     });
@@ -464,10 +407,7 @@ fn an_extension_does_not_ask_what_nodes_ask_each_other() {
         let client = cluster.client(&[0]).await;
         let refused = client.ask(&Keep::Meddle).await.unwrap();
         let reserved = format!("kind {} is reserved for nodes", LayoutPull::KIND);
-        assert_eq!(
-            refused,
-            [reserved + "; use NodeHandle::data to access keys"]
-        );
+        assert_eq!(refused, [reserved + "; use NodeHandle::data to access keys"]);
     });
 }
 

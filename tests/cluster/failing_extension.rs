@@ -69,10 +69,7 @@ fn an_extension_that_panics_too_often_ends_and_its_node_goes_on() {
                         if delay_ms == 100 << turn);
                     assert!(resting, "{last:?}");
                     let refused = refusal(client.ask(&Harm::Answer).await);
-                    assert!(
-                        matches!(refused, RequestError::NotServing { .. }),
-                        "{refused:?}"
-                    );
+                    assert!(matches!(refused, RequestError::NotServing { .. }), "{refused:?}");
                 }
                 assert_eq!(last.restarts, turn);
                 rested(&client).await;
@@ -137,10 +134,7 @@ fn an_observer_gets_nothing_during_its_backoff() {
             assert!(passed < Duration::from_secs(60), "it does not end");
         }
         let shocks = watched.shocks.lock().unwrap().clone();
-        let rests: Vec<_> = shocks
-            .windows(2)
-            .map(|pair| pair[1].since(pair[0]))
-            .collect();
+        let rests: Vec<_> = shocks.windows(2).map(|pair| pair[1].since(pair[0])).collect();
         assert_eq!(rests.len(), 2, "{rests:?}");
         assert!(rests[0] >= Duration::from_millis(100), "{rests:?}");
         assert!(rests[1] >= Duration::from_millis(200), "{rests:?}");
@@ -230,10 +224,7 @@ fn a_question_that_waited_for_the_next_life_and_panics_there_counts_there() {
         assert_eq!(watched.handled.load(Ordering::Relaxed), 2);
         while is_well(&status(&client).await.state) {}
         let second = status(&client).await;
-        let resting = ExtensionState::BackingOff {
-            delay_ms: 200,
-            cause: "a future of the actor panicked".to_owned(),
-        };
+        let resting = ExtensionState::BackingOff { delay_ms: 200, cause: "a future of the actor panicked".to_owned() };
         assert_eq!((second.restarts, second.state), (1, resting));
     });
 }

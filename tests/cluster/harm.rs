@@ -9,9 +9,7 @@ use bytes::Bytes;
 use cartwheel::message::client::{ExtensionState, ExtensionStatus, RequestError};
 use cartwheel::message::{Kind, Message};
 use cartwheel::time::Moment;
-use cartwheel_actors::extension::{
-    Extension, Inspect, NoSettings, Observed, Reach, Request, State,
-};
+use cartwheel_actors::extension::{Extension, Inspect, NoSettings, Observed, Reach, Request, State};
 use cartwheel_actors::runtime::{Clock, MonotonicClock};
 use cartwheel_client::{Client, Error};
 use serde::{Deserialize, Serialize};
@@ -184,13 +182,11 @@ pub fn harmful() -> (Extension, Arc<Watched>) {
         dies_badly: AtomicBool::new(false),
     });
     let seen = Arc::clone(&watched);
-    let extension = Extension::new("harmful", move |_, _: NoSettings| {
-        Harmful::new(Arc::clone(&seen))
-    })
-    .answers::<Harm>(Reach::Everyone)
-    .observes(1000)
-    .shows_state()
-    .build();
+    let extension = Extension::new("harmful", move |_, _: NoSettings| Harmful::new(Arc::clone(&seen)))
+        .answers::<Harm>(Reach::Everyone)
+        .observes(1000)
+        .shows_state()
+        .build();
     (extension, watched)
 }
 

@@ -12,9 +12,7 @@ use cartwheel::message::{Message, decode, encode};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::store::{Batch, Committer, Durability, Family, StoredKey, Submission, Ticket};
-use cartwheel::version::{
-    ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
-};
+use cartwheel::version::{ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 use cartwheel_client::Context;
 
 use crate::cluster::{Cluster, with_nodes};
@@ -27,10 +25,7 @@ const MIB: usize = 1024 * 1024;
 fn merged(siblings: u64) -> Record {
     let mut record = Record::new();
     for number in 1..=siblings {
-        let dot = Dot {
-            origin: Origin(number % 5 + 1),
-            counter: number,
-        };
+        let dot = Dot { origin: Origin(number % 5 + 1), counter: number };
         let version = Version {
             aliases: Vec::new(),
             extras: Extras::default(),
@@ -38,10 +33,7 @@ fn merged(siblings: u64) -> Record {
             dot,
             request: RequestId::new(u128::from(number)),
             stamp: Stamp::ZERO,
-            value: Value::Live {
-                bytes: Bytes::from(vec![number as u8; MIB]),
-                attributes: None,
-            },
+            value: Value::Live { bytes: Bytes::from(vec![number as u8; MIB]), attributes: None },
         };
         record.write(version, ConflictRule::Siblings);
     }
@@ -49,11 +41,7 @@ fn merged(siblings: u64) -> Record {
 }
 
 fn stored_key() -> StoredKey {
-    let member = |node| LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let layout = Layout::first((1..=3).map(member).collect(), 8);
     let ring = Ring::new(Arc::new(layout), [Bucket::default_bucket(3)]);
     let target = ring.locate("default", &Bytes::from_static(KEY));
@@ -63,11 +51,7 @@ fn stored_key() -> StoredKey {
 /// Puts a record into one node's store, as if its owner had merged it.
 fn plant(cluster: &Cluster, at: usize, record: &Record) {
     let mut batch = Batch::new();
-    batch.put(
-        Family::Objects,
-        stored_key().as_bytes().clone(),
-        record.encode(),
-    );
+    batch.put(Family::Objects, stored_key().as_bytes().clone(), record.encode());
     cluster.stores[at].submit(Submission {
         shard: ShardId(0),
         // No ticket that the shard waits for.
@@ -89,10 +73,7 @@ fn a_merged_record_of_forty_mebibytes_moves_and_is_read_whole() {
         plant(&cluster, 0, &merged(40));
         let bucket = cluster.client(&[1]).await.bucket("default");
         let object = bucket.get(KEY).r(3).send().await.unwrap();
-        assert_eq!(
-            numbers(object.values.iter().map(|value| &value.bytes)),
-            (1..=40).collect::<Vec<u8>>()
-        );
+        assert_eq!(numbers(object.values.iter().map(|value| &value.bytes)), (1..=40).collect::<Vec<u8>>());
         let one = bucket.put(KEY, "one").context(object.context);
         one.send().await.unwrap();
         let bucket = cluster.client(&[2]).await.bucket("default");
@@ -106,37 +87,19 @@ fn a_record_over_the_longest_answer_is_resolved_piece_by_piece() {
     with_nodes(3, |cluster| async move {
         plant(&cluster, 0, &merged(50));
         let bucket = cluster.client(&[1]).await.bucket("default");
-        let Err(error) = bucket.get(KEY).r(3).send().await else {
-            panic!("more than an answer holds")
-        };
-        let Some(RequestError::RecordTooLarge {
-            siblings,
-            bytes,
-            bytes_max,
-            values,
-            context,
-        }) = error.refusal()
-        else {
+        let Err(error) = bucket.get(KEY).r(3).send().await else { panic!("more than an answer holds") };
+        let Some(RequestError::RecordTooLarge { siblings, bytes, bytes_max, values, context }) = error.refusal() else {
             panic!("{error:?}")
         };
         let limit = ANSWER_VALUES_LEN_MAX as u64;
-        assert_eq!(
-            (*siblings, *bytes, *bytes_max),
-            (50, 50 * MIB as u64, limit)
-        );
+        assert_eq!((*siblings, *bytes, *bytes_max), (50, 50 * MIB as u64, limit));
         assert_eq!(values.len(), 48);
         let shown = numbers(values.iter().map(|sibling| &sibling.value));
         let one = bucket.put(KEY, "\0one of forty-eight");
-        one.context(Context::from_bytes(context.clone()))
-            .send()
-            .await
-            .unwrap();
+        one.context(Context::from_bytes(context.clone())).send().await.unwrap();
         let left = bucket.get(KEY).r(3).send().await.unwrap();
         let missing = (0..=50).filter(|number| !shown.contains(number));
-        assert_eq!(
-            numbers(left.values.iter().map(|value| &value.bytes)),
-            missing.collect::<Vec<u8>>()
-        );
+        assert_eq!(numbers(left.values.iter().map(|value| &value.bytes)), missing.collect::<Vec<u8>>());
     });
 }
 
@@ -146,13 +109,7 @@ fn a_put_to_such_a_record_is_refused_with_the_siblings_that_fit() {
         plant(&cluster, 0, &merged(50));
         let bucket = cluster.client(&[0]).await.bucket("default");
         let error = bucket.put(KEY, "blind").send().await.unwrap_err();
-        let Some(RequestError::TooManySiblings {
-            siblings,
-            values,
-            context,
-            ..
-        }) = error.refusal()
-        else {
+        let Some(RequestError::TooManySiblings { siblings, values, context, .. }) = error.refusal() else {
             panic!("{error:?}")
         };
         assert_eq!((*siblings, values.len()), (51, 48));

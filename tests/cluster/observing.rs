@@ -58,16 +58,9 @@ fn key_of(notice: &Notice) -> Option<String> {
 }
 
 fn watcher(records_max: usize, permits: usize) -> (Extension, Arc<Shared>) {
-    let shared = Arc::new(Shared {
-        heard: Mutex::default(),
-        pace: Semaphore::new(permits),
-        feared: Mutex::default(),
-    });
+    let shared = Arc::new(Shared { heard: Mutex::default(), pace: Semaphore::new(permits), feared: Mutex::default() });
     let kept = Arc::clone(&shared);
-    let make = move |node, _: NoSettings| Watcher {
-        node,
-        shared: Arc::clone(&kept),
-    };
+    let make = move |node, _: NoSettings| Watcher { node, shared: Arc::clone(&kept) };
     let extension = Extension::new("watcher", make).observes(records_max);
     (extension.build(), shared)
 }
@@ -183,10 +176,7 @@ fn a_replica_that_is_restarted_leaves_a_gap() {
     with_extensions(1, &[extension], "", |cluster| async move {
         shared.wait(1, 1).await;
         let failpoints = cluster.nodes[0].supervision.failpoints();
-        let replica = failpoints
-            .actors()
-            .iter()
-            .position(|name| *name == "replica");
+        let replica = failpoints.actors().iter().position(|name| *name == "replica");
         failpoints.panic_soon(replica.unwrap());
         let heard = shared.wait(1, 2).await;
         assert_eq!(heard[1], Notice::Restarted);

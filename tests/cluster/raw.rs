@@ -62,10 +62,7 @@ impl Raw {
             state: RebuildState::Complete,
             remembered: None,
         };
-        let hello = Hello {
-            peer_kind,
-            ..hello(Some(7))
-        };
+        let hello = Hello { peer_kind, ..hello(Some(7)) };
         raw.ask(Hello::KIND, 1, encode(&hello)).await;
         let welcome = raw.answer().await.unwrap();
         let _: Welcome = decode(Hello::KIND, &welcome.body).unwrap();
@@ -82,13 +79,7 @@ impl Raw {
 
     /// Asks what the node has so long for, and no longer.
     pub async fn ask_within(&mut self, remaining_ms: u32, kind: Kind, call: u64, body: Bytes) {
-        let frame = Frame {
-            kind,
-            flags: Flags::REQUEST,
-            call,
-            remaining_ms,
-            body,
-        };
+        let frame = Frame { kind, flags: Flags::REQUEST, call, remaining_ms, body };
         self.send(&bytes_of(&frame)).await;
     }
 
@@ -149,13 +140,7 @@ pub fn get(key: &'static [u8]) -> Get {
 /// A frame as bytes, which leaves it to the node how long it takes.
 pub fn encoded(flags: Flags, kind: Kind, call: u64, body: Bytes) -> BytesMut {
     let remaining_ms = 0;
-    bytes_of(&Frame {
-        kind,
-        flags,
-        call,
-        remaining_ms,
-        body,
-    })
+    bytes_of(&Frame { kind, flags, call, remaining_ms, body })
 }
 
 fn bytes_of(frame: &Frame) -> BytesMut {

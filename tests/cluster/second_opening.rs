@@ -19,9 +19,7 @@ fn a_second_live_opening_of_a_node_gives_up_and_names_both_addresses() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(SOON, given_up)
-            .await
-            .expect("it gives up");
+        tokio::time::timeout(SOON, given_up).await.expect("it gives up");
         let (reason, serving) = (first().unwrap(), &cluster.nodes[0].bridge_address);
         let wanted = format!("node-1 is running twice: {serving} is accepted, {AGAIN} is refused");
         assert!(reason.starts_with(&wanted), "{reason}");

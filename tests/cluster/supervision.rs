@@ -14,9 +14,7 @@ fn drawn() -> Vec<&'static str> {
     let lines = include_str!("../../actors/lib.rs").lines();
     let entries = lines.filter_map(|line| Some(line.split_once("── ")?.1));
     let names = entries.filter_map(|entry| entry.split("  ").next()?.split(" ×").next());
-    names
-        .filter(|name| !["extension", "shard"].contains(name))
-        .collect()
+    names.filter(|name| !["extension", "shard"].contains(name)).collect()
 }
 
 #[test]
@@ -24,26 +22,14 @@ fn a_replica_that_panics_starts_again_with_all_that_was_acknowledged() {
     with_nodes(3, |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
         for at in 0..50 {
-            bucket
-                .put(format!("key {at}"), format!("value {at}"))
-                .send()
-                .await
-                .unwrap();
+            bucket.put(format!("key {at}"), format!("value {at}")).send().await.unwrap();
         }
         cluster.panic(0, "replica").await;
         assert_eq!(cluster.nodes[0].supervision.restarts(), 2);
         for at in 0..50 {
             let object = bucket.get(format!("key {at}")).r(3).send().await.unwrap();
-            assert_eq!(
-                object.value().unwrap().unwrap(),
-                format!("value {at}").as_bytes()
-            );
-            bucket
-                .put(format!("key {at}"), "again")
-                .context(object.context)
-                .send()
-                .await
-                .unwrap();
+            assert_eq!(object.value().unwrap().unwrap(), format!("value {at}").as_bytes());
+            bucket.put(format!("key {at}"), "again").context(object.context).send().await.unwrap();
         }
         let object = bucket.get("key 0").r(3).send().await.unwrap();
         assert_eq!(object.values.len(), 1);
@@ -64,11 +50,7 @@ fn whichever_actor_panics_the_node_goes_on() {
         }
         let failpoints = cluster.nodes[0].supervision.failpoints();
         let kinds: BTreeSet<_> = failpoints.actors().into_iter().collect();
-        assert_eq!(
-            kinds,
-            BTreeSet::from_iter(drawn()),
-            "left: running, right: drawn"
-        );
+        assert_eq!(kinds, BTreeSet::from_iter(drawn()), "left: running, right: drawn");
     });
 }
 
@@ -106,10 +88,7 @@ fn a_restarted_actor_goes_on_with_its_counters() {
         tokio::time::sleep(Duration::from_millis(200)).await;
         let counters = client.counters().await.unwrap();
         assert_eq!(counters.coordinators.requests.put.ok, 20);
-        assert_eq!(
-            counters.replicas.origins, 4,
-            "two shards, each opened twice"
-        );
+        assert_eq!(counters.replicas.origins, 4, "two shards, each opened twice");
         let restarts: BTreeMap<_, _> = counters.restarts.into_iter().collect();
         let of = ["replica", "coordinator", "gossip"].map(|name| restarts[name]);
         assert_eq!(of, [2, 2, 0]);

@@ -13,19 +13,12 @@ fn what_one_node_took_another_serves() {
         let reader = cluster.client(&[2]).await.bucket("default");
         for at in 0..200 {
             let key = format!("cart:{at}");
-            writer
-                .put(&key, format!("value {at}"))
-                .send()
-                .await
-                .unwrap();
+            writer.put(&key, format!("value {at}")).send().await.unwrap();
         }
         for at in 0..200 {
             let object = reader.get(format!("cart:{at}")).send().await.unwrap();
             assert_eq!(object.values.len(), 1);
-            assert_eq!(
-                object.value().unwrap().unwrap(),
-                format!("value {at}").as_bytes()
-            );
+            assert_eq!(object.value().unwrap().unwrap(), format!("value {at}").as_bytes());
         }
     });
 }
@@ -50,12 +43,7 @@ fn concurrent_writers_leave_siblings_and_a_context_resolves_them() {
         assert_eq!(both.values.len(), 2);
         let resolved = laptop.put("cart", "milk and eggs").context(both.context);
         let resolved = resolved.send().await.unwrap();
-        let one = phone
-            .get("cart")
-            .context(resolved.context)
-            .send()
-            .await
-            .unwrap();
+        let one = phone.get("cart").context(resolved.context).send().await.unwrap();
         assert_eq!(one.values.len(), 1);
         assert_eq!(one.value().unwrap().unwrap(), b"milk and eggs".as_slice());
     });
@@ -69,10 +57,7 @@ fn a_writer_that_hands_back_its_contexts_never_sees_a_sibling() {
         for at in 0..300 {
             let put = client.put("counter", format!("{at}")).context(context);
             context = put.send().await.unwrap().context;
-            assert!(
-                context.as_bytes().len() < 200,
-                "a context does not grow with writes"
-            );
+            assert!(context.as_bytes().len() < 200, "a context does not grow with writes");
         }
         let object = client.get("counter").send().await.unwrap();
         assert_eq!(object.values.len(), 1);
@@ -118,27 +103,12 @@ fn a_forged_context_and_an_unknown_bucket_are_refused() {
         let client = cluster.client(&[0]).await;
         let bucket = client.bucket("default");
         let written = bucket.put("mine", "value").send().await.unwrap();
-        let foreign = bucket
-            .put("other", "value")
-            .context(written.context)
-            .send()
-            .await;
+        let foreign = bucket.put("other", "value").context(written.context).send().await;
         let refusal = foreign.unwrap_err();
-        assert!(
-            matches!(refusal.refusal(), Some(RequestError::BadContext(_))),
-            "{refusal:?}"
-        );
-        let unknown = client
-            .bucket("nowhere")
-            .get("key")
-            .send()
-            .await
-            .unwrap_err();
+        assert!(matches!(refusal.refusal(), Some(RequestError::BadContext(_))), "{refusal:?}");
+        let unknown = client.bucket("nowhere").get("key").send().await.unwrap_err();
         let named = |name: &str| name == "nowhere";
-        assert!(
-            matches!(unknown.refusal(), Some(RequestError::UnknownBucket { name }) if named(name)),
-            "{unknown:?}"
-        );
+        assert!(matches!(unknown.refusal(), Some(RequestError::UnknownBucket { name }) if named(name)), "{unknown:?}");
         let empty = bucket.delete("mine", Context::default()).send().await;
         assert!(matches!(empty, Err(Error::Refused { .. })), "{empty:?}");
     });
@@ -154,29 +124,13 @@ fn a_bucket_is_created_on_all_members_and_its_keys_are_listed() {
         let elsewhere = cluster.client(&[2]).await;
         let bucket = elsewhere.bucket("carts");
         for at in 0..25 {
-            bucket
-                .put(format!("cart {at}"), "full")
-                .send()
-                .await
-                .unwrap();
+            bucket.put(format!("cart {at}"), "full").send().await.unwrap();
         }
-        elsewhere
-            .bucket("default")
-            .put("not a cart", "x")
-            .send()
-            .await
-            .unwrap();
+        elsewhere.bucket("default").put("not a cart", "x").send().await.unwrap();
         let mut keys = Vec::new();
         let mut cursor = bytes::Bytes::new();
         loop {
-            let page = client
-                .bucket("carts")
-                .list()
-                .cursor(cursor)
-                .limit(7)
-                .page()
-                .await
-                .unwrap();
+            let page = client.bucket("carts").list().cursor(cursor).limit(7).page().await.unwrap();
             keys.extend(page.keys);
             cursor = match page.next {
                 Some(next) => next,
@@ -218,16 +172,11 @@ fn two_who_create_one_bucket_at_once_get_the_same_one() {
             policy
         };
         let (first, second) = (cluster.client(&[1]).await, cluster.client(&[2]).await);
-        let created = futures::future::join(
-            first.create_bucket(policy(2)),
-            second.create_bucket(policy(2)),
-        );
+        let created = futures::future::join(first.create_bucket(policy(2)), second.create_bucket(policy(2)));
         let (first_one, second_one) = created.await;
         assert_eq!(first_one.unwrap().id, second_one.unwrap().id);
         let other = second.create_bucket(policy(1)).await.unwrap_err();
-        let exists = Some(RequestError::BucketExists {
-            name: "carts".to_owned(),
-        });
+        let exists = Some(RequestError::BucketExists { name: "carts".to_owned() });
         assert_eq!(other.refusal(), exists.as_ref());
     });
 }

@@ -7,11 +7,7 @@ use cartwheel::version::ConflictRule;
 use crate::cluster::{Cluster, with_clocks};
 
 async fn create_lww_bucket(cluster: &Cluster) {
-    let bucket = Bucket {
-        name: "sessions".to_owned(),
-        conflict: ConflictRule::Lww,
-        ..Bucket::default_bucket(3)
-    };
+    let bucket = Bucket { name: "sessions".to_owned(), conflict: ConflictRule::Lww, ..Bucket::default_bucket(3) };
     let client = cluster.client(&[1]).await;
     client.create_bucket(bucket).await.unwrap();
 }
@@ -23,26 +19,12 @@ fn a_node_whose_clock_is_off_refuses_last_writer_wins_writes_and_serves_all_else
         let wrong = cluster.client(&[0]).await;
         let error = wrong.bucket("sessions").put("key", "value").send().await;
         let error = error.unwrap_err();
-        let Some(RequestError::ClockOff {
-            offset_ms,
-            limit_ms,
-        }) = error.refusal()
-        else {
-            panic!("{error:?}")
-        };
+        let Some(RequestError::ClockOff { offset_ms, limit_ms }) = error.refusal() else { panic!("{error:?}") };
         assert!((9_000..=10_001).contains(offset_ms), "{offset_ms}");
         assert_eq!(*limit_ms, 500);
         let clock = wrong.status().await.unwrap().clock.unwrap();
-        assert!(
-            clock.is_ahead && clock.offset_ms > clock.limit_ms,
-            "{clock:?}"
-        );
-        wrong
-            .bucket("default")
-            .put("key", "v")
-            .send()
-            .await
-            .unwrap();
+        assert!(clock.is_ahead && clock.offset_ms > clock.limit_ms, "{clock:?}");
+        wrong.bucket("default").put("key", "v").send().await.unwrap();
         let right = cluster.client(&[1]).await.bucket("sessions");
         right.put("key", "value").send().await.unwrap();
         let object = wrong.bucket("sessions").get("key").send().await.unwrap();

@@ -31,12 +31,7 @@ fn an_unknown_field_is_ignored_in_every_message_of_clients() {
             (Value::Array(fields), 16..31) if !is_outcomes => fields.push(unknown),
             _ => continue,
         }
-        assert_eq!(
-            (example.is_the_same)(&encoded(&value)),
-            Ok(true),
-            "{}",
-            example.label
-        );
+        assert_eq!((example.is_the_same)(&encoded(&value)), Ok(true), "{}", example.label);
         checked += 1;
     }
     assert!(checked > 60, "{checked}");
@@ -56,10 +51,7 @@ fn an_unknown_error_keeps_its_kind_and_its_message() {
     let detail = Value::Map(vec![("QuotaSpent".into(), vec![Value::from(7)].into())]);
     let body = encoded(&vec!["Retry".into(), "the quota is spent".into(), detail].into());
     let error: RequestError = decode(Kind(0), &body).unwrap();
-    assert_eq!(
-        (error.kind(), error.to_string()),
-        (ErrorKind::Retry, "the quota is spent".to_owned())
-    );
+    assert_eq!((error.kind(), error.to_string()), (ErrorKind::Retry, "the quota is spent".to_owned()));
 }
 
 #[test]

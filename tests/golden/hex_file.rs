@@ -30,10 +30,7 @@ impl HexFile {
             text.push_str(format!("# {line}").trim_end());
             text.push('\n');
         }
-        Self {
-            name: name.into(),
-            text,
-        }
+        Self { name: name.into(), text }
     }
 
     /// Adds bytes under a label.
@@ -53,13 +50,10 @@ impl HexFile {
             let written = fs::write(&path, &self.text);
             return written.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         }
-        let golden = fs::read_to_string(&path)
-            .unwrap_or_else(|error| panic!("{}: {error}; {HOW}", path.display()));
+        let golden = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}; {HOW}", path.display()));
         if let Some((number, golden, now)) = first_difference(&golden, &self.text) {
             let name = &self.name;
-            panic!(
-                "tests/golden/{name}.hex, line {number}:\n golden: {golden}\n now:    {now}\n{HOW}"
-            );
+            panic!("tests/golden/{name}.hex, line {number}:\n golden: {golden}\n now:    {now}\n{HOW}");
         }
     }
 
@@ -73,8 +67,7 @@ pub fn names() -> Vec<String> {
     let entries = fs::read_dir(folder()).expect("the folder of this test");
     let paths = entries.map(|entry| entry.expect("a readable entry").path());
     let hex = paths.filter(|path| path.extension().is_some_and(|extension| extension == "hex"));
-    hex.filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
-        .collect()
+    hex.filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned())).collect()
 }
 
 fn folder() -> PathBuf {
@@ -83,19 +76,13 @@ fn folder() -> PathBuf {
 
 const HOW: &str = "If the format is meant to change, run `make golden` and review the difference.";
 
-fn first_difference<'text>(
-    golden: &'text str,
-    now: &'text str,
-) -> Option<(usize, &'text str, &'text str)> {
+fn first_difference<'text>(golden: &'text str, now: &'text str) -> Option<(usize, &'text str, &'text str)> {
     if golden == now {
         return None;
     }
     let ended = std::iter::repeat("(the end)");
     let longest = golden.lines().count().max(now.lines().count()) + 1;
-    let lines = golden
-        .lines()
-        .chain(ended.clone())
-        .zip(now.lines().chain(ended));
+    let lines = golden.lines().chain(ended.clone()).zip(now.lines().chain(ended));
     let mut numbered = (1..=longest).zip(lines);
     let differing = numbered.find(|(_, (golden, now))| golden != now);
     let (number, (golden, now)) = differing.unwrap_or((longest, ("(line ends)", "(line ends)")));
@@ -106,9 +93,6 @@ fn first_difference<'text>(
 fn the_first_difference_is_found_with_its_line() {
     assert_eq!(first_difference("a\nb\n", "a\nb\n"), None);
     assert_eq!(first_difference("a\nb\n", "a\nc\n"), Some((2, "b", "c")));
-    assert_eq!(
-        first_difference("a\n", "a\nb\n"),
-        Some((2, "(the end)", "b"))
-    );
+    assert_eq!(first_difference("a\n", "a\nb\n"), Some((2, "(the end)", "b")));
     assert_eq!(first_difference("a", "a\n").map(|found| found.0), Some(2));
 }

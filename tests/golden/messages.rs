@@ -15,9 +15,7 @@ fn every_message_has_its_golden_bytes() {
             entry.name,
             entry.reply.replace(' ', "")
         );
-        check(HexFile::new(file_name(entry), &comment), |example| {
-            example.kind == entry.kind
-        });
+        check(HexFile::new(file_name(entry), &comment), |example| example.kind == entry.kind);
     }
 }
 
@@ -57,11 +55,7 @@ fn every_kind_of_the_table_has_a_request_and_a_reply_as_examples() {
 #[test]
 fn the_kinds_of_the_table_are_distinct_and_none_belongs_to_extensions() {
     assert!(TABLE.is_sorted_by(|one, next| one.kind < next.kind));
-    assert!(
-        TABLE
-            .iter()
-            .all(|entry| entry.kind < Kind::FIRST_OF_EXTENSIONS)
-    );
+    assert!(TABLE.iter().all(|entry| entry.kind < Kind::FIRST_OF_EXTENSIONS));
 }
 
 /// A file without a form would promise a format that nothing checks.
@@ -71,10 +65,7 @@ fn every_golden_file_of_a_message_belongs_to_the_table() {
     let known: Vec<String> = names.chain(["message_errors".to_owned()]).collect();
     for name in hex_file::names() {
         let stray = name.starts_with("message_") && !known.contains(&name);
-        assert!(
-            !stray,
-            "tests/golden/{name}.hex belongs to no message: remove it"
-        );
+        assert!(!stray, "tests/golden/{name}.hex belongs to no message: remove it");
     }
 }
 
@@ -92,8 +83,7 @@ fn every_request_of_the_hot_path_is_decoded() {
         let request = requests
             .find(|example| example.kind == entry.kind && example.part == Part::Request)
             .expect("an example of each request");
-        let key_request =
-            KeyRequest::decode(entry.kind, &request.bytes).expect("a request that is decoded");
+        let key_request = KeyRequest::decode(entry.kind, &request.bytes).expect("a request that is decoded");
         assert_eq!(key_request.encoded().kind, entry.kind);
         assert_eq!(key_request.is_write(), entry.access == Access::Write);
     }

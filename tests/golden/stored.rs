@@ -6,8 +6,8 @@ use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, Parsed};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::version::{
-    Attributes, ConflictRule, Context, ContextSecret, DedupIds, Dot, Extras, History, Origin,
-    Record, RequestId, Stamp, Value, Version,
+    Attributes, ConflictRule, Context, ContextSecret, DedupIds, Dot, Extras, History, Origin, Record, RequestId, Stamp,
+    Value, Version,
 };
 
 use crate::hex_file::HexFile;
@@ -17,23 +17,14 @@ const KEY: &[u8] = b"cart:1001";
 
 #[test]
 fn stored_keys_keep_their_form() {
-    let slice = SliceId {
-        partition: PartitionId(513),
-        n: 3,
-    };
+    let slice = SliceId { partition: PartitionId(513), n: 3 };
     let key = StoredKey::new(slice, KeyHash::of(BUCKET, KEY), BUCKET, KEY);
     let (from, until) = StoredKey::range_of(slice);
-    HexFile::new(
-        "stored_key",
-        "The key of a record on disk: src/store/stored_key.rs.",
-    )
-    .section(
-        "partition 513, n 3, bucket 7, key \"cart:1001\"",
-        key.as_bytes(),
-    )
-    .section("the first of the slice", &from)
-    .section("behind the last of the slice", &until)
-    .check();
+    HexFile::new("stored_key", "The key of a record on disk: src/store/stored_key.rs.")
+        .section("partition 513, n 3, bucket 7, key \"cart:1001\"", key.as_bytes())
+        .section("the first of the slice", &from)
+        .section("behind the last of the slice", &until)
+        .check();
 }
 
 #[test]
@@ -41,25 +32,13 @@ fn records_keep_their_form() {
     let forms = [
         ("never written", Record::new()),
         ("one value", written(&[version(7, milk(None))])),
-        (
-            "two siblings, one with attributes",
-            written(&[version(7, milk(None)), version(3, milk(attributes()))]),
-        ),
-        (
-            "deleted: covered counters and single dots, no value",
-            deleted(),
-        ),
+        ("two siblings, one with attributes", written(&[version(7, milk(None)), version(3, milk(attributes()))])),
+        ("deleted: covered counters and single dots, no value", deleted()),
         ("a value beside single dots", beside_single_dots()),
         ("a value of two attempts, and a ghost", retried()),
-        (
-            "a last-writer-wins tombstone",
-            written(&[version(7, Value::Tombstone)]),
-        ),
+        ("a last-writer-wins tombstone", written(&[version(7, Value::Tombstone)])),
     ];
-    let mut file = HexFile::new(
-        "record",
-        "An encoded record, on disk and between nodes: src/version/encoding.rs.",
-    );
+    let mut file = HexFile::new("record", "An encoded record, on disk and between nodes: src/version/encoding.rs.");
     for (label, record) in forms {
         let bytes = record.encode();
         assert_eq!(Record::decode(&bytes), Ok(record), "{label}");
@@ -75,12 +54,7 @@ fn sealed_contexts_keep_their_form() {
         ("nothing seen", Context::default()),
         (
             "counters, single dots, a stamp and a ghost",
-            Context {
-                history: history(),
-                stamp: Stamp(1 << 40),
-                dedup_ids: dedup_ids(),
-                observed: None,
-            },
+            Context { history: history(), stamp: Stamp(1 << 40), dedup_ids: dedup_ids(), observed: None },
         ),
     ];
     let mut file = HexFile::new(
@@ -89,11 +63,7 @@ fn sealed_contexts_keep_their_form() {
     );
     for (label, context) in forms {
         let sealed = context.seal(&secret, BUCKET, KEY);
-        assert_eq!(
-            Context::open(&sealed, &secret, BUCKET, KEY),
-            Ok(context),
-            "{label}"
-        );
+        assert_eq!(Context::open(&sealed, &secret, BUCKET, KEY), Ok(context), "{label}");
         file = file.section(label, &sealed);
     }
     file.check();
@@ -124,11 +94,7 @@ fn frames_keep_their_form() {
         let mut bytes = BytesMut::new();
         frame.encode(&mut bytes);
         file = file.section(label, &bytes);
-        assert_eq!(
-            Frame::parse(&mut bytes, 100),
-            Ok(Parsed::Frame(frame)),
-            "{label}"
-        );
+        assert_eq!(Frame::parse(&mut bytes, 100), Ok(Parsed::Frame(frame)), "{label}");
     }
     file.check();
 }
@@ -140,10 +106,7 @@ fn digests_keep_their_values() {
         ("one value", written(&[version(7, milk(None))])),
         ("a value beside single dots", beside_single_dots()),
     ];
-    let mut file = HexFile::new(
-        "digest",
-        "The fingerprints of some records of record.hex: src/version/digest.rs.",
-    );
+    let mut file = HexFile::new("digest", "The fingerprints of some records of record.hex: src/version/digest.rs.");
     for (label, record) in forms {
         file = file.section(label, &record.digest().0);
     }
@@ -155,10 +118,7 @@ fn history() -> History {
     history.cover(Origin(2), 5);
     history.cover(Origin(0xffee_ddcc_bbaa_9988), 70_000);
     for counter in [9, 300] {
-        history.insert(Dot {
-            origin: Origin(2),
-            counter,
-        });
+        history.insert(Dot { origin: Origin(2), counter });
     }
     history
 }
@@ -168,10 +128,7 @@ fn version(origin: u64, value: Value) -> Version {
         aliases: Vec::new(),
         extras: Extras::default(),
         repeated: false,
-        dot: Dot {
-            origin: Origin(origin),
-            counter: 4,
-        },
+        dot: Dot { origin: Origin(origin), counter: 4 },
         request: RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_ee00 + u128::from(origin)),
         stamp: Stamp(1 << 40),
         value,
@@ -179,10 +136,7 @@ fn version(origin: u64, value: Value) -> Version {
 }
 
 fn milk(attributes: Option<Box<Attributes>>) -> Value {
-    Value::Live {
-        bytes: Bytes::from_static(b"milk"),
-        attributes,
-    }
+    Value::Live { bytes: Bytes::from_static(b"milk"), attributes }
 }
 
 fn attributes() -> Option<Box<Attributes>> {
@@ -214,10 +168,7 @@ fn dedup_ids() -> DedupIds {
 
 /// Two coordinators have taken attempts of one write that has replaced another.
 fn retried() -> Record {
-    let context = Context {
-        dedup_ids: dedup_ids(),
-        ..Context::default()
-    };
+    let context = Context { dedup_ids: dedup_ids(), ..Context::default() };
     let first = version(7, milk(None));
     let mut retry = version(3, milk(None));
     (retry.request, retry.repeated) = (first.request, true);

@@ -23,46 +23,23 @@ pub struct ProcessCluster {
 
 impl ProcessCluster {
     /// Writes the configuration files of the founders into an existing directory, and starts no node.
-    pub fn new(
-        program: &Path,
-        directory: &Path,
-        id: u128,
-        founders: u64,
-        addresses: Addresses,
-    ) -> io::Result<Self> {
+    pub fn new(program: &Path, directory: &Path, id: u128, founders: u64, addresses: Addresses) -> io::Result<Self> {
         let (program, directory) = (program.to_owned(), directory.to_owned());
-        let cluster = Self {
-            program,
-            directory,
-            id,
-            founders,
-            addresses,
-            processes: Mutex::default(),
-        };
+        let cluster = Self { program, directory, id, founders, addresses, processes: Mutex::default() };
         (1..=founders).try_for_each(|node| cluster.configure(node))?;
         Ok(cluster)
     }
 
     /// Writes the configuration file of a founder, or of a node that joins.
     pub fn configure(&self, node: u64) -> io::Result<()> {
-        let addresses = |node| {
-            [
-                format!("client = {:?}", self.endpoint(node)),
-                format!("bridge = {:?}", self.bridge(node)),
-            ]
-        };
+        let addresses =
+            |node| [format!("client = {:?}", self.endpoint(node)), format!("bridge = {:?}", self.bridge(node))];
         let member = |node| format!("  {{ id = {node}, {} }},\n", addresses(node).join(", "));
         let members: String = (1..=self.founders).map(member).collect();
-        let own = if node > self.founders {
-            addresses(node).join("\n")
-        } else {
-            String::new()
-        };
+        let own = if node > self.founders { addresses(node).join("\n") } else { String::new() };
         let (id, data) = (self.id, self.data_dir(node));
-        let cluster =
-            format!("id = \"{id:032x}\"\nsecret = \"{id:032x}\"\nmembers = [\n{members}]");
-        let text =
-            format!("[node]\nid = {node}\n{own}\ndata_dir = {data:?}\n[cluster]\n{cluster}\n");
+        let cluster = format!("id = \"{id:032x}\"\nsecret = \"{id:032x}\"\nmembers = [\n{members}]");
+        let text = format!("[node]\nid = {node}\n{own}\ndata_dir = {data:?}\n[cluster]\n{cluster}\n");
         fs::write(self.config(node), text)
     }
 
@@ -78,29 +55,16 @@ impl ProcessCluster {
                 command.env_remove(name);
             }
         }
-        command
-            .args(["serve", "--config"])
-            .arg(self.config(node))
-            .args(arguments);
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.log(node))?;
-        let process = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()?;
+        command.args(["serve", "--config"]).arg(self.config(node)).args(arguments);
+        let log = File::options().create(true).append(true).open(self.log(node))?;
+        let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn()?;
         let earlier = self.processes().insert(node, process);
         earlier.into_iter().try_for_each(end)
     }
 
     /// Ends nodes by `kill -9`, none of them waiting for another.
     pub fn kill(&self, nodes: &[u64]) -> io::Result<()> {
-        let mut killed: Vec<_> = nodes
-            .iter()
-            .filter_map(|node| self.processes().remove(node))
-            .collect();
+        let mut killed: Vec<_> = nodes.iter().filter_map(|node| self.processes().remove(node)).collect();
         killed.iter_mut().try_for_each(Child::kill)?;
         killed.into_iter().try_for_each(end)
     }
@@ -140,9 +104,7 @@ impl ProcessCluster {
     }
 
     fn processes(&self) -> MutexGuard<'_, BTreeMap<u64, Child>> {
-        self.processes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.processes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -32,11 +32,7 @@ async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
     on(&original, &["backup", "create", target]).await.ok();
     let mut restored = Cluster::planned_of(3);
     for node in 1..=3 {
-        let settings = [
-            "ring.partitions=64",
-            "repair.interval_ms=200",
-            "repair.max_write_age_ms=1000",
-        ];
+        let settings = ["ring.partitions=64", "repair.interval_ms=200", "repair.max_write_age_ms=1000"];
         restored.start_node_with(node, &settings.map(|setting| ["--set", setting]).concat());
     }
     for node in 1..=3 {
@@ -48,10 +44,7 @@ async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
         eventually(async || is_unhealthy(&restored).await).await;
         on(&restored, &["jobs", "resume", "gc"]).await.ok();
         let (health, bucket) = (on(&restored, &["health"]).await, copy.bucket("default"));
-        let get = bucket
-            .get("key-1")
-            .timeout(Duration::from_millis(500))
-            .await;
+        let get = bucket.get("key-1").timeout(Duration::from_millis(500)).await;
         (health, get, on(&restored, &["jobs"]).await.ok())
     };
     let words = ["restore", target, "--rate", "25kB"];
@@ -59,53 +52,27 @@ async fn gc_and_clients_wait_for_a_restore_whatever_the_operator_resumes() {
     assert_eq!(outcome.json()["records"], 600);
     assert_all_found(&copy, 3, &keys).await;
     assert!(health.stdout.contains("restoring") && health.stdout.contains("unavailable"));
-    assert!(matches!(
-        get.unwrap_err().refusal(),
-        Some(RequestError::Restoring { .. })
-    ));
+    assert!(matches!(get.unwrap_err().refusal(), Some(RequestError::Restoring { .. })));
     assert!(!jobs.contains("paused"), "{jobs}");
 }
 
 #[tokio::test]
 async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
     let (original, restored, repository) = (start(1, 16).await, start(1, 16).await, directory());
-    let (target, client, copy) = (
-        repository.path().to_str().unwrap(),
-        original.client().await,
-        restored.client().await,
-    );
+    let (target, client, copy) =
+        (repository.path().to_str().unwrap(), original.client().await, restored.client().await);
     put_all(&client.bucket("default"), &keys("key", 200)).await;
     on(&original, &["backup", "create", target]).await.ok();
     put_all(&client.bucket("default"), &keys("later", 200)).await;
     let n = client.buckets().await.unwrap()[0].n;
-    let read = SliceRead {
-        partition: 0,
-        n,
-        leaves: (0, 1024),
-        after: Bytes::new(),
-        bytes_max: u32::MAX,
-    };
-    let foreign = SliceWrite {
-        partition: 0,
-        n,
-        records: client.ask(&read).await.unwrap().records,
-    };
+    let read = SliceRead { partition: 0, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: u32::MAX };
+    let foreign = SliceWrite { partition: 0, n, records: client.ask(&read).await.unwrap().records };
     let refused = client.ask(&foreign).await.unwrap_err();
-    assert!(
-        refused.to_string().contains("only during a restore"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("only during a restore"), "{refused}");
 
-    interrupt(
-        &restored,
-        &["restore", target, "--rate", "10kB"],
-        async || is_unhealthy(&restored).await,
-    )
-    .await;
+    interrupt(&restored, &["restore", target, "--rate", "10kB"], async || is_unhealthy(&restored).await).await;
     copy.ask(&foreign).await.unwrap();
-    let error = on(&restored, &["restore", target, "--resume"])
-        .await
-        .failed(3);
+    let error = on(&restored, &["restore", target, "--resume"]).await.failed(3);
     assert!(error.contains("differs from the backup"), "{error}");
     assert!(is_unhealthy(&restored).await.is_some());
 }
@@ -113,33 +80,19 @@ async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
 #[tokio::test]
 async fn a_backup_fails_if_a_bucket_is_truncated_and_loaded_again_meanwhile() {
     let (original, repository, keys) = (start(1, 64).await, directory(), keys("key", 400));
-    let (target, carts) = (
-        repository.path().to_str().unwrap(),
-        original.client().await.bucket("carts"),
-    );
+    let (target, carts) = (repository.path().to_str().unwrap(), original.client().await.bucket("carts"));
     on(&original, &["bucket", "create", "carts"]).await.ok();
     put_all(&carts, &keys).await;
     let operator = async {
-        while run(&["backup", "list", target])
-            .await
-            .stdout
-            .matches("unfinished")
-            .count()
-            == 0
-        {
+        while run(&["backup", "list", target]).await.stdout.matches("unfinished").count() == 0 {
             sleep(Duration::from_millis(50)).await;
         }
-        on(&original, &["bucket", "truncate", "carts", "--yes"])
-            .await
-            .ok();
+        on(&original, &["bucket", "truncate", "carts", "--yes"]).await.ok();
         put_all(&carts, &keys).await;
     };
     let words = ["backup", "create", target, "--rate", "15kB"];
     let (backup, ()) = tokio::join!(on(&original, &words), operator);
     let error = backup.failed(3);
     assert!(error.contains("was truncated or deleted"), "{error}");
-    assert_eq!(
-        on(&original, &["backup", "create", target]).await.json()["records"],
-        400
-    );
+    assert_eq!(on(&original, &["backup", "create", target]).await.json()["records"], 400);
 }

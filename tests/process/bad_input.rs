@@ -18,12 +18,7 @@ async fn a_port_in_use_is_named() {
     let endpoint = cluster.endpoint(1);
     let _taken = TcpListener::bind(&endpoint).unwrap();
     let error = serve(&cluster.config(1), &[]).await.failed(3);
-    assert!(
-        error.contains(&format!(
-            "can't listen on {endpoint}: Address already in use"
-        )),
-        "{error}"
-    );
+    assert!(error.contains(&format!("can't listen on {endpoint}: Address already in use")), "{error}");
     assert!(!error.contains("still in use"), "{error}");
 }
 
@@ -32,18 +27,11 @@ async fn a_data_directory_of_another_node_or_cluster_or_one_that_is_open_is_refu
     let mut cluster = Cluster::start().await;
     let first = cluster.data_dir(1);
     let first = first.to_str().unwrap();
-    let open = serve(&cluster.config(2), &["--data", first])
-        .await
-        .failed(3);
+    let open = serve(&cluster.config(2), &["--data", first]).await.failed(3);
     assert!(open.contains(&format!("{first} is already open")), "{open}");
     cluster.kill_all().await;
-    let other = serve(&cluster.config(2), &["--data", first])
-        .await
-        .failed(3);
-    assert!(
-        other.contains(&format!("{first} belongs to node-1, not to node-2")),
-        "{other}"
-    );
+    let other = serve(&cluster.config(2), &["--data", first]).await.failed(3);
+    assert!(other.contains(&format!("{first} belongs to node-1, not to node-2")), "{other}");
     let set = "cluster.id=000102030405060708090a0b0c0d0e0f";
     let strange = serve(&cluster.config(1), &["--set", set]).await.failed(3);
     assert!(strange.contains("belongs to cluster"), "{strange}");
@@ -66,12 +54,7 @@ async fn a_node_that_lives_already_is_not_opened_again_with_an_empty_or_a_copied
         assert!(error.contains("node-1 is running twice: "), "{error}");
     }
     let client = cluster.client_of(1).await;
-    client
-        .bucket("default")
-        .put("key", "value")
-        .send()
-        .await
-        .unwrap();
+    client.bucket("default").put("key", "value").send().await.unwrap();
 }
 
 fn copy_files(from: &Path, to: &Path) {
@@ -91,10 +74,7 @@ async fn a_directory_with_other_files_is_left_alone() {
     let data = place.path().to_str().unwrap();
     let refused = serve(&cluster.config(1), &["--data", data]).await;
     let error = refused.failed(3);
-    assert!(
-        error.contains("is not a store: it contains other files, such as letter"),
-        "{error}"
-    );
+    assert!(error.contains("is not a store: it contains other files, such as letter"), "{error}");
     assert_eq!(std::fs::read_to_string(letter).unwrap(), "not a store");
 }
 
@@ -103,31 +83,17 @@ async fn a_setting_that_breaks_its_rule_is_refused_before_anything_is_opened() {
     let cluster = Cluster::planned();
     for (setting, what) in [
         ("node.nam=x", "--set: unknown setting \"node.nam\""),
-        (
-            "ring.partitions=100",
-            "ring.partitions = 100 is refused: it must be a power of two",
-        ),
-        (
-            "node.id=4",
-            "node.id = 4 is not among cluster.members: they are 1, 2, 3",
-        ),
-        (
-            "listen.client=0.0.0.0:7400",
-            "listen.client = \"0.0.0.0:7400\" is not a loopback address",
-        ),
+        ("ring.partitions=100", "ring.partitions = 100 is refused: it must be a power of two"),
+        ("node.id=4", "node.id = 4 is not among cluster.members: they are 1, 2, 3"),
+        ("listen.client=0.0.0.0:7400", "listen.client = \"0.0.0.0:7400\" is not a loopback address"),
         ("nothing", "not SECTION.KEY=VALUE"),
     ] {
-        let error = serve(&cluster.config(1), &["--set", setting])
-            .await
-            .failed(2);
+        let error = serve(&cluster.config(1), &["--set", setting]).await.failed(2);
         assert!(error.contains(what), "{setting}: {error}");
     }
     assert!(!cluster.data_dir(1).exists());
     let missing = serve(Path::new("/no/such/file.toml"), &[]).await.failed(2);
-    assert!(
-        missing.contains("can't read the configuration file /no/such/file.toml"),
-        "{missing}"
-    );
+    assert!(missing.contains("can't read the configuration file /no/such/file.toml"), "{missing}");
 }
 
 #[tokio::test]
@@ -137,11 +103,7 @@ async fn check_config_says_what_serve_would() {
     let words = ["check-config", config.to_str().unwrap()];
     assert!(run(&words).await.ok().contains("ok: node-1 of 3 members"));
     let text = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(
-        &config,
-        format!("{text}\n[memory]\nbudget = \"9000000GiB\"\n"),
-    )
-    .unwrap();
+    std::fs::write(&config, format!("{text}\n[memory]\nbudget = \"9000000GiB\"\n")).unwrap();
     for error in [run(&words).await, serve(&config, &[]).await] {
         let error = error.failed(2);
         assert!(error.contains("is over 90% of the"), "{error}");

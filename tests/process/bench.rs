@@ -5,16 +5,7 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::command::run;
 
-const SMALL: [&str; 8] = [
-    "--seconds",
-    "1",
-    "--keys",
-    "200",
-    "--connections",
-    "4",
-    "--depth",
-    "2",
-];
+const SMALL: [&str; 8] = ["--seconds", "1", "--keys", "200", "--connections", "4", "--depth", "2"];
 
 #[tokio::test]
 async fn every_workload_runs_without_errors_and_says_what_it_cost() {
@@ -33,14 +24,9 @@ async fn every_workload_runs_without_errors_and_says_what_it_cost() {
     }
     for workload in ["put", "mixed"] {
         let report = bench(&["--workload", workload, "--zipf", "0.99"]).await;
-        assert_eq!(
-            (&report["errors"], &report["zipf"]),
-            (&0.into(), &0.99.into())
-        );
+        assert_eq!((&report["errors"], &report["zipf"]), (&0.into(), &0.99.into()));
     }
-    run(&["put", "default", "mine", "1", "--endpoint", &endpoints])
-        .await
-        .ok();
+    run(&["put", "default", "mine", "1", "--endpoint", &endpoints]).await.ok();
     bench(&["--workload", "put", "--bucket", "default"]).await;
     assert_no_run_left_anything(&endpoints).await;
     let report = bench(&["--workload", "get", "--rate", "100"]).await;
@@ -59,23 +45,14 @@ async fn the_workloads_of_ycsb_share_the_keys_of_one_name() {
     let on = ["bench", "-o", "json", "--endpoint", &endpoints];
     let mut inserted = 0;
     for workload in ["a", "b", "c", "d", "e", "f"] {
-        let named = [
-            "--ycsb",
-            workload,
-            "--names",
-            "ycsb",
-            "--histogram-log",
-            log,
-        ];
+        let named = ["--ycsb", workload, "--names", "ycsb", "--histogram-log", log];
         let report = run(&[&on[..], &SMALL, &named].concat()).await.json();
         assert_eq!(report["errors"], 0, "{report}");
         assert_figures(&report);
         let inserts = &report["by_operation"]["insert"]["operations"];
         inserted += inserts.as_u64().unwrap_or_default();
         let text = std::fs::read_to_string(log).unwrap();
-        let intervals = text
-            .lines()
-            .filter(|line| line.starts_with(char::is_numeric));
+        let intervals = text.lines().filter(|line| line.starts_with(char::is_numeric));
         assert!(intervals.count() > 0, "{text}");
     }
     let list = ["list", "cartwheel-bench", "--endpoint", &endpoints];
@@ -84,12 +61,7 @@ async fn the_workloads_of_ycsb_share_the_keys_of_one_name() {
 }
 
 async fn assert_no_run_left_anything(endpoints: &str) {
-    assert_eq!(
-        run(&["list", "default", "--endpoint", endpoints])
-            .await
-            .ok(),
-        "mine\n"
-    );
+    assert_eq!(run(&["list", "default", "--endpoint", endpoints]).await.ok(), "mine\n");
     let buckets = run(&["bucket", "list", "--endpoint", endpoints]).await.ok();
     assert!(!buckets.contains("cartwheel-bench"), "{buckets}");
 }
@@ -104,10 +76,7 @@ fn assert_figures(report: &Value) {
         "client_cpu_us_per_op",
         "server_cpu_us_per_op",
     ] {
-        assert!(
-            report[name].as_f64().is_some_and(|figure| figure > 0.0),
-            "{name}: {report}"
-        );
+        assert!(report[name].as_f64().is_some_and(|figure| figure > 0.0), "{name}: {report}");
     }
     assert!(report["errors_by_kind"].is_object(), "{report}");
 }

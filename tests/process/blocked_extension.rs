@@ -46,9 +46,7 @@ impl Handler<Request<Block>> for Blocker {
 }
 
 fn blocker() -> Extension {
-    Extension::new("blocker", |_: NodeHandle, _: NoSettings| Blocker)
-        .answers::<Block>(Reach::Clients)
-        .build()
+    Extension::new("blocker", |_: NodeHandle, _: NoSettings| Blocker).answers::<Block>(Reach::Clients).build()
 }
 
 /// Where another test says that this process is to be a node, and which.

@@ -10,25 +10,13 @@ use crate::cluster::directory;
 use crate::command::{Ended, program};
 
 async fn cert(home: &Path, words: &str) -> Ended {
-    program()
-        .current_dir(home)
-        .arg("cert")
-        .args(words.split(' '))
-        .output()
-        .await
-        .unwrap()
-        .into()
+    program().current_dir(home).arg("cert").args(words.split(' ')).output().await.unwrap().into()
 }
 
 /// False if openssl is not installed.
 async fn openssl(home: &Path, words: &str) -> bool {
     let ended = Ended::from(
-        Command::new("sh")
-            .current_dir(home)
-            .args(["-c", &format!("openssl {words}")])
-            .output()
-            .await
-            .unwrap(),
+        Command::new("sh").current_dir(home).args(["-c", &format!("openssl {words}")]).output().await.unwrap(),
     );
     if ended.code == Some(127) {
         println!("SKIPPED: `openssl` is not on the PATH");
@@ -41,9 +29,7 @@ async fn openssl(home: &Path, words: &str) -> bool {
 #[tokio::test]
 async fn a_rotation_keeps_both_cas_and_a_foreign_key_signs_nothing() {
     let home = directory();
-    let (home, text) = (home.path(), |name: &str| {
-        fs::read_to_string(home.path().join(name)).unwrap()
-    });
+    let (home, text) = (home.path(), |name: &str| fs::read_to_string(home.path().join(name)).unwrap());
     for words in ["ca", "ca --dir new", "node 1 db-1", "node 1 db-1 --ca new"] {
         cert(home, words).await.ok();
     }
@@ -52,17 +38,8 @@ async fn a_rotation_keeps_both_cas_and_a_foreign_key_signs_nothing() {
             && text("node-1/ca.crt").contains(text("new/ca.crt").trim())
     );
     fs::copy(home.join("new/ca.key"), home.join("ca/ca.key")).unwrap();
-    assert!(
-        cert(home, "client shop")
-            .await
-            .failed(3)
-            .contains("the key of no certificate")
-    );
-    fs::write(
-        home.join("ca/ca.crt"),
-        text("ca/ca.crt") + &text("new/ca.crt"),
-    )
-    .unwrap();
+    assert!(cert(home, "client shop").await.failed(3).contains("the key of no certificate"));
+    fs::write(home.join("ca/ca.crt"), text("ca/ca.crt") + &text("new/ca.crt")).unwrap();
     cert(home, "client shop").await.ok();
 }
 
@@ -86,32 +63,15 @@ async fn a_ca_that_can_not_sign_is_refused_with_the_repair() {
             "req -x509 -new -key ca/ca.key -subj {subject} -out ca/ca.crt -addext basicConstraints=critical,CA:TRUE"
         )
     };
-    if !openssl(
-        home,
-        "ecparam -name prime256v1 -genkey -noout -out ca/ca.key",
-    )
-    .await
-    {
+    if !openssl(home, "ecparam -name prime256v1 -genkey -noout -out ca/ca.key").await {
         return;
     }
     openssl(home, &self_signed("/CN=ca")).await;
     let refused = cert(home, "client shop").await.failed(3);
-    let repair = refused
-        .split_once("`openssl ")
-        .unwrap()
-        .1
-        .split_once('`')
-        .unwrap()
-        .0;
+    let repair = refused.split_once("`openssl ").unwrap().1.split_once('`').unwrap().0;
     openssl(home, repair).await;
     fs::rename(home.join("new.key"), home.join("ca/ca.key")).unwrap();
     cert(home, "client shop").await.ok();
     openssl(home, &self_signed("/DC=com/DC=example/CN=ca")).await;
-    assert!(
-        cert(home, "client other")
-            .await
-            .failed(3)
-            .contains("repeat a part")
-            && !home.join("other").exists()
-    );
+    assert!(cert(home, "client other").await.failed(3).contains("repeat a part") && !home.join("other").exists());
 }

@@ -57,20 +57,10 @@ impl Cluster {
         let (data, port) = (directory(), ports::block(founders));
         let addresses = Box::new(move |node: u64| {
             let client = u64::from(port) + 10 * (node - 1);
-            (
-                format!("127.0.0.1:{client}"),
-                format!("127.0.0.1:{}", client + 1),
-            )
+            (format!("127.0.0.1:{client}"), format!("127.0.0.1:{}", client + 1))
         });
         let program = Path::new(env!("CARGO_BIN_EXE_cartwheel"));
-        let nodes = ProcessCluster::new(
-            program,
-            data.path(),
-            port.into(),
-            founders.into(),
-            addresses,
-        )
-        .unwrap();
+        let nodes = ProcessCluster::new(program, data.path(), port.into(), founders.into(), addresses).unwrap();
         Self { nodes, data }
     }
 
@@ -94,8 +84,7 @@ impl Cluster {
     pub fn plan_node_without_members(&mut self) {
         let (node, secret) = (NODES + 1, self.nodes.id);
         let (client, bridge, data) = (self.endpoint(node), self.bridge(node), self.data_dir(node));
-        let own =
-            format!("id = {node}\nclient = {client:?}\nbridge = {bridge:?}\ndata_dir = {data:?}");
+        let own = format!("id = {node}\nclient = {client:?}\nbridge = {bridge:?}\ndata_dir = {data:?}");
         let settings = format!("[node]\n{own}\n[cluster]\nsecret = \"{secret:032x}\"\n");
         std::fs::write(self.config(node), settings).unwrap();
     }
@@ -151,11 +140,7 @@ impl Cluster {
     pub async fn ends(&mut self, node: u16) -> Option<i32> {
         let began = Instant::now();
         while self.runs(node) {
-            assert!(
-                began.elapsed() < START_WAIT,
-                "node {node} goes on: {}",
-                self.logged(node)
-            );
+            assert!(began.elapsed() < START_WAIT, "node {node} goes on: {}", self.logged(node));
             sleep(Duration::from_millis(10)).await;
         }
         self.nodes.exit_status(node.into()).unwrap().code()
@@ -168,8 +153,7 @@ impl Cluster {
 
     /// Whether a node was started and has not ended by itself.
     pub fn runs(&mut self, node: u16) -> bool {
-        self.nodes.process_id(node.into()).is_some()
-            && self.nodes.exit_status(node.into()).is_none()
+        self.nodes.process_id(node.into()).is_some() && self.nodes.exit_status(node.into()).is_none()
     }
 
     /// Waits until every node serves.
@@ -193,11 +177,7 @@ impl Cluster {
             if !self.runs(node) {
                 return false;
             }
-            assert!(
-                began.elapsed() < START_WAIT,
-                "node {node} does not serve: {}",
-                self.logged(node)
-            );
+            assert!(began.elapsed() < START_WAIT, "node {node} does not serve: {}", self.logged(node));
             sleep(Duration::from_millis(50)).await;
         }
         true
@@ -215,9 +195,7 @@ impl Cluster {
 
     /// The addresses of all, as the command line takes them.
     pub fn endpoints(&self) -> String {
-        let endpoints: Vec<String> = (1..=self.nodes.founders)
-            .map(|node| self.nodes.endpoint(node))
-            .collect();
+        let endpoints: Vec<String> = (1..=self.nodes.founders).map(|node| self.nodes.endpoint(node)).collect();
         endpoints.join(",")
     }
 
@@ -272,9 +250,5 @@ async fn answers(endpoint: &str) -> bool {
 /// A client of these endpoints.
 pub async fn client(endpoints: &str) -> Client {
     let builder = Client::builder().endpoints(endpoints.split(','));
-    builder
-        .timeout(Duration::from_secs(20))
-        .build()
-        .await
-        .unwrap()
+    builder.timeout(Duration::from_secs(20)).build().await.unwrap()
 }

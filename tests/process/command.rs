@@ -47,10 +47,7 @@ pub async fn run(words: &[&str]) -> Ended {
 pub async fn run_with_input(words: &[&str], input: &[u8]) -> Ended {
     let mut command = program();
     command.args(words);
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let input = input.to_vec();

@@ -22,40 +22,18 @@ async fn on(endpoint: &str, words: &[&str]) -> String {
 /// Creates a bucket of each type, whose name ends with the type.
 async fn create(endpoint: &str, prefix: &str, ttl: &str) {
     for kind in TYPES {
-        on(
-            endpoint,
-            &[
-                "bucket",
-                "create",
-                &format!("{prefix}{kind}"),
-                "--type",
-                kind,
-                "--ttl",
-                ttl,
-            ],
-        )
-        .await;
+        on(endpoint, &["bucket", "create", &format!("{prefix}{kind}"), "--type", kind, "--ttl", ttl]).await;
     }
 }
 
 /// Writes a key of each type, to one owner at least.
 async fn write(client: &Client, key: &str, ttl: Option<Duration>) {
-    let put = client
-        .bucket("bytes")
-        .put(key, "value")
-        .content_type("text/plain")
-        .metadata("by", "ann");
+    let put = client.bucket("bytes").put(key, "value").content_type("text/plain").metadata("by", "ann");
     for put in [put, client.bucket("set").set(key).add("milk")] {
-        ttl.map_or(put.clone().no_expiry(), |ttl| put.ttl(ttl))
-            .w(1)
-            .await
-            .unwrap();
+        ttl.map_or(put.clone().no_expiry(), |ttl| put.ttl(ttl)).w(1).await.unwrap();
     }
     let increment = client.bucket("counter").counter(key).add(7);
-    ttl.map_or(increment.clone().no_expiry(), |ttl| increment.ttl(ttl))
-        .w(1)
-        .await
-        .unwrap();
+    ttl.map_or(increment.clone().no_expiry(), |ttl| increment.ttl(ttl)).w(1).await.unwrap();
 }
 
 async fn write_all(client: &Client) {
@@ -68,15 +46,7 @@ async fn write_all(client: &Client) {
 async fn read(client: &Client, prefix: &str, key: &str) -> Vec<cartwheel_client::Value> {
     let mut values = Vec::new();
     for kind in TYPES {
-        values.extend(
-            client
-                .bucket(&format!("{prefix}{kind}"))
-                .get(key)
-                .r(1)
-                .await
-                .unwrap()
-                .values,
-        );
+        values.extend(client.bucket(&format!("{prefix}{kind}")).get(key).r(1).await.unwrap().values);
     }
     values
 }
@@ -87,30 +57,15 @@ async fn an_export_and_an_import_keep_the_expiry_of_every_type() {
     let (client, endpoint) = (cluster.client_of(1).await, cluster.endpoint(1));
     create(&endpoint, "", "10m").await;
     write_all(&client).await;
-    let path = |kind: &str, shape: &str| {
-        place
-            .path()
-            .join(format!("{kind}.{shape}"))
-            .display()
-            .to_string()
-    };
-    for (kind, shape) in TYPES
-        .into_iter()
-        .flat_map(|kind| [(kind, "jsonl"), (kind, "tree")])
-    {
+    let path = |kind: &str, shape: &str| place.path().join(format!("{kind}.{shape}")).display().to_string();
+    for (kind, shape) in TYPES.into_iter().flat_map(|kind| [(kind, "jsonl"), (kind, "tree")]) {
         on(&endpoint, &["export", kind, &path(kind, shape)]).await;
     }
     sleep(BRIEF).await;
     for shape in ["jsonl", "tree"] {
         create(&endpoint, shape, "20m").await;
         for kind in TYPES {
-            let words = [
-                "import",
-                &format!("{shape}{kind}"),
-                &path(kind, shape),
-                "-o",
-                "json",
-            ];
+            let words = ["import", &format!("{shape}{kind}"), &path(kind, shape), "-o", "json"];
             on(&endpoint, &words).await;
             assert!(on(&endpoint, &words).await.contains("\"unchanged\":2"));
         }
@@ -118,12 +73,7 @@ async fn an_export_and_an_import_keep_the_expiry_of_every_type() {
         for key in ["hour", "never"] {
             let copies = read(&client, shape, key).await;
             assert_eq!(copies, read(&client, "", key).await);
-            assert!(
-                copies.len() == 3
-                    && copies
-                        .iter()
-                        .all(|copy| copy.expires.is_some() == (key == "hour"))
-            );
+            assert!(copies.len() == 3 && copies.iter().all(|copy| copy.expires.is_some() == (key == "hour")));
         }
     }
 }
@@ -137,91 +87,35 @@ async fn replace_node_3(cluster: &mut Cluster) {
     }
     cluster.start_new_node(None);
     cluster.serves(4).await;
-    run_once_down(&[
-        "cluster",
-        "replace",
-        "--lost",
-        "3",
-        "4",
-        "--endpoint",
-        &endpoint,
-    ])
-    .await
-    .ok();
+    run_once_down(&["cluster", "replace", "--lost", "3", "4", "--endpoint", &endpoint]).await.ok();
     on(&endpoint, &["cluster", "commit", "--wait"]).await;
 }
 
 #[tokio::test]
 async fn a_salvage_keeps_the_expiry_of_every_type_and_skips_what_has_expired_or_was_truncated() {
     let mut cluster = Cluster::start().await;
-    let (config, endpoint, lost) = (
-        cluster.config(3).display().to_string(),
-        cluster.endpoint(2),
-        cluster.client_of(3).await,
-    );
+    let (config, endpoint, lost) =
+        (cluster.config(3).display().to_string(), cluster.endpoint(2), cluster.client_of(3).await);
     create(&cluster.endpoint(3), "", "10m").await;
-    lost.bucket("counter")
-        .counter("shared")
-        .add(100)
-        .w(3)
-        .await
-        .unwrap();
+    lost.bucket("counter").counter("shared").add(100).w(3).await.unwrap();
     cluster.kill(1).await;
     cluster.kill(2).await;
     write_all(&lost).await;
-    lost.bucket("counter")
-        .counter("shared")
-        .add(20)
-        .w(1)
-        .await
-        .unwrap();
-    lost.bucket("default")
-        .put("truncated", "value")
-        .w(1)
-        .await
-        .unwrap();
-    let wanted = (
-        read(&lost, "", "hour").await,
-        read(&lost, "", "never").await,
-    );
+    lost.bucket("counter").counter("shared").add(20).w(1).await.unwrap();
+    lost.bucket("default").put("truncated", "value").w(1).await.unwrap();
+    let wanted = (read(&lost, "", "hour").await, read(&lost, "", "never").await);
     cluster.kill(3).await;
     replace_node_3(&mut cluster).await;
     let client = cluster.client_of(2).await;
     on(&endpoint, &["bucket", "truncate", "default", "--yes"]).await;
-    client
-        .bucket("counter")
-        .counter("shared")
-        .add(3)
-        .await
-        .unwrap();
+    client.bucket("counter").counter("shared").add(3).await.unwrap();
     sleep(BRIEF).await;
 
     let words = ["salvage", "--config", &config, "--write"];
     assert_eq!(on(&endpoint, &words).await.matches("1 written").count(), 7);
     assert_eq!(on(&endpoint, &words).await, "");
-    assert_eq!(
-        (
-            read(&client, "", "hour").await,
-            read(&client, "", "never").await
-        ),
-        wanted
-    );
+    assert_eq!((read(&client, "", "hour").await, read(&client, "", "never").await), wanted);
     assert_eq!(read(&client, "", "brief").await, []);
-    assert_eq!(
-        client
-            .bucket("counter")
-            .counter("shared")
-            .get()
-            .await
-            .unwrap(),
-        123
-    );
-    assert!(
-        client
-            .bucket("default")
-            .get("truncated")
-            .await
-            .unwrap()
-            .is_absent()
-    );
+    assert_eq!(client.bucket("counter").counter("shared").get().await.unwrap(), 123);
+    assert!(client.bucket("default").get("truncated").await.unwrap().is_absent());
 }

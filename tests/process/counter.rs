@@ -44,16 +44,9 @@ impl Increments {
 }
 
 async fn create_bucket(endpoints: &[&str]) -> Vec<Bucket> {
-    let policy = BucketPolicy {
-        name: "hits".to_owned(),
-        value_type: ValueType::Counter,
-        ..BucketPolicy::default_bucket(3)
-    };
-    client(endpoints[0])
-        .await
-        .create_bucket(policy)
-        .await
-        .unwrap();
+    let policy =
+        BucketPolicy { name: "hits".to_owned(), value_type: ValueType::Counter, ..BucketPolicy::default_bucket(3) };
+    client(endpoints[0]).await.create_bucket(policy).await.unwrap();
     let mut buckets = Vec::new();
     for endpoint in endpoints.iter().cycle().take(CLIENTS) {
         let bucket = client(endpoint).await.bucket("hits");
@@ -67,8 +60,7 @@ async fn hints_are_delivered(endpoint: &str) {
     let holder = client(endpoint).await;
     eventually(async || {
         let held = holder.hints().await.ok()?;
-        held.counted_ms
-            .filter(|_| held.owners.iter().all(|owner| owner.hints == 0))
+        held.counted_ms.filter(|_| held.owners.iter().all(|owner| owner.hints == 0))
     })
     .await;
 }
@@ -81,20 +73,13 @@ async fn a_counter_loses_and_repeats_no_increment_through_a_partition_and_a_kill
     let endpoints = dev.endpoints();
     let buckets = create_bucket(&endpoints.split(',').collect::<Vec<_>>()).await;
     let increments = Increments::default();
-    let senders = (0..NODES)
-        .cycle()
-        .zip(buckets)
-        .map(|(node, bucket)| increments.send(node, bucket));
+    let senders = (0..NODES).cycle().zip(buckets).map(|(node, bucket)| increments.send(node, bucket));
     let faults = async {
         increments.acknowledged_more(NODES).await;
         cut_off(&data, "3,4");
         increments.acknowledged_more(NODES).await;
         let killed = dev.process_ids()[3];
-        Command::new("kill")
-            .args(["-9", &killed.to_string()])
-            .status()
-            .await
-            .unwrap();
+        Command::new("kill").args(["-9", &killed.to_string()]).status().await.unwrap();
         wait_until_gone(&[killed]).await;
         cut_off(&data, "");
         increments.acknowledged_more(NODES - 1).await;
@@ -111,9 +96,7 @@ async fn a_counter_loses_and_repeats_no_increment_through_a_partition_and_a_kill
         hints_are_delivered(endpoint).await;
     }
     let read = eventually(async || bucket.get("hits").r(QuorumKind::All).await.ok()).await;
-    let total: i64 = String::from_utf8_lossy(read.value().unwrap().unwrap())
-        .parse()
-        .unwrap();
+    let total: i64 = String::from_utf8_lossy(read.value().unwrap().unwrap()).parse().unwrap();
     let possible = acknowledged..=acknowledged + increments.in_doubt.get();
     assert!(possible.contains(&total), "{total} is outside {possible:?}");
     interrupt(&dev.process).await;

@@ -27,36 +27,25 @@ async fn buckets_spread(cluster: &Cluster) {
 
 #[tokio::test]
 async fn one_of_many_racing_conditional_puts_wins() {
-    let keys =
-        std::env::var("CARTWHEEL_RACED_KEYS").map_or(20, |keys| keys.parse::<u32>().unwrap());
+    let keys = std::env::var("CARTWHEEL_RACED_KEYS").map_or(20, |keys| keys.parse::<u32>().unwrap());
     let cluster = Cluster::start().await;
     let clients = clients(&cluster, RACERS).await;
     for key in (0..keys).map(|number| format!("seat-{number}")) {
-        let puts = clients.iter().enumerate().map(|(racer, client)| {
-            client
-                .bucket("default")
-                .put(&key, racer.to_string())
-                .if_absent()
-                .send()
-        });
+        let puts = clients
+            .iter()
+            .enumerate()
+            .map(|(racer, client)| client.bucket("default").put(&key, racer.to_string()).if_absent().send());
         let mut winners = Vec::new();
         for (racer, outcome) in join_all(puts).await.into_iter().enumerate() {
             match outcome {
                 Ok(_) => winners.push(racer.to_string()),
-                Err(error) => assert_eq!(
-                    error.refusal(),
-                    Some(&RequestError::ConditionFailed { exists: true }),
-                    "{error}"
-                ),
+                Err(error) => {
+                    assert_eq!(error.refusal(), Some(&RequestError::ConditionFailed { exists: true }), "{error}")
+                }
             }
         }
         assert_eq!(winners.len(), 1, "{key}: {winners:?}");
-        let stored = clients[0]
-            .bucket("default")
-            .get(&key)
-            .r(QuorumKind::All)
-            .await
-            .unwrap();
+        let stored = clients[0].bucket("default").get(&key).r(QuorumKind::All).await.unwrap();
         assert_eq!(stored.value().unwrap().unwrap(), &winners[0], "{key}");
     }
 }
@@ -125,23 +114,11 @@ async fn the_command_line_has_every_data_type() {
 }
 
 async fn conditions_and_expiry_by_commands(user: &User) {
-    let first = user
-        .run("put default seat ann --if-absent -o json")
-        .await
-        .json();
-    user.refused("put default seat bob --if-absent", 3, "condition failed")
-        .await;
-    let unchanged = format!(
-        "--if-unchanged --context {}",
-        first["context"].as_str().unwrap()
-    );
+    let first = user.run("put default seat ann --if-absent -o json").await.json();
+    user.refused("put default seat bob --if-absent", 3, "condition failed").await;
+    let unchanged = format!("--if-unchanged --context {}", first["context"].as_str().unwrap());
     user.ok(&format!("put default seat cy {unchanged}")).await;
-    user.refused(
-        &format!("delete default seat {unchanged}"),
-        3,
-        "condition failed",
-    )
-    .await;
+    user.refused(&format!("delete default seat {unchanged}"), 3, "condition failed").await;
     assert_eq!(user.ok("get default seat").await, "cy");
 
     user.ok("put default long 1 --ttl 1h").await;
@@ -151,27 +128,15 @@ async fn conditions_and_expiry_by_commands(user: &User) {
 }
 
 async fn ordered_keys_by_commands(user: &User) {
-    user.refused("list default --prefix s", 3, "not ordered")
-        .await;
+    user.refused("list default --prefix s", 3, "not ordered").await;
     user.change_bucket("create files --ordered").await;
     for key in ["b/2", "c", "a", "b/1"] {
         user.ok(&format!("put files {key} x")).await;
     }
     assert_eq!(user.ok("list files --delimiter /").await, "a\nb/\nc\n");
-    assert_eq!(
-        user.ok("list files --start b --end c --reverse").await,
-        "b/2\nb/1\n"
-    );
-    assert_eq!(
-        user.ok("list files --prefix b/ --values").await,
-        "b/1\tx\nb/2\tx\n"
-    );
-    assert_eq!(
-        user.run("delete files --prefix b/ --yes -o json")
-            .await
-            .json(),
-        json!({ "deleted": 2 })
-    );
+    assert_eq!(user.ok("list files --start b --end c --reverse").await, "b/2\nb/1\n");
+    assert_eq!(user.ok("list files --prefix b/ --values").await, "b/1\tx\nb/2\tx\n");
+    assert_eq!(user.run("delete files --prefix b/ --yes -o json").await.json(), json!({ "deleted": 2 }));
     assert_eq!(user.ok("list files").await, "a\nc\n");
     foreign_cursors_are_refused(user).await;
 }
@@ -179,24 +144,13 @@ async fn ordered_keys_by_commands(user: &User) {
 async fn foreign_cursors_are_refused(user: &User) {
     user.change_bucket("create others --ordered").await;
     let client = user.0.client_of(1).await;
-    let cursor = client
-        .bucket("files")
-        .scan()
-        .limit(1)
-        .page()
-        .await
-        .unwrap()
-        .next
-        .unwrap();
+    let cursor = client.bucket("files").scan().limit(1).page().await.unwrap().next.unwrap();
     for (scan, cause) in [
         (client.bucket("others").scan(), "belongs to bucket id"),
         (client.bucket("files").scan().reverse(), "other direction"),
     ] {
         let error = scan.cursor(cursor.clone()).page().await.unwrap_err();
-        assert!(
-            matches!(error.refusal(), Some(RequestError::BadCursor(_))),
-            "{error}"
-        );
+        assert!(matches!(error.refusal(), Some(RequestError::BadCursor(_))), "{error}");
         assert!(error.to_string().contains(cause), "{error}");
     }
 }
@@ -210,20 +164,14 @@ async fn sets_and_counters_by_commands(user: &User) {
     user.ok("counter add hits k -2").await;
     user.refused("put carts k milk", 3, "type set").await;
     let endpoint = user.0.endpoint(1);
-    for (bucket, change, value) in [
-        ("carts", "set add carts k jam", "eggs\nmilk\n"),
-        ("hits", "counter add hits k", "5\n"),
-    ] {
+    for (bucket, change, value) in
+        [("carts", "set add carts k jam", "eggs\nmilk\n"), ("hits", "counter add hits k", "5\n")]
+    {
         let exported = user.ok(&format!("export {bucket} -")).await;
         user.ok(change).await;
         // The second import must change nothing.
         for _ in 0..2 {
-            run_with_input(
-                &["import", bucket, "-", "--endpoint", &endpoint],
-                exported.as_bytes(),
-            )
-            .await
-            .ok();
+            run_with_input(&["import", bucket, "-", "--endpoint", &endpoint], exported.as_bytes()).await.ok();
             assert_eq!(user.ok(&format!("get {bucket} k")).await, value);
         }
     }
@@ -235,75 +183,46 @@ async fn the_http_api_has_every_data_type() {
     conditions_and_expiry_by_http(&user).await;
     sets_and_counters_by_http(&user).await;
 
-    user.change_bucket_by_http("", r#"{"name":"files","ordered":true}"#)
-        .await;
+    user.change_bucket_by_http("", r#"{"name":"files","ordered":true}"#).await;
     for key in ["b/2", "c", "a", "b/1"] {
-        user.http(&format!("PUT /v1/buckets/files/keys/{key}"), &[], "x")
-            .await;
+        user.http(&format!("PUT /v1/buckets/files/keys/{key}"), &[], "x").await;
     }
     let top = user.get("files/keys?delimiter=/").await.json();
-    assert_eq!(
-        (&top["keys"], &top["prefixes"]),
-        (&json!(["a", "c"]), &json!(["b/"]))
-    );
-    let page = user
-        .get("files/keys?prefix=b/&reverse=true&values=true")
-        .await
-        .json();
+    assert_eq!((&top["keys"], &top["prefixes"]), (&json!(["a", "c"]), &json!(["b/"])));
+    let page = user.get("files/keys?prefix=b/&reverse=true&values=true").await.json();
     assert_eq!(page["keys"], json!(["b/2", "b/1"]));
     assert_eq!(page["values"][1]["values"][0]["value"], "eA==");
-    assert_eq!(
-        user.get("default/keys?prefix=s").await.problem(),
-        "400 NotOrdered"
-    );
+    assert_eq!(user.get("default/keys?prefix=s").await.problem(), "400 NotOrdered");
 
     let sizes = user.http("GET /api/v1/buckets/sizes", &[], "").await.json();
     assert_eq!(sizes.as_array().unwrap().len(), 4, "{sizes}");
-    user.change_bucket_by_http("/files/update", r#"{"value_len_max":1}"#)
-        .await;
+    user.change_bucket_by_http("/files/update", r#"{"value_len_max":1}"#).await;
     let long = user.http("PUT /v1/buckets/files/keys/d", &[], "xx").await;
     assert_eq!(long.problem(), "413 ValueTooLarge");
     user.change_bucket_by_http("/files/truncate", "{}").await;
     assert_eq!(user.get("files/keys/a").await.problem(), "404 NotFound");
     user.change_bucket_by_http("/files/delete", "{}").await;
-    assert_eq!(
-        user.get("files/keys/a").await.problem(),
-        "404 UnknownBucket"
-    );
+    assert_eq!(user.get("files/keys/a").await.problem(), "404 UnknownBucket");
 }
 
 async fn conditions_and_expiry_by_http(user: &User) {
-    let [put, delete] =
-        ["PUT", "DELETE"].map(|method| format!("{method} /v1/buckets/default/keys/seat"));
+    let [put, delete] = ["PUT", "DELETE"].map(|method| format!("{method} /v1/buckets/default/keys/seat"));
     let absent = ["If-None-Match: *"];
     assert_eq!(user.http(&put, &absent, "ann").await.status, 204);
-    assert_eq!(
-        user.http(&put, &absent, "bob").await.problem(),
-        "412 ConditionFailed"
-    );
-    let unchanged = format!(
-        "If-Match: {}",
-        user.get("default/keys/seat").await.header("etag")
-    );
+    assert_eq!(user.http(&put, &absent, "bob").await.problem(), "412 ConditionFailed");
+    let unchanged = format!("If-Match: {}", user.get("default/keys/seat").await.header("etag"));
     assert_eq!(user.http(&put, &[&unchanged], "cy").await.status, 204);
-    assert_eq!(
-        user.http(&delete, &[&unchanged], "").await.problem(),
-        "412 ConditionFailed"
-    );
+    assert_eq!(user.http(&delete, &[&unchanged], "").await.problem(), "412 ConditionFailed");
     assert_eq!(user.get("default/keys/seat").await.body, b"cy");
 
-    let short = user
-        .http("PUT /v1/buckets/default/keys/short?ttl=100ms", &[], "1")
-        .await;
+    let short = user.http("PUT /v1/buckets/default/keys/short?ttl=100ms", &[], "1").await;
     assert_eq!(short.status, 204);
     eventually(async || (user.get("default/keys/short").await.status == 404).then_some(())).await;
 }
 
 async fn sets_and_counters_by_http(user: &User) {
-    user.change_bucket_by_http("", r#"{"name":"carts","value_type":"set"}"#)
-        .await;
-    user.change_bucket_by_http("", r#"{"name":"hits","value_type":"counter"}"#)
-        .await;
+    user.change_bucket_by_http("", r#"{"name":"carts","value_type":"set"}"#).await;
+    user.change_bucket_by_http("", r#"{"name":"hits","value_type":"counter"}"#).await;
     let (cart, hits) = ("/v1/buckets/carts/keys/k", "/v1/buckets/hits/keys/k");
     for (path, operation) in [
         (cart, r#"{"add":"tea"}"#),
@@ -314,24 +233,12 @@ async fn sets_and_counters_by_http(user: &User) {
     ] {
         assert_eq!(user.post(path, operation).await.status, 204, "{operation}");
     }
-    assert_eq!(
-        user.post(cart, r#"{"increment":1}"#).await.problem(),
-        "400 WrongType"
-    );
+    assert_eq!(user.post(cart, r#"{"increment":1}"#).await.problem(), "400 WrongType");
     let two = user.post(cart, r#"{"add":"jam","remove":"milk"}"#).await;
     assert!(two.json()["detail"].to_string().contains("exactly one"));
-    let keyed = user
-        .http(
-            &format!("POST {hits}"),
-            &[JSON, "Idempotency-Key: one"],
-            r#"{"increment":1}"#,
-        )
-        .await;
+    let keyed = user.http(&format!("POST {hits}"), &[JSON, "Idempotency-Key: one"], r#"{"increment":1}"#).await;
     assert_eq!(keyed.problem(), "400 BadRequest");
     let set = user.get("carts/keys/k").await;
-    assert_eq!(
-        (set.status, &set.json()["elements"]),
-        (200, &json!(["milk", { "base64": "/w==" }]))
-    );
+    assert_eq!((set.status, &set.json()["elements"]), (200, &json!(["milk", { "base64": "/w==" }])));
     assert_eq!(user.get("hits/keys/k").await.json(), json!(-3));
 }

@@ -27,9 +27,7 @@ async fn dev(data: &Path, port: u16, more: &[&str]) -> Ended {
 fn written(data: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let configurations = (1..=3).map(|node| data.join(format!("node-{node}/config.toml")));
     let files = configurations.chain(["dev.lock", "cluster.toml"].map(|file| data.join(file)));
-    files
-        .map(|file| (file.clone(), fs::read(&file).unwrap()))
-        .collect()
+    files.map(|file| (file.clone(), fs::read(&file).unwrap())).collect()
 }
 
 /// The nodes' logs, which running nodes go on writing to.
@@ -53,9 +51,7 @@ async fn a_second_dev_on_the_same_data_is_refused_and_changes_nothing_of_the_fir
         let more = more.unwrap_or_else(|| panic!("{before:?} became {after:?}"));
         assert!(!more.contains("serves clients"), "a second node: {more}");
     }
-    run(&["put", "default", "k", "v", "--endpoint", &first.endpoints()])
-        .await
-        .ok();
+    run(&["put", "default", "k", "v", "--endpoint", &first.endpoints()]).await.ok();
 }
 
 #[tokio::test]
@@ -82,10 +78,7 @@ async fn a_port_in_use_is_named_before_anything_is_started() {
     assert_eq!(ended.stdout, "");
     let error = ended.failed(3);
     let address = format!("127.0.0.1:{}", port + 11);
-    assert!(
-        error.contains(&address) && error.contains("--port"),
-        "{error}"
-    );
+    assert!(error.contains(&address) && error.contains("--port"), "{error}");
     assert!(!data.exists());
 }
 
@@ -97,14 +90,9 @@ async fn a_setting_that_no_node_could_start_with_is_wrong_usage() {
         ("node.nam=x", "--set: unknown setting \"node.nam\""),
         ("ring.partitions=100", "ring.partitions = 100 is refused"),
         ("nothing", "not SECTION.KEY=VALUE"),
-        (
-            "node.id=2",
-            "--set node.id is not possible: `cartwheel dev` sets it for each node",
-        ),
+        ("node.id=2", "--set node.id is not possible: `cartwheel dev` sets it for each node"),
     ] {
-        let error = dev(&data, ports::block(3), &["--set", setting])
-            .await
-            .failed(2);
+        let error = dev(&data, ports::block(3), &["--set", setting]).await.failed(2);
         assert!(error.contains(what), "{setting}: {error}");
         assert!(!data.exists(), "{setting}");
     }

@@ -20,12 +20,7 @@ async fn a_rolling_restart_under_increments_fails_no_request_and_counts_each_onc
     for node in 1..=5 {
         until_complete(&mut cluster, node).await;
     }
-    on(
-        &cluster,
-        &["bucket", "create", "views", "--type", "counter", "--strict"],
-    )
-    .await
-    .ok();
+    on(&cluster, &["bucket", "create", "views", "--type", "counter", "--strict"]).await.ok();
     let (views, is_done) = (cluster.client().await.bucket("views"), Cell::new(false));
     let count = async |worker: u32| {
         let (counter, mut added) = (views.counter(format!("page-{worker}")), 0);
@@ -38,12 +33,7 @@ async fn a_rolling_restart_under_increments_fails_no_request_and_counts_each_onc
     };
     let restarts = async {
         for node in 1..=5 {
-            on(
-                &cluster,
-                &["health", "--safe-to-stop", &node.to_string(), "--wait"],
-            )
-            .await
-            .ok();
+            on(&cluster, &["health", "--safe-to-stop", &node.to_string(), "--wait"]).await.ok();
             cluster.signal(node, "TERM").await;
             assert_eq!(cluster.ends(node).await, Some(0));
             cluster.start_node(node);
@@ -75,21 +65,12 @@ async fn health_reports_members_whose_client_address_only_the_cluster_can_use() 
     let mut cluster = Cluster::planned();
     for node in 1..=3 {
         let listen = format!("listen.client={}", cluster.endpoint(node));
-        cluster.start_node_with(
-            node,
-            &[
-                "--set",
-                &listen,
-                "--set",
-                &format!("node.client=127.0.0.1:{node}"),
-            ],
-        );
+        cluster.start_node_with(node, &["--set", &listen, "--set", &format!("node.client=127.0.0.1:{node}")]);
     }
     cluster.all_serve().await;
     let health = async || run(&["health", "--endpoint", &cluster.endpoint(1)]).await;
     let healthy = eventually(async || {
-        Some(health().await)
-            .filter(|ended| ended.code == Some(0) && ended.stderr.contains("node-2"))
+        Some(health().await).filter(|ended| ended.code == Some(0) && ended.stderr.contains("node-2"))
     })
     .await;
     assert!(healthy.stdout.contains("3 of 3"), "{healthy:?}");
@@ -101,14 +82,7 @@ async fn a_node_with_a_broken_configuration_is_not_safe_to_stop() {
     let verdict = async |node| on(&cluster, &["health", "--safe-to-stop", node]).await;
     eventually(async || (verdict("2").await.code == Some(0)).then_some(())).await;
     fs::write(cluster.config(2), "[node").unwrap();
-    eventually(async || {
-        verdict("2")
-            .await
-            .stdout
-            .contains("would not start again")
-            .then_some(())
-    })
-    .await;
+    eventually(async || verdict("2").await.stdout.contains("would not start again").then_some(())).await;
     verdict("1").await.ok();
 }
 
@@ -117,12 +91,6 @@ async fn a_node_with_a_broken_key_is_not_safe_to_stop() {
     let secure = Secure::start().await;
     let admin = secure.path("admin").display().to_string();
     fs::write(secure.path("node-2/node.key"), "").unwrap();
-    let verdict = async || {
-        on(
-            &secure.cluster,
-            &["health", "--safe-to-stop", "2", "--tls", &admin],
-        )
-        .await
-    };
+    let verdict = async || on(&secure.cluster, &["health", "--safe-to-stop", "2", "--tls", &admin]).await;
     eventually(async || verdict().await.stdout.contains("TLS files").then_some(())).await;
 }

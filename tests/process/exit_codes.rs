@@ -14,70 +14,26 @@ const CASES: &[(i32, &str, &str)] = &[
     (0, "get default a -r 3", ""),
     (0, "put default a 1 --w 3", ""),
     (0, "get default a --r 3", ""),
-    (
-        1,
-        "get default none",
-        "not found: bucket \"default\" has no key \"none\"",
-    ),
+    (1, "get default none", "not found: bucket \"default\" has no key \"none\""),
     (1, "delete default none", "not found"),
     (1, "explain default none", "not found"),
     (2, "get default", "required arguments"),
-    (
-        2,
-        "get default a -r 0",
-        "it must be one, quorum, all, local, each, or a whole number from 1 to 15",
-    ),
-    (
-        2,
-        "list default --limit 0",
-        "it must be a whole number from 1",
-    ),
+    (2, "get default a -r 0", "it must be one, quorum, all, local, each, or a whole number from 1 to 15"),
+    (2, "list default --limit 0", "it must be a whole number from 1"),
     (2, "get default a --context abc", "not a context"),
     (2, "bench --keys 3", "too few for 50 workers"),
-    (
-        2,
-        "bench --value-size 1048577",
-        "values of 1048577 bytes are over the limit of 1048576",
-    ),
-    (
-        2,
-        "get default a --endpoint http://127.0.0.1:7400",
-        "is not host:port",
-    ),
-    (
-        2,
-        "get default a --endpoint ::1:7400",
-        "as in 127.0.0.1:7400 or [::1]:7400",
-    ),
+    (2, "bench --value-size 1048577", "values of 1048577 bytes are over the limit of 1048576"),
+    (2, "get default a --endpoint http://127.0.0.1:7400", "is not host:port"),
+    (2, "get default a --endpoint ::1:7400", "as in 127.0.0.1:7400 or [::1]:7400"),
     (3, "get nowhere a", "there is no bucket named \"nowhere\""),
     (3, "get default a -r 4", "r = 4 is outside 1 to 3"),
     (3, "put default a 2 --context AQID", "invalid context"),
-    (
-        3,
-        "list default --cursor zzzz",
-        "invalid cursor: 3 bytes are too few",
-    ),
-    (
-        3,
-        "bucket create default --n 3 -w 3",
-        "already exists with another policy: w is 2, requested 3",
-    ),
+    (3, "list default --cursor zzzz", "invalid cursor: 3 bytes are too few"),
+    (3, "bucket create default --n 3 -w 3", "already exists with another policy: w is 2, requested 3"),
     (3, "bucket create odd --n 5", "n = 5 is outside 1 to 3"),
-    (
-        3,
-        "bucket create odd --n 5",
-        "(n) is at most 3 or the number of members",
-    ),
-    (
-        3,
-        "import default /no/such/place",
-        "can't read /no/such/place",
-    ),
-    (
-        3,
-        "put default endless --file /dev/zero",
-        "/dev/zero is longer than 8388608 bytes, the maximum of any bucket",
-    ),
+    (3, "bucket create odd --n 5", "(n) is at most 3 or the number of members"),
+    (3, "import default /no/such/place", "can't read /no/such/place"),
+    (3, "put default endless --file /dev/zero", "/dev/zero is longer than 8388608 bytes, the maximum of any bucket"),
 ];
 
 #[tokio::test]
@@ -85,8 +41,7 @@ async fn commands_end_with_the_code_that_says_how() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let on = ["--endpoint", &endpoints];
-    let words =
-        |line: &str| -> Vec<String> { line.split(' ').chain(on).map(str::to_owned).collect() };
+    let words = |line: &str| -> Vec<String> { line.split(' ').chain(on).map(str::to_owned).collect() };
     for &(code, line, what) in CASES {
         let words = words(line);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -122,9 +77,7 @@ async fn content_types(endpoints: &str) {
     let on = ["--endpoint", endpoints];
     let put = ["put", "default", "typed", "{}", "--content-type"];
     run(&[&put[..], &["text/x"], &on].concat()).await.ok();
-    run(&[&["put", "default", "typed", "plain"][..], &on].concat())
-        .await
-        .ok();
+    run(&[&["put", "default", "typed", "plain"][..], &on].concat()).await.ok();
     let get = ["get", "default", "typed", "-o", "json"];
     let got = run(&[&get[..], &on].concat()).await.json();
     let pairs = got["values"].as_array().unwrap().iter();
@@ -169,23 +122,10 @@ async fn too_few_owners_is_code_3_with_how_many_are_up() {
     let health: serde_json::Value = serde_json::from_str(&health.stdout).unwrap();
     assert_eq!(health["verdict"], "unavailable");
     assert_eq!(health["causes"][1]["message"], "node-2 is down");
-    let members = run(&["cluster", "-o", "json", "--endpoint", &endpoint])
-        .await
-        .json();
+    let members = run(&["cluster", "-o", "json", "--endpoint", &endpoint]).await.json();
     assert_eq!(members["members"][0]["is_up"], true);
-    assert_eq!(
-        members["members"][1]["is_up"], false,
-        "without a wait for gossip"
-    );
-    run(&[
-        "health",
-        "--timeout",
-        "200",
-        "--endpoint",
-        &cluster.endpoint(2),
-    ])
-    .await
-    .failed(4);
+    assert_eq!(members["members"][1]["is_up"], false, "without a wait for gossip");
+    run(&["health", "--timeout", "200", "--endpoint", &cluster.endpoint(2)]).await.failed(4);
 }
 
 /// They are connected and say nothing, so that the request is sent and its outcome open.
@@ -214,61 +154,31 @@ async fn concurrent_writers(endpoints: &str) {
     let on = ["--endpoint", endpoints];
     let words = |words: &[&'static str]| [words, &on].concat();
     run(&words(&["put", "default", "cart", "milk"])).await.ok();
-    run_with_input(&words(&["put", "default", "cart"]), b"bread")
-        .await
-        .ok();
+    run_with_input(&words(&["put", "default", "cart"]), b"bread").await.ok();
     let both = run(&words(&["get", "default", "cart"])).await.ok();
     assert!(both.starts_with("--- sibling 1 of 2, "), "{both}");
     assert!(both.contains("milk") && both.contains("bread"), "{both}");
-    let got = run(&words(&["get", "default", "cart", "-o", "json"]))
-        .await
-        .json();
+    let got = run(&words(&["get", "default", "cart", "-o", "json"])).await.json();
     assert_eq!(got["values"].as_array().unwrap().len(), 2);
     let context = got["context"].as_str().unwrap();
-    let put = [
-        "put",
-        "default",
-        "cart",
-        "milk and bread",
-        "--context",
-        context,
-    ];
+    let put = ["put", "default", "cart", "milk and bread", "--context", context];
     run(&[&put[..], &on].concat()).await.ok();
-    assert_eq!(
-        run(&words(&["get", "default", "cart"])).await.ok(),
-        "milk and bread"
-    );
+    assert_eq!(run(&words(&["get", "default", "cart"])).await.ok(), "milk and bread");
 }
 
 async fn large_values(endpoints: &str) {
     let put = ["put", "default", "large", "--endpoint", endpoints];
     run_with_input(&put, &[b'x'; 1024 * 1024]).await.ok();
-    let refused = run_with_input(&put, &[b'x'; 1024 * 1024 + 1])
-        .await
-        .failed(3);
-    assert!(
-        refused.contains("a value of 1048577 bytes is over the limit of 1048576"),
-        "{refused}"
-    );
+    let refused = run_with_input(&put, &[b'x'; 1024 * 1024 + 1]).await.failed(3);
+    assert!(refused.contains("a value of 1048577 bytes is over the limit of 1048576"), "{refused}");
 }
 
 #[tokio::test]
 async fn nobody_there_is_code_4_with_what_to_do() {
     let endpoint = format!("127.0.0.1:{}", ports::block(1));
-    let words = [
-        "get",
-        "default",
-        "a",
-        "--timeout",
-        "2000",
-        "--endpoint",
-        &endpoint,
-    ];
+    let words = ["get", "default", "a", "--timeout", "2000", "--endpoint", &endpoint];
     let error = run(&words).await.failed(4);
-    assert!(
-        error.contains(&endpoint) && error.contains("cartwheel dev"),
-        "{error}"
-    );
+    assert!(error.contains(&endpoint) && error.contains("cartwheel dev"), "{error}");
     let json = run(&[&words[..], &["-o", "json"]].concat()).await.failed(4);
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!(json["error"]["kind"], json!("unreachable"));

@@ -27,16 +27,7 @@ async fn every_acknowledged_write_is_found_after_a_sync_has_failed() {
     cluster.start_node(3);
     let data = cluster.data_dir(2);
     let trace = cluster.data.path().join("trace").display().to_string();
-    let fence = [
-        "strace",
-        "-f",
-        "-o",
-        &trace,
-        "-e",
-        "trace=fdatasync",
-        "-e",
-        FAULT,
-    ];
+    let fence = ["strace", "-f", "-o", &trace, "-e", "trace=fdatasync", "-e", FAULT];
     cluster.start_node_behind(2, &fence.map(str::to_owned), &data);
     cluster.all_serve().await;
     // Stores that are still new refuse reads when one of them returns, until they have merged its records.

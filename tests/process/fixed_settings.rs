@@ -34,10 +34,7 @@ async fn a_dev_cluster_does_not_start_with_another_number_of_partitions() {
     let dev = ["dev", "--data", data_dir, "--port", &port_number];
     let other = ["--set", "ring.partitions=128"];
     let error = run(&[&dev[..], &other].concat()).await.failed(3);
-    assert!(
-        error.contains("was created with ring.partitions = 256, not 128"),
-        "{error}"
-    );
+    assert!(error.contains("was created with ring.partitions = 256, not 128"), "{error}");
 
     let dev = Dev::start(data.path(), port).await;
     let get = ["get", "default", "k", "--endpoint", &endpoints];
@@ -60,10 +57,7 @@ async fn a_store_is_not_opened_with_other_members_another_secret_or_in_memory() 
 
     let secret = "cluster.secret=000102030405060708090a0b0c0d0e0f";
     let error = serve(&["--set", secret]).await.failed(3);
-    assert!(
-        error.contains("a cluster.secret with the digest"),
-        "{error}"
-    );
+    assert!(error.contains("a cluster.secret with the digest"), "{error}");
     let error = serve(&["--set", "storage.kind=memory"]).await.failed(3);
     assert!(error.contains("holds a store on disk"), "{error}");
 

@@ -84,12 +84,7 @@ impl Run {
         let cluster = Cluster::start().await;
         let endpoints = [cluster.endpoint(1), cluster.endpoint(2)].join(",");
         let writer = crate::cluster::client(&endpoints).await.bucket("default");
-        let mut run = Self {
-            cluster,
-            writer,
-            numbers: vec![0; KEYS],
-            dice: StdRng::seed_from_u64(1),
-        };
+        let mut run = Self { cluster, writer, numbers: vec![0; KEYS], dice: StdRng::seed_from_u64(1) };
         run.write((0..KEYS).collect()).await;
         assert!(run.heal().await, "no disk is damaged yet");
         run
@@ -195,14 +190,8 @@ impl Run {
             let reads = stream::iter(self.numbers.iter().enumerate()).map(|(key, number)| {
                 let read = bucket.get(name(key)).r(r).send();
                 async move {
-                    let found = read
-                        .await
-                        .unwrap_or_else(|error| panic!("{key} from {node}: {error}"));
-                    let is_right = found
-                        .value()
-                        .ok()
-                        .flatten()
-                        .is_some_and(|found| *found == value(key, *number));
+                    let found = read.await.unwrap_or_else(|error| panic!("{key} from {node}: {error}"));
+                    let is_right = found.value().ok().flatten().is_some_and(|found| *found == value(key, *number));
                     assert!(is_right, "{key} from {node}: {:?}", found.values);
                 }
             });
@@ -223,10 +212,7 @@ impl Run {
                 if is_complete(&described, asked.elapsed()) {
                     break;
                 }
-                let mut errors = described
-                    .peers
-                    .iter()
-                    .filter_map(|peer| peer.error.as_ref());
+                let mut errors = described.peers.iter().filter_map(|peer| peer.error.as_ref());
                 let is_advised = errors.any(|error| error.contains("empty directory"));
                 if is_advised && asked.elapsed() > REPORTING {
                     return false;

@@ -51,12 +51,8 @@ impl Flip {
         files.retain(|file| file.metadata().is_ok_and(|file| file.len() > 0));
         files.sort();
         let file = files.choose(&mut dice)?.clone();
-        let flip = Self {
-            at: dice.random_range(0..file.metadata().ok()?.len()),
-            bit: dice.random_range(0..8),
-            kind,
-            file,
-        };
+        let flip =
+            Self { at: dice.random_range(0..file.metadata().ok()?.len()), bit: dice.random_range(0..8), kind, file };
         flip.apply().ok()?;
         Some(flip)
     }

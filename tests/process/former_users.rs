@@ -14,34 +14,18 @@ use crate::secure::{PASSWORD, Raw, Secure, eventually};
 use crate::tls_refusals::node;
 
 async fn login(secure: &Secure, node: u16, user: &str) -> Client {
-    eventually(async || {
-        secure
-            .builder(node)
-            .login(user, PASSWORD)
-            .build()
-            .await
-            .ok()
-    })
-    .await
+    eventually(async || secure.builder(node).login(user, PASSWORD).build().await.ok()).await
 }
 
 async fn by_certificate(secure: &Secure, node: u16) -> Result<Client, cartwheel_client::Error> {
-    secure
-        .builder(node)
-        .tls(Tls::from_directory(secure.path("admin")).unwrap())
-        .build()
-        .await
+    secure.builder(node).tls(Tls::from_directory(secure.path("admin")).unwrap()).build().await
 }
 
 #[tokio::test]
 async fn a_deleted_admin_does_not_log_in_to_a_wiped_node_and_the_attempts_are_audited() {
     let mut secure = Secure::start().await;
     secure.add("root", Some((Role::Admin, "*"))).await;
-    login(&secure, 1, "root")
-        .await
-        .change_user("admin", UserEdit::Delete)
-        .await
-        .unwrap();
+    login(&secure, 1, "root").await.change_user("admin", UserEdit::Delete).await.unwrap();
     secure.cluster.kill(3).await;
     fs::remove_dir_all(secure.path("stores/node-3")).unwrap();
     for node in [1, 2] {
@@ -66,44 +50,23 @@ async fn a_command_that_waits_at_a_frozen_node_is_authorized_by_the_newest_users
     let secure = Secure::start().await;
     secure.add("former", Some((Role::Admin, "*"))).await;
     let patient = Duration::from_secs(30);
-    let former = secure
-        .builder(3)
-        .login("former", PASSWORD)
-        .timeout(patient)
-        .attempt_timeout(patient)
-        .build()
-        .await
-        .unwrap();
+    let former =
+        secure.builder(3).login("former", PASSWORD).timeout(patient).attempt_timeout(patient).build().await.unwrap();
     let admin = by_certificate(&secure, 1).await.unwrap();
     secure.cluster.freeze(3).await;
-    let grants = vec![Grant {
-        bucket: "*".to_owned(),
-        role: Role::Admin,
-    }];
+    let grants = vec![Grant { bucket: "*".to_owned(), role: Role::Admin }];
     let deletion = async {
         admin.change_user("former", UserEdit::Delete).await.unwrap();
         secure.cluster.signal(3, "CONT").await;
     };
-    let leave = MemberChange {
-        node: NodeId(2),
-        state: MemberState::Leaving,
-    };
+    let leave = MemberChange { node: NodeId(2), state: MemberState::Leaving };
     let (added, left, ()) = tokio::join!(
-        former.change_user(
-            "back-door",
-            UserEdit::Add {
-                password: None,
-                grants
-            }
-        ),
+        former.change_user("back-door", UserEdit::Add { password: None, grants }),
         former.ask(&leave),
         deletion
     );
     for error in [added.unwrap_err(), left.unwrap_err()] {
-        assert!(
-            matches!(error.refusal(), Some(RequestError::Unauthenticated { .. })),
-            "{error}"
-        );
+        assert!(matches!(error.refusal(), Some(RequestError::Unauthenticated { .. })), "{error}");
     }
     assert_eq!(admin.users().await.unwrap().len(), 1);
 }
@@ -111,10 +74,7 @@ async fn a_command_that_waits_at_a_frozen_node_is_authorized_by_the_newest_users
 #[tokio::test]
 async fn the_roles_on_a_bucket_outlast_its_truncation_and_end_with_its_deletion() {
     let secure = Secure::start().await;
-    let policy = cartwheel::bucket::Bucket {
-        name: "team".to_owned(),
-        ..cartwheel::bucket::Bucket::default_bucket(3)
-    };
+    let policy = cartwheel::bucket::Bucket { name: "team".to_owned(), ..cartwheel::bucket::Bucket::default_bucket(3) };
     secure.admin.create_bucket(policy.clone()).await.unwrap();
     secure.add("former", Some((Role::Read, "team"))).await;
     let team = login(&secure, 1, "former").await.bucket("team");
@@ -123,27 +83,16 @@ async fn the_roles_on_a_bucket_outlast_its_truncation_and_end_with_its_deletion(
     secure.admin.delete_bucket("team").await.unwrap();
     secure.admin.create_bucket(policy).await.unwrap();
     let refused = eventually(async || team.get("plan").await.err()).await;
-    assert!(
-        matches!(refused.refusal(), Some(RequestError::Forbidden { .. })),
-        "{refused}"
-    );
+    assert!(matches!(refused.refusal(), Some(RequestError::Forbidden { .. })), "{refused}");
 }
 
 #[tokio::test]
 async fn the_admin_of_one_bucket_merges_no_raw_increments() {
     let secure = Secure::start().await;
     secure.add("owner", Some((Role::Admin, "default"))).await;
-    let refused = login(&secure, 1, "owner")
-        .await
-        .bucket("default")
-        .counter("page")
-        .merge(Bytes::new())
-        .await
-        .unwrap_err();
-    assert!(
-        matches!(refused.refusal(), Some(RequestError::Forbidden { .. })),
-        "{refused}"
-    );
+    let refused =
+        login(&secure, 1, "owner").await.bucket("default").counter("page").merge(Bytes::new()).await.unwrap_err();
+    assert!(matches!(refused.refusal(), Some(RequestError::Forbidden { .. })), "{refused}");
 }
 
 #[tokio::test]
@@ -151,23 +100,11 @@ async fn a_cursor_shows_no_key_and_is_refused_by_another_cluster() {
     let (cluster, other) = (start(1, 4).await, start(1, 4).await);
     let client = cluster.client().await;
     put_all(&client.bucket("default"), &keys("a-telling-key", 10)).await;
-    let list = List {
-        bucket: "default".to_owned(),
-        cursor: Bytes::new(),
-        limit: 1,
-    };
+    let list = List { bucket: "default".to_owned(), cursor: Bytes::new(), limit: 1 };
     let cursor = client.ask(&list).await.unwrap().next;
     assert!(!cursor.is_empty() && !String::from_utf8_lossy(&cursor).contains("a-telling-key"));
-    let refused = other
-        .client()
-        .await
-        .ask(&List { cursor, ..list })
-        .await
-        .unwrap_err();
-    assert!(
-        matches!(refused.refusal(), Some(RequestError::BadCursor(_))),
-        "{refused}"
-    );
+    let refused = other.client().await.ask(&List { cursor, ..list }).await.unwrap_err();
+    assert!(matches!(refused.refusal(), Some(RequestError::BadCursor(_))), "{refused}");
 }
 
 #[tokio::test]
@@ -175,39 +112,21 @@ async fn the_certificate_of_a_decommissioned_node_opens_no_link_until_the_node_j
     let mut secure = Secure::of(4).await;
     let admin = secure.path("admin").display().to_string();
     for words in [&["cluster", "leave", "3"][..], &["cluster", "commit"]] {
-        on(&secure.cluster, &[words, &["--tls", &admin]].concat())
-            .await
-            .ok();
+        on(&secure.cluster, &[words, &["--tls", &admin]].concat()).await.ok();
     }
     assert_eq!(secure.cluster.ends(3).await, Some(0));
     let read = |name| fs::read(secure.path(name)).unwrap();
-    let tls = Tls::from_pem(
-        &read("ca/ca.crt"),
-        Some((&read("node-3/node.crt"), &read("node-3/node.key"))),
-    )
-    .unwrap();
-    let refused = Raw::open(&tls, &secure.cluster.bridge(1))
-        .await
-        .hello(node(3), None)
-        .await;
-    assert!(
-        matches!(refused, Err(RequestError::Decommissioned { .. })),
-        "{refused:?}"
-    );
+    let tls = Tls::from_pem(&read("ca/ca.crt"), Some((&read("node-3/node.crt"), &read("node-3/node.key")))).unwrap();
+    let refused = Raw::open(&tls, &secure.cluster.bridge(1)).await.hello(node(3), None).await;
+    assert!(matches!(refused, Err(RequestError::Decommissioned { .. })), "{refused:?}");
 
     secure.cluster.start_node(3);
     assert_eq!(secure.cluster.ends(3).await, Some(0));
-    on(&secure.cluster, &["cluster", "join", "3", "--tls", &admin])
-        .await
-        .ok();
+    on(&secure.cluster, &["cluster", "join", "3", "--tls", &admin]).await.ok();
     secure.cluster.start_node(3);
     let is_linked = async || {
         let status = by_certificate(&secure, 3).await.ok()?.status().await.ok()?;
-        status
-            .peers
-            .iter()
-            .all(|peer| peer.links_up > 0)
-            .then_some(())
+        status.peers.iter().all(|peer| peer.links_up > 0).then_some(())
     };
     eventually(is_linked).await;
 }

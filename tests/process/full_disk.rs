@@ -40,37 +40,17 @@ async fn a_full_disk_stops_puts_alone_and_its_node_recovers_by_itself() {
     }
     let (cluster, disk) = start().await;
     let client = cluster.client_of(2).await;
-    let (files, process) = (
-        client.bucket("default"),
-        client.status().await.unwrap().process_id,
-    );
+    let (files, process) = (client.bucket("default"), client.status().await.unwrap().process_id);
     let seen = |process| PathBuf::from(format!("/proc/{process}/root{}", disk.display()));
     let kept = files.put("kept", "milk").w(3).await.unwrap();
     until(async || seen(process).join("records/cartwheel.ballast").exists()).await;
 
     // It starts on a disk that another program has filled.
     fill(&seen(process), 0);
-    Command::new("kill")
-        .args(["-9", &process.to_string()])
-        .status()
-        .await
-        .unwrap();
-    until(async || {
-        client
-            .status()
-            .await
-            .is_ok_and(|status| status.process_id != process)
-    })
-    .await;
+    Command::new("kill").args(["-9", &process.to_string()]).status().await.unwrap();
+    until(async || client.status().await.is_ok_and(|status| status.process_id != process)).await;
     let seen = seen(client.status().await.unwrap().process_id);
-    until(async || {
-        files
-            .get("kept")
-            .r(3)
-            .await
-            .is_ok_and(|kept| !kept.is_absent())
-    })
-    .await;
+    until(async || files.get("kept").r(3).await.is_ok_and(|kept| !kept.is_absent())).await;
     // The opening has freed the space that RocksDB had preallocated for the old log.
     until(async || {
         // Again and again: the node may grow its ballast at the same moment.
@@ -80,14 +60,7 @@ async fn a_full_disk_stops_puts_alone_and_its_node_recovers_by_itself() {
     })
     .await;
     // Gossip tells the other coordinators of the full disk.
-    until(async || {
-        files
-            .put("new", "eggs")
-            .w(3)
-            .await
-            .is_err_and(|error| is_full(&error))
-    })
-    .await;
+    until(async || files.put("new", "eggs").w(3).await.is_err_and(|error| is_full(&error))).await;
     files.delete("kept", &kept.context).w(3).await.unwrap();
 
     // Its log finds no space at all, until the other program has removed its file.
@@ -114,18 +87,10 @@ async fn fill_by_puts(files: &Bucket) {
             Err(refusal) => break refusal,
         }
     };
-    assert!(
-        is_full(&refusal) && written > 100,
-        "after {written}: {refusal}"
-    );
+    assert!(is_full(&refusal) && written > 100, "after {written}: {refusal}");
     for key in (0..written).step_by(20).map(|key| key.to_string()) {
         let file = files.get(&key).r(3).await.unwrap();
-        assert!(
-            file.value()
-                .ok()
-                .flatten()
-                .is_some_and(|found| *found == value)
-        );
+        assert!(file.value().ok().flatten().is_some_and(|found| *found == value));
         files.delete(&key, &file.context).w(3).await.unwrap();
     }
 }
@@ -137,35 +102,20 @@ async fn start() -> (Cluster, PathBuf) {
     cluster.start_node(3);
     let disk = cluster.data.path().join("disk");
     fs::create_dir(&disk).unwrap();
-    let script = [
-        "sh",
-        "-c",
-        TWICE_ON_A_SMALL_DISK,
-        "sh",
-        disk.to_str().unwrap(),
-    ];
-    let fence: Vec<_> = NAMESPACE
-        .into_iter()
-        .chain(script)
-        .map(str::to_owned)
-        .collect();
+    let script = ["sh", "-c", TWICE_ON_A_SMALL_DISK, "sh", disk.to_str().unwrap()];
+    let fence: Vec<_> = NAMESPACE.into_iter().chain(script).map(str::to_owned).collect();
     cluster.start_node_behind(2, &fence, &disk.join("records"));
     cluster.all_serve().await;
     (cluster, disk)
 }
 
 fn fill(disk: &Path, left_free: u64) {
-    let filler = File::options()
-        .create(true)
-        .append(true)
-        .open(disk.join("filler"));
+    let filler = File::options().create(true).append(true).open(disk.join("filler"));
     let mut filler = filler.unwrap();
     let space = nix::sys::statvfs::statvfs(disk).unwrap();
     let free = space.blocks_available() * space.fragment_size();
     let Some(bytes) = free.checked_sub(left_free) else {
-        return filler
-            .set_len(filler.metadata().unwrap().len() + free - left_free)
-            .unwrap();
+        return filler.set_len(filler.metadata().unwrap().len() + free - left_free).unwrap();
     };
     // The node may have taken some of the space since.
     if let Err(full) = io::copy(&mut io::repeat(0).take(bytes), &mut filler) {
@@ -193,9 +143,7 @@ async fn can_mount() -> bool {
     let mut probe = Command::new(NAMESPACE[0]);
     probe.args(&NAMESPACE[1..]);
     probe.args(["setpriv", "--pdeathsig", "KILL", "mount"]);
-    probe
-        .args(["-t", "tmpfs", "-o", "size=1m", "cartwheel"])
-        .arg(place.path());
+    probe.args(["-t", "tmpfs", "-o", "size=1m", "cartwheel"]).arg(place.path());
     let probe = probe.stderr(Stdio::null()).status().await;
     probe.is_ok_and(|status| status.success())
 }

@@ -26,56 +26,24 @@ async fn values_siblings_and_retries() {
 
     let html = ["Content-Type: text/html", "Idempotency-Key: one"];
     for _ in 0..2 {
-        assert_eq!(
-            http(&format!("{put}?w=all"), &html, "<b>").await.status,
-            204
-        );
+        assert_eq!(http(&format!("{put}?w=all"), &html, "<b>").await.status, 204);
     }
     let one = http(&get, &[], "").await;
-    assert_eq!(
-        (one.status, one.header("content-type"), &one.body[..]),
-        (200, "text/html", &b"<b>"[..])
-    );
-    assert!(
-        one.header("content-security-policy")
-            .starts_with("sandbox;")
-    );
-    let head = http(
-        "HEAD /v1/buckets/default/keys/YS__AA?encoding=base64url&r=2",
-        &[],
-        "",
-    )
-    .await;
-    assert_eq!(
-        (head.status, head.header("content-length"), head.body.len()),
-        (200, "3", 0)
-    );
-    let native = cluster
-        .client()
-        .await
-        .bucket("default")
-        .get(b"a/\xff\0")
-        .await
-        .unwrap();
+    assert_eq!((one.status, one.header("content-type"), &one.body[..]), (200, "text/html", &b"<b>"[..]));
+    assert!(one.header("content-security-policy").starts_with("sandbox;"));
+    let head = http("HEAD /v1/buckets/default/keys/YS__AA?encoding=base64url&r=2", &[], "").await;
+    assert_eq!((head.status, head.header("content-length"), head.body.len()), (200, "3", 0));
+    let native = cluster.client().await.bucket("default").get(b"a/\xff\0").await.unwrap();
     assert_eq!(native.value().unwrap().unwrap(), "<b>");
 
     // The same idempotency key with another value is another write.
     http(&put, &html, "<i>").await;
     let two = http(&get, &[], "").await;
-    assert_eq!(
-        (two.status, two.json()["values"].as_array().unwrap().len()),
-        (300, 2)
-    );
+    assert_eq!((two.status, two.json()["values"].as_array().unwrap().len()), (300, 2));
     let merged = http(&put, &[&context_of(&two)], "both").await;
     assert_eq!(http(&get, &[], "").await.body, b"both");
-    assert_eq!(
-        http("GET /v1/buckets/default/keys", &[], "").await.json()["keys"],
-        json!([{ "base64": "YS//AA==" }])
-    );
-    assert_eq!(
-        http(&delete, &[], "").await.problem(),
-        "428 ContextRequired"
-    );
+    assert_eq!(http("GET /v1/buckets/default/keys", &[], "").await.json()["keys"], json!([{ "base64": "YS//AA==" }]));
+    assert_eq!(http(&delete, &[], "").await.problem(), "428 ContextRequired");
     http(&delete, &[&context_of(&merged)], "").await;
     assert_eq!(http(&get, &[], "").await.status, 404);
 }
@@ -97,16 +65,8 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
         (&put, "Origin: http://other.test", "403 ForeignOrigin"),
         (&get, "Sec-Fetch-Site: same-site", "403 ForeignOrigin"),
         (&get, "Host: other.test", "403 ForeignHost"),
-        (
-            "GET /v1/buckets/none/keys/a",
-            "Accept: */*",
-            "404 UnknownBucket",
-        ),
-        (
-            "POST /api/v1/cluster/cancel",
-            "Content-Type: text/plain",
-            "415 NotJson",
-        ),
+        ("GET /v1/buckets/none/keys/a", "Accept: */*", "404 UnknownBucket"),
+        ("POST /api/v1/cluster/cancel", "Content-Type: text/plain", "415 NotJson"),
         ("PATCH /metrics", "Accept: */*", "405 WrongMethod"),
     ] {
         let reply = http(line, &[header], "").await;
@@ -118,24 +78,11 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
     for dots in [r#"{"name":"."}"#, r#"{"name":".."}"#] {
         assert_eq!(http("POST /api/v1/buckets", &json, dots).await.status, 400);
     }
-    let created = http(
-        "POST /api/v1/buckets",
-        &json,
-        r#"{"name":"cache","w":"all","conflict":"lww"}"#,
-    )
-    .await;
+    let created = http("POST /api/v1/buckets", &json, r#"{"name":"cache","w":"all","conflict":"lww"}"#).await;
     assert_eq!(created.json()["bucket"]["w"], 3);
     for value in ["z", "a", "m", "b"] {
-        http(
-            "PUT /v1/buckets/cache/keys/k",
-            &["Cartwheel-Time: arrival"],
-            value,
-        )
-        .await;
-        assert_eq!(
-            http("GET /v1/buckets/cache/keys/k", &[], "").await.body,
-            value.as_bytes()
-        );
+        http("PUT /v1/buckets/cache/keys/k", &["Cartwheel-Time: arrival"], value).await;
+        assert_eq!(http("GET /v1/buckets/cache/keys/k", &[], "").await.body, value.as_bytes());
     }
 }
 
@@ -143,8 +90,7 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
 async fn a_stop_is_safe_only_while_the_other_nodes_are_up() {
     let mut cluster = Cluster::start().await;
     let (endpoint, address) = (cluster.endpoint(1), address_of(&cluster.endpoint(1)));
-    let get =
-        async |path: &str| send(&TcpConnect, &address, &format!("GET {path}"), &[], b"").await;
+    let get = async |path: &str| send(&TcpConnect, &address, &format!("GET {path}"), &[], b"").await;
     let check = ["health", "--safe-to-stop", "1", "--endpoint", &endpoint];
     eventually(async || (get("/health/safe-to-stop").await.status == 200).then_some(())).await;
 
@@ -152,21 +98,12 @@ async fn a_stop_is_safe_only_while_the_other_nodes_are_up() {
     assert_eq!(get("/health/safe-to-stop").await.status, 503);
     assert_eq!(get("/health/cluster").await.json()["verdict"], "degraded");
     let refused = run(&check).await;
-    assert!(
-        refused.code == Some(3) && refused.stdout.contains("node-3"),
-        "{refused:?}"
-    );
+    assert!(refused.code == Some(3) && refused.stdout.contains("node-3"), "{refused:?}");
     let unavailable = get("/v1/buckets/default/keys/k?r=all&strict=true").await;
-    assert_eq!(
-        (unavailable.status, unavailable.header("retry-after")),
-        (503, "1")
-    );
+    assert_eq!((unavailable.status, unavailable.header("retry-after")), (503, "1"));
 
     cluster.start_node(3);
-    assert_eq!(
-        run(&[&check[..], &["--wait"]].concat()).await.ok(),
-        "node-1 is safe to stop\n"
-    );
+    assert_eq!(run(&[&check[..], &["--wait"]].concat()).await.ok(), "node-1 is safe to stop\n");
 }
 
 #[tokio::test]
@@ -202,9 +139,5 @@ async fn a_write_to_an_unknown_bucket_waits_for_the_peers_only_until_its_timeout
     let put = "PUT /v1/buckets/none/keys/a?timeout_ms=50";
     let reply = send(&TcpConnect, &address, put, &[], b"").await;
     assert_eq!(reply.problem(), "503 NotServing");
-    assert!(
-        reply.json()["detail"]
-            .to_string()
-            .contains("could not check")
-    );
+    assert!(reply.json()["detail"].to_string().contains("could not check"));
 }

@@ -9,19 +9,11 @@ use crate::http::{Reply, address_of, send};
 const CART: &str = "/v1/buckets/default/keys/cart";
 
 async fn request(cluster: &Cluster, method: &str, path: &str, header: &str, body: &str) -> Reply {
-    let headers = Vec::from_iter(
-        [header, "Content-Type: application/json"]
-            .into_iter()
-            .filter(|header| !header.is_empty()),
-    );
-    let reply = send(
-        &TcpConnect,
-        &address_of(&cluster.endpoint(1)),
-        &format!("{method} {path}"),
-        &headers,
-        body.as_bytes(),
-    )
-    .await;
+    let headers =
+        Vec::from_iter([header, "Content-Type: application/json"].into_iter().filter(|header| !header.is_empty()));
+    let reply =
+        send(&TcpConnect, &address_of(&cluster.endpoint(1)), &format!("{method} {path}"), &headers, body.as_bytes())
+            .await;
     assert!(reply.head.len() < 2048, "{}", reply.head);
     reply
 }
@@ -29,57 +21,26 @@ async fn request(cluster: &Cluster, method: &str, path: &str, header: &str, body
 #[tokio::test]
 async fn conditions_hold_behind_compression() {
     let cluster = start(1, 4).await;
-    let status =
-        async |method, header: &str| request(&cluster, method, CART, header, "").await.status;
-    assert_eq!(
-        (status("PUT", "If-Match: *").await, status("PUT", "").await),
-        (412, 204)
-    );
+    let status = async |method, header: &str| request(&cluster, method, CART, header, "").await.status;
+    assert_eq!((status("PUT", "If-Match: *").await, status("PUT", "").await), (412, 204));
     for changed in [r#"W/"TAG""#, r#""TAG-gzip""#] {
         let read = request(&cluster, "GET", CART, "", "").await;
         let tag = changed.replace("TAG", read.header("etag").trim_matches('"'));
-        let (if_none_match, if_match) = (
-            format!("If-None-Match: \"x\", {tag}"),
-            format!("If-Match: {tag}"),
-        );
+        let (if_none_match, if_match) = (format!("If-None-Match: \"x\", {tag}"), format!("If-Match: {tag}"));
         assert_eq!(status("GET", &if_none_match).await, 304);
-        assert_eq!(
-            (
-                status("PUT", &if_match).await,
-                status("PUT", &if_match).await
-            ),
-            (204, 412)
-        );
+        assert_eq!((status("PUT", &if_match).await, status("PUT", &if_match).await), (204, 412));
         assert_eq!(status("GET", &if_none_match).await, 200);
     }
     // The dedup ids of replaced values make the context long, and differ between reads.
     for _ in 0..12 {
         let read = request(&cluster, "GET", CART, "", "").await;
         assert!(!read.header("etag").contains('~'));
-        assert_eq!(
-            status("PUT", &format!("If-Match: {}", read.header("etag"))).await,
-            204
-        );
+        assert_eq!(status("PUT", &format!("If-Match: {}", read.header("etag"))).await, 204);
     }
-    assert_eq!(
-        status("PUT", "If-Match: *\r\nIdempotency-Key: 1").await,
-        400
-    );
-    assert_eq!(
-        (status("PUT", "").await, status("GET", "").await),
-        (204, 300)
-    );
-    assert_eq!(
-        (status("PUT", "If-Match: *").await, status("GET", "").await),
-        (204, 200)
-    );
-    assert_eq!(
-        (
-            status("DELETE", "If-Match: *").await,
-            status("GET", "").await
-        ),
-        (204, 404)
-    );
+    assert_eq!(status("PUT", "If-Match: *\r\nIdempotency-Key: 1").await, 400);
+    assert_eq!((status("PUT", "").await, status("GET", "").await), (204, 300));
+    assert_eq!((status("PUT", "If-Match: *").await, status("GET", "").await), (204, 200));
+    assert_eq!((status("DELETE", "If-Match: *").await, status("GET", "").await), (204, 404));
 }
 
 #[tokio::test]
@@ -92,25 +53,14 @@ async fn chained_puts_beside_a_sibling_keep_the_headers_short_and_replace_each_o
         assert!(reply.header("etag").len() <= 130);
         header = format!("Cartwheel-Context: {}", reply.header("cartwheel-context"));
     }
-    assert_eq!(
-        request(&cluster, "GET", CART, "", "").await.json()["values"]
-            .as_array()
-            .unwrap()
-            .len(),
-        2
-    );
+    assert_eq!(request(&cluster, "GET", CART, "", "").await.json()["values"].as_array().unwrap().len(), 2);
 }
 
 #[tokio::test]
 async fn a_long_context_is_a_digest_that_works_while_the_key_is_unchanged() {
     const VIEWS: &str = "/v1/buckets/views/keys/page";
     let mut cluster = start(1, 4).await;
-    on(
-        &cluster,
-        &["bucket", "create", "views", "--type", "counter"],
-    )
-    .await
-    .ok();
+    on(&cluster, &["bucket", "create", "views", "--type", "counter"]).await.ok();
     let mut context = String::new();
     // Each start adds an origin to the counter; without GC none is folded.
     on(&cluster, &["jobs", "pause", "gc"]).await.ok();
@@ -118,37 +68,13 @@ async fn a_long_context_is_a_digest_that_works_while_the_key_is_unchanged() {
         cluster.kill(1).await;
         cluster.start_node_with(1, &["--set", "ring.partitions=4"]);
         cluster.serves(1).await;
-        while request(&cluster, "POST", VIEWS, "", r#"{"increment":1}"#)
-            .await
-            .status
-            != 204
-        {}
-        context = request(&cluster, "GET", VIEWS, "", "")
-            .await
-            .header("cartwheel-context")
-            .to_owned();
+        while request(&cluster, "POST", VIEWS, "", r#"{"increment":1}"#).await.status != 204 {}
+        context = request(&cluster, "GET", VIEWS, "", "").await.header("cartwheel-context").to_owned();
     }
-    let delete = async |context: &str| {
-        request(
-            &cluster,
-            "DELETE",
-            VIEWS,
-            &format!("Cartwheel-Context: {context}"),
-            "",
-        )
-        .await
-    };
+    let delete =
+        async |context: &str| request(&cluster, "DELETE", VIEWS, &format!("Cartwheel-Context: {context}"), "").await;
     request(&cluster, "POST", VIEWS, "", r#"{"increment":1}"#).await;
     assert_eq!(delete(&context).await.problem(), "409 ContextOutdated");
-    assert_eq!(
-        delete(
-            request(&cluster, "GET", VIEWS, "", "")
-                .await
-                .header("cartwheel-context")
-        )
-        .await
-        .status,
-        204
-    );
+    assert_eq!(delete(request(&cluster, "GET", VIEWS, "", "").await.header("cartwheel-context")).await.status, 204);
     assert_eq!(request(&cluster, "GET", VIEWS, "", "").await.status, 404);
 }

@@ -33,9 +33,7 @@ async fn send_one_byte_each(uploads: &mut [Streams]) {
 async fn resident_bytes(address: &str) -> f64 {
     let page = send(&TcpConnect, address, "GET /metrics", &[], b"").await;
     let page = String::from_utf8(page.body).unwrap();
-    let line = page
-        .lines()
-        .find(|line| line.starts_with("cartwheel_resident_memory_bytes"));
+    let line = page.lines().find(|line| line.starts_with("cartwheel_resident_memory_bytes"));
     line.unwrap().rsplit(' ').next().unwrap().parse().unwrap()
 }
 
@@ -45,33 +43,15 @@ async fn chunked_uploads_reserve_only_what_has_arrived() {
     let address = address_of(&cluster.endpoint(1));
     let mut uploads = begin_uploads(&address).await;
     send_one_byte_each(&mut uploads).await;
-    let large = send(
-        &TcpConnect,
-        &address,
-        "PUT /v1/buckets/default/keys/large",
-        &[],
-        &[0; 200_000],
-    )
-    .await;
+    let large = send(&TcpConnect, &address, "PUT /v1/buckets/default/keys/large", &[], &[0; 200_000]).await;
     assert_eq!(large.status, 204);
     for mut upload in uploads {
-        upload
-            .write
-            .write_all(b"1\r\ny\r\n0\r\n\r\n")
-            .await
-            .unwrap();
+        upload.write.write_all(b"1\r\ny\r\n0\r\n\r\n").await.unwrap();
         let mut status = [0; 12];
         upload.read.read_exact(&mut status).await.unwrap();
         assert_eq!(&status, b"HTTP/1.1 204");
     }
-    let got = send(
-        &TcpConnect,
-        &address,
-        "GET /v1/buckets/default/keys/0",
-        &[],
-        b"",
-    )
-    .await;
+    let got = send(&TcpConnect, &address, "GET /v1/buckets/default/keys/0", &[], b"").await;
     assert_eq!(got.body, b"xy");
 }
 
@@ -95,18 +75,8 @@ async fn a_frame_of_one_byte_keeps_no_read_buffer_alive() {
 async fn a_long_command_and_its_error_are_cut_in_the_audit_log() {
     let mut cluster = Cluster::start().await;
     let address = address_of(&cluster.endpoint(1));
-    let (json, body) = (
-        ["Content-Type: application/json"],
-        format!(r#"{{"name":"{}"}}"#, "x".repeat(60_000)),
-    );
-    let refused = send(
-        &TcpConnect,
-        &address,
-        "POST /api/v1/buckets",
-        &json,
-        body.as_bytes(),
-    )
-    .await;
+    let (json, body) = (["Content-Type: application/json"], format!(r#"{{"name":"{}"}}"#, "x".repeat(60_000)));
+    let refused = send(&TcpConnect, &address, "POST /api/v1/buckets", &json, body.as_bytes()).await;
     assert_eq!(refused.status, 400);
     cluster.logs(1, "audit: failed").await;
     let longest = cluster.logged(1).lines().map(str::len).max().unwrap();

@@ -18,16 +18,10 @@ struct Cache<'a, C>(&'a Cluster, C);
 impl<'a, C: Connect> Cache<'a, C> {
     async fn create(cluster: &'a Cluster, connect: C) -> Self {
         let cache = Self(cluster, connect);
-        let (json, policy) = (
-            ["Content-Type: application/json"],
-            r#"{"name":"cache","conflict":"lww"}"#,
-        );
+        let (json, policy) = (["Content-Type: application/json"], r#"{"name":"cache","conflict":"lww"}"#);
         cache.send(1, "POST /api/v1/buckets", &json, policy).await;
         for node in 1..=3 {
-            eventually(async || {
-                (cache.put(node, &[ARRIVAL], "first").await.status == 204).then_some(())
-            })
-            .await;
+            eventually(async || (cache.put(node, &[ARRIVAL], "first").await.status == 204).then_some(())).await;
         }
         cache
     }
@@ -53,26 +47,15 @@ impl<'a, C: Connect> Cache<'a, C> {
 
     /// A client gives up on a put to a frozen node, and writes a later value at another node.
     async fn check_abandoned_write(&self) {
-        let mut streams = self
-            .1
-            .connect(&address_of(&self.0.endpoint(3)))
-            .await
-            .unwrap();
+        let mut streams = self.1.connect(&address_of(&self.0.endpoint(3))).await.unwrap();
         self.0.freeze(3).await;
-        let put = format!(
-            "PUT {KEY} HTTP/1.1\r\nHost: localhost\r\n{ARRIVAL}\r\nContent-Length: 9\r\n\r\nabandoned"
-        );
+        let put = format!("PUT {KEY} HTTP/1.1\r\nHost: localhost\r\n{ARRIVAL}\r\nContent-Length: 9\r\n\r\nabandoned");
         // hyper often notices the close by itself, but never behind the bytes of a second request.
-        streams
-            .write
-            .write_all(put.repeat(2).as_bytes())
-            .await
-            .unwrap();
+        streams.write.write_all(put.repeat(2).as_bytes()).await.unwrap();
         streams.write.flush().await.unwrap();
         // Like most clients after a timeout, this one sends no closing alert of TLS.
         drop(streams);
-        eventually(async || (self.put(1, &[ARRIVAL], "later").await.status == 204).then_some(()))
-            .await;
+        eventually(async || (self.put(1, &[ARRIVAL], "later").await.status == 204).then_some(())).await;
         self.0.signal(3, "CONT").await;
         self.send(3, "GET /health/live", &[], "").await;
         // No event shows that a write is not applied, so watch for a while.
@@ -108,9 +91,7 @@ async fn a_write_keeps_the_timestamp_of_its_client() {
     assert_eq!(delayed.problem(), "409 Outranked");
     assert_eq!(cache.get().await.body, b"later");
 
-    let again = cache
-        .put(2, &[&cache.stamp(100).await, id], "delayed")
-        .await;
+    let again = cache.put(2, &[&cache.stamp(100).await, id], "delayed").await;
     assert_eq!(again.status, 204);
     assert_eq!(cache.get().await.body, b"delayed");
     for offset_ms in [-600_000, 600_000] {
@@ -127,9 +108,7 @@ async fn a_put_with_an_idempotency_key_wins_over_an_earlier_put_by_a_fast_clock(
     let cluster = Cluster::start().await;
     let cache = Cache::create(&cluster, TcpConnect).await;
     let fast = cache.put(1, &[&cache.stamp(400).await], "earlier").await;
-    let keyed = cache
-        .put(1, &[ARRIVAL, "Idempotency-Key: one"], "later")
-        .await;
+    let keyed = cache.put(1, &[ARRIVAL, "Idempotency-Key: one"], "later").await;
     assert_eq!((fast.status, keyed.status), (204, 204));
     assert_eq!(cache.get().await.body, b"later");
 }
@@ -141,10 +120,7 @@ async fn a_write_without_a_time_is_refused_unless_it_has_if_match() {
     let put = cache.put(1, &[], "delayed").await;
     let delete = cache.send(1, &format!("DELETE {KEY}"), &[], "").await;
     let create = cache.put(1, &["If-None-Match: *"], "delayed").await;
-    assert_eq!(
-        [put.problem(), delete.problem(), create.problem()],
-        ["428 TimeRequired"; 3]
-    );
+    assert_eq!([put.problem(), delete.problem(), create.problem()], ["428 TimeRequired"; 3]);
     let read = cache.get().await;
     assert_eq!(read.body, b"first");
 

@@ -44,24 +44,10 @@ async fn idle_clients_leave_the_store_its_files() {
     let bucket = cluster.client_of(1).await.bucket("default");
     for key in 0..WRITES {
         let value = vec![7; 1024 * 1024];
-        bucket
-            .put(key.to_string(), value)
-            .w(3)
-            .send()
-            .await
-            .unwrap();
+        bucket.put(key.to_string(), value).w(3).send().await.unwrap();
     }
     let new = cluster.client_of(2).await.bucket("default");
-    assert!(
-        new.get("0")
-            .send()
-            .await
-            .unwrap()
-            .value()
-            .ok()
-            .flatten()
-            .is_some()
-    );
+    assert!(new.get("0").send().await.unwrap().value().ok().flatten().is_some());
     let logged = cluster.logged(2);
     assert!(logged.contains("limit=1024 before=512"), "{logged}");
     assert!(logged.contains("connection limit reached"), "{logged}");
@@ -88,13 +74,7 @@ async fn greeted(endpoint: &str) -> TcpStream {
         login: None,
     };
     let mut bytes = BytesMut::new();
-    let frame = Frame {
-        kind: Hello::KIND,
-        flags: Flags::REQUEST,
-        call: 1,
-        remaining_ms: 0,
-        body: encode(&hello),
-    };
+    let frame = Frame { kind: Hello::KIND, flags: Flags::REQUEST, call: 1, remaining_ms: 0, body: encode(&hello) };
     frame.encode(&mut bytes);
     stream.write_all(&bytes).await.unwrap();
     let welcome = timeout(PATIENCE, stream.read_u32()).await;

@@ -10,18 +10,11 @@ use crate::command::{Ended, program, run};
 #[tokio::test]
 async fn nodes_start_with_the_files_of_init_which_never_replaces_one() {
     let mut cluster = Cluster::planned();
-    let (dir, members) = (
-        cluster.data.path().display().to_string(),
-        cluster.endpoints(),
-    );
+    let (dir, members) = (cluster.data.path().display().to_string(), cluster.endpoints());
     let init = async |members: &str| run(&["cluster", "init", "--dir", &dir, members]).await;
     assert!(init(&members).await.failed(3).contains("it exists"));
     (1..=3).for_each(|node| fs::remove_file(cluster.config(node)).unwrap());
-    for wrong in [
-        "127.0.0.1:7400,127.0.0.1:7401",
-        "127.0.0.1:65535",
-        "10.0.0.1:7400",
-    ] {
+    for wrong in ["127.0.0.1:7400,127.0.0.1:7401", "127.0.0.1:65535", "10.0.0.1:7400"] {
         init(wrong).await.failed(2);
     }
 
@@ -31,9 +24,7 @@ async fn nodes_start_with_the_files_of_init_which_never_replaces_one() {
         cluster.start_node_with(node, &["--data", &data]);
     }
     cluster.all_serve().await;
-    run(&["repair", "now", "--wait", "--endpoint", &members])
-        .await
-        .ok();
+    run(&["repair", "now", "--wait", "--endpoint", &members]).await.ok();
 }
 
 #[tokio::test]
@@ -54,9 +45,7 @@ async fn a_sole_founder_needs_bootstrap_at_its_first_start_and_only_then() {
     let dir = cluster.data.path().display().to_string();
     let config = cluster.config(1).display().to_string();
     fs::remove_file(&config).unwrap();
-    let advice = run(&["cluster", "init", "--dir", &dir, &cluster.endpoint(1)])
-        .await
-        .ok();
+    let advice = run(&["cluster", "init", "--dir", &dir, &cluster.endpoint(1)]).await.ok();
     assert!(advice.contains("--bootstrap"), "{advice}");
     let refused = run(&["serve", "--config", &config]).await.failed(3);
     assert!(refused.contains("once with --bootstrap"), "{refused}");

@@ -62,9 +62,7 @@ async fn a_new_node_takes_requests_and_may_come_back_at_another_address() {
 
     cluster.kill(4).await;
     for command in ["jobs", "hints"] {
-        let shown = run(&[command, "--endpoint", &cluster.endpoint(1)])
-            .await
-            .ok();
+        let shown = run(&[command, "--endpoint", &cluster.endpoint(1)]).await.ok();
         assert!(shown.contains("node-4: "), "{shown}");
     }
     let moved = cluster.bridge(5);
@@ -108,10 +106,7 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
     operate(&cluster, &["set", "zone", "4", "rack-4"]).await;
     operate(&cluster, &["replace", "1", "4"]).await;
     let plan = operate(&cluster, &["plan"]).await;
-    assert!(
-        plan.contains("which takes") && plan.contains("only 2 zone"),
-        "{plan}"
-    );
+    assert!(plan.contains("which takes") && plan.contains("only 2 zone"), "{plan}");
     operate(&cluster, &["commit", "--wait"]).await;
     let history = operate(&cluster, &["history"]).await;
     assert!(history.contains("node-4 joined, node-1 left"), "{history}");
@@ -130,11 +125,7 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
         let bucket = cluster.client_of(node).await.bucket("default");
         for key in (0..written).map(|number| format!("key-{number}")) {
             let found = bucket.get(&key).await.unwrap();
-            assert_eq!(
-                found.value().unwrap().unwrap(),
-                key.as_bytes(),
-                "node {node}"
-            );
+            assert_eq!(found.value().unwrap().unwrap(), key.as_bytes(), "node {node}");
         }
     }
 }
@@ -142,21 +133,11 @@ async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
 #[tokio::test]
 async fn a_new_node_needs_only_the_secret_and_a_seed_and_the_seed_only_once() {
     let mut cluster = Cluster::start().await;
-    cluster
-        .client()
-        .await
-        .bucket("default")
-        .put("k", "v")
-        .await
-        .unwrap();
+    cluster.client().await.bucket("default").put("k", "v").await.unwrap();
     cluster.plan_node_without_members();
     let (config, seed) = (cluster.config(4).display().to_string(), cluster.endpoint(1));
     let wrong = format!("cluster.secret={}", "e".repeat(32));
-    let refused = run(&[
-        "serve", "--config", &config, "--seed", &seed, "--set", &wrong,
-    ])
-    .await
-    .failed(3);
+    let refused = run(&["serve", "--config", &config, "--seed", &seed, "--set", &wrong]).await.failed(3);
     assert!(refused.contains("cluster.secret differs"), "{refused}");
     assert!(!cluster.data_dir(4).exists());
 

@@ -10,9 +10,7 @@ async fn statuses<const N: usize>(secure: &Secure, logins: [(&str, &str); N]) ->
     let address = address_of(&secure.cluster.endpoint(1));
     join_all(logins.map(async |(user, password)| {
         let login = basic(user, password);
-        send(&secure.tls, &address, "GET /metrics", &[&login], b"")
-            .await
-            .status
+        send(&secure.tls, &address, "GET /metrics", &[&login], b"").await.status
     }))
     .await
 }
@@ -25,10 +23,7 @@ async fn a_repeated_wrong_password_delays_no_other_login_of_its_user() {
     assert_eq!(statuses(&secure, [logins[0]]).await, [401]);
     // If each repeat took a turn of a second, all but two of these logins would time out with 503.
     logins[8].1 = PASSWORD;
-    assert_eq!(
-        statuses(&secure, logins).await,
-        [&[401; 8][..], &[200]].concat()
-    );
+    assert_eq!(statuses(&secure, logins).await, [&[401; 8][..], &[200]].concat());
 }
 
 #[tokio::test]

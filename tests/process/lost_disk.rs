@@ -61,29 +61,14 @@ async fn no_read_misses_a_write(mut cluster: Cluster, lose: impl FnOnce(&Path)) 
     cluster.serves(2).await;
     cluster.serves(3).await;
     for node in 2..=3 {
-        let found = cluster
-            .client_of(node)
-            .await
-            .bucket("default")
-            .get(&keys[0]);
+        let found = cluster.client_of(node).await.bucket("default").get(&keys[0]);
         let found = found.timeout(Duration::from_millis(500)).send().await;
         assert!(found.is_err(), "neither 2 nor 3 has it: {found:?}");
     }
     let status = ["status", "--endpoint", &cluster.endpoint(3)];
     let shown = run(&status).await.ok();
-    assert!(
-        shown.contains("node-3: the rebuild lacks 256 of 256 slices"),
-        "{shown}"
-    );
-    let get = [
-        "get",
-        "default",
-        "any",
-        "--timeout",
-        "1000",
-        "--endpoint",
-        status[2],
-    ];
+    assert!(shown.contains("node-3: the rebuild lacks 256 of 256 slices"), "{shown}");
+    let get = ["get", "default", "any", "--timeout", "1000", "--endpoint", status[2]];
     let refused = run(&get).await.stderr;
     assert!(refused.contains("node-3 is being rebuilt"), "{refused}");
     cluster.start_node(1);

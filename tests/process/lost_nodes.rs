@@ -45,10 +45,7 @@ async fn the_last_node_is_left_without_those_that_were_lost() {
     assert!(one.contains("node-3 did not reply either"), "{one}");
     let plan = run_once_down(&words(&["cluster", "commit", "--without", "2", "3"])).await;
     assert!(plan.ok().contains("0 of 256 partition replicas move"));
-    assert_eq!(
-        run(&words(&["get", "default", "k"])).await.ok().trim_end(),
-        "v"
-    );
+    assert_eq!(run(&words(&["get", "default", "k"])).await.ok().trim_end(), "v");
 
     // `dev` asks for them once a second.
     while std::fs::read_to_string(data.join("nodes")).ok().as_deref() != Some("1") {
@@ -60,10 +57,7 @@ async fn the_last_node_is_left_without_those_that_were_lost() {
     wait_until_gone(&process_ids).await;
     let again = Dev::start_again(&data).await;
     assert_eq!(again.process_ids().len(), 1);
-    assert_eq!(
-        run(&words(&["get", "default", "k"])).await.ok().trim_end(),
-        "v"
-    );
+    assert_eq!(run(&words(&["get", "default", "k"])).await.ok().trim_end(), "v");
     interrupt(&again.process).await;
     assert_eq!(again.ended().await, Some(0));
 }
@@ -77,9 +71,7 @@ async fn a_node_with_last_copies_is_removed_only_by_a_flag_that_names_the_loss()
     let endpoint = format!("127.0.0.1:{port}");
     let on = ["--endpoint", &endpoint];
     let words = |words: &[&'static str]| [words, &on].concat();
-    run(&words(&["bucket", "create", "once", "--n", "1"]))
-        .await
-        .ok();
+    run(&words(&["bucket", "create", "once", "--n", "1"])).await.ok();
     let (process_ids, remove) = (dev.process_ids(), words(&["cluster", "remove", "4"]));
     let last = process_ids[3].to_string();
     let killed = Command::new("kill").args(["-9", &last]).status().await;
@@ -88,14 +80,9 @@ async fn a_node_with_last_copies_is_removed_only_by_a_flag_that_names_the_loss()
     let refused = run_once_down(&remove).await.failed(3);
     let loss = "node-4 has the last copy of 64 of 256 partitions in buckets with n = 1";
     assert!(refused.contains(loss), "{refused}");
-    run_once_down(&[&remove[..], &["--accept-data-loss"]].concat())
-        .await
-        .ok();
+    run_once_down(&[&remove[..], &["--accept-data-loss"]].concat()).await.ok();
     let plan = run(&words(&["cluster", "plan"])).await.ok();
-    assert!(
-        plan.contains("64 of 256 partitions have no replica left"),
-        "{plan}"
-    );
+    assert!(plan.contains("64 of 256 partitions have no replica left"), "{plan}");
     interrupt(&dev.process).await;
     assert_eq!(dev.ended().await, Some(0));
     wait_until_gone(&process_ids).await;

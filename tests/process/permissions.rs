@@ -8,14 +8,12 @@ use std::os::unix::fs::PermissionsExt;
 
 use bytes::Bytes;
 use cartwheel::message::client::{
-    BucketChange, BucketCreate, BucketEdit, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, List,
-    Locate, Outcomes, Put, PutBatch, Scan,
+    BucketChange, BucketCreate, BucketEdit, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, List, Locate, Outcomes,
+    Put, PutBatch, Scan,
 };
 use cartwheel::message::hello::PeerKind;
 use cartwheel::message::{Kind, Path, Sender, TABLE, decode, encode};
-use cartwheel_client::{
-    BucketPolicy, ErrorKind, Password, RequestError, RequestId, Role, UserEdit,
-};
+use cartwheel_client::{BucketPolicy, ErrorKind, Password, RequestError, RequestId, Role, UserEdit};
 
 use crate::http::{address_of, basic, send};
 use crate::secure::{PASSWORD, Raw, Secure, eventually};
@@ -32,8 +30,8 @@ const USERS: [(&str, Option<(Role, &str)>); 6] = [
 
 fn first_user_of_message(name: &str) -> &'static str {
     match name {
-        "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster"
-        | "LayoutHistory" | "Jobs" | "BucketSizes" | "Survey" => "monitor",
+        "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
+        | "BucketSizes" | "Survey" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" => "writer",
         "BucketCreate" | "BucketChange" => "owner",
@@ -55,47 +53,26 @@ fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
 }
 
 /// The role backup is beside the others: it has the rights of the reader, and these.
-const OF_BACKUPS: [&str; 6] = [
-    "SliceRead",
-    "SliceLeaves",
-    "MetadataExport",
-    "RepairNow",
-    "BackupEnd",
-    "post /api/v1/repair",
-];
+const OF_BACKUPS: [&str; 6] =
+    ["SliceRead", "SliceLeaves", "MetadataExport", "RepairNow", "BackupEnd", "post /api/v1/repair"];
 
 fn users() -> impl Iterator<Item = (&'static str, Option<(Role, &'static str)>)> {
-    USERS
-        .into_iter()
-        .chain([("nightly", Some((Role::Backup, "*")))])
+    USERS.into_iter().chain([("nightly", Some((Role::Backup, "*")))])
 }
 
 fn may(user: &str, first: &str, request: &str) -> bool {
     if user == "nightly" {
         return OF_BACKUPS.contains(&request) || may("reader", first, request);
     }
-    USERS
-        .iter()
-        .skip_while(|(name, _)| *name != first)
-        .any(|(name, _)| *name == user)
+    USERS.iter().skip_while(|(name, _)| *name != first).any(|(name, _)| *name == user)
 }
 
 /// A body that names the bucket. Other bodies are malformed, so that a permitted command changes nothing.
 fn body_of(name: &str) -> Bytes {
-    let (bucket, key, context, options) = (
-        || "default".to_owned(),
-        || Bytes::from("key"),
-        Bytes::new,
-        Default::default(),
-    );
+    let (bucket, key, context, options) =
+        (|| "default".to_owned(), || Bytes::from("key"), Bytes::new, Default::default());
     let (request, issued) = (RequestId::new(1), None);
-    let get = Get {
-        bucket: bucket(),
-        key: key(),
-        context: context(),
-        options,
-        element: None,
-    };
+    let get = Get { bucket: bucket(), key: key(), context: context(), options, element: None };
     let put = Put {
         bucket: bucket(),
         key: key(),
@@ -110,47 +87,24 @@ fn body_of(name: &str) -> Bytes {
         update: None,
         expires_ms: None,
     };
-    let delete = Delete {
-        bucket: bucket(),
-        key: key(),
-        context: context(),
-        request,
-        options,
-        issued,
-        condition: None,
-    };
+    let delete = Delete { bucket: bucket(), key: key(), context: context(), request, options, issued, condition: None };
     match name {
         "Get" => encode(&get),
         "Put" => encode(&put),
         "Delete" => encode(&delete),
         "GetBatch" => encode(&GetBatch { items: vec![get] }),
         "PutBatch" => encode(&PutBatch { items: vec![put] }),
-        "DeleteBatch" => encode(&DeleteBatch {
-            items: vec![delete],
-        }),
-        "List" => encode(&List {
-            bucket: bucket(),
-            cursor: context(),
-            limit: 1,
-        }),
-        "Locate" | "Tombstone" => encode(&Locate {
-            bucket: bucket(),
-            key: key(),
-        }),
-        "BucketCreate" => encode(&BucketCreate {
-            bucket: BucketPolicy::default_bucket(3),
-            request: 0,
-        }),
+        "DeleteBatch" => encode(&DeleteBatch { items: vec![delete] }),
+        "List" => encode(&List { bucket: bucket(), cursor: context(), limit: 1 }),
+        "Locate" | "Tombstone" => encode(&Locate { bucket: bucket(), key: key() }),
+        "BucketCreate" => encode(&BucketCreate { bucket: BucketPolicy::default_bucket(3), request: 0 }),
         _ => body_without_key(name),
     }
 }
 
 fn body_without_key(name: &str) -> Bytes {
     match name {
-        "Scan" => encode(&Scan {
-            bucket: "default".to_owned(),
-            ..Scan::default()
-        }),
+        "Scan" => encode(&Scan { bucket: "default".to_owned(), ..Scan::default() }),
         "BucketChange" => encode(&BucketChange {
             name: "default".to_owned(),
             id: None,
@@ -180,28 +134,17 @@ async fn no_message_and_no_route_has_a_hole() {
     check_routes(&secure).await;
     let log = secure.cluster.logged(1);
     assert!(
-        log.lines().any(|line| line.contains("audit")
-            && line.contains("user=reader")
-            && line.contains("LayoutCommit")),
+        log.lines().any(|line| line.contains("audit") && line.contains("user=reader") && line.contains("LayoutCommit")),
         "{log}"
     );
 }
 
 async fn check_messages(secure: &Secure) {
     let endpoint = secure.cluster.endpoint(1);
-    let nobody = Raw::open(&secure.tls, &endpoint)
-        .await
-        .hello(client(), None)
-        .await;
-    assert!(
-        matches!(nobody, Err(RequestError::Unauthenticated { .. })),
-        "{nobody:?}"
-    );
+    let nobody = Raw::open(&secure.tls, &endpoint).await.hello(client(), None).await;
+    assert!(matches!(nobody, Err(RequestError::Unauthenticated { .. })), "{nobody:?}");
     for entry in TABLE.iter().filter(|entry| entry.path != Path::Handshake) {
-        let without_hello = Raw::open(&secure.tls, &endpoint)
-            .await
-            .ask(entry.kind, body_of(entry.name))
-            .await;
+        let without_hello = Raw::open(&secure.tls, &endpoint).await.ask(entry.kind, body_of(entry.name)).await;
         assert_eq!(without_hello, Err(RequestError::HelloExpected));
     }
     for (user, _) in users() {
@@ -210,19 +153,12 @@ async fn check_messages(secure: &Secure) {
         for entry in TABLE.iter().filter(|entry| entry.path != Path::Handshake) {
             let error = match raw.ask(entry.kind, body_of(entry.name)).await {
                 Ok(body) if entry.path == Path::Batch => {
-                    decode::<Outcomes<serde::de::IgnoredAny>>(Kind(0), &body)
-                        .unwrap()
-                        .items
-                        .remove(0)
-                        .err()
+                    decode::<Outcomes<serde::de::IgnoredAny>>(Kind(0), &body).unwrap().items.remove(0).err()
                 }
                 outcome => outcome.err(),
             };
             if entry.sender == Sender::Node {
-                assert_eq!(
-                    error,
-                    Some(RequestError::UnknownKind { kind: entry.kind.0 })
-                );
+                assert_eq!(error, Some(RequestError::UnknownKind { kind: entry.kind.0 }));
                 continue;
             }
             let is_forbidden = matches!(error, Some(RequestError::Forbidden { .. }));
@@ -238,41 +174,23 @@ async fn check_messages(secure: &Secure) {
 
 async fn check_routes(secure: &Secure) {
     let address = address_of(&secure.cluster.endpoint(1));
-    let document = send(&secure.tls, &address, "GET /api/v1/openapi.json", &[], b"")
-        .await
-        .json();
+    let document = send(&secure.tls, &address, "GET /api/v1/openapi.json", &[], b"").await.json();
     let paths = document["paths"].as_object().unwrap();
     assert!(paths.len() > 20);
     for (path, methods) in paths {
         for method in methods.as_object().unwrap().keys() {
-            let line = format!(
-                "{} {}",
-                method.to_uppercase(),
-                path.replace("{bucket}", "default").replace("{key}", "key")
-            );
+            let line =
+                format!("{} {}", method.to_uppercase(), path.replace("{bucket}", "default").replace("{key}", "key"));
             let body: &[u8] = match (&**method, &**path) {
                 ("post", "/api/v1/buckets") => br#"{"name":"default"}"#,
                 ("post", _) => b"malformed",
                 _ => b"",
             };
-            let (first, json) = (
-                first_user_of_route(method, path),
-                "Content-Type: application/json",
-            );
-            let nobody = send(&secure.tls, &address, &line, &[json], body)
-                .await
-                .status;
+            let (first, json) = (first_user_of_route(method, path), "Content-Type: application/json");
+            let nobody = send(&secure.tls, &address, &line, &[json], body).await.status;
             assert_eq!(nobody, if first.is_some() { 401 } else { 200 }, "{line}");
             for (user, _) in users() {
-                let status = send(
-                    &secure.tls,
-                    &address,
-                    &line,
-                    &[json, &basic(user, PASSWORD)],
-                    body,
-                )
-                .await
-                .status;
+                let status = send(&secure.tls, &address, &line, &[json, &basic(user, PASSWORD)], body).await.status;
                 assert_ne!(status, 401);
                 assert_eq!(
                     status != 403,
@@ -288,49 +206,16 @@ async fn check_routes(secure: &Secure) {
 async fn a_revocation_reaches_an_open_connection_and_no_secret_reaches_a_log() {
     let secure = Secure::start().await;
     secure.add("shop", Some((Role::Write, "default"))).await;
-    let shop = secure
-        .builder(2)
-        .login("shop", PASSWORD)
-        .build()
-        .await
-        .unwrap()
-        .bucket("default");
+    let shop = secure.builder(2).login("shop", PASSWORD).build().await.unwrap().bucket("default");
     shop.put("cart", "a secret value").await.unwrap();
 
-    secure
-        .admin
-        .change_user(
-            "shop",
-            UserEdit::Revoke {
-                bucket: "default".to_owned(),
-            },
-        )
-        .await
-        .unwrap();
+    secure.admin.change_user("shop", UserEdit::Revoke { bucket: "default".to_owned() }).await.unwrap();
     let refused = eventually(async || shop.get("cart").await.err()).await;
-    assert_eq!(
-        refused.to_string(),
-        r#"shop needs the role read on the bucket "default""#
-    );
-    secure
-        .admin
-        .change_user(
-            "shop",
-            UserEdit::Password(Password("battery staple".to_owned())),
-        )
-        .await
-        .unwrap();
+    assert_eq!(refused.to_string(), r#"shop needs the role read on the bucket "default""#);
+    secure.admin.change_user("shop", UserEdit::Password(Password("battery staple".to_owned()))).await.unwrap();
     let ended = eventually(async || shop.client().status().await.err()).await;
-    assert!(
-        matches!(ended.refusal(), Some(RequestError::Unauthenticated { .. })),
-        "{ended}"
-    );
-    let old = secure
-        .builder(2)
-        .login("shop", PASSWORD)
-        .build()
-        .await
-        .unwrap_err();
+    assert!(matches!(ended.refusal(), Some(RequestError::Unauthenticated { .. })), "{ended}");
+    let old = secure.builder(2).login("shop", PASSWORD).build().await.unwrap_err();
     assert_eq!(old.kind(), ErrorKind::NotAllowed, "{old}");
 
     check_secrets(&secure);
@@ -342,73 +227,23 @@ async fn a_lone_node_knows_its_users_and_is_ready() {
     secure.add("stays", Some((Role::Write, "*"))).await;
     secure.cluster.kill_all().await;
     secure.cluster.start_node(3);
-    let alone = eventually(async || {
-        secure
-            .builder(3)
-            .login("stays", PASSWORD)
-            .build()
-            .await
-            .ok()
-    })
-    .await;
-    alone
-        .bucket("default")
-        .put("cart", "alone")
-        .w(1)
-        .await
-        .unwrap();
+    let alone = eventually(async || secure.builder(3).login("stays", PASSWORD).build().await.ok()).await;
+    alone.bucket("default").put("cart", "alone").w(1).await.unwrap();
     let address = address_of(&secure.cluster.endpoint(3));
-    eventually(async || {
-        (send(&secure.tls, &address, "GET /health/ready", &[], b"")
-            .await
-            .status
-            == 200)
-            .then_some(())
-    })
-    .await;
-    let health = send(
-        &secure.tls,
-        &address,
-        "GET /health/cluster",
-        &[&basic("stays", PASSWORD)],
-        b"",
-    )
-    .await;
-    assert_eq!(
-        (health.status, health.json()["verdict"].as_str()),
-        (503, Some("unavailable"))
-    );
+    eventually(async || (send(&secure.tls, &address, "GET /health/ready", &[], b"").await.status == 200).then_some(()))
+        .await;
+    let health = send(&secure.tls, &address, "GET /health/cluster", &[&basic("stays", PASSWORD)], b"").await;
+    assert_eq!((health.status, health.json()["verdict"].as_str()), (503, Some("unavailable")));
 }
 
 fn check_secrets(secure: &Secure) {
     let logs: String = (1..=3).map(|node| secure.cluster.logged(node)).collect();
-    assert!(
-        logs.contains("user=admin") && logs.contains("Revoke") && logs.contains("login failed"),
-        "{logs}"
-    );
+    assert!(logs.contains("user=admin") && logs.contains("Revoke") && logs.contains("login failed"), "{logs}");
     let secret = fs::read_to_string(secure.path("node-1/cluster.secret")).unwrap();
-    for secret in [
-        PASSWORD,
-        "battery staple",
-        "a secret value",
-        "$argon2",
-        secret.trim(),
-    ] {
+    for secret in [PASSWORD, "battery staple", "a secret value", "$argon2", secret.trim()] {
         assert!(!logs.contains(secret), "{secret} in {logs}");
     }
-    for file in [
-        "ca/ca.key",
-        "admin/client.key",
-        "node-1/node.key",
-        "node-1/cluster.secret",
-    ] {
-        assert_eq!(
-            fs::metadata(secure.path(file))
-                .unwrap()
-                .permissions()
-                .mode()
-                & 0o777,
-            0o600
-        );
+    for file in ["ca/ca.key", "admin/client.key", "node-1/node.key", "node-1/cluster.secret"] {
+        assert_eq!(fs::metadata(secure.path(file)).unwrap().permissions().mode() & 0o777, 0o600);
     }
 }

@@ -13,9 +13,7 @@ fn assert_caught(bug: &str, test: &str, failure: &str) {
         "this build has no bug {bug}: run `make planted`"
     );
     let mut child = Command::new(std::env::current_exe().unwrap());
-    child
-        .args(["--exact", test, "--nocapture"])
-        .env(failpoints::VARIABLE, bug);
+    child.args(["--exact", test, "--nocapture"]).env(failpoints::VARIABLE, bug);
     let printed = Ended::from(child.output().unwrap()).failed(101);
     assert!(printed.contains(failure), "{printed}");
 }
@@ -23,11 +21,7 @@ fn assert_caught(bug: &str, test: &str, failure: &str) {
 #[test]
 #[ignore = "run by `make planted`"]
 fn a_skipped_role_check_is_caught() {
-    assert_caught(
-        "let-readers-write",
-        "permissions::no_message_and_no_route_has_a_hole",
-        "Put by reader",
-    );
+    assert_caught("let-readers-write", "permissions::no_message_and_no_route_has_a_hole", "Put by reader");
 }
 
 #[test]

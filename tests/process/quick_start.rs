@@ -15,22 +15,13 @@ async fn three_nodes_take_keep_and_give_back_a_value_and_stop_when_asked() {
     let on = ["--endpoint", &endpoints];
     let words = |words: &[&'static str]| [words, &on].concat();
 
-    run(&words(&["put", "default", "hello", "world"]))
-        .await
-        .ok();
-    assert_eq!(
-        run(&words(&["get", "default", "hello"])).await.ok(),
-        "world"
-    );
-    let got = run(&words(&["get", "default", "hello", "-o", "json"]))
-        .await
-        .json();
+    run(&words(&["put", "default", "hello", "world"])).await.ok();
+    assert_eq!(run(&words(&["get", "default", "hello"])).await.ok(), "world");
+    let got = run(&words(&["get", "default", "hello", "-o", "json"])).await.json();
     assert_eq!(got["values"], serde_json::json!(["d29ybGQ="]));
     run(&words(&["delete", "default", "hello"])).await.ok();
     run(&words(&["get", "default", "hello"])).await.failed(1);
-    run(&words(&["put", "default", "kept", "over the restart"]))
-        .await
-        .ok();
+    run(&words(&["put", "default", "kept", "over the restart"])).await.ok();
     let health = run(&words(&["health"])).await.ok();
     assert_eq!(health, "healthy: 3 of 3 nodes are up\n");
     let status = run(&words(&["status"])).await.ok();
@@ -47,10 +38,7 @@ async fn three_nodes_take_keep_and_give_back_a_value_and_stop_when_asked() {
 
     let again = Dev::start_again(data.path()).await;
     assert_eq!(again.endpoints(), endpoints, "the ports are the same");
-    assert_eq!(
-        run(&words(&["get", "default", "kept"])).await.ok(),
-        "over the restart"
-    );
+    assert_eq!(run(&words(&["get", "default", "kept"])).await.ok(), "over the restart");
     drop(again);
 }
 

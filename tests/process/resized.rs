@@ -36,9 +36,7 @@ async fn a_cluster_of_one_node_grows_and_starts_again_with_all() {
     assert_eq!(run(&get).await.ok().trim_end(), "v");
 
     for change in [&["add"][..], &["add"], &["remove", "node-1"], &["add"]] {
-        run(&[&["dev"], change, &["--data", data_dir]].concat())
-            .await
-            .ok();
+        run(&[&["dev"], change, &["--data", data_dir]].concat()).await.ok();
     }
     assert_eq!(run(&get).await.ok().trim_end(), "v");
     interrupt(&again.process).await;

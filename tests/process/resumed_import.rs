@@ -137,10 +137,7 @@ async fn what_failed_is_tried_again_and_another_journal_is_wrong_usage() {
     assert_eq!(mended["unchanged"].as_u64(), Some(1));
     let before = fs::read(&journal).unwrap();
     let other = import(&["--prefix", "p/"]).await.failed(2);
-    assert!(
-        other.contains("its prefix is \\\"\\\", not \\\"p/\\\""),
-        "{other}"
-    );
+    assert!(other.contains("its prefix is \\\"\\\", not \\\"p/\\\""), "{other}");
     assert!(other.contains("--resume"), "{other}");
     let blind = import(&["--blind"]).await.failed(2);
     assert!(blind.contains("cannot be used with"), "{blind}");

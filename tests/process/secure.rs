@@ -9,9 +9,7 @@ use cartwheel::message::client::{Login, Password};
 use cartwheel::message::frame::{Flags, Frame, Parsed};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind};
 use cartwheel::message::{Kind, Message, decode, encode};
-use cartwheel_client::{
-    Client, ClientBuilder, Connect, Grant, RequestError, Role, Streams, Tls, UserEdit,
-};
+use cartwheel_client::{Client, ClientBuilder, Connect, Grant, RequestError, Role, Streams, Tls, UserEdit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::cluster::Cluster;
@@ -35,55 +33,27 @@ impl Secure {
         let mut cluster = Cluster::planned_of(nodes);
         let dir = cluster.data.path().to_owned();
         let (text, members) = (dir.to_str().unwrap(), cluster.endpoints());
-        run(&[
-            "cluster",
-            "init",
-            "--tls",
-            "--dir",
-            text,
-            "--data",
-            &format!("{text}/stores"),
-            &members,
-        ])
-        .await
-        .ok();
+        run(&["cluster", "init", "--tls", "--dir", text, "--data", &format!("{text}/stores"), &members]).await.ok();
         for node in 1..=nodes {
             // The harness starts each node with a file of its own, so the paths in it get the node's directory.
-            let config =
-                fs::read_to_string(dir.join(format!("node-{node}/cartwheel.toml"))).unwrap();
+            let config = fs::read_to_string(dir.join(format!("node-{node}/cartwheel.toml"))).unwrap();
             let files = ["ca.crt", "node.crt", "node.key", "cluster.secret"].into_iter();
-            let config = files.fold(config, |config, file| {
-                config.replace(file, &format!("node-{node}/{file}"))
-            });
+            let config = files.fold(config, |config, file| config.replace(file, &format!("node-{node}/{file}")));
             fs::write(cluster.config(node), config).unwrap();
             cluster.start_node(node);
         }
         let tls = Tls::from_directory(dir.join("admin")).unwrap();
         let of = |endpoints: &str| {
-            Client::builder()
-                .endpoints(endpoints.split(','))
-                .tls(tls.clone())
-                .timeout(Duration::from_secs(20))
+            Client::builder().endpoints(endpoints.split(',')).tls(tls.clone()).timeout(Duration::from_secs(20))
         };
         for node in 1..=nodes {
             eventually(async || {
-                of(&cluster.endpoint(node))
-                    .build()
-                    .await
-                    .ok()?
-                    .repair()
-                    .await
-                    .ok()
-                    .filter(|own| !own.is_rebuilding)
+                of(&cluster.endpoint(node)).build().await.ok()?.repair().await.ok().filter(|own| !own.is_rebuilding)
             })
             .await;
         }
         let admin = of(&members).build().await.unwrap();
-        Self {
-            cluster,
-            admin,
-            tls: Tls::from_pem(&fs::read(dir.join("ca/ca.crt")).unwrap(), None).unwrap(),
-        }
+        Self { cluster, admin, tls: Tls::from_pem(&fs::read(dir.join("ca/ca.crt")).unwrap(), None).unwrap() }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -92,18 +62,9 @@ impl Secure {
 
     /// Adds a user with [`PASSWORD`], and waits until every node knows the user.
     pub async fn add(&self, name: &str, grant: Option<(Role, &str)>) {
-        let grants = grant
-            .map(|(role, bucket)| Grant {
-                bucket: bucket.to_owned(),
-                role,
-            })
-            .into_iter()
-            .collect();
+        let grants = grant.map(|(role, bucket)| Grant { bucket: bucket.to_owned(), role }).into_iter().collect();
         let password = Some(Password(PASSWORD.to_owned()));
-        self.admin
-            .change_user(name, UserEdit::Add { password, grants })
-            .await
-            .unwrap();
+        self.admin.change_user(name, UserEdit::Add { password, grants }).await.unwrap();
         for node in 1..=3 {
             eventually(async || self.builder(node).login(name, PASSWORD).build().await.ok()).await;
         }
@@ -124,10 +85,7 @@ pub async fn eventually<T>(look: impl AsyncFn() -> Option<T>) -> T {
         if let Some(found) = look().await {
             return found;
         }
-        assert!(
-            began.elapsed() < Duration::from_secs(60),
-            "not within a minute"
-        );
+        assert!(began.elapsed() < Duration::from_secs(60), "not within a minute");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -140,37 +98,14 @@ impl Raw {
         Self(connect.connect(address).await.unwrap(), BytesMut::new())
     }
 
-    pub async fn hello(
-        &mut self,
-        peer_kind: PeerKind,
-        user: Option<&str>,
-    ) -> Result<Bytes, RequestError> {
-        let login = user.map(|user| Login {
-            user: user.to_owned(),
-            password: Password(PASSWORD.to_owned()),
-        });
-        self.ask(
-            Hello::KIND,
-            encode(&Hello {
-                versions: PROTOCOL_VERSIONS,
-                cluster: None,
-                peer_kind,
-                login,
-            }),
-        )
-        .await
+    pub async fn hello(&mut self, peer_kind: PeerKind, user: Option<&str>) -> Result<Bytes, RequestError> {
+        let login = user.map(|user| Login { user: user.to_owned(), password: Password(PASSWORD.to_owned()) });
+        self.ask(Hello::KIND, encode(&Hello { versions: PROTOCOL_VERSIONS, cluster: None, peer_kind, login })).await
     }
 
     pub async fn ask(&mut self, kind: Kind, body: Bytes) -> Result<Bytes, RequestError> {
         let mut bytes = BytesMut::new();
-        Frame {
-            kind,
-            flags: Flags::REQUEST,
-            call: 1,
-            remaining_ms: 0,
-            body,
-        }
-        .encode(&mut bytes);
+        Frame { kind, flags: Flags::REQUEST, call: 1, remaining_ms: 0, body }.encode(&mut bytes);
         self.0.write.write_all(&bytes).await.unwrap();
         self.0.write.flush().await.unwrap();
         self.reply().await
@@ -178,21 +113,10 @@ impl Raw {
 
     pub async fn reply(&mut self) -> Result<Bytes, RequestError> {
         loop {
-            if let Parsed::Frame(Frame {
-                kind, flags, body, ..
-            }) = Frame::parse(&mut self.1, u32::MAX).unwrap()
-            {
-                return if flags.is_error() {
-                    Err(decode(kind, &body).unwrap())
-                } else {
-                    Ok(body)
-                };
+            if let Parsed::Frame(Frame { kind, flags, body, .. }) = Frame::parse(&mut self.1, u32::MAX).unwrap() {
+                return if flags.is_error() { Err(decode(kind, &body).unwrap()) } else { Ok(body) };
             }
-            assert_ne!(
-                self.0.read.read_buf(&mut self.1).await.unwrap(),
-                0,
-                "closed without a reply"
-            );
+            assert_ne!(self.0.read.read_buf(&mut self.1).await.unwrap(), 0, "closed without a reply");
         }
     }
 }

@@ -18,11 +18,7 @@ async fn what_a_closed_stream_would_hold_is_missed_and_what_is_discarded_is_not(
     for empty in ["</dev/null", "0<>/dev/null"] {
         redirected(&put, empty).await.ok();
     }
-    assert_closed(
-        redirected(&put, "<&-").await,
-        "standard input is closed",
-        "put",
-    );
+    assert_closed(redirected(&put, "<&-").await, "standard input is closed", "put");
     let get = ["get", "default", "empty"];
     for words in [
         &get[..],

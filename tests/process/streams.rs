@@ -47,13 +47,7 @@ async fn until(what: &str, holds: impl AsyncFn() -> bool) {
 }
 
 async fn rebalance(joiner: &Client) -> Option<JobDescription> {
-    joiner
-        .jobs()
-        .await
-        .ok()?
-        .jobs
-        .into_iter()
-        .find(|job| job.kind == JobKind::Rebalance)
+    joiner.jobs().await.ok()?.jobs.into_iter().find(|job| job.kind == JobKind::Rebalance)
 }
 
 async fn until_streaming(cluster: &Cluster) {
@@ -70,8 +64,7 @@ async fn relay(listener: TcpListener, to: String, has_flipped: Arc<AtomicBool>) 
         let Ok(node) = TcpStream::connect(&to).await else {
             continue;
         };
-        let ((mut requests, mut to_caller), (mut replies, mut to_node)) =
-            (caller.into_split(), node.into_split());
+        let ((mut requests, mut to_caller), (mut replies, mut to_node)) = (caller.into_split(), node.into_split());
         tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_node).await });
         let has_flipped = Arc::clone(&has_flipped);
         tokio::spawn(async move {
@@ -90,10 +83,7 @@ async fn relay(listener: TcpListener, to: String, has_flipped: Arc<AtomicBool>) 
 
 async fn restart(cluster: &mut Cluster, node: u16, settings: &[&str]) {
     cluster.kill(node).await;
-    let arguments: Vec<_> = settings
-        .iter()
-        .flat_map(|setting| ["--set", setting])
-        .collect();
+    let arguments: Vec<_> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
     cluster.start_node_with(node, &arguments);
     cluster.serves(node).await;
 }
@@ -105,32 +95,18 @@ async fn command(cluster: &Cluster, words: &str) {
 }
 
 async fn stage_join(cluster: &Cluster, client: &Client) {
-    until("node 4 is known", async || {
-        client
-            .cluster()
-            .await
-            .is_ok_and(|own| own.members.len() == 4)
-    })
-    .await;
+    until("node 4 is known", async || client.cluster().await.is_ok_and(|own| own.members.len() == 4)).await;
     command(cluster, "cluster join 4").await;
 }
 
 async fn join(cluster: &Cluster, client: &Client) {
     stage_join(cluster, client).await;
-    until("the layout is committed", async || {
-        client.commit_layout().await.is_ok()
-    })
-    .await;
+    until("the layout is committed", async || client.commit_layout().await.is_ok()).await;
 }
 
 async fn until_stable(client: &Client) {
-    until("the layout is stable", async || {
-        client
-            .cluster()
-            .await
-            .is_ok_and(|own| own.view.phase == Phase::Stable)
-    })
-    .await;
+    until("the layout is stable", async || client.cluster().await.is_ok_and(|own| own.view.phase == Phase::Stable))
+        .await;
 }
 
 #[tokio::test]
@@ -151,16 +127,8 @@ async fn a_join_survives_a_flipped_byte_kills_of_both_ends_a_full_disk_and_a_can
     until_streaming(&cluster).await;
     restart(&mut cluster, 4, &["storage.reserve_bytes=1000000000000000"]).await;
     let joiner = cluster.client_of(4).await;
-    let waits_for = async || {
-        rebalance(&joiner)
-            .await
-            .and_then(|job| job.waits_for)
-            .unwrap_or_default()
-    };
-    until("the full disk is named", async || {
-        waits_for().await.contains("MB free")
-    })
-    .await;
+    let waits_for = async || rebalance(&joiner).await.and_then(|job| job.waits_for).unwrap_or_default();
+    until("the full disk is named", async || waits_for().await.contains("MB free")).await;
     restart(&mut cluster, 4, &[]).await;
     until_streaming(&cluster).await;
     command(&cluster, "cluster cancel").await;
@@ -172,10 +140,7 @@ async fn a_join_survives_a_flipped_byte_kills_of_both_ends_a_full_disk_and_a_can
     join(&cluster, &client).await;
     until_streaming(&cluster).await;
     restart(&mut cluster, 2, &[]).await;
-    client
-        .change_jobs(JobKind::Rebalance, JobChange::Unthrottle)
-        .await
-        .unwrap();
+    client.change_jobs(JobKind::Rebalance, JobChange::Unthrottle).await.unwrap();
     until_stable(&client).await;
 
     assert!(has_flipped.load(Ordering::SeqCst));
@@ -183,13 +148,7 @@ async fn a_join_survives_a_flipped_byte_kills_of_both_ends_a_full_disk_and_a_can
     let on_joiner = joiner.bucket("default");
     for file in 0..FILES {
         let found = on_joiner.get(file.to_string()).r(1).await.unwrap();
-        assert!(
-            found
-                .value()
-                .unwrap()
-                .is_some_and(|value| *value == content(file)),
-            "file {file}"
-        );
+        assert!(found.value().unwrap().is_some_and(|value| *value == content(file)), "file {file}");
     }
 }
 
@@ -219,13 +178,7 @@ async fn a_waiting_commit_shows_the_rate_and_the_eta() {
 
 async fn first_eta(cluster: &Cluster) -> Option<String> {
     let mut commit = program();
-    commit.args([
-        "cluster",
-        "commit",
-        "--wait",
-        "--endpoint",
-        &cluster.endpoint(3),
-    ]);
+    commit.args(["cluster", "commit", "--wait", "--endpoint", &cluster.endpoint(3)]);
     let mut commit = commit.stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(commit.stderr.take().unwrap()).lines();
     loop {
@@ -255,10 +208,7 @@ async fn tables_after_rebuild(cluster: &mut Cluster) -> u64 {
     cluster.start_node(3);
     cluster.serves(3).await;
     let client = cluster.client_of(3).await;
-    until("the rebuild ends", async || {
-        client.repair().await.is_ok_and(|own| !own.is_rebuilding)
-    })
-    .await;
+    until("the rebuild ends", async || client.repair().await.is_ok_and(|own| !own.is_rebuilding)).await;
 
     let files = fs::read_dir(cluster.data_dir(3)).unwrap().flatten();
     let tables = files.filter(|file| file.path().extension().is_some_and(|own| own == "sst"));

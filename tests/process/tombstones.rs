@@ -7,12 +7,7 @@ use crate::command::run;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-const FORGETFUL: [&str; 4] = [
-    "--set",
-    "repair.interval_ms=200",
-    "--set",
-    "repair.max_write_age_ms=6000",
-];
+const FORGETFUL: [&str; 4] = ["--set", "repair.interval_ms=200", "--set", "repair.max_write_age_ms=6000"];
 
 /// Waits until `explain` says so of the deleted key.
 async fn until_explained(endpoint: &str, is_so: impl Fn(&str) -> bool) {
@@ -33,28 +28,16 @@ async fn a_tombstone_names_the_owner_that_is_away_and_goes_when_that_is_back() {
     (1..=3).for_each(|node| cluster.start_node_with(node, &FORGETFUL));
     cluster.all_serve().await;
     let endpoint = cluster.endpoint(1);
-    let repair =
-        async |words: &[&str]| run(&[&["repair", "--endpoint", &endpoint], words].concat()).await;
+    let repair = async |words: &[&str]| run(&[&["repair", "--endpoint", &endpoint], words].concat()).await;
     let carts = cluster.client_of(1).await.bucket("default");
     let put = carts.put("cart", "milk").await.unwrap();
     let proven = repair(&["now", "default", "--wait"]).await.ok();
-    assert!(
-        proven.contains("All owners are proven equal as of"),
-        "{proven}"
-    );
-    assert!(
-        repair(&["now", "carts"])
-            .await
-            .failed(2)
-            .contains("no bucket")
-    );
+    assert!(proven.contains("All owners are proven equal as of"), "{proven}");
+    assert!(repair(&["now", "carts"]).await.failed(2).contains("no bucket"));
 
     cluster.kill(3).await;
     carts.delete("cart", &put.context).await.unwrap();
-    until_explained(&endpoint, |text| {
-        text.contains("clock of node-3") && !text.contains("clock of node-2")
-    })
-    .await;
+    until_explained(&endpoint, |text| text.contains("clock of node-3") && !text.contains("clock of node-2")).await;
     assert!(repair(&[]).await.ok().contains("0 of 256 reported slices"));
 
     cluster.start_node_with(3, &FORGETFUL);

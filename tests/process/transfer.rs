@@ -13,36 +13,16 @@ async fn a_tree_comes_out_as_it_went_in_but_for_what_is_too_large() {
     let tree = place.path().join("tree");
     write_tree(&tree);
     let endpoints = cluster.endpoints();
-    let transfer = async |words: &[&str]| {
-        run(&[words, &["-o", "json", "--endpoint", &endpoints]].concat())
-            .await
-            .json()
-    };
+    let transfer =
+        async |words: &[&str]| run(&[words, &["-o", "json", "--endpoint", &endpoints]].concat()).await.json();
 
     let import = ["import", "default", text(&tree), "--allow-skipped"];
     let imported = transfer(&import).await;
-    assert_eq!(
-        [
-            &imported["transferred"],
-            &imported["skipped"],
-            &imported["failed"]
-        ],
-        [102, 1, 0]
-    );
+    assert_eq!([&imported["transferred"], &imported["skipped"], &imported["failed"]], [102, 1, 0]);
     assert_eq!(imported["named"][0]["name"], "large");
-    assert_eq!(
-        imported["named"][0]["reason"],
-        "1048577 bytes are over the bucket's limit of 1048576"
-    );
+    assert_eq!(imported["named"][0]["reason"], "1048577 bytes are over the bucket's limit of 1048576");
     let again = transfer(&import).await;
-    assert_eq!(
-        [
-            &again["transferred"],
-            &again["unchanged"],
-            &again["skipped"]
-        ],
-        [0, 102, 1]
-    );
+    assert_eq!([&again["transferred"], &again["unchanged"], &again["skipped"]], [0, 102, 1]);
 
     let out = place.path().join("out");
     let exported = transfer(&["export", "default", text(&out)]).await;
@@ -56,17 +36,10 @@ async fn a_tree_comes_out_as_it_went_in_but_for_what_is_too_large() {
 async fn only_missing_keeps_newer_values(endpoints: &str) {
     let on = ["--endpoint", endpoints];
     let words = |words: &[&'static str]| [words, &on].concat();
-    run(&words(&["put", "default", "present", "newer"]))
-        .await
-        .ok();
-    let lines = [
-        r#"{"key":"present","value":"older"}"#,
-        r#"{"key":"missing","value":"older"}"#,
-    ];
+    run(&words(&["put", "default", "present", "newer"])).await.ok();
+    let lines = [r#"{"key":"present","value":"older"}"#, r#"{"key":"missing","value":"older"}"#];
     let import = words(&["import", "default", "-", "--only-missing"]);
-    run_with_input(&import, lines.join("\n").as_bytes())
-        .await
-        .ok();
+    run_with_input(&import, lines.join("\n").as_bytes()).await.ok();
     for (key, value) in [("present", "newer"), ("missing", "older")] {
         assert_eq!(run(&words(&["get", "default", key])).await.ok(), value);
     }
@@ -86,12 +59,8 @@ async fn json_lines_carry_siblings_and_bytes_that_are_no_text() {
         r#"{"key_base64":"/wA=","value":""}"#,
     ];
     fs::write(&lines, given.join("\n")).unwrap();
-    run(&[&["import", "default", text(&lines)], &on[..]].concat())
-        .await
-        .ok();
-    let exported = run(&[&["export", "default", "-"], &on[..]].concat())
-        .await
-        .ok();
+    run(&[&["import", "default", text(&lines)], &on[..]].concat()).await.ok();
+    let exported = run(&[&["export", "default", "-"], &on[..]].concat()).await.ok();
     let mut exported: Vec<&str> = exported.lines().collect();
     exported.sort_unstable();
     let mut given = given.to_vec();
@@ -100,10 +69,7 @@ async fn json_lines_carry_siblings_and_bytes_that_are_no_text() {
     fs::write(&lines, "nonsense\n{\"key\":\"x\",\"value\":\"y\"}\n").unwrap();
     let partly = run(&[&["import", "default", text(&lines)], &on[..]].concat()).await;
     let error = partly.failed(3);
-    assert!(
-        error.contains("failed line 1: not an object") && error.contains("1 of 2 items failed"),
-        "{error}"
-    );
+    assert!(error.contains("failed line 1: not an object") && error.contains("1 of 2 items failed"), "{error}");
 }
 
 #[tokio::test]
@@ -111,11 +77,7 @@ async fn the_last_of_a_key_that_comes_again_wins_however_many_are_under_way() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let on = ["--endpoint", &endpoints];
-    let pair = |number| {
-        format!(
-            "{{\"key\":\"x\",\"value\":\"{number}\"}}\n{{\"key\":\"y{number}\",\"value\":\"\"}}\n"
-        )
-    };
+    let pair = |number| format!("{{\"key\":\"x\",\"value\":\"{number}\"}}\n{{\"key\":\"y{number}\",\"value\":\"\"}}\n");
     let mut lines: String = (0..40).map(pair).collect();
     lines.push_str("{\"key\":\"x\",\"value\":\"last\"}\n{\"key\":\"x\",\"value\":\"last too\"}\n");
     let import = [&["import", "default", "-"], &on[..]].concat();
@@ -123,15 +85,9 @@ async fn the_last_of_a_key_that_comes_again_wins_however_many_are_under_way() {
         run_with_input(&import, lines.as_bytes()).await.ok();
         let export = run(&[&["export", "default", "-"], &on[..]].concat()).await;
         let exported = export.ok();
-        let mut held: Vec<&str> = exported
-            .lines()
-            .filter(|line| line.contains("\"x\""))
-            .collect();
+        let mut held: Vec<&str> = exported.lines().filter(|line| line.contains("\"x\"")).collect();
         held.sort_unstable();
-        let last = [
-            r#"{"key":"x","value":"last too"}"#,
-            r#"{"key":"x","value":"last"}"#,
-        ];
+        let last = [r#"{"key":"x","value":"last too"}"#, r#"{"key":"x","value":"last"}"#];
         assert_eq!(held, last);
     }
 }
@@ -144,11 +100,7 @@ fn write_tree(tree: &Path) {
     for number in 0..100 {
         let folder = tree.join(format!("folder-{}", number % 7)).join("deep");
         fs::create_dir_all(&folder).unwrap();
-        fs::write(
-            folder.join(format!("file-{number}")),
-            vec![b'x'; number * 97],
-        )
-        .unwrap();
+        fs::write(folder.join(format!("file-{number}")), vec![b'x'; number * 97]).unwrap();
     }
     fs::write(tree.join("empty"), "").unwrap();
     fs::write(tree.join("just fits"), vec![7; 1024 * 1024]).unwrap();
@@ -167,10 +119,7 @@ fn assert_same(left: &Path, right: &Path) {
         let (left, right) = (left.join(&name), right.join(&name));
         match left.is_dir() {
             true => assert_same(&left, &right),
-            false => assert!(
-                fs::read(&left).unwrap() == fs::read(&right).unwrap(),
-                "{name:?}"
-            ),
+            false => assert!(fs::read(&left).unwrap() == fs::read(&right).unwrap(), "{name:?}"),
         }
     }
 }

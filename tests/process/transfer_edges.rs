@@ -17,9 +17,7 @@ async fn an_export_whose_reader_goes_away_or_whose_output_is_full_has_failed() {
     let on = ["--endpoint", &endpoints];
     // More than a pipe holds.
     let value = "x".repeat(100_000);
-    let lines: String = (0..5)
-        .map(|number| format!("{{\"key\":\"{number}\",\"value\":\"{value}\"}}\n"))
-        .collect();
+    let lines: String = (0..5).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"{value}\"}}\n")).collect();
     let import = [&["import", "default", "-"], &on[..]].concat();
     run_with_input(&import, lines.as_bytes()).await.ok();
     let words = [&["export", "default", "-"], &on[..]].concat();
@@ -37,9 +35,7 @@ async fn an_export_whose_reader_goes_away_or_whose_output_is_full_has_failed() {
 
     // What fits into the last buffer fails at the end alone.
     let small = "{\"key\":\"a\",\"value\":\"1\"}\n".as_bytes();
-    run(&[&["bucket", "create", "small"], &on[..]].concat())
-        .await
-        .ok();
+    run(&[&["bucket", "create", "small"], &on[..]].concat()).await.ok();
     let import = [&["import", "small", "-"], &on[..]].concat();
     run_with_input(&import, small).await.ok();
     for bucket in ["default", "small"] {
@@ -53,21 +49,9 @@ async fn an_export_whose_reader_goes_away_or_whose_output_is_full_has_failed() {
 #[tokio::test]
 async fn a_stream_that_can_hold_no_import_or_export_is_wrong_usage() {
     for (words, redirection, what) in [
-        (
-            &["import", "default", "-"][..],
-            "<&-",
-            "standard input is closed",
-        ),
-        (
-            &["export", "default", "-", "--format", "tree"],
-            "",
-            "not a directory tree",
-        ),
-        (
-            &["import", "default", "-", "--format", "tree"],
-            "",
-            "not a directory tree",
-        ),
+        (&["import", "default", "-"][..], "<&-", "standard input is closed"),
+        (&["export", "default", "-", "--format", "tree"], "", "not a directory tree"),
+        (&["import", "default", "-", "--format", "tree"], "", "not a directory tree"),
     ] {
         let error = redirected(words, redirection).await.failed(2);
         assert!(error.contains(what), "{words:?}: {error}");

@@ -49,10 +49,7 @@ async fn an_export_stops_after_so_many_failures_and_its_code_needs_no_reader() {
     assert_eq!(code_unread(limited, &export, &good).await, Some(3));
     let ended = in_shell(&export, SHORT_FILES).await;
     let summary: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap();
-    assert_eq!(
-        (&summary["failed"], &summary["stopped"]),
-        (&5.into(), &true.into())
-    );
+    assert_eq!((&summary["failed"], &summary["stopped"]), (&5.into(), &true.into()));
     let error = ended.failed(3);
     assert!(error.contains("stopped after 5 failures"), "{error}");
     assert!(!tree.exists(), "nothing came of it");
@@ -69,23 +66,12 @@ async fn a_place_that_does_not_fit_is_named_and_nothing_is_made() {
     fs::write(&file, "{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\"}\n").unwrap();
     let (file, new) = (file.to_str().unwrap(), new.to_str().unwrap());
     for (line, what) in [
-        (
-            ["export", "nowhere", new],
-            "there is no bucket named \"nowhere\"",
-        ),
-        (
-            ["export", "default", file],
-            "it is a file, and a tree needs a new or empty directory",
-        ),
-        (
-            ["import", "default", file],
-            "line 2: value is missing: give value as text",
-        ),
+        (["export", "nowhere", new], "there is no bucket named \"nowhere\""),
+        (["export", "default", file], "it is a file, and a tree needs a new or empty directory"),
+        (["import", "default", file], "line 2: value is missing: give value as text"),
         (["import", "default", "/no/such"], "can't read /no/such"),
     ] {
-        let error = run(&[&line[..], &["--endpoint", &endpoints]].concat())
-            .await
-            .failed(3);
+        let error = run(&[&line[..], &["--endpoint", &endpoints]].concat()).await.failed(3);
         assert!(error.contains(what), "{line:?}: {error}");
         assert!(!Path::new(new).exists(), "{line:?}");
     }
@@ -95,18 +81,8 @@ async fn a_place_that_does_not_fit_is_named_and_nothing_is_made() {
 async fn a_prefix_comes_before_the_keys_of_json_lines_too() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
-    let words = [
-        "import",
-        "default",
-        "-",
-        "--prefix",
-        "p/",
-        "--endpoint",
-        &endpoints,
-    ];
-    run_with_input(&words, b"{\"key\":\"a\",\"value\":\"1\"}")
-        .await
-        .ok();
+    let words = ["import", "default", "-", "--prefix", "p/", "--endpoint", &endpoints];
+    run_with_input(&words, b"{\"key\":\"a\",\"value\":\"1\"}").await.ok();
     let get = ["get", "default", "p/a", "--endpoint", &endpoints];
     assert_eq!(run(&get).await.ok(), "1");
 }
@@ -135,9 +111,7 @@ async fn an_export_that_fails_or_is_killed_leaves_no_cut_value() {
         assert_eq!(ended.code, None, "{ended:?}");
     }
     assert!(!Path::new(&file).exists());
-    run(&[&["bucket", "create", "copy"], &on[..]].concat())
-        .await
-        .ok();
+    run(&[&["bucket", "create", "copy"], &on[..]].concat()).await.ok();
     let import = run(&[&["import", "copy", &killed], &on[..]].concat()).await;
     let note = "an export into it was killed; keys may be missing";
     assert!(import.stderr.contains(note), "{import:?}");

@@ -36,37 +36,27 @@ async fn an_export_is_imported_with_all_that_the_bucket_held() {
         lines
     };
     let held = lines("default").await;
-    let image = r#"{"key":"a/image","value_base64":"/w==","content_type":"image/png","metadata":[["by","ann"],["by","bob"]]}"#;
+    let image =
+        r#"{"key":"a/image","value_base64":"/w==","content_type":"image/png","metadata":[["by","ann"],["by","bob"]]}"#;
     assert!(held.iter().any(|line| line == image), "{held:?}");
     assert_eq!(held.len(), 8);
 
     for name in ["tree", "lines.jsonl"] {
         let out = place.path().join(name);
         let out = out.to_str().unwrap();
-        let exported = command(&["export", "default", out, "-o", "json"])
-            .await
-            .json();
-        assert_eq!(
-            (&exported["transferred"], &exported["failed"]),
-            (&7.into(), &0.into())
-        );
+        let exported = command(&["export", "default", out, "-o", "json"]).await.json();
+        assert_eq!((&exported["transferred"], &exported["failed"]), (&7.into(), &0.into()));
         if name == "tree" {
             // One of `plain` and `plain/below` has its file.
             assert_eq!(exported["beside"]["items"], 6, "{exported}");
             let rest = exported["beside"]["path"].as_str().unwrap();
-            assert_eq!(
-                fs::canonicalize(format!("{out}.rest.jsonl")).unwrap(),
-                fs::canonicalize(rest).unwrap()
-            );
+            assert_eq!(fs::canonicalize(format!("{out}.rest.jsonl")).unwrap(), fs::canonicalize(rest).unwrap());
         }
         let copy = name.replace('.', "-");
         command(&["bucket", "create", &copy]).await.ok();
         command(&["import", &copy, out]).await.ok();
         assert_eq!(lines(&copy).await, held, "{name}");
         let again = command(&["import", &copy, out, "-o", "json"]).await.json();
-        assert_eq!(
-            (&again["transferred"], &again["unchanged"]),
-            (&0.into(), &7.into())
-        );
+        assert_eq!((&again["transferred"], &again["unchanged"]), (&0.into(), &7.into()));
     }
 }

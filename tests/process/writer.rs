@@ -34,11 +34,7 @@ impl Writing {
             tokio::spawn(write(writer, bucket, w, stop, acknowledged))
         });
         let tasks = tasks.collect();
-        Self {
-            stop,
-            acknowledged,
-            tasks,
-        }
+        Self { stop, acknowledged, tasks }
     }
 
     /// Waits for so many more acknowledgements.
@@ -57,12 +53,7 @@ impl Writing {
         self.stop.store(true, Ordering::Relaxed);
         let mut keys = Vec::new();
         for task in self.tasks {
-            keys.extend(
-                timeout(PATIENCE, task)
-                    .await
-                    .expect("a write ends")
-                    .unwrap(),
-            );
+            keys.extend(timeout(PATIENCE, task).await.expect("a write ends").unwrap());
         }
         keys
     }
@@ -108,11 +99,7 @@ pub async fn assert_all_found(client: &Client, r: u8, keys: &[String]) {
         .buffer_unordered(WRITERS)
         .filter_map(async |(key, object)| {
             let object = object.unwrap_or_else(|error| panic!("{key}: {error}"));
-            let found = object
-                .value()
-                .ok()
-                .flatten()
-                .is_some_and(|value| *value == value_of(key));
+            let found = object.value().ok().flatten().is_some_and(|value| *value == value_of(key));
             (!found).then(|| format!("{key}: {:?}", object.values))
         });
     let wrong: Vec<String> = wrong.collect().await;

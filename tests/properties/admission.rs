@@ -5,9 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use std::time::Duration;
 
-use cartwheel::admission::{
-    Activity, ClientAddress, Connection, ConnectionId, ConnectionLimits, Connections,
-};
+use cartwheel::admission::{Activity, ClientAddress, Connection, ConnectionId, ConnectionLimits, Connections};
 use cartwheel::time::Moment;
 use proptest::prelude::*;
 
@@ -57,10 +55,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 fn count(known: &[Known], address: u8) -> usize {
-    known
-        .iter()
-        .filter(|known| known.address == address)
-        .count()
+    known.iter().filter(|known| known.address == address).count()
 }
 
 /// Which connections may be replaced by one of this address.
@@ -68,13 +63,11 @@ fn replaceable(known: &[Known], newcomer: u8) -> Vec<usize> {
     let count = |address| count(known, address) + usize::from(address == newcomer);
     let most = (0..ADDRESSES).map(count).max().unwrap_or(0);
     let crowded = (0..known.len()).filter(|at| count(known[*at].address) == most);
-    let idle = crowded
-        .clone()
-        .filter_map(|at| match known[at].activity.get() {
-            Activity::Silent => Some((false, known[at].arrived, at)),
-            Activity::Idle(since) => Some((true, since, at)),
-            Activity::Busy => None,
-        });
+    let idle = crowded.clone().filter_map(|at| match known[at].activity.get() {
+        Activity::Silent => Some((false, known[at].arrived, at)),
+        Activity::Idle(since) => Some((true, since, at)),
+        Activity::Busy => None,
+    });
     match idle.min() {
         Some((_, _, first)) => vec![first],
         None if count(newcomer) < most => crowded.collect(),

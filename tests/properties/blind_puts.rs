@@ -12,15 +12,9 @@ const SYNC: fn(usize) -> Step = |at| Step::Commit { at, sync: true };
 
 /// Value 0 is acknowledged by owners A and B; the record for C is stuck on its way.
 fn put_that_c_has_missed() -> (Cluster, [usize; 3]) {
-    let weather = Weather {
-        fanout: ReadFanout::Quorum,
-        cold: false,
-        stuck: Vec::new(),
-    };
+    let weather = Weather { fanout: ReadFanout::Quorum, cold: false, stuck: Vec::new() };
     let mut cluster = Cluster::new(ConflictRule::Refuse, &weather);
-    let [a, b, c, _] = cluster.by_preference()[..] else {
-        panic!("four nodes")
-    };
+    let [a, b, c, _] = cluster.by_preference()[..] else { panic!("four nodes") };
     cluster.step(&PUT(a));
     read_one_other(&mut cluster, a, b);
     cluster.step(&SYNC(a));

@@ -56,17 +56,11 @@ impl Cluster {
     fn apply(&mut self, change: &Change, id: u64) -> bool {
         let count = self.candidates.len();
         match change {
-            Change::Join { capacity, zone } => {
-                self.candidates.push(candidate(id, *capacity, *zone))
-            }
+            Change::Join { capacity, zone } => self.candidates.push(candidate(id, *capacity, *zone)),
             _ if count < 2 => return false,
             Change::Leave(node) => drop(self.candidates.remove(node.index(count))),
-            Change::Capacity(node, capacity) => {
-                self.candidates[node.index(count)].capacity = *capacity
-            }
-            Change::Zone(node, zone) => {
-                self.candidates[node.index(count)].zone = format!("zone {zone}")
-            }
+            Change::Capacity(node, capacity) => self.candidates[node.index(count)].capacity = *capacity,
+            Change::Zone(node, zone) => self.candidates[node.index(count)].zone = format!("zone {zone}"),
         }
         true
     }
@@ -82,18 +76,12 @@ impl Cluster {
     }
 
     fn zones(&self) -> BTreeSet<&str> {
-        self.candidates
-            .iter()
-            .map(|one| one.zone.as_str())
-            .collect()
+        self.candidates.iter().map(|one| one.zone.as_str()).collect()
     }
 
     fn zone_of(&self, node: NodeId) -> &str {
         let mut nodes = self.candidates.iter();
-        &nodes
-            .find(|one| one.node == node)
-            .expect("a candidate")
-            .zone
+        &nodes.find(|one| one.node == node).expect("a candidate").zone
     }
 
     /// Distinct owners, and each prefix in as many zones as there are.
@@ -101,21 +89,10 @@ impl Cluster {
         assert_eq!(lists.len(), self.partitions);
         for list in lists {
             assert_eq!(list.len(), self.depth.min(self.candidates.len()));
-            assert_eq!(
-                list.iter().collect::<BTreeSet<_>>().len(),
-                list.len(),
-                "{list:?}"
-            );
+            assert_eq!(list.iter().collect::<BTreeSet<_>>().len(), list.len(), "{list:?}");
             for depth in 1..=list.len() {
-                let zones: BTreeSet<_> = list[..depth]
-                    .iter()
-                    .map(|node| self.zone_of(*node))
-                    .collect();
-                assert_eq!(
-                    zones.len(),
-                    depth.min(self.zones().len()),
-                    "{list:?}, first {depth}"
-                );
+                let zones: BTreeSet<_> = list[..depth].iter().map(|node| self.zone_of(*node)).collect();
+                assert_eq!(zones.len(), depth.min(self.zones().len()), "{list:?}, first {depth}");
             }
         }
     }
@@ -131,11 +108,7 @@ impl Cluster {
 }
 
 fn candidate(id: u64, capacity: u32, zone: u8) -> Candidate {
-    Candidate {
-        node: NodeId(id),
-        capacity,
-        zone: format!("zone {zone}"),
-    }
+    Candidate { node: NodeId(id), capacity, zone: format!("zone {zone}") }
 }
 
 fn any_candidate() -> impl Strategy<Value = Candidate> {
@@ -145,9 +118,7 @@ fn any_candidate() -> impl Strategy<Value = Candidate> {
 
 /// Owners that have to get a copy.
 fn moves(current: &Lists, lists: &Lists) -> usize {
-    let new = |(list, old): (&Vec<NodeId>, &Vec<NodeId>)| {
-        list.iter().filter(|node| !old.contains(node)).count()
-    };
+    let new = |(list, old): (&Vec<NodeId>, &Vec<NodeId>)| list.iter().filter(|node| !old.contains(node)).count();
     lists.iter().zip(current).map(new).sum()
 }
 
@@ -156,17 +127,12 @@ fn moves(current: &Lists, lists: &Lists) -> usize {
 fn shares(capacities: &[u32], partitions: usize, depth: usize) -> Vec<f64> {
     let mut full = BTreeSet::new();
     loop {
-        let of_others =
-            |(at, capacity): (usize, &u32)| if full.contains(&at) { 0 } else { *capacity };
+        let of_others = |(at, capacity): (usize, &u32)| if full.contains(&at) { 0 } else { *capacity };
         let capacity: u32 = capacities.iter().enumerate().map(of_others).sum();
         let rate = ((depth - full.len()) * partitions) as f64 / f64::from(capacity.max(1));
         let share = |(at, capacity): (usize, &u32)| {
             let most = partitions as f64;
-            if full.contains(&at) {
-                most
-            } else {
-                f64::from(*capacity) * rate
-            }
+            if full.contains(&at) { most } else { f64::from(*capacity) * rate }
         };
         let shares: Vec<_> = capacities.iter().enumerate().map(share).collect();
         let more = shares.iter().position(|share| *share > partitions as f64);

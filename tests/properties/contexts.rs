@@ -2,9 +2,7 @@
 
 use cartwheel::key::BucketId;
 use cartwheel::limits::CONTEXT_LEN_MAX;
-use cartwheel::version::{
-    Context, ContextError, ContextSecret, DedupIds, Dot, Origin, RequestId, Stamp,
-};
+use cartwheel::version::{Context, ContextError, ContextSecret, DedupIds, Dot, Origin, RequestId, Stamp};
 use proptest::prelude::*;
 use proptest::sample::Index;
 
@@ -21,12 +19,7 @@ pub fn context() -> impl Strategy<Value = Context> {
         lost.into_iter().for_each(|id| {
             dedup_ids.insert(RequestId::new(id));
         });
-        Context {
-            history,
-            stamp: Stamp(stamp),
-            dedup_ids,
-            observed: None,
-        }
+        Context { history, stamp: Stamp(stamp), dedup_ids, observed: None }
     })
 }
 
@@ -40,11 +33,7 @@ struct Place {
 
 fn place() -> impl Strategy<Value = Place> {
     let key = prop::collection::vec(any::<u8>(), 0..6);
-    (any::<bool>(), 0_u32..3, key).prop_map(|(other, bucket, key)| Place {
-        secret: [u8::from(other); 16],
-        bucket,
-        key,
-    })
+    (any::<bool>(), 0_u32..3, key).prop_map(|(other, bucket, key)| Place { secret: [u8::from(other); 16], bucket, key })
 }
 
 /// Another place that differs in one thing alone.
@@ -62,9 +51,7 @@ fn neighbour(home: &Place, which: &Index) -> Place {
 impl Place {
     fn seal(&self, context: &Context) -> Vec<u8> {
         let secret = ContextSecret::new(self.secret);
-        context
-            .seal(&secret, BucketId(self.bucket), &self.key)
-            .to_vec()
+        context.seal(&secret, BucketId(self.bucket), &self.key).to_vec()
     }
 
     fn open(&self, sealed: &[u8]) -> Result<Context, ContextError> {
@@ -144,29 +131,19 @@ proptest! {
 
 fn home() -> Place {
     let key = b"cart".to_vec();
-    Place {
-        secret: [7; 16],
-        bucket: 1,
-        key,
-    }
+    Place { secret: [7; 16], bucket: 1, key }
 }
 
 #[test]
 fn a_context_over_the_limit_is_refused_with_its_length_before_its_seal_is_read() {
     let mut context = Context::default();
     for number in 0..10_000 {
-        context.history.insert(Dot {
-            origin: Origin(u64::MAX - number),
-            counter: 9,
-        });
+        context.history.insert(Dot { origin: Origin(u64::MAX - number), counter: 9 });
     }
     let sealed = home().seal(&context);
     let (len, limit) = (sealed.len() as u64, CONTEXT_LEN_MAX as u64);
     assert!(len > limit);
-    assert_eq!(
-        home().open(&sealed),
-        Err(ContextError::TooLong { len, limit })
-    );
+    assert_eq!(home().open(&sealed), Err(ContextError::TooLong { len, limit }));
 }
 
 /// What limits.rs promises: more origins than any cluster that is read now and then.
@@ -174,9 +151,7 @@ fn a_context_over_the_limit_is_refused_with_its_length_before_its_seal_is_read()
 fn a_context_holds_three_thousand_origins() {
     let mut context = Context::default();
     for number in 0..3_000 {
-        context
-            .history
-            .cover(Origin(u64::MAX - number), u64::from(u32::MAX));
+        context.history.cover(Origin(u64::MAX - number), u64::from(u32::MAX));
     }
     assert_eq!(home().open(&home().seal(&context)), Ok(context));
 }
@@ -185,8 +160,5 @@ fn a_context_holds_three_thousand_origins() {
 fn an_unknown_format_is_refused_with_its_number() {
     let mut sealed = home().seal(&Context::default());
     sealed[0] = 2;
-    assert_eq!(
-        home().open(&sealed),
-        Err(ContextError::UnknownFormat { format: 2 })
-    );
+    assert_eq!(home().open(&sealed), Err(ContextError::UnknownFormat { format: 2 }));
 }

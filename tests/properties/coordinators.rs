@@ -12,24 +12,15 @@ use cartwheel::message::client::{Get, Put, QuorumOptions};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::version::{
-    ConflictRule, ContextSecret, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
-};
+use cartwheel::version::{ConflictRule, ContextSecret, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 
 pub const KEY: Bytes = Bytes::from_static(b"cart:1001");
 
 /// So many nodes, and a bucket that three of them keep.
 pub fn ring(nodes: u64, rule: ConflictRule) -> Arc<Ring> {
-    let member = |node| LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let layout = Layout::first((1..=nodes).map(member).collect(), 4);
-    let bucket = Bucket {
-        conflict: rule,
-        ..Bucket::default_bucket(3)
-    };
+    let bucket = Bucket { conflict: rule, ..Bucket::default_bucket(3) };
     Arc::new(Ring::new(Arc::new(layout), [bucket]))
 }
 
@@ -49,11 +40,7 @@ pub fn coordinator(node: NodeId, ring: &Arc<Ring>) -> Coordinator<()> {
 }
 
 /// The same with another fanout of reads.
-pub fn coordinator_with(
-    read_fanout: ReadFanout,
-    node: NodeId,
-    ring: &Arc<Ring>,
-) -> Coordinator<()> {
+pub fn coordinator_with(read_fanout: ReadFanout, node: NodeId, ring: &Arc<Ring>) -> Coordinator<()> {
     let options = CoordinatorOptions {
         attempt_age_max: Duration::from_secs(60),
         read_fanout,
@@ -62,8 +49,7 @@ pub fn coordinator_with(
         silent_after: Duration::from_secs(1),
         slow_after: Duration::from_millis(50),
     };
-    let mut coordinator =
-        Coordinator::new(node, ShardId(0), 1, Arc::clone(ring), secret(), options);
+    let mut coordinator = Coordinator::new(node, ShardId(0), 1, Arc::clone(ring), secret(), options);
     let members = ring.layout().members().iter().map(|member| member.node);
     for peer in members.filter(|peer| *peer != node) {
         coordinator.on_peer_up(peer);
@@ -116,16 +102,10 @@ pub fn record(origin: u64) -> Record {
         aliases: Vec::new(),
         extras: Extras::default(),
         repeated: false,
-        dot: Dot {
-            origin: Origin(origin),
-            counter: 1,
-        },
+        dot: Dot { origin: Origin(origin), counter: 1 },
         request: RequestId::new(u128::from(origin)),
         stamp: Stamp::ZERO,
-        value: Value::Live {
-            bytes: Bytes::from_static(b"milk"),
-            attributes: None,
-        },
+        value: Value::Live { bytes: Bytes::from_static(b"milk"), attributes: None },
     };
     record.write(version, ConflictRule::Siblings);
     record

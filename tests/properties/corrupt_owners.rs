@@ -11,15 +11,9 @@ const GET: fn(usize) -> Step = |via| Step::Get { via, context: None };
 const SYNC: fn(usize) -> Step = |at| Step::Commit { at, sync: true };
 
 fn cluster() -> (Cluster, [usize; 3]) {
-    let weather = Weather {
-        fanout: ReadFanout::All,
-        cold: false,
-        stuck: Vec::new(),
-    };
+    let weather = Weather { fanout: ReadFanout::All, cold: false, stuck: Vec::new() };
     let cluster = Cluster::with_caches(ConflictRule::Siblings, &weather, 0);
-    let [a, b, c, _] = cluster.by_preference()[..] else {
-        panic!("four nodes")
-    };
+    let [a, b, c, _] = cluster.by_preference()[..] else { panic!("four nodes") };
     (cluster, [a, b, c])
 }
 
@@ -94,11 +88,7 @@ fn a_read_of_all_owners_that_one_corrupt_record_fails_repairs_it() {
 #[test]
 fn too_few_others_repair_nothing() {
     let (mut cluster, [a, b, c]) = damaged();
-    cluster.step(&Step::Link {
-        one: b,
-        other: c,
-        up: false,
-    });
+    cluster.step(&Step::Link { one: b, other: c, up: false });
     cluster.step(&GET(b));
     cluster.step(&SYNC(b));
     handle(&mut cluster, b, a, "get");

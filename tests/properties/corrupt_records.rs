@@ -76,12 +76,8 @@ fn a_corrupt_record_goes_once_all_owners_have_what_is_left_of_it() {
     let put = Action::Merge(record(1).encode());
     world.stand_in(owner, &milk, put);
     world.spoil(&milk);
-    let delivery = |on_fallback| Delivery {
-        record: Bytes::new(),
-        held_by: vec![owner],
-        missed_by: Vec::new(),
-        on_fallback,
-    };
+    let delivery =
+        |on_fallback| Delivery { record: Bytes::new(), held_by: vec![owner], missed_by: Vec::new(), on_fallback };
     world.execute(&milk, Action::Delivered(Box::new(delivery(false))));
     assert_eq!(world.execute(&milk, Action::Read(None)), [unreadable()]);
     world.execute(&milk, Action::Delivered(Box::new(delivery(true))));

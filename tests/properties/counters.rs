@@ -45,15 +45,10 @@ fn a_request_counts_for_its_kind_unless_another_node_has_forwarded_it() {
     let ring = ring(3, ConflictRule::Siblings);
     let mut coordinator = coordinator(owners(&ring)[0], &ring);
     start(&mut coordinator, delete_without_context());
-    let forwarded = cartwheel::coordination::ClientRequest {
-        forwarded_by: Some(NodeId(9)),
-        ..request(delete_without_context())
-    };
+    let forwarded =
+        cartwheel::coordination::ClientRequest { forwarded_by: Some(NodeId(9)), ..request(delete_without_context()) };
     coordinator.start(forwarded, NOW, WallTime(1), &mut Vec::new());
-    let refused = OutcomeCounters {
-        refused: 1,
-        ..OutcomeCounters::default()
-    };
+    let refused = OutcomeCounters { refused: 1, ..OutcomeCounters::default() };
     let requests = coordinator.counters().requests;
     assert_eq!((requests.delete, requests.forwarded), (refused, refused));
     assert_eq!(requests.all().answered(), 2);
@@ -89,10 +84,7 @@ fn refusals_for_want_of_room_count_by_class() {
         start(&mut stranger, put());
     }
     let counters = stranger.counters();
-    let forward = OverloadCounters {
-        forward: 1,
-        ..OverloadCounters::default()
-    };
+    let forward = OverloadCounters { forward: 1, ..OverloadCounters::default() };
     assert_eq!(counters.overloads, forward);
     assert_eq!(counters.requests.put.overloaded, 1);
 

@@ -19,27 +19,15 @@ const CARTS: &str = "carts";
 
 /// A cluster of one node with the buckets `default` and `carts`.
 fn ring() -> Arc<Ring> {
-    let member = LayoutMember {
-        node: NodeId(1),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };
     let default = Bucket::default_bucket(1);
-    let carts = Bucket {
-        id: BucketId(7),
-        name: CARTS.to_owned(),
-        ..default.clone()
-    };
+    let carts = Bucket { id: BucketId(7), name: CARTS.to_owned(), ..default.clone() };
     let layout = Layout::first(vec![member], 4);
     Arc::new(Ring::new(Arc::new(layout), [default, carts]))
 }
 
 fn begin(bucket: &str, cursor: Bytes) -> Result<Listing, RequestError> {
-    let list = List {
-        bucket: bucket.to_owned(),
-        cursor,
-        limit: 1,
-    };
+    let list = List { bucket: bucket.to_owned(), cursor, limit: 1 };
     Listing::begin(ring(), &list, Moment::default(), Duration::from_secs(5))
 }
 

@@ -142,10 +142,7 @@ fn a_live_single_dot_is_written_once() {
     use by_hand::{EMPTY, record, version};
     let body = record(EMPTY, EMPTY, &version(1, NIL, NO_BYTES));
     let decoded = Record::decode(&with_body(&body)).unwrap();
-    assert_eq!(
-        decoded.dots().collect::<Vec<_>>(),
-        decoded.history().dots().collect::<Vec<_>>()
-    );
+    assert_eq!(decoded.dots().collect::<Vec<_>>(), decoded.history().dots().collect::<Vec<_>>());
     assert_eq!(decoded.siblings(), 1);
     assert_eq!(decoded.encode()[BODY_AT..], body);
 }
@@ -177,10 +174,7 @@ fn lying_lengths_are_refused_without_the_memory_they_ask_for() {
     for body in bodies {
         let grown = memory::growth(|| {
             let refused = Record::decode(&with_body(&body));
-            assert!(
-                matches!(refused, Err(RecordError::Malformed { .. })),
-                "{refused:?}"
-            );
+            assert!(matches!(refused, Err(RecordError::Malformed { .. })), "{refused:?}");
         });
         assert!(grown < memory::SMALL, "{grown} bytes for {body:02x?}");
     }
@@ -199,9 +193,6 @@ fn deep_nesting_is_refused_before_the_stack_ends() {
     ];
     for body in bodies {
         let refused = Record::decode(&with_body(&body));
-        assert!(
-            matches!(refused, Err(RecordError::Malformed { .. })),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Err(RecordError::Malformed { .. })), "{refused:?}");
     }
 }

@@ -28,10 +28,7 @@ fn version(dot: Dot, value: &'static str, stamp: Stamp) -> Version {
         dot,
         request: RequestId::new(u128::from(dot.origin.0) << 64 | u128::from(dot.counter)),
         stamp,
-        value: Value::Live {
-            bytes,
-            attributes: None,
-        },
+        value: Value::Live { bytes, attributes: None },
     }
 }
 
@@ -206,10 +203,7 @@ fn a_stamp_that_follows_the_clock_alone_would_lose_to_what_its_write_has_replace
 #[test]
 fn a_last_writer_wins_delete_is_kept_as_a_tombstone() {
     let mut deleted = Record::new();
-    let tombstone = Version {
-        value: Value::Tombstone,
-        ..version(dot(A, 2), "", Stamp(20))
-    };
+    let tombstone = Version { value: Value::Tombstone, ..version(dot(A, 2), "", Stamp(20)) };
     deleted.write(tombstone, ConflictRule::Lww);
     let mut older = Record::new();
     older.write(version(dot(B, 1), "older", Stamp(10)), ConflictRule::Lww);

@@ -29,18 +29,10 @@ impl Reading {
     fn start(others: [NodeId; 2], machine: Coordinator<()>, view: View) -> Self {
         let (mut machine, now, mut effects) = (machine, Moment::from_micros(1), Vec::new());
         machine.start(request(get()), now, WallTime(1), &mut effects);
-        let [Effect::Execute(read)] = &effects[..] else {
-            panic!("{effects:?}")
-        };
+        let [Effect::Execute(read)] = &effects[..] else { panic!("{effects:?}") };
         let read = read.operation;
         let repaired = Vec::new();
-        let mut reading = Self {
-            machine,
-            view,
-            now,
-            read,
-            repaired,
-        };
+        let mut reading = Self { machine, view, now, read, repaired };
         reading.local(got(1));
         reading.got(others[0], 2);
         reading
@@ -48,23 +40,20 @@ impl Reading {
 
     fn local(&mut self, reply: ReplicaReply) {
         let mut effects = Vec::new();
-        self.machine
-            .on_local(self.read, reply, self.now, &mut effects);
+        self.machine.on_local(self.read, reply, self.now, &mut effects);
         self.note(&effects);
     }
 
     fn got(&mut self, from: NodeId, origin: u64) {
         let (record, mut effects) = (record(origin).encode(), Vec::new());
         let reply = RecordReply::Record(record);
-        self.machine
-            .on_got(from, self.view, self.read, reply, self.now, &mut effects);
+        self.machine.on_got(from, self.view, self.read, reply, self.now, &mut effects);
         self.note(&effects);
     }
 
     fn stored(&mut self, from: NodeId, outcome: Result<(), ReplicaError>) {
         let mut effects = Vec::new();
-        self.machine
-            .on_stored(from, self.view, self.read, outcome, self.now, &mut effects);
+        self.machine.on_stored(from, self.view, self.read, outcome, self.now, &mut effects);
         self.note(&effects);
     }
 
@@ -103,9 +92,7 @@ fn got(origin: u64) -> ReplicaReply {
 fn a_fallback_gets_the_record_of_a_repair_once_and_gives_its_credit_back() {
     let ring = ring(4, ConflictRule::Siblings);
     let owners = owners(&ring);
-    let [local, second, third] = owners[..] else {
-        panic!("{owners:?}")
-    };
+    let [local, second, third] = owners[..] else { panic!("{owners:?}") };
     let mut fallbacks = (1..=4).map(NodeId).filter(|node| !owners.contains(node));
     let fallback = fallbacks.next().expect("one node that is no owner");
     let (machine, view) = (coordinator(local, &ring), ring.layout().view());

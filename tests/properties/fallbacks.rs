@@ -20,11 +20,7 @@ use crate::hints::prepared;
 
 const START: Moment = Moment::from_micros(1);
 
-fn start(
-    machine: &mut Coordinator<()>,
-    request: ClientRequest<()>,
-    now: Moment,
-) -> Vec<Effect<()>> {
+fn start(machine: &mut Coordinator<()>, request: ClientRequest<()>, now: Moment) -> Vec<Effect<()>> {
     let mut effects = Vec::new();
     machine.start(request, now, WallTime(1), &mut effects);
     effects
@@ -72,19 +68,13 @@ fn with_silent_owners(silent: &[usize]) -> (Coordinator<()>, Vec<NodeId>, Moment
 }
 
 /// Starts a request, which the local replica answers at once. Returns what follows.
-fn begin(
-    machine: &mut Coordinator<()>,
-    key_request: KeyRequest,
-    now: Moment,
-) -> (OperationId, Vec<Effect<()>>) {
+fn begin(machine: &mut Coordinator<()>, key_request: KeyRequest, now: Moment) -> (OperationId, Vec<Effect<()>>) {
     let reply = match &key_request {
         KeyRequest::Get(_) => ReplicaReply::Got(RecordReply::Absent),
         _ => ReplicaReply::Prepared(Box::new(prepared())),
     };
     let effects = start(machine, request(key_request), now);
-    let [Effect::Execute(command)] = &effects[..] else {
-        panic!("{effects:?}")
-    };
+    let [Effect::Execute(command)] = &effects[..] else { panic!("{effects:?}") };
     let (id, mut effects) = (command.operation, Vec::new());
     machine.on_local(id, reply, now, &mut effects);
     (id, effects)
@@ -144,10 +134,7 @@ fn outsider(ring: &Ring) -> NodeId {
 }
 
 fn forwarded(key_request: KeyRequest) -> ClientRequest<()> {
-    ClientRequest {
-        forwarded_by: Some(NodeId(9)),
-        ..request(key_request)
-    }
+    ClientRequest { forwarded_by: Some(NodeId(9)), ..request(key_request) }
 }
 
 /// Only the link between the sender and the owners is down.
@@ -158,9 +145,7 @@ fn a_fallback_asks_owners_that_it_reaches_and_not_itself() {
     let effects = start(&mut machine, forwarded(get()), START);
     assert!(!effects.is_empty());
     for effect in effects {
-        let Effect::Get(owner, item) = effect else {
-            panic!("{effect:?}")
-        };
+        let Effect::Get(owner, item) = effect else { panic!("{effect:?}") };
         assert!(owners(&ring).contains(&owner) && !item.fallback);
     }
 }
@@ -172,18 +157,12 @@ fn a_fallback_stores_its_own_write_with_a_hint() {
     let down = owners(&ring)[1];
     machine.on_peer_down(down, START, &mut Vec::new());
     let effects = start(&mut machine, forwarded(put()), START);
-    let [Effect::Execute(write)] = &effects[..] else {
-        panic!("{effects:?}")
-    };
+    let [Effect::Execute(write)] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(write.stands_in_for, Some(down));
 }
 
 fn missed(owner: NodeId, target: Target) -> Missed {
-    Missed {
-        owner,
-        target,
-        known: None,
-    }
+    Missed { owner, target, known: None }
 }
 
 /// The owners that a former owner sends the record of a key, if the current ones have processed so many writes of
@@ -194,40 +173,22 @@ fn puts_of_a_drain(counter: u64, epoch: u64) -> usize {
     let mut machine = coordinator(former, &ring);
     let target = ring.locate("default", &KEY).expect("the default bucket");
     let mut clock = SliceClock::default();
-    clock.cover(Dot {
-        origin: Origin(1),
-        counter,
-    });
-    let known = Known {
-        view: View {
-            epoch,
-            ..ring.layout().view()
-        },
-        clock: clock.into(),
-    };
-    let missed = Missed {
-        known: Some(known),
-        ..missed(former, target)
-    };
+    clock.cover(Dot { origin: Origin(1), counter });
+    let known = Known { view: View { epoch, ..ring.layout().view() }, clock: clock.into() };
+    let missed = Missed { known: Some(known), ..missed(former, target) };
     let deadline = START.after(Duration::from_secs(1));
     machine.hand_off((), missed, START, deadline, &mut effects);
-    let [Effect::Execute(read)] = &effects[..] else {
-        panic!("{effects:?}")
-    };
+    let [Effect::Execute(read)] = &effects[..] else { panic!("{effects:?}") };
     let (id, read) = (read.operation, RecordReply::Record(own.encode()));
     effects.clear();
     machine.on_local(id, ReplicaReply::Got(read), START, &mut effects);
     if let [Effect::Execute(command)] = &effects[..] {
-        let Action::Delivered(delivery) = &command.action else {
-            panic!("{command:?}")
-        };
+        let Action::Delivered(delivery) = &command.action else { panic!("{command:?}") };
         assert_eq!(delivery.record, own.encode());
         assert!(delivery.on_fallback && delivery.missed_by.is_empty());
         return 0;
     }
-    let puts = effects
-        .iter()
-        .filter(|effect| matches!(effect, Effect::Put(..)));
+    let puts = effects.iter().filter(|effect| matches!(effect, Effect::Put(..)));
     puts.count()
 }
 
@@ -248,36 +209,22 @@ fn a_hint_without_a_record_is_removed() {
     let (owner, mut effects) = (owners(&ring)[0], Vec::new());
     let deadline = START.after(Duration::from_secs(1));
     machine.hand_off((), missed(owner, target), START, deadline, &mut effects);
-    let [Effect::Execute(read)] = &effects[..] else {
-        panic!("{effects:?}")
-    };
+    let [Effect::Execute(read)] = &effects[..] else { panic!("{effects:?}") };
     let (id, absent) = (read.operation, ReplicaReply::Got(RecordReply::Absent));
     effects.clear();
     machine.on_local(id, absent, START, &mut effects);
-    let [Effect::Execute(command)] = &effects[..] else {
-        panic!("{effects:?}")
-    };
-    let Action::Delivered(delivery) = &command.action else {
-        panic!("{command:?}")
-    };
-    assert_eq!(
-        (&delivery.record, &delivery.held_by),
-        (&Bytes::new(), &vec![owner])
-    );
+    let [Effect::Execute(command)] = &effects[..] else { panic!("{effects:?}") };
+    let Action::Delivered(delivery) = &command.action else { panic!("{command:?}") };
+    assert_eq!((&delivery.record, &delivery.held_by), (&Bytes::new(), &vec![owner]));
 }
 
 /// A fallback whose record is corrupt, once the owners have sent theirs.
-fn corrupt_delivery(
-    ring: &Arc<Ring>,
-    replies: [RecordReply; 3],
-) -> (Coordinator<()>, OperationId, Vec<Effect<()>>) {
+fn corrupt_delivery(ring: &Arc<Ring>, replies: [RecordReply; 3]) -> (Coordinator<()>, OperationId, Vec<Effect<()>>) {
     let (mut machine, owners) = (coordinator(outsider(ring), ring), owners(ring));
     let target = ring.locate("default", &KEY).expect("the default bucket");
     let (mut effects, deadline) = (Vec::new(), START.after(Duration::from_secs(1)));
     machine.hand_off((), missed(owners[0], target), START, deadline, &mut effects);
-    let [Effect::Execute(read)] = &effects[..] else {
-        panic!("{effects:?}")
-    };
+    let [Effect::Execute(read)] = &effects[..] else { panic!("{effects:?}") };
     let (id, corrupt) = (read.operation, RecordReply::Failed(ReplicaError::Corrupt));
     machine.on_local(id, ReplicaReply::Got(corrupt), START, &mut effects);
     for (owner, reply) in owners.iter().zip(replies) {
@@ -289,17 +236,10 @@ fn corrupt_delivery(
 #[test]
 fn a_corrupt_record_stays_on_its_fallback_if_no_owner_has_the_key() {
     let ring = ring(5, ConflictRule::Siblings);
-    let absent = [
-        RecordReply::Absent,
-        RecordReply::Absent,
-        RecordReply::Absent,
-    ];
+    let absent = [RecordReply::Absent, RecordReply::Absent, RecordReply::Absent];
     let (_, _, effects) = corrupt_delivery(&ring, absent);
     let last = effects.last();
-    let failed = matches!(
-        last,
-        Some(Effect::HandedOff((), Err(ReplicaError::Corrupt)))
-    );
+    let failed = matches!(last, Some(Effect::HandedOff((), Err(ReplicaError::Corrupt))));
     assert!(failed, "{last:?}");
 }
 
@@ -308,11 +248,7 @@ fn a_corrupt_record_stays_on_its_fallback_if_no_owner_has_the_key() {
 fn a_fallback_with_a_corrupt_record_delivers_the_merge_of_the_owners() {
     let ring = ring(5, ConflictRule::Siblings);
     let (owners, view, known) = (owners(&ring), ring.layout().view(), record(1).encode());
-    let replies = [
-        RecordReply::Record(known.clone()),
-        RecordReply::Absent,
-        RecordReply::Absent,
-    ];
+    let replies = [RecordReply::Record(known.clone()), RecordReply::Absent, RecordReply::Absent];
     let (mut machine, id, mut effects) = corrupt_delivery(&ring, replies);
     let sent = effects.iter().filter_map(|effect| match effect {
         Effect::Put(owner, item) => Some((*owner, item.record.clone())),
@@ -323,17 +259,8 @@ fn a_fallback_with_a_corrupt_record_delivers_the_merge_of_the_owners() {
     for owner in &owners {
         machine.on_stored(*owner, view, id, Ok(()), START, &mut effects);
     }
-    let Some(Effect::Execute(command)) = effects.last() else {
-        panic!("{effects:?}")
-    };
-    let removal = Delivery {
-        record: Bytes::new(),
-        held_by: owners,
-        missed_by: Vec::new(),
-        on_fallback: true,
-    };
-    let Action::Delivered(delivery) = &command.action else {
-        panic!("{command:?}")
-    };
+    let Some(Effect::Execute(command)) = effects.last() else { panic!("{effects:?}") };
+    let removal = Delivery { record: Bytes::new(), held_by: owners, missed_by: Vec::new(), on_fallback: true };
+    let Action::Delivered(delivery) = &command.action else { panic!("{command:?}") };
     assert_eq!(**delivery, removal);
 }

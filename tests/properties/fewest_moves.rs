@@ -62,8 +62,7 @@ impl Cluster {
             nodes.filter(|node| set >> node & 1 == 1).count()
         };
         let share = rounded(self.depth, self.zones);
-        let is_spread =
-            |set: &u32| (0..self.zones).all(|zone| share.contains(&in_zone(*set, zone)));
+        let is_spread = |set: &u32| (0..self.zones).all(|zone| share.contains(&in_zone(*set, zone)));
         let sets = (0_u32..1 << self.nodes).filter(|set| set.count_ones() as usize == self.depth);
         sets.filter(is_spread).collect()
     }
@@ -112,11 +111,7 @@ fn check(cluster: &Cluster) {
 
 /// All layouts of three partitions with up to `depth` owners each, of which one may be gone.
 fn layouts(nodes: u64, depth: usize) -> impl Iterator<Item = Vec<Vec<NodeId>>> {
-    let owners = |set: u32| {
-        (0..=nodes)
-            .filter(move |node| set >> node & 1 == 1)
-            .map(NodeId)
-    };
+    let owners = |set: u32| (0..=nodes).filter(move |node| set >> node & 1 == 1).map(NodeId);
     let sets = (0_u32..2 << nodes).filter(|set| set.count_ones() as usize <= depth);
     let sets: Vec<Vec<NodeId>> = sets.map(|set| owners(set).collect()).collect();
     let count = sets.len();
@@ -128,21 +123,9 @@ fn layouts(nodes: u64, depth: usize) -> impl Iterator<Item = Vec<Vec<NodeId>>> {
 
 #[test]
 fn no_balanced_layout_takes_fewer_moves_from_any_layout_of_the_smallest_clusters() {
-    for (zones, nodes, depth) in [
-        (1, 2, 1),
-        (1, 3, 2),
-        (3, 3, 2),
-        (1, 4, 2),
-        (2, 4, 2),
-        (2, 4, 3),
-    ] {
+    for (zones, nodes, depth) in [(1, 2, 1), (1, 3, 2), (3, 3, 2), (1, 4, 2), (2, 4, 2), (2, 4, 3)] {
         for current in layouts(nodes as u64, depth) {
-            check(&Cluster {
-                zones,
-                nodes,
-                depth,
-                current,
-            });
+            check(&Cluster { zones, nodes, depth, current });
         }
     }
 }

@@ -23,10 +23,7 @@ enum Fate {
 impl Fate {
     /// Whether the owner may have written before it went silent.
     fn may_have_kept(&self) -> bool {
-        matches!(
-            self,
-            Self::LinkDown | Self::Answered(RequestError::Restarted { .. })
-        )
+        matches!(self, Self::LinkDown | Self::Answered(RequestError::Restarted { .. }))
     }
 }
 
@@ -41,38 +38,25 @@ fn fate() -> impl Strategy<Value = Fate> {
         clock_off(),
         owners_down(1),
         RequestError::ContextRequired,
-        RequestError::TimedOut {
-            required: 2,
-            acknowledged: 1,
-            waited_ms: 7,
-        },
+        RequestError::TimedOut { required: 2, acknowledged: 1, waited_ms: 7 },
     ];
     let answered = prop::sample::select(errors.to_vec()).prop_map(Fate::Answered);
     prop_oneof![2 => Just(Fate::LinkDown), 6 => answered, 1 => Just(Fate::Done)]
 }
 
 fn owners_down(up: u8) -> RequestError {
-    RequestError::OwnersDown {
-        required: 2,
-        up,
-        owners: 3,
-    }
+    RequestError::OwnersDown { required: 2, up, owners: 3 }
 }
 
 /// A put that no fallback may coordinate.
 fn strict_put() -> KeyRequest {
-    let KeyRequest::Put(mut put) = put() else {
-        unreachable!("it is a put")
-    };
+    let KeyRequest::Put(mut put) = put() else { unreachable!("it is a put") };
     put.options.strict = true;
     KeyRequest::Put(put)
 }
 
 fn clock_off() -> RequestError {
-    RequestError::ClockOff {
-        offset_ms: 700,
-        limit_ms: 500,
-    }
+    RequestError::ClockOff { offset_ms: 700, limit_ms: 500 }
 }
 
 /// Five nodes, and a coordinator on one that does not own the key.
@@ -88,11 +72,7 @@ impl Outsider {
         let owners = owners(&ring);
         let other = (1..=5).map(NodeId).find(|node| !owners.contains(node));
         let other = other.expect("five nodes and three owners");
-        Self {
-            coordinator: coordinator(other, &ring),
-            owners,
-            effects: Vec::new(),
-        }
+        Self { coordinator: coordinator(other, &ring), owners, effects: Vec::new() }
     }
 
     /// Spends all credits for forwards to all owners but the first.
@@ -103,18 +83,13 @@ impl Outsider {
         self.coordinator.on_peer_down(first, now, &mut effects);
         for _ in 0..others * FORWARD_CREDITS {
             let request = request(get());
-            self.coordinator
-                .start(request, now, WallTime(1), &mut effects);
+            self.coordinator.start(request, now, WallTime(1), &mut effects);
         }
         self.coordinator.on_peer_up(first);
     }
 
     /// Takes a request, and lets each owner that it is sent to have the next of these fates.
-    fn run(
-        mut self,
-        key_request: KeyRequest,
-        fates: &[Fate],
-    ) -> Option<Result<ClientReply, RequestError>> {
+    fn run(mut self, key_request: KeyRequest, fates: &[Fate]) -> Option<Result<ClientReply, RequestError>> {
         let request = request(key_request);
         let now = Moment::from_micros(1);
         let effects = &mut self.effects;
@@ -135,8 +110,7 @@ impl Outsider {
                 Fate::Done => Ok(ClientReply::Encoded(Bytes::new())),
             };
             let effects = &mut self.effects;
-            self.coordinator
-                .on_forwarded(owner, item.operation, outcome, now, effects);
+            self.coordinator.on_forwarded(owner, item.operation, outcome, now, effects);
         }
         None
     }
@@ -169,18 +143,10 @@ fn a_refusal_after_a_silent_owner_leaves_the_outcome_of_a_write_open() {
     let overloaded = RequestError::Overloaded { retry_after_ms: 50 };
     let fates = [Fate::LinkDown, Fate::Answered(overloaded.clone())];
     let answer = Outsider::new().run(put(), &fates);
-    let expected = RequestError::QuorumUnreachable {
-        required: 1,
-        acknowledged: 0,
-        failed: 2,
-    };
+    let expected = RequestError::QuorumUnreachable { required: 1, acknowledged: 0, failed: 2 };
     assert_eq!(answer, Some(Err(expected)));
     let read = Outsider::new().run(get(), &fates);
-    assert_eq!(
-        read,
-        Some(Err(overloaded)),
-        "a read has no outcome to leave open"
-    );
+    assert_eq!(read, Some(Err(overloaded)), "a read has no outcome to leave open");
 }
 
 #[test]
@@ -188,11 +154,7 @@ fn spent_credits_after_a_silent_owner_leave_the_outcome_of_a_write_open() {
     let mut outsider = Outsider::new();
     outsider.spend_all_but_the_first();
     let answer = outsider.run(put(), &[Fate::LinkDown]);
-    let expected = RequestError::QuorumUnreachable {
-        required: 1,
-        acknowledged: 0,
-        failed: 3,
-    };
+    let expected = RequestError::QuorumUnreachable { required: 1, acknowledged: 0, failed: 3 };
     assert_eq!(answer, Some(Err(expected)));
 }
 
@@ -211,22 +173,14 @@ fn a_forward_counts_its_bytes_until_it_is_answered() {
     let (owner, now) = (outsider.owners[0], Moment::from_micros(1));
     let bytes = |coordinator: &Coordinator<()>| {
         let mut peers = coordinator.peers();
-        peers
-            .find(|(peer, _)| *peer == owner)
-            .map(|(_, peer)| peer.forward_bytes)
+        peers.find(|(peer, _)| *peer == owner).map(|(_, peer)| peer.forward_bytes)
     };
     let mut effects = Vec::new();
-    outsider
-        .coordinator
-        .start(request(put()), now, WallTime(1), &mut effects);
-    let Some(Effect::Forward(_, item)) = effects.pop() else {
-        panic!("a forward")
-    };
+    outsider.coordinator.start(request(put()), now, WallTime(1), &mut effects);
+    let Some(Effect::Forward(_, item)) = effects.pop() else { panic!("a forward") };
     assert_eq!(bytes(&outsider.coordinator), Some(item.body.len()));
     let done = Ok(ClientReply::Encoded(Bytes::new()));
-    outsider
-        .coordinator
-        .on_forwarded(owner, item.operation, done, now, &mut effects);
+    outsider.coordinator.on_forwarded(owner, item.operation, done, now, &mut effects);
     assert_eq!(bytes(&outsider.coordinator), Some(0));
 }
 
@@ -253,17 +207,8 @@ fn an_owner_that_is_cut_off_leaves_the_request_to_the_next() {
 #[test]
 fn a_request_that_no_owner_could_be_handed_was_not_written() {
     let node = NodeId(2);
-    let idle = || {
-        Fate::Answered(RequestError::NotServing {
-            node,
-            cause: String::new(),
-        })
-    };
-    let nobody = RequestError::OwnersDown {
-        required: 1,
-        up: 0,
-        owners: 3,
-    };
+    let idle = || Fate::Answered(RequestError::NotServing { node, cause: String::new() });
+    let nobody = RequestError::OwnersDown { required: 1, up: 0, owners: 3 };
     let all = [idle(), idle(), idle()];
     let answer = Outsider::new().run(strict_put(), &all);
     assert_eq!(answer, Some(Err(nobody)));

@@ -2,9 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use cartwheel::message::Kind;
-use cartwheel::message::frame::{
-    FRAME_VERSION, Flags, Frame, FrameError, HEADER_LEN, LENGTH_LEN, Parsed,
-};
+use cartwheel::message::frame::{FRAME_VERSION, Flags, Frame, FrameError, HEADER_LEN, LENGTH_LEN, Parsed};
 use proptest::prelude::*;
 use proptest::sample::Index;
 

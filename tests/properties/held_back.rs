@@ -9,9 +9,7 @@ use bytes::Bytes;
 use cartwheel::gc::{SliceClock, SliceClocks};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::merkle::TreeNode;
-use cartwheel::repair::{
-    Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply,
-};
+use cartwheel::repair::{Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply};
 use cartwheel::replica::{Action, ClientWrite, PulledRecord, RecordReply, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::WallTime;
@@ -20,10 +18,7 @@ use proptest::prelude::*;
 
 use crate::lone_replica::World;
 
-const SLICE: SliceId = SliceId {
-    partition: PartitionId(0),
-    n: 2,
-};
+const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 2 };
 
 const BITS: u8 = 3;
 
@@ -33,12 +28,7 @@ const KEYS: u64 = 10;
 #[derive(Clone, Debug)]
 enum Step {
     /// An owner coordinates a write, with what it has as the context or with none.
-    Write {
-        at: usize,
-        key: u64,
-        is_blind: bool,
-        is_delete: bool,
-    },
+    Write { at: usize, key: u64, is_blind: bool, is_delete: bool },
     /// An owner gets a record when it is written, or later.
     Send { to: usize, key: u64 },
     /// An owner compares itself with the other one.
@@ -47,12 +37,7 @@ enum Step {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let write = (0..2_usize, 0..KEYS, any::<bool>(), any::<bool>());
-    let write = write.prop_map(|(at, key, is_blind, is_delete)| Step::Write {
-        at,
-        key,
-        is_blind,
-        is_delete,
-    });
+    let write = write.prop_map(|(at, key, is_blind, is_delete)| Step::Write { at, key, is_blind, is_delete });
     let send = (0..2_usize, 0..KEYS).prop_map(|(to, key)| Step::Send { to, key });
     let exchange = (0..2_usize).prop_map(|to| Step::Exchange { to });
     prop::collection::vec(prop_oneof![3 => write, 1 => send, 2 => exchange], 1..40)
@@ -60,12 +45,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 fn key(number: u64) -> StoredKey {
     let name = number.to_be_bytes();
-    StoredKey::new(
-        SLICE,
-        KeyHash((number / 5) << 51 | number),
-        BucketId(0),
-        &name,
-    )
+    StoredKey::new(SLICE, KeyHash((number / 5) << 51 | number), BucketId(0), &name)
 }
 
 /// Two owners of a slice.
@@ -81,23 +61,12 @@ struct Owners {
 
 impl Owners {
     fn new(spares: bool) -> Self {
-        Self {
-            owners: [World::seeded(0), World::seeded(1 << 32)],
-            spares,
-            writes: 0,
-            sent: 0,
-            named: 0,
-        }
+        Self { owners: [World::seeded(0), World::seeded(1 << 32)], spares, writes: 0, sent: 0, named: 0 }
     }
 
     fn step(&mut self, step: &Step) {
         match *step {
-            Step::Write {
-                at,
-                key,
-                is_blind,
-                is_delete,
-            } => self.write(at, key, is_blind, is_delete),
+            Step::Write { at, key, is_blind, is_delete } => self.write(at, key, is_blind, is_delete),
             Step::Send { to, key: number } => {
                 let record = self.record(1 - to, number).encode();
                 self.owners[to].execute(&key(number), Action::Merge(record));
@@ -130,9 +99,7 @@ impl Owners {
     fn record(&mut self, at: usize, number: u64) -> Record {
         let replies = self.owners[at].execute(&key(number), Action::Read(None));
         match &replies[..] {
-            [ReplicaReply::Got(RecordReply::Record(record))] => {
-                Record::decode(record).expect("it is a record")
-            }
+            [ReplicaReply::Got(RecordReply::Record(record))] => Record::decode(record).expect("it is a record"),
             [ReplicaReply::Got(RecordReply::Absent)] => Record::new(),
             other => panic!("{other:?}"),
         }
@@ -194,12 +161,7 @@ impl Owners {
             pulling.take(&reply, BITS).expect("the peer is the same");
             self.sent += reply.records.len();
             for (key, record) in reply.records {
-                self.merge(
-                    to,
-                    &StoredKey::parse(key).expect("it is a key"),
-                    record,
-                    theirs,
-                );
+                self.merge(to, &StoredKey::parse(key).expect("it is a key"), record, theirs);
             }
         }
         let doubtful = pulling.doubtful(BITS);

@@ -8,8 +8,7 @@ use cartwheel::hints::{HintBounds, HintCounts, HintQuota};
 use cartwheel::layout::View;
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{
-    Action, Command, Delivery, Prepared, RecordReply, ReplicaError, ReplicaReply,
-    ReplicaReply::Stored,
+    Action, Command, Delivery, Prepared, RecordReply, ReplicaError, ReplicaReply, ReplicaReply::Stored,
 };
 use cartwheel::store::Durability;
 use cartwheel::time::{Moment, WallTime};
@@ -32,9 +31,7 @@ fn a_hint_goes_only_with_the_record_that_was_delivered() {
     let remove = |delivered| Action::Delivered(Box::new(delivery(owner, delivered)));
     world.execute(&milk, remove(delivered));
     assert!(world.has_hint(owner, &milk));
-    let [ReplicaReply::Got(RecordReply::Record(newest))] =
-        &world.execute(&milk, Action::Read(None))[..]
-    else {
+    let [ReplicaReply::Got(RecordReply::Record(newest))] = &world.execute(&milk, Action::Read(None))[..] else {
         panic!("the record of both")
     };
     world.execute(&milk, remove(newest.clone()));
@@ -44,22 +41,14 @@ fn a_hint_goes_only_with_the_record_that_was_delivered() {
 
 /// The delivery of a record by another owner.
 fn delivery(owner: NodeId, record: Bytes) -> Delivery {
-    Delivery {
-        record,
-        held_by: vec![owner],
-        missed_by: Vec::new(),
-        on_fallback: false,
-    }
+    Delivery { record, held_by: vec![owner], missed_by: Vec::new(), on_fallback: false }
 }
 
 /// Only owners compare their records, so nothing but a hint brings a fallback's record to its owner.
 #[test]
 fn over_the_bound_an_owner_marks_slices_and_a_fallback_stands_in_for_nobody() {
     let (mut world, milk, owner) = (World::new(), key(b"milk"), NodeId(3));
-    let bounds = HintBounds {
-        of_owner: 0,
-        in_all: 0,
-    };
+    let bounds = HintBounds { of_owner: 0, in_all: 0 };
     let none = HintQuota::new(bounds, &HintCounts::default(), 1);
     world.replica.update_hints(WallTime(1), &Arc::new(none));
     world.execute(&milk, Action::Merge(record(1).encode()));
@@ -72,10 +61,7 @@ fn over_the_bound_an_owner_marks_slices_and_a_fallback_stands_in_for_nobody() {
     assert_eq!(world.stand_in(owner, &eggs, merge), [refused]);
     assert!(!world.has_hint(owner, &eggs));
     world.stand_in(NodeId(4), &bread, missed());
-    assert!(
-        world.has_hint(owner, &bread),
-        "of a write that it coordinated"
-    );
+    assert!(world.has_hint(owner, &bread), "of a write that it coordinated");
     let counters = world.replica.counters();
     assert_eq!((counters.hints, counters.hints_refused), (1, 2));
 }
@@ -92,21 +78,14 @@ impl Coordination {
     fn new() -> Self {
         let ring = ring(3, ConflictRule::Siblings);
         let owners = owners(&ring);
-        Self {
-            machine: coordinator(owners[0], &ring),
-            view: ring.layout().view(),
-            owners,
-            effects: Vec::new(),
-        }
+        Self { machine: coordinator(owners[0], &ring), view: ring.layout().view(), owners, effects: Vec::new() }
     }
 
     /// Puts a record that is stored locally, and returns the operation.
     fn put(&mut self) -> OperationId {
         let (request, wall) = (request(put()), WallTime(1));
         self.machine.start(request, NOW, wall, &mut self.effects);
-        let [command] = &self.commands()[..] else {
-            panic!("one write")
-        };
+        let [command] = &self.commands()[..] else { panic!("one write") };
         let id = command.operation;
         self.local(id, ReplicaReply::Prepared(Box::new(prepared())));
         self.local(id, Stored(Ok(())));
@@ -119,8 +98,7 @@ impl Coordination {
 
     fn stored(&mut self, owner: usize, id: OperationId, outcome: Result<(), ReplicaError>) {
         let (from, view) = (self.owners[owner], self.view);
-        self.machine
-            .on_stored(from, view, id, outcome, NOW, &mut self.effects);
+        self.machine.on_stored(from, view, id, outcome, NOW, &mut self.effects);
     }
 
     /// The commands for the local replica since the last call.
@@ -134,12 +112,7 @@ impl Coordination {
 }
 
 pub fn prepared() -> Prepared {
-    Prepared {
-        record: record(1).encode(),
-        dot: None,
-        context: Context::default(),
-        repeated: false,
-    }
+    Prepared { record: record(1).encode(), dot: None, context: Context::default(), repeated: false }
 }
 
 #[test]
@@ -188,15 +161,9 @@ fn a_hint_is_removed_once_its_owner_has_synced_the_record() {
     let mut coordination = Coordination::new();
     let ring = ring(3, ConflictRule::Siblings);
     let target = ring.locate("default", &KEY).expect("the default bucket");
-    let missed = Missed {
-        owner: coordination.owners[2],
-        target,
-        known: None,
-    };
+    let missed = Missed { owner: coordination.owners[2], target, known: None };
     let (effects, deadline) = (&mut coordination.effects, Moment::from_micros(1));
-    coordination
-        .machine
-        .hand_off((), missed, NOW, deadline, effects);
+    coordination.machine.hand_off((), missed, NOW, deadline, effects);
     let id = coordination.commands()[0].operation;
     let delivered: Bytes = record(1).encode();
     let read = RecordReply::Record(delivered.clone());
@@ -208,14 +175,10 @@ fn a_hint_is_removed_once_its_owner_has_synced_the_record() {
     coordination.effects.clear();
     coordination.stored(2, id, Ok(()));
     let commands = coordination.commands();
-    let Action::Delivered(delivered_to) = &commands[0].action else {
-        panic!("{:?}", commands[0].action)
-    };
+    let Action::Delivered(delivered_to) = &commands[0].action else { panic!("{:?}", commands[0].action) };
     assert_eq!(**delivered_to, delivery(coordination.owners[2], delivered));
     assert_eq!(commands[0].durability, Durability::Synced);
     coordination.local(id, Stored(Ok(())));
-    let [Effect::HandedOff((), Ok(_))] = coordination.effects[..] else {
-        panic!("{:?}", coordination.effects)
-    };
+    let [Effect::HandedOff((), Ok(_))] = coordination.effects[..] else { panic!("{:?}", coordination.effects) };
     assert_eq!(coordination.machine.operations(), 0);
 }

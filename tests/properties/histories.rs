@@ -18,13 +18,8 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let leaf = prop_oneof![
-        dots::dot().prop_map(Step::Insert),
-        dots::dot().prop_map(Step::Cover)
-    ];
-    let step = leaf.prop_recursive(2, 24, 6, |step| {
-        prop::collection::vec(step, 0..6).prop_map(Step::Join)
-    });
+    let leaf = prop_oneof![dots::dot().prop_map(Step::Insert), dots::dot().prop_map(Step::Cover)];
+    let step = leaf.prop_recursive(2, 24, 6, |step| prop::collection::vec(step, 0..6).prop_map(Step::Join));
     prop::collection::vec(step, 0..10)
 }
 
@@ -128,16 +123,10 @@ proptest! {
 #[test]
 fn a_history_reaches_the_end_of_the_numbers() {
     let origin = Origin(1);
-    let last = Dot {
-        origin,
-        counter: u64::MAX,
-    };
+    let last = Dot { origin, counter: u64::MAX };
     let mut history = History::new();
     history.insert(last);
-    assert!(!history.contains(Dot {
-        origin,
-        counter: u64::MAX - 1
-    }));
+    assert!(!history.contains(Dot { origin, counter: u64::MAX - 1 }));
     history.cover(origin, u64::MAX - 1);
     assert_eq!(history.up_to(origin), u64::MAX);
     assert_eq!(history.dots().len(), 0);

@@ -13,15 +13,9 @@ const SYNC: fn(usize) -> Step = |at| Step::Commit { at, sync: true };
 /// Owner C holds value 0 and owner B value 1, and neither put is answered. A read at A finds B's
 /// value; C's answer comes while A's own copy of the repair waits for the disk.
 fn read_with_a_late_owner() -> (Cluster, [usize; 3]) {
-    let weather = Weather {
-        fanout: ReadFanout::All,
-        cold: false,
-        stuck: Vec::new(),
-    };
+    let weather = Weather { fanout: ReadFanout::All, cold: false, stuck: Vec::new() };
     let mut cluster = Cluster::new(ConflictRule::Siblings, &weather);
-    let [a, b, c, _] = cluster.by_preference()[..] else {
-        panic!("four nodes")
-    };
+    let [a, b, c, _] = cluster.by_preference()[..] else { panic!("four nodes") };
     for step in [PUT(c), SYNC(c), PUT(b), SYNC(b), GET(a)] {
         cluster.step(&step);
     }
@@ -57,15 +51,9 @@ fn what_a_late_owner_brings_is_kept_everywhere_in_the_end() {
 /// Nobody waits for it, and no read needs it: the owners only agree sooner.
 #[test]
 fn what_a_late_owner_lacks_is_sent_to_it_behind_the_answer() {
-    let weather = Weather {
-        fanout: ReadFanout::All,
-        cold: false,
-        stuck: Vec::new(),
-    };
+    let weather = Weather { fanout: ReadFanout::All, cold: false, stuck: Vec::new() };
     let mut cluster = Cluster::new(ConflictRule::Siblings, &weather);
-    let [a, b, c, _] = cluster.by_preference()[..] else {
-        panic!("four nodes")
-    };
+    let [a, b, c, _] = cluster.by_preference()[..] else { panic!("four nodes") };
     for step in [PUT(c), SYNC(c)] {
         cluster.step(&step);
     }

@@ -8,8 +8,8 @@ use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::store::{
-    Batch, Committer, Completion, CompletionSink, DirtySlice, Durability, Family, HintKey, Range,
-    RangeRead, ReplicaStore, SliceId, StoreError, StoreOperation, StoredKey, Submission, Ticket,
+    Batch, Committer, Completion, CompletionSink, DirtySlice, Durability, Family, HintKey, Range, RangeRead,
+    ReplicaStore, SliceId, StoreError, StoreOperation, StoredKey, Submission, Ticket,
 };
 use cartwheel::version::{ConflictRule, ContextSecret};
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
@@ -48,34 +48,19 @@ impl World {
         store.attach(SHARD, inbox.clone());
         let secret = ContextSecret::new([7; 16]);
         let replica = Replica::new(SHARD, secret, 0, &mut random);
-        Self {
-            store,
-            inbox,
-            replica,
-            random,
-        }
+        Self { store, inbox, replica, random }
     }
 
     /// Reads a range of the store.
     pub fn range(&self, range: &Range) -> RangeRead {
-        let entries = self
-            .store
-            .scan(range.family, &range.from, &range.until, 100);
-        range
-            .read(
-                entries
-                    .expect("memory does not fail")
-                    .into_iter()
-                    .map(Ok::<_, ()>),
-            )
-            .expect("memory does not fail")
+        let entries = self.store.scan(range.family, &range.from, &range.until, 100);
+        range.read(entries.expect("memory does not fail").into_iter().map(Ok::<_, ()>)).expect("memory does not fail")
     }
 
     /// Joins the clock of a slice that another replica had.
     pub fn join(&mut self, slice: SliceId, clock: Arc<SliceClock>) {
         let (mut effects, origin) = (Vec::new(), self.replica.origin());
-        self.replica
-            .join_clocks(origin, &[(slice, clock)], &mut effects);
+        self.replica.join_clocks(origin, &[(slice, clock)], &mut effects);
         self.carry_out(effects);
     }
 
@@ -84,12 +69,7 @@ impl World {
         let mut batch = Batch::new();
         let noise = Bytes::from_static(b"no record");
         batch.put(Family::Objects, key.as_bytes().clone(), noise);
-        self.store.submit(Submission {
-            shard: SHARD,
-            ticket: Ticket(0),
-            batch,
-            durability: Durability::Synced,
-        });
+        self.store.submit(Submission { shard: SHARD, ticket: Ticket(0), batch, durability: Durability::Synced });
     }
 
     /// Asks for the records of keys that are not in memory, in one burst, and says how many of
@@ -99,15 +79,11 @@ impl World {
     }
 
     /// The same for any commands. Nothing of the burst is written.
-    pub fn cold_burst(
-        &mut self,
-        commands: impl IntoIterator<Item = Command<()>>,
-    ) -> (usize, Vec<ReplicaReply>) {
+    pub fn cold_burst(&mut self, commands: impl IntoIterator<Item = Command<()>>) -> (usize, Vec<ReplicaReply>) {
         self.store.set_cold(true);
         let (mut effects, random) = (Vec::new(), &mut self.random);
         for command in commands {
-            self.replica
-                .execute(command, &self.store, random, &mut effects);
+            self.replica.execute(command, &self.store, random, &mut effects);
         }
         let is_load = |effect: &Effect<()>| matches!(effect, Effect::Load { .. });
         let loads = effects.iter().filter(|effect| is_load(effect)).count();
@@ -124,21 +100,14 @@ impl World {
         let mut effects = Vec::new();
         for action in actions {
             let (command, random) = (command(key, action), &mut self.random);
-            self.replica
-                .execute(command, &self.store, random, &mut effects);
+            self.replica.execute(command, &self.store, random, &mut effects);
         }
         self.store.set_cold(false);
-        let [Effect::Load { ticket, .. }] = effects[..] else {
-            panic!("one load: {effects:?}")
-        };
+        let [Effect::Load { ticket, .. }] = effects[..] else { panic!("one load: {effects:?}") };
         effects.clear();
-        let value = Err(StoreError {
-            operation: StoreOperation::Read,
-            cause: "a failure on demand".to_owned(),
-        });
+        let value = Err(StoreError { operation: StoreOperation::Read, cause: "a failure on demand".to_owned() });
         let loaded = Completion::Loaded { ticket, value };
-        self.replica
-            .complete(loaded, &mut self.random, &mut effects);
+        self.replica.complete(loaded, &mut self.random, &mut effects);
         self.carry_out(effects)
     }
 
@@ -157,19 +126,10 @@ impl World {
     }
 
     /// Does one thing as the fallback for an owner.
-    pub fn stand_in(
-        &mut self,
-        owner: NodeId,
-        key: &StoredKey,
-        action: Action,
-    ) -> Vec<ReplicaReply> {
+    pub fn stand_in(&mut self, owner: NodeId, key: &StoredKey, action: Action) -> Vec<ReplicaReply> {
         let (mut effects, random) = (Vec::new(), &mut self.random);
-        let command = Command {
-            stands_in_for: Some(owner),
-            ..command(key, action)
-        };
-        self.replica
-            .execute(command, &self.store, random, &mut effects);
+        let command = Command { stands_in_for: Some(owner), ..command(key, action) };
+        self.replica.execute(command, &self.store, random, &mut effects);
         self.carry_out(effects)
     }
 
@@ -183,8 +143,7 @@ impl World {
         let mut effects = Vec::new();
         for action in actions {
             let (command, random) = (command(key, action), &mut self.random);
-            self.replica
-                .execute(command, &self.store, random, &mut effects);
+            self.replica.execute(command, &self.store, random, &mut effects);
         }
         self.carry_out(effects)
     }
@@ -213,8 +172,7 @@ impl World {
             let inbox = self.inbox.0.lock();
             let completions = std::mem::take(&mut *inbox.expect("no test panics here"));
             for completion in completions {
-                self.replica
-                    .complete(completion, &mut self.random, &mut effects);
+                self.replica.complete(completion, &mut self.random, &mut effects);
             }
         }
         replies
@@ -224,12 +182,7 @@ impl World {
 pub fn command(key: &StoredKey, action: Action) -> Command<()> {
     Command {
         requester: (),
-        operation: OperationId {
-            shard: 0,
-            start: 0,
-            slot: 0,
-            generation: 0,
-        },
+        operation: OperationId { shard: 0, start: 0, slot: 0, generation: 0 },
         key: key.clone(),
         rule: ConflictRule::Siblings,
         durability: Durability::Synced,
@@ -239,9 +192,6 @@ pub fn command(key: &StoredKey, action: Action) -> Command<()> {
 }
 
 pub fn key(name: &[u8]) -> StoredKey {
-    let slice = SliceId {
-        partition: PartitionId(0),
-        n: 3,
-    };
+    let slice = SliceId { partition: PartitionId(0), n: 3 };
     StoredKey::new(slice, KeyHash(0), BucketId(0), name)
 }

@@ -22,18 +22,8 @@ fn damages() -> impl Strategy<Value = Vec<Damage>> {
 #[test]
 fn every_message_comes_back_as_it_was() {
     for example in examples::all() {
-        let Example {
-            kind,
-            part,
-            label,
-            bytes,
-            ..
-        } = &example;
-        assert_eq!(
-            (example.is_the_same)(bytes),
-            Ok(true),
-            "{kind} {part:?}: {label}"
-        );
+        let Example { kind, part, label, bytes, .. } = &example;
+        assert_eq!((example.is_the_same)(bytes), Ok(true), "{kind} {part:?}: {label}");
     }
 }
 

@@ -17,31 +17,14 @@ use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::{ContextSecret, History, Origin, Record};
 
 const NOW: Moment = Moment::from_micros(0);
-const COPYING: View = View {
-    epoch: 2,
-    phase: Phase::Copying,
-};
+const COPYING: View = View { epoch: 2, phase: Phase::Copying };
 
 fn ring(phase: Phase, strict: bool) -> Arc<Ring> {
-    let member = |node| LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let first = Layout::first((1..=4).map(member).collect(), 0);
-    let next = Epoch {
-        number: 2,
-        owners: vec![[1, 2, 4].map(NodeId).into()],
-        ..first.state().epoch.clone()
-    };
+    let next = Epoch { number: 2, owners: vec![[1, 2, 4].map(NodeId).into()], ..first.state().epoch.clone() };
     let layout = Layout::new(first.state().next(next).in_phase(phase));
-    Arc::new(Ring::new(
-        Arc::new(layout),
-        [Bucket {
-            strict,
-            ..Bucket::default_bucket(3)
-        }],
-    ))
+    Arc::new(Ring::new(Arc::new(layout), [Bucket { strict, ..Bucket::default_bucket(3) }]))
 }
 
 /// Node 1, which does not reach node 2.
@@ -55,14 +38,7 @@ fn coordinator(ring: Arc<Ring>) -> Coordinator<()> {
         silent_after: long,
         slow_after: long,
     };
-    let mut coordinator = Coordinator::new(
-        NodeId(1),
-        ShardId(0),
-        0,
-        ring,
-        ContextSecret::new([7; 16]),
-        options,
-    );
+    let mut coordinator = Coordinator::new(NodeId(1), ShardId(0), 0, ring, ContextSecret::new([7; 16]), options);
     coordinator.on_peer_up(NodeId(3));
     coordinator.on_peer_up(NodeId(4));
     coordinator
@@ -102,12 +78,7 @@ fn read_locally(coordinator: &mut Coordinator<()>) -> OperationId {
     let (mut record, mut history) = (Record::new(), History::new());
     history.cover(Origin(1), 1);
     record.cover(&history);
-    coordinator.on_local(
-        id,
-        ReplicaReply::Got(RecordReply::Record(record.encode())),
-        NOW,
-        &mut Vec::new(),
-    );
+    coordinator.on_local(id, ReplicaReply::Got(RecordReply::Record(record.encode())), NOW, &mut Vec::new());
     id
 }
 
@@ -118,9 +89,7 @@ fn confirm(coordinator: &mut Coordinator<()>, id: OperationId) -> Vec<Effect<()>
 }
 
 fn is_shown(effects: &[Effect<()>]) -> bool {
-    effects
-        .iter()
-        .any(|effect| matches!(effect, Effect::Reply((), Ok(_))))
+    effects.iter().any(|effect| matches!(effect, Effect::Reply((), Ok(_))))
 }
 
 #[test]
@@ -136,10 +105,7 @@ fn a_strict_read_shows_only_what_a_quorum_of_the_new_owners_has_too() {
 
 #[test]
 fn a_strict_read_that_leaves_out_the_new_owners_counts_no_owner_that_was_copied() {
-    assert!(!is_shown(&agree(&mut coordinator(ring(
-        Phase::Announced,
-        true
-    )))));
+    assert!(!is_shown(&agree(&mut coordinator(ring(Phase::Announced, true)))));
 }
 
 #[test]
@@ -155,11 +121,5 @@ fn the_write_back_goes_to_each_new_owner_that_could_complete_it() {
     let id = read_locally(&mut coordinator);
     coordinator.on_peer_up(NodeId(2));
     let effects = confirm(&mut coordinator, id);
-    assert!(
-        matches!(
-            effects[..],
-            [Effect::Put(NodeId(2), _), Effect::Put(NodeId(4), _)]
-        ),
-        "{effects:?}"
-    );
+    assert!(matches!(effects[..], [Effect::Put(NodeId(2), _), Effect::Put(NodeId(4), _)]), "{effects:?}");
 }

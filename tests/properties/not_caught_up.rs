@@ -9,9 +9,7 @@ use cartwheel::replica::{Action, RecordReply, ReplicaReply};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::ConflictRule;
 
-use crate::coordinators::{
-    KEY, coordinator, coordinator_with, owners, record, request, ring, secret,
-};
+use crate::coordinators::{KEY, coordinator, coordinator_with, owners, record, request, ring, secret};
 
 const NOW: Moment = Moment::from_micros(1);
 
@@ -21,10 +19,7 @@ fn get_of_the_seen(r: u8) -> KeyRequest {
         bucket: "default".to_owned(),
         key: KEY,
         context: record(1).context().seal(&secret(), BucketId(0), &KEY),
-        options: QuorumOptions {
-            r: r.into(),
-            ..QuorumOptions::default()
-        },
+        options: QuorumOptions { r: r.into(), ..QuorumOptions::default() },
         element: None,
     })
 }
@@ -42,14 +37,9 @@ fn read_behind(has_processed: bool) -> (Coordinator<()>, OperationId, Vec<Effect
     let absent = ReplicaReply::Got(RecordReply::Absent);
     coordinator.on_local(read.operation, absent, NOW, &mut effects);
     let last = effects.pop();
-    let Some(Effect::Execute(command)) = last else {
-        panic!("it asks its clock: {last:?}")
-    };
+    let Some(Effect::Execute(command)) = last else { panic!("it asks its clock: {last:?}") };
     let dots = record(1).dots().collect();
-    assert_eq!(
-        format!("{:?}", command.action),
-        format!("{:?}", Action::HasProcessed(dots))
-    );
+    assert_eq!(format!("{:?}", command.action), format!("{:?}", Action::HasProcessed(dots)));
     effects.clear();
     let processed = ReplicaReply::Processed(has_processed);
     coordinator.on_local(read.operation, processed, NOW, &mut effects);
@@ -61,16 +51,12 @@ fn read_behind(has_processed: bool) -> (Coordinator<()>, OperationId, Vec<Effect
 fn a_read_is_answered_if_its_owner_has_processed_what_the_client_has_seen() {
     let (mut coordinator, id, mut effects) = read_behind(true);
     let last = effects.pop();
-    let Some(Effect::Execute(again)) = last else {
-        panic!("it reads its record again: {last:?}")
-    };
+    let Some(Effect::Execute(again)) = last else { panic!("it reads its record again: {last:?}") };
     assert_eq!(format!("{:?}", again.action), "Read(None)");
     effects.clear();
     let absent = ReplicaReply::Got(RecordReply::Absent);
     coordinator.on_local(id, absent, NOW, &mut effects);
-    let replies = effects
-        .iter()
-        .filter(|effect| matches!(effect, Effect::Reply((), Ok(_))));
+    let replies = effects.iter().filter(|effect| matches!(effect, Effect::Reply((), Ok(_))));
     assert_eq!(replies.count(), 1, "{effects:?}");
 }
 
@@ -94,9 +80,7 @@ fn a_read_is_answered_as_soon_as_one_owner_has_caught_up() {
     let (owner, view) = (owners(&ring)[1], ring.layout().view());
     coordinator.on_got(owner, view, id, found, NOW, &mut effects);
     coordinator.on_local(id, ReplicaReply::Stored(Ok(())), NOW, &mut effects);
-    let answers = effects
-        .iter()
-        .filter(|effect| matches!(effect, Effect::Reply((), Ok(_))));
+    let answers = effects.iter().filter(|effect| matches!(effect, Effect::Reply((), Ok(_))));
     assert_eq!(answers.count(), 1, "{effects:?}");
 }
 

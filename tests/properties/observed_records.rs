@@ -25,11 +25,7 @@ impl World {
         let secret = ContextSecret::new([7; 16]);
         let replica = Replica::new(ShardId(0), secret, 0, &mut random);
         Self {
-            replica: if observed {
-                replica.observed()
-            } else {
-                replica
-            },
+            replica: if observed { replica.observed() } else { replica },
             store: MemoryStore::new(MemoryMode::Manual),
             random,
             requests: 0,
@@ -55,8 +51,7 @@ impl World {
             };
             let command = command(key, Action::Write(Box::new(write)));
             let random = &mut self.random;
-            self.replica
-                .execute(command, &self.store, random, &mut effects);
+            self.replica.execute(command, &self.store, random, &mut effects);
         }
         self.replica.flush(&mut effects);
         let submitted = effects.into_iter().find_map(|effect| match effect {
@@ -71,8 +66,7 @@ impl World {
     fn committed(&mut self, ticket: Ticket) -> (Vec<usize>, bool) {
         let mut effects = Vec::new();
         let committed = Completion::Committed { ticket };
-        self.replica
-            .complete(committed, &mut self.random, &mut effects);
+        self.replica.complete(committed, &mut self.random, &mut effects);
         let is_told = |effect: &Effect<()>| matches!(effect, Effect::Accepted { .. });
         let first = effects.is_sorted_by_key(|effect| !is_told(effect));
         let told = effects.iter().filter_map(|effect| match effect {

@@ -27,11 +27,7 @@ fn refusal(key_request: KeyRequest, down: &[NodeId]) -> Option<RequestError> {
 fn a_request_for_which_too_few_owners_are_up_is_refused_with_how_many_are() {
     let others = owners(&ring(3, ConflictRule::Siblings)).split_off(1);
     for key_request in [get, put] {
-        let expected = RequestError::OwnersDown {
-            required: 2,
-            up: 1,
-            owners: 3,
-        };
+        let expected = RequestError::OwnersDown { required: 2, up: 1, owners: 3 };
         assert_eq!(refusal(key_request(), &others), Some(expected.clone()));
         assert!(!expected.leaves_the_outcome_open(), "nothing was sent");
         assert_eq!(refusal(key_request(), &others[..1]), None);

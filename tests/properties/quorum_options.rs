@@ -42,10 +42,7 @@ fn a_number_over_n_is_refused_only_where_it_applies() {
         set(&mut options);
         options
     };
-    let for_reads = [
-        ("r", one(|options| options.r = TOO_MANY.into())),
-        ("pr", one(|options| options.pr = TOO_MANY)),
-    ];
+    let for_reads = [("r", one(|options| options.r = TOO_MANY.into())), ("pr", one(|options| options.pr = TOO_MANY))];
     let for_writes = [
         ("w", one(|options| options.w = TOO_MANY.into())),
         ("pw", one(|options| options.pw = TOO_MANY)),
@@ -69,10 +66,7 @@ fn the_w_of_a_get_does_not_change_its_repair() {
         panic!("three owners");
     };
     let mut coordinator = coordinator(own, &ring);
-    let options = QuorumOptions {
-        w: 3.into(),
-        ..QuorumOptions::default()
-    };
+    let options = QuorumOptions { w: 3.into(), ..QuorumOptions::default() };
     let mut effects = Vec::new();
     let get = request(with_options(get(), options));
     coordinator.start(get, NOW, WallTime(1), &mut effects);
@@ -86,8 +80,5 @@ fn the_w_of_a_get_does_not_change_its_repair() {
     coordinator.on_got(other, ring.layout().view(), id, found, NOW, &mut effects);
     effects.clear();
     coordinator.on_local(id, ReplicaReply::Stored(Ok(())), NOW, &mut effects);
-    assert!(
-        matches!(effects[..], [Effect::Reply((), Ok(_))]),
-        "two owners hold it, as the bucket wants: {effects:?}"
-    );
+    assert!(matches!(effects[..], [Effect::Reply((), Ok(_))]), "two owners hold it, as the bucket wants: {effects:?}");
 }

@@ -26,10 +26,7 @@ fn owner_set() -> impl Strategy<Value = OwnerSet> {
 }
 
 fn replies() -> impl Strategy<Value = Vec<Reply>> {
-    let reply = prop_oneof![
-        (0..PLACES).prop_map(Reply::Acknowledged),
-        (0..PLACES).prop_map(Reply::Failed),
-    ];
+    let reply = prop_oneof![(0..PLACES).prop_map(Reply::Acknowledged), (0..PLACES).prop_map(Reply::Failed),];
     prop::collection::vec(reply, 0..16)
 }
 
@@ -73,11 +70,7 @@ impl OwnerSet {
             let is = |reply: &Reply| matches!(reply, Reply::Failed(by) if by == place);
             replies.iter().any(is) && !acknowledged(place)
         };
-        let yes = self
-            .places
-            .iter()
-            .filter(|place| acknowledged(place))
-            .count();
+        let yes = self.places.iter().filter(|place| acknowledged(place)).count();
         let no = self.places.iter().filter(|place| failed(place)).count();
         let required = usize::from(self.required());
         let progress = match () {

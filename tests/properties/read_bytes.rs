@@ -7,9 +7,7 @@ use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::node::OperationId;
 use cartwheel::replica::{Action, RecordReply, ReplicaError, ReplicaReply};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::version::{
-    ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
-};
+use cartwheel::version::{ConflictRule, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 
 use crate::coordinators::{coordinator, get, owners, request, ring};
 use crate::lone_replica::{World, key};
@@ -26,16 +24,10 @@ fn record(len: usize) -> Bytes {
         aliases: Vec::new(),
         extras: Extras::default(),
         repeated: false,
-        dot: Dot {
-            origin: Origin(1),
-            counter: 1,
-        },
+        dot: Dot { origin: Origin(1), counter: 1 },
         request: RequestId::new(1),
         stamp: Stamp::ZERO,
-        value: Value::Live {
-            bytes: Bytes::from(vec![7; len]),
-            attributes: None,
-        },
+        value: Value::Live { bytes: Bytes::from(vec![7; len]), attributes: None },
     };
     record.write(version, ConflictRule::Siblings);
     record.encode()

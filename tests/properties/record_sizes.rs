@@ -6,9 +6,7 @@ use cartwheel::limits::RECORD_LEN_CEILING;
 use cartwheel::message::client::RequestError;
 use cartwheel::replica::{Prepared, ReplicaReply};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::version::{
-    ConflictRule, Context, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
-};
+use cartwheel::version::{ConflictRule, Context, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 use proptest::prelude::*;
 use proptest::sample::Index;
 
@@ -69,10 +67,7 @@ impl Owners {
             return;
         }
         self.minted += 1;
-        let dot = Dot {
-            origin: Origin(at as u64 + 1),
-            counter: self.minted,
-        };
+        let dot = Dot { origin: Origin(at as u64 + 1), counter: self.minted };
         let version = Version {
             aliases: Vec::new(),
             extras: Extras::default(),
@@ -80,10 +75,7 @@ impl Owners {
             dot,
             request: RequestId::new(u128::from(self.minted)),
             stamp: Stamp::ZERO,
-            value: Value::Live {
-                bytes: Bytes::from(vec![0; len]),
-                attributes: None,
-            },
+            value: Value::Live { bytes: Bytes::from(vec![0; len]), attributes: None },
         };
         record.write(version, ConflictRule::Siblings);
         self.records[at] = record;
@@ -119,15 +111,9 @@ fn sent(len: usize) -> Vec<Effect<()>> {
     let mut coordinator: Coordinator<()> = coordinator(owners(&ring)[0], &ring);
     let (now, mut effects) = (Moment::from_micros(1), Vec::new());
     coordinator.start(request(put()), now, WallTime(1), &mut effects);
-    let Some(Effect::Execute(command)) = effects.pop() else {
-        panic!("its own replica is first")
-    };
-    let prepared = Prepared {
-        record: Bytes::from(vec![0; len]),
-        dot: None,
-        context: Context::default(),
-        repeated: false,
-    };
+    let Some(Effect::Execute(command)) = effects.pop() else { panic!("its own replica is first") };
+    let prepared =
+        Prepared { record: Bytes::from(vec![0; len]), dot: None, context: Context::default(), repeated: false };
     let reply = ReplicaReply::Prepared(Box::new(prepared));
     coordinator.on_local(command.operation, reply, now, &mut effects);
     effects
@@ -135,20 +121,11 @@ fn sent(len: usize) -> Vec<Effect<()>> {
 
 #[test]
 fn a_record_that_no_link_takes_is_not_sent_and_fails_the_write() {
-    let sent_to_two = |effects: &[Effect<()>]| {
-        effects.len() == 2
-            && effects
-                .iter()
-                .all(|effect| matches!(effect, Effect::Put(..)))
-    };
+    let sent_to_two =
+        |effects: &[Effect<()>]| effects.len() == 2 && effects.iter().all(|effect| matches!(effect, Effect::Put(..)));
     assert!(sent_to_two(&sent(RECORD_LEN_CEILING)));
     let effects = sent(RECORD_LEN_CEILING + 1);
-    let unreachable = matches!(
-        effects[..],
-        [Effect::Reply(
-            (),
-            Err(RequestError::QuorumUnreachable { failed: 2, .. })
-        )]
-    );
+    let unreachable =
+        matches!(effects[..], [Effect::Reply((), Err(RequestError::QuorumUnreachable { failed: 2, .. }))]);
     assert!(unreachable, "neither of the others was asked");
 }

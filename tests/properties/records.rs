@@ -1,9 +1,7 @@
 //! Records with every kind of version, for the properties of encodings and digests.
 
 use bytes::Bytes;
-use cartwheel::version::{
-    Attributes, ConflictRule, Extras, Record, RequestId, Stamp, Value, Version,
-};
+use cartwheel::version::{Attributes, ConflictRule, Extras, Record, RequestId, Stamp, Value, Version};
 use proptest::prelude::*;
 
 use crate::{contexts, dots};
@@ -52,8 +50,5 @@ fn value() -> impl Strategy<Value = Value> {
 
 fn attributes() -> impl Strategy<Value = Attributes> {
     let metadata = prop::collection::vec((".{0,4}", ".{0,4}"), 0..3);
-    (".{0,8}", metadata).prop_map(|(content_type, metadata)| Attributes {
-        content_type,
-        metadata,
-    })
+    (".{0,8}", metadata).prop_map(|(content_type, metadata)| Attributes { content_type, metadata })
 }

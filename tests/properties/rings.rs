@@ -16,16 +16,11 @@ use proptest::prelude::*;
 fn members() -> impl Strategy<Value = Vec<LayoutMember>> {
     let ids = prop::collection::btree_set(any::<u64>(), 1..10);
     let ids = ids.prop_map(|ids| ids.into_iter().collect::<Vec<_>>());
-    ids.prop_shuffle()
-        .prop_map(|ids| ids.into_iter().map(member).collect())
+    ids.prop_shuffle().prop_map(|ids| ids.into_iter().map(member).collect())
 }
 
 fn member(id: u64) -> LayoutMember {
-    LayoutMember {
-        node: NodeId(id),
-        client: format!("client of {id}"),
-        bridge: format!("bridge of {id}"),
-    }
+    LayoutMember { node: NodeId(id), client: format!("client of {id}"), bridge: format!("bridge of {id}") }
 }
 
 fn bits() -> impl Strategy<Value = u8> {
@@ -33,11 +28,7 @@ fn bits() -> impl Strategy<Value = u8> {
 }
 
 fn bucket(id: u32, name: &str, n: u8) -> Bucket {
-    Bucket {
-        id: BucketId(id),
-        name: name.to_owned(),
-        ..Bucket::default_bucket(n)
-    }
+    Bucket { id: BucketId(id), name: name.to_owned(), ..Bucket::default_bucket(n) }
 }
 
 fn key() -> impl Strategy<Value = Bytes> {
@@ -175,8 +166,6 @@ proptest! {
 fn an_unknown_bucket_is_refused_with_the_beginning_of_its_name() {
     let ring = Ring::new(Arc::new(Layout::first(vec![member(1)], 4)), []);
     let refused = ring.locate(&"é".repeat(1_000_000), &Bytes::from_static(b"key"));
-    let Err(RequestError::UnknownBucket { name }) = refused else {
-        panic!("{refused:?}")
-    };
+    let Err(RequestError::UnknownBucket { name }) = refused else { panic!("{refused:?}") };
     assert!(name.len() < 200);
 }

@@ -13,9 +13,7 @@ use crate::lone_replica::{World, key};
 
 fn record(world: &mut World) -> Record {
     match &world.execute(&key(b"cart"), Action::Read(None))[..] {
-        [ReplicaReply::Got(RecordReply::Record(record))] => {
-            Record::decode(record).expect("it is a record")
-        }
+        [ReplicaReply::Got(RecordReply::Record(record))] => Record::decode(record).expect("it is a record"),
         _ => Record::new(),
     }
 }
@@ -101,11 +99,7 @@ fn the_scrub_removes_ghosts_unless_the_record_has_changed() {
     let floor = raise_watermark(&mut world);
     world.execute(&key(b"cart"), Action::Purge(floor));
     assert_eq!(record(&mut world), before.without_dedup_ids());
-    assert!(
-        put_with(&mut world, 4, before.context())
-            .dedup_ids
-            .is_empty()
-    );
+    assert!(put_with(&mut world, 4, before.context()).dedup_ids.is_empty());
     assert!(record(&mut world).dedup_ids().is_empty());
 }
 

@@ -7,18 +7,9 @@ const PARTITIONS: usize = 1024;
 const DEPTH: usize = 3;
 
 fn layout(nodes: u64, current: &[Vec<NodeId>]) -> Vec<Vec<NodeId>> {
-    let candidate = |node| Candidate {
-        node: NodeId(node),
-        capacity: 1,
-        zone: String::new(),
-    };
+    let candidate = |node| Candidate { node: NodeId(node), capacity: 1, zone: String::new() };
     let candidates: Vec<_> = (0..nodes).map(candidate).collect();
-    let request = ClaimRequest {
-        partitions: PARTITIONS,
-        depth: DEPTH,
-        candidates: &candidates,
-        current,
-    };
+    let request = ClaimRequest { partitions: PARTITIONS, depth: DEPTH, candidates: &candidates, current };
     claim(&request).expect("nodes with a capacity")
 }
 

@@ -57,10 +57,7 @@ fn an_owner_with_a_newer_record_or_none_loads() {
 fn the_digest_decides_where_only_another_key_of_the_leaf_differs() {
     let summary = summary_of_milk(&mut owner(&[(b"milk", 1)]));
     let mut other = owner(&[(b"milk", 1), (b"eggs", 2)]);
-    assert_eq!(
-        other.execute(&key(b"milk"), Action::Read(Some(summary))),
-        [SAME]
-    );
+    assert_eq!(other.execute(&key(b"milk"), Action::Read(Some(summary))), [SAME]);
 }
 
 /// A leaf changes when a record is queued, and a power cut could still take that record.

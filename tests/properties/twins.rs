@@ -12,11 +12,7 @@ use crate::world::{World, steps_with_retries};
 const RULE: ConflictRule = ConflictRule::Siblings;
 
 fn requests(record: &Record) -> Vec<RequestId> {
-    record
-        .versions()
-        .iter()
-        .map(|version| version.request)
-        .collect()
+    record.versions().iter().map(|version| version.request).collect()
 }
 
 proptest! {

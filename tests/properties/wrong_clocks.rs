@@ -36,10 +36,7 @@ fn asked(own: i64, peers: &[(i64, u64, u64)]) -> ClockOffsets {
     });
     let members: Vec<_> = (0..=peers.len() as u64).map(NodeId).collect();
     let mut offsets = ClockOffsets::unverified(Duration::from_millis(LIMIT_MS));
-    let ended = (
-        at_ms(800),
-        WallTime((NOON_MS + 800).saturating_add_signed(own)),
-    );
+    let ended = (at_ms(800), WallTime((NOON_MS + 800).saturating_add_signed(own)));
     offsets.round_ended(NodeId(0), &members, readings.collect(), ended);
     offsets
 }
@@ -88,10 +85,7 @@ fn answers(rule: ConflictRule, key_request: KeyRequest) -> Vec<Effect<()>> {
 }
 
 fn delete() -> KeyRequest {
-    let mut seen = Context {
-        stamp: Stamp(1),
-        ..Context::default()
-    };
+    let mut seen = Context { stamp: Stamp(1), ..Context::default() };
     seen.history.cover(Origin(1), 1);
     let bucket = Bucket::default_bucket(3).id;
     KeyRequest::Delete(Delete {
@@ -109,10 +103,7 @@ fn delete() -> KeyRequest {
 fn last_writer_wins_writes_are_refused_with_the_numbers() {
     for key_request in [put(), delete()] {
         let effects = answers(ConflictRule::Lww, key_request);
-        let off = RequestError::ClockOff {
-            offset_ms: 10_000 - 5,
-            limit_ms: LIMIT_MS,
-        };
+        let off = RequestError::ClockOff { offset_ms: 10_000 - 5, limit_ms: LIMIT_MS };
         let refused = matches!(&effects[..], [Effect::Reply((), Err(error))] if *error == off);
         assert!(refused, "{effects:?}");
     }
@@ -136,10 +127,7 @@ fn no_last_writer_wins_write_is_stamped_before_the_other_clocks_were_asked() {
     assert!(matches!(&refused, Effect::Reply((), Err(error)) if *error == not_serving));
     let clocks = ClockOffsets::new(Duration::from_millis(LIMIT_MS));
     *coordinator.clocks_mut() = Arc::new(Some(clocks));
-    assert!(
-        matches!(ask(&mut coordinator), Effect::Execute(_)),
-        "nobody else is there"
-    );
+    assert!(matches!(ask(&mut coordinator), Effect::Execute(_)), "nobody else is there");
 }
 
 #[test]

@@ -37,28 +37,13 @@ fn zoned() -> Zoned {
         zone: ["north", "south"][usize::from(node.is_multiple_of(2))].to_owned(),
     };
     let state = plain.layout().state();
-    let epoch = Epoch {
-        candidates: (1..=6).map(candidate).collect(),
-        ..state.epoch.clone()
-    };
-    let layout = Layout::new(LayoutState {
-        epoch,
-        phase: Phase::Stable,
-        former: None,
-    });
-    Zoned {
-        ring: Arc::new(plain.with_layout(layout)),
-        pair: [first, second],
-        single,
-    }
+    let epoch = Epoch { candidates: (1..=6).map(candidate).collect(), ..state.epoch.clone() };
+    let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
+    Zoned { ring: Arc::new(plain.with_layout(layout)), pair: [first, second], single }
 }
 
 fn with(key_request: KeyRequest, kind: QuorumKind) -> ClientRequest<()> {
-    let options = QuorumOptions {
-        r: kind,
-        w: kind,
-        ..QuorumOptions::default()
-    };
+    let options = QuorumOptions { r: kind, w: kind, ..QuorumOptions::default() };
     request(match key_request {
         KeyRequest::Get(get) => KeyRequest::Get(Get { options, ..get }),
         KeyRequest::Put(put) => KeyRequest::Put(Put { options, ..put }),
@@ -108,12 +93,7 @@ fn awaited(request: ClientRequest<()>, at: NodeId, ring: &Arc<Ring>, order: &[No
     let mut coordinator = coordinator_with(ReadFanout::Quorum, at, ring);
     let id = start(&mut coordinator, request);
     let (record, mut effects) = (record(1), Vec::new());
-    let prepared = Prepared {
-        record: record.encode(),
-        dot: None,
-        context: record.context(),
-        repeated: false,
-    };
+    let prepared = Prepared { record: record.encode(), dot: None, context: record.context(), repeated: false };
     let prepared = ReplicaReply::Prepared(Box::new(prepared));
     coordinator.on_local(id, prepared, NOW, &mut effects);
     let view = ring.layout().view();
@@ -138,11 +118,7 @@ fn without_two(phase: Phase) -> Arc<Ring> {
     epoch.members.retain(|member| is_left(member.node));
     let owners = epoch.owners.iter_mut();
     owners.for_each(|owners| owners.retain(|node| is_left(*node)));
-    let layout = Layout::new(LayoutState {
-        epoch,
-        phase,
-        former: Some(former),
-    });
+    let layout = Layout::new(LayoutState { epoch, phase, former: Some(former) });
     let bucket = Bucket::default_bucket(5);
     Arc::new(Ring::new(Arc::new(layout), [bucket]))
 }
@@ -155,11 +131,7 @@ fn owners_that_are_lost_make_no_majority_smaller() {
         panic!("three owners are left");
     };
     for kind in [QuorumKind::Count(3), QuorumKind::Local, QuorumKind::Each] {
-        assert_eq!(
-            asked(*at, &ring, ReadFanout::Quorum, kind),
-            others,
-            "{kind}"
-        );
+        assert_eq!(asked(*at, &ring, ReadFanout::Quorum, kind), others, "{kind}");
     }
 }
 
@@ -182,10 +154,7 @@ fn a_forwarded_request_counts_in_the_zone_of_the_node_that_took_it() {
         let mut nodes = (1..=6).map(NodeId);
         nodes.find(|node| node.0 % 2 == of.0 % 2 && !owners.contains(node))
     };
-    let forwarded = |by| ClientRequest {
-        forwarded_by: neighbour(by),
-        ..with(put(), QuorumKind::Local)
-    };
+    let forwarded = |by| ClientRequest { forwarded_by: neighbour(by), ..with(put(), QuorumKind::Local) };
     let [one, other] = pair;
     let order = [single, one, other];
     assert_eq!(awaited(forwarded(single), one, &ring, &order), 1);
@@ -200,11 +169,7 @@ fn a_zone_without_enough_owners_up_is_refused_with_its_numbers() {
     coordinator.on_peer_down(single, NOW, &mut effects);
     let each = with(put(), QuorumKind::Each);
     coordinator.start(each, NOW, WallTime(1), &mut effects);
-    let expected = RequestError::OwnersDown {
-        required: 1,
-        up: 0,
-        owners: 1,
-    };
+    let expected = RequestError::OwnersDown { required: 1, up: 0, owners: 1 };
     assert!(
         matches!(&effects[..], [Effect::Reply((), Err(error))] if *error == expected),
         "no fallback counts for it: {effects:?}"

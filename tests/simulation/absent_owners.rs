@@ -11,10 +11,7 @@ async fn read_and_write(cluster: Cluster) -> ClientResult {
     assert!(!carts.get("cart").await?.from_fallbacks);
     cluster.until(secs(8)).await;
     let error = carts.get("cart").await.expect_err("no owner is up");
-    assert_eq!(
-        error.refusal(),
-        Some(&RequestError::NoOwnerReplied { owners: 3 })
-    );
+    assert_eq!(error.refusal(), Some(&RequestError::NoOwnerReplied { owners: 3 }));
     assert_eq!(error.kind(), ErrorKind::RetryElsewhere);
     let cart = carts.get("cart").notfound_ok().await?;
     assert!(cart.is_absent() && cart.from_fallbacks);

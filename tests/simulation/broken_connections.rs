@@ -26,8 +26,7 @@ async fn alice(cluster: Cluster, retries: u32) -> ClientResult {
 /// From the second second on what is connected breaks every tenth of a second; a client whose
 /// connections end so soon waits longer each time.
 fn broken(retries: u32, hosts: &[(String, String)]) -> Report {
-    let simulation =
-        Simulation::from_seed(4).client("alice", move |cluster| alice(cluster, retries));
+    let simulation = Simulation::from_seed(4).client("alice", move |cluster| alice(cluster, retries));
     let breaks = (0..BREAKS).map(|at| (secs(1) + millis(100 * at), Fault::Break(hosts.to_vec())));
     let simulation = breaks.fold(simulation, |run, (at, fault)| run.at(at, fault));
     let report = simulation.run();
@@ -48,10 +47,7 @@ fn a_client_that_asks_again_has_every_put_acknowledged() {
     let alice = [("alice".to_owned(), "node-1".to_owned())];
     let report = broken(4, &alice);
     assert!(count(&report, Outcome::Acknowledged) > 40);
-    assert_eq!(
-        count(&report, Outcome::Acknowledged),
-        report.history.writes.len()
-    );
+    assert_eq!(count(&report, Outcome::Acknowledged), report.history.writes.len());
 }
 
 #[test]

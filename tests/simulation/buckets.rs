@@ -10,10 +10,7 @@ use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};
 use crate::seeds::seeds;
 
 fn wide(name: &str) -> Bucket {
-    Bucket {
-        name: name.to_owned(),
-        ..Bucket::default_bucket(5)
-    }
+    Bucket { name: name.to_owned(), ..Bucket::default_bucket(5) }
 }
 
 #[test]
@@ -45,11 +42,7 @@ fn a_key_of_a_bucket_of_five_owners_is_looked_at_at_all_five() {
 }
 
 fn carts(r: u8) -> Bucket {
-    Bucket {
-        name: "carts".to_owned(),
-        r: r.into(),
-        ..Bucket::default_bucket(3)
-    }
+    Bucket { name: "carts".to_owned(), r: r.into(), ..Bucket::default_bucket(3) }
 }
 
 #[test]
@@ -89,10 +82,7 @@ fn a_node_that_is_cut_off_refuses_no_bucket_for_good() {
             let carts = away.unrecorded().bucket("carts");
             let refusal = carts.get("cart").send().await.err();
             let refusal = refusal.as_ref().and_then(Error::refusal);
-            assert!(
-                matches!(refusal, Some(RequestError::OwnersDown { .. })),
-                "{refusal:?}"
-            );
+            assert!(matches!(refusal, Some(RequestError::OwnersDown { .. })), "{refusal:?}");
             cluster.until(secs(30)).await;
             assert!(carts.get("cart").send().await?.is_absent());
             Ok(())
@@ -113,10 +103,7 @@ fn a_bucket_that_was_created_is_unknown_to_no_majority() {
         .named("a cut between the agreement on a bucket and the news of it")
         .nodes(5)
         .client("alice", |cluster| async move {
-            let (creator, other) = (
-                cluster.client_of([1], 0).await,
-                cluster.client_of([4], 0).await,
-            );
+            let (creator, other) = (cluster.client_of([1], 0).await, cluster.client_of([4], 0).await);
             cluster.until(secs(12)).await;
             let created = creator.create_bucket(carts(2)).await;
             let known = other.unrecorded().bucket("carts").get("cart").send().await;

@@ -19,18 +19,14 @@ fn a_table_replaces_no_newer_write() {
 #[test]
 fn exchanges_bring_the_writes_that_the_source_of_a_stream_lacks() {
     for seed in seeds() {
-        bulk_transfers::from_diverged_owners(seed)
-            .run()
-            .assert_clean();
+        bulk_transfers::from_diverged_owners(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_slice_is_dropped_only_after_its_last_copies_are_handed_off() {
     for seed in seeds() {
-        bulk_transfers::from_an_owner_with_the_only_copy(seed)
-            .run()
-            .assert_clean();
+        bulk_transfers::from_an_owner_with_the_only_copy(seed).run().assert_clean();
     }
 }
 
@@ -47,12 +43,8 @@ fn a_layout_change_without_data_takes_under_two_seconds_on_five_nodes() {
             client.change_member(MemberChange { node, state }).await?;
             let epoch = client.commit_layout().await?.epoch;
             cluster.sleep(millis(1900)).await;
-            let views = client
-                .cluster()
-                .await?
-                .members
-                .into_iter()
-                .map(|member| (member.view.epoch, member.view.phase));
+            let views =
+                client.cluster().await?.members.into_iter().map(|member| (member.view.epoch, member.view.phase));
             assert_eq!(views.collect::<Vec<_>>(), [(epoch, Phase::Stable); 5]);
             Ok(())
         })

@@ -5,8 +5,6 @@ use crate::seeds::seeds;
 #[test]
 fn comparisons_of_full_trees_bring_each_change_and_take_nothing_else() {
     for seed in seeds() {
-        crate::cases::full_trees::simulation(seed)
-            .run()
-            .assert_clean();
+        crate::cases::full_trees::simulation(seed).run().assert_clean();
     }
 }

@@ -9,9 +9,7 @@ const CARTS: u64 = 40;
 const NODES: u64 = 5;
 
 /// The sums of all nodes: what their coordinators have counted, and their lists.
-async fn counters(
-    cluster: &Cluster,
-) -> Result<(CoordinatorCounters, OutcomeCounters), cartwheel_client::Error> {
+async fn counters(cluster: &Cluster) -> Result<(CoordinatorCounters, OutcomeCounters), cartwheel_client::Error> {
     let (mut coordinators, mut lists) = <(CoordinatorCounters, OutcomeCounters)>::default();
     for node in 1..=NODES {
         let client = cluster.client_of([node], 0).await;
@@ -56,19 +54,9 @@ fn the_nodes_have_counted_each_request_of_a_client_once() {
             let (get, put) = (after.requests.get, after.requests.put);
             let reads = after.siblings.reads;
             let expected = [CARTS + 1, CARTS + 1, 1, 1, 1, CARTS - 1, 1];
-            let counted = [
-                put.ok,
-                get.ok,
-                get.refused,
-                lists.ok,
-                reads[0],
-                reads[1],
-                reads[2],
-            ];
+            let counted = [put.ok, get.ok, get.refused, lists.ok, reads[0], reads[1], reads[2]];
             if counted != expected || before != CoordinatorCounters::default() {
-                cluster.fail(format!(
-                    "{before:?}, {lists_before:?}, then {after:?}, {lists:?}"
-                ));
+                cluster.fail(format!("{before:?}, {lists_before:?}, then {after:?}, {lists:?}"));
             }
             Ok(())
         })

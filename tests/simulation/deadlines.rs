@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use cartwheel::message::client::RequestError;
 use cartwheel_client::Error;
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};
 
 /// Enough that some have a live owner to coordinate the read, and some have none.
 const KEYS: u64 = 12;
@@ -47,10 +45,9 @@ async fn read_in_time(cluster: Cluster) -> ClientResult {
         let took = cluster.now() - asked;
         match outcome {
             Ok(_) => {}
-            Err(Error::Refused {
-                refusal: RequestError::TimedOut { required: r, .. },
-                ..
-            }) if took <= millis(timeout_ms * 9 / 10) => {
+            Err(Error::Refused { refusal: RequestError::TimedOut { required: r, .. }, .. })
+                if took <= millis(timeout_ms * 9 / 10) =>
+            {
                 required.insert(r);
             }
             outcome => cluster.fail(format!("{timeout_ms} ms: {outcome:?} after {took:?}")),
@@ -58,9 +55,7 @@ async fn read_in_time(cluster: Cluster) -> ClientResult {
     }
     // The coordinator of a read waits for two owners, a node that has forwarded one for a coordinator.
     if required != BTreeSet::from([1, 2]) {
-        cluster.fail(format!(
-            "not every kind of request has timed out: {required:?}"
-        ));
+        cluster.fail(format!("not every kind of request has timed out: {required:?}"));
     }
     Ok(())
 }

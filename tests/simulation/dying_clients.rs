@@ -2,8 +2,7 @@
 
 use cartwheel_simulation::history::Outcome;
 use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, FaultKind, Mix, Notebook, Report, Simulation, Temper, millis,
-    secs, work,
+    ClientResult, Cluster, Fault, FaultKind, Mix, Notebook, Report, Simulation, Temper, millis, secs, work,
 };
 
 use crate::cases;
@@ -35,13 +34,8 @@ fn killed_in_the_middle() -> Report {
 fn a_client_that_dies_begins_anew_under_another_name_and_what_it_asked_is_of_unknown_outcome() {
     let report = killed_in_the_middle();
     report.assert_clean();
-    let [first, second] = &report.history.writes[..] else {
-        panic!("{:?}", report.history.writes)
-    };
-    assert_eq!(
-        (&*first.client, first.outcome()),
-        ("alice", Outcome::Unknown)
-    );
+    let [first, second] = &report.history.writes[..] else { panic!("{:?}", report.history.writes) };
+    assert_eq!((&*first.client, first.outcome()), ("alice", Outcome::Unknown));
     assert_eq!(first.ended.map(|ended| ended.at), Some(millis(2_500)));
     assert_eq!(second.client, "alice life 2");
     assert_eq!(second.outcome(), Outcome::Acknowledged);
@@ -67,10 +61,7 @@ fn what_a_life_has_left_running_dies_with_it() {
     let last = report.history.writes.last().expect("a write");
     assert_eq!(last.outcome(), Outcome::Unknown);
     let ended = last.ended.expect("it is given up").at;
-    assert!(
-        (millis(2_500)..=millis(2_510)).contains(&ended),
-        "{ended:?}"
-    );
+    assert!((millis(2_500)..=millis(2_510)).contains(&ended), "{ended:?}");
 }
 
 async fn put_for_ever(cluster: Cluster) {
@@ -101,21 +92,9 @@ fn killed_by_seed(seed: u64) -> Report {
     let mix = Mix::empty().weight(FaultKind::KillClient, 1);
     let busy = || {
         let notebook = Notebook::default();
-        move |cluster| {
-            work(
-                cluster,
-                Temper::Patient,
-                Vec::new(),
-                Some(secs(0)..secs(4)),
-                notebook,
-            )
-        }
+        move |cluster| work(cluster, Temper::Patient, Vec::new(), Some(secs(0)..secs(4)), notebook)
     };
-    Simulation::from_seed(seed)
-        .client("alice", busy())
-        .client("bob", busy())
-        .faults(mix.until(secs(4)))
-        .run()
+    Simulation::from_seed(seed).client("alice", busy()).client("bob", busy()).faults(mix.until(secs(4))).run()
 }
 
 #[test]
@@ -124,9 +103,7 @@ fn a_mix_kills_clients_again_and_again_and_the_run_ends() {
     const RESUMED: &str = "a write that an earlier life had begun";
     let reports = (10..20).map(killed_by_seed);
     let mut reports = reports.inspect(|report| _ = report.assert_clean());
-    let report = reports
-        .find(|report| report.history.happened.contains_key(RESUMED))
-        .expect(RESUMED);
+    let report = reports.find(|report| report.history.happened.contains_key(RESUMED)).expect(RESUMED);
     assert!(report.history.faults["kill a client"] > 2);
     let happened = &report.history.happened;
     assert!(happened.contains_key("a client that died in the middle of a write"));
@@ -141,10 +118,7 @@ fn lives_end_in_the_same_order_in_every_run_of_a_seed() {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         let runtime = runtime.expect("a runtime");
         (0..tasks).for_each(|_| drop(runtime.spawn(async {})));
-        assert!(
-            killed_by_seed(10).trace == first,
-            "after {tasks} tasks more"
-        );
+        assert!(killed_by_seed(10).trace == first, "after {tasks} tasks more");
     }
 }
 
@@ -155,13 +129,8 @@ fn a_run_that_does_not_end_names_who_is_still_at_work() {
         .client("bob", |_| async { Ok(()) })
         .at_most(secs(3))
         .run();
-    let [failure] = &report.failures[..] else {
-        panic!("{:?}", report.failures)
-    };
-    assert!(
-        failure.ends_with(r#"["alice"] are still at work"#),
-        "{failure}"
-    );
+    let [failure] = &report.failures[..] else { panic!("{:?}", report.failures) };
+    assert!(failure.ends_with(r#"["alice"] are still at work"#), "{failure}");
 }
 
 #[test]

@@ -36,9 +36,7 @@ impl Handler<Request<Fail>> for Fragile {
 }
 
 fn fragile() -> Extension {
-    Extension::new("fragile", |_: NodeHandle, _: NoSettings| Fragile)
-        .answers::<Fail>(Reach::Clients)
-        .build()
+    Extension::new("fragile", |_: NodeHandle, _: NoSettings| Fragile).answers::<Fail>(Reach::Clients).build()
 }
 
 /// Asks until the extension has ended, which has rested for so long in all.
@@ -107,9 +105,7 @@ fn panics_that_the_simulator_asks_for_cost_it_nothing() {
 #[test]
 fn settings_that_are_no_toml_are_shown_as_whoever_wrote_them_has_to_mend_them() {
     let panicked = catch_unwind(|| Simulation::from_seed(3).extension(fragile(), "keep = = 7"));
-    let text = panicked
-        .err()
-        .and_then(|panic| panic.downcast::<String>().ok());
+    let text = panicked.err().and_then(|panic| panic.downcast::<String>().ok());
     let text = text.expect("a panic with its reason");
     let expected = "the settings of extension fragile are no TOML: TOML parse error at line 1";
     assert!(text.starts_with(expected), "{text}");

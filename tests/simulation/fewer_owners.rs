@@ -22,10 +22,7 @@ async fn bucket_of(cluster: &Cluster, nodes: impl IntoIterator<Item = u64>) -> R
 fn of_alice(report: &Report) -> (Vec<&Write>, Vec<&Read>) {
     let writes = report.history.writes.iter();
     let reads = report.history.reads.iter();
-    (
-        writes.filter(|write| write.client == "alice").collect(),
-        reads.filter(|read| read.client == "alice").collect(),
-    )
+    (writes.filter(|write| write.client == "alice").collect(), reads.filter(|read| read.client == "alice").collect())
 }
 
 #[test]
@@ -40,10 +37,7 @@ fn a_read_of_fewer_owners_may_miss_what_was_written() {
         .run();
     report.assert_clean();
     let (_, reads) = of_alice(&report);
-    assert!(
-        matches!(reads[..], [Read { strict: false, .. }]),
-        "{reads:?}"
-    );
+    assert!(matches!(reads[..], [Read { strict: false, .. }]), "{reads:?}");
     let shown = reads[0].ended.clone().and_then(|ended| ended.with);
     assert_eq!(shown, Some(Vec::new()), "it was to miss something");
 }
@@ -53,20 +47,13 @@ fn a_put_that_asks_fewer_owners_may_be_lost() {
     let report = apart()
         .client("alice", |cluster| async move {
             cluster.until(secs(4)).await;
-            bucket_of(&cluster, [3])
-                .await
-                .put("cart", "milk")
-                .w(1)
-                .await?;
+            bucket_of(&cluster, [3]).await.put("cart", "milk").w(1).await?;
             Ok(())
         })
         .run();
     report.assert_clean();
     let (writes, _) = of_alice(&report);
-    assert!(
-        matches!(writes[..], [Write { strict: false, .. }]),
-        "{writes:?}"
-    );
+    assert!(matches!(writes[..], [Write { strict: false, .. }]), "{writes:?}");
     assert_eq!(writes[0].outcome(), Outcome::Acknowledged);
     let last = &report.history.last[&writes[0].key];
     assert!(last.is_empty(), "it was to be lost: {last:?}");
@@ -85,17 +72,7 @@ fn a_delete_that_asks_fewer_owners_may_be_undone() {
         .run();
     report.assert_clean();
     let (writes, _) = of_alice(&report);
-    assert!(
-        matches!(
-            writes[..],
-            [Write { strict: true, .. }, Write { strict: false, .. }]
-        ),
-        "{writes:?}"
-    );
+    assert!(matches!(writes[..], [Write { strict: true, .. }, Write { strict: false, .. }]), "{writes:?}");
     assert_eq!(writes[1].outcome(), Outcome::Acknowledged);
-    assert_eq!(
-        report.history.last[&writes[0].key].len(),
-        1,
-        "it was to be undone"
-    );
+    assert_eq!(report.history.last[&writes[0].key].len(), 1, "it was to be undone");
 }

@@ -2,9 +2,7 @@
 //! sent to them, and only what they answer shows that they live.
 
 use cartwheel::bucket::Bucket;
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, MachineFault, RecordedClient, Simulation, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, RecordedClient, Simulation, millis, secs};
 
 const KEYS: u64 = 12;
 
@@ -30,9 +28,7 @@ async fn client(cluster: &Cluster) -> RecordedClient {
 #[test]
 fn a_bucket_is_exported_in_the_moment_in_which_a_node_is_frozen() {
     for (nodes, seed) in [(3, 1), (5, 2)] {
-        let export = with_frozen_node(nodes, seed)
-            .named("export beside a frozen node")
-            .client("alice", export);
+        let export = with_frozen_node(nodes, seed).named("export beside a frozen node").client("alice", export);
         export.run().assert_clean();
     }
 }
@@ -64,10 +60,7 @@ fn a_bucket_is_created_beside_a_frozen_member() {
         .configure(|config| config.links.idle_timeout_ms = 60_000)
         .client("alice", |cluster| async move {
             cluster.until(secs(FROZEN_SECS) + millis(10)).await;
-            let carts = Bucket {
-                name: "carts".to_owned(),
-                ..Bucket::default_bucket(3)
-            };
+            let carts = Bucket { name: "carts".to_owned(), ..Bucket::default_bucket(3) };
             client(&cluster).await.create_bucket(carts).await?;
             Ok(())
         })

@@ -4,8 +4,7 @@ use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, RequestError, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, Notebook, Simulation, Temper, change_member, links, millis, secs,
-    work,
+    ClientResult, Cluster, Fault, Notebook, Simulation, Temper, change_member, links, millis, secs, work,
 };
 
 use crate::seeds::seeds;
@@ -18,10 +17,7 @@ fn copies(ring: &RingDescription) -> (usize, usize) {
 }
 
 /// Lets several nodes join in one change.
-async fn join(
-    cluster: &Cluster,
-    nodes: [u64; 2],
-) -> Result<RingDescription, cartwheel_client::Error> {
+async fn join(cluster: &Cluster, nodes: [u64; 2]) -> Result<RingDescription, cartwheel_client::Error> {
     let [first, last] = nodes.map(NodeId);
     let (node, state) = (first, MemberState::Active);
     let client = cluster.client_of([1], 0).await;
@@ -152,8 +148,6 @@ fn a_founder_that_lost_its_disk_serves_no_client_until_it_reaches_its_cluster() 
 #[test]
 fn a_copy_goes_on_after_a_crash_of_either_end() {
     for seed in seeds() {
-        crate::cases::interrupted_copies::simulation(seed)
-            .run()
-            .assert_clean();
+        crate::cases::interrupted_copies::simulation(seed).run().assert_clean();
     }
 }

@@ -19,10 +19,7 @@ const CARTS: u64 = 20;
 const SURVEY: Duration = secs(2);
 
 /// What these nodes keep for the owner that is away.
-async fn hints(
-    cluster: &Cluster,
-    nodes: &[u64],
-) -> Result<Vec<HintsForOwner>, cartwheel_client::Error> {
+async fn hints(cluster: &Cluster, nodes: &[u64]) -> Result<Vec<HintsForOwner>, cartwheel_client::Error> {
     let mut found = Vec::new();
     for node in nodes {
         let client = cluster.client_of([*node], 4).await;

@@ -22,8 +22,7 @@ async fn operate(cluster: Cluster) -> ClientResult {
     let old = cluster.client_of([1], 0).await;
     let old = old.unrecorded();
     fill(old).await?;
-    old.change_jobs(JobKind::Rebalance, JobChange::Pause)
-        .await?;
+    old.change_jobs(JobKind::Rebalance, JobChange::Pause).await?;
     cluster.until(secs(12)).await;
     join(old).await?;
 
@@ -32,24 +31,15 @@ async fn operate(cluster: Cluster) -> ClientResult {
     let new = new.unrecorded();
     assert_eq!(old.cluster().await?.view.phase, Phase::Copying);
     assert_eq!(job(new, JobKind::Rebalance).await?.state, JobState::Paused);
-    assert_eq!(
-        new.repair().await?.peers[0].received,
-        0,
-        "repair has copied"
-    );
+    assert_eq!(new.repair().await?.peers[0].received, 0, "repair has copied");
     assert_ne!(job(new, JobKind::Repair).await?.state, JobState::Paused);
 
     let limit = JobChange::Throttle(NonZeroU64::new(LIMIT).expect("not zero"));
     old.change_jobs(JobKind::Rebalance, limit).await?;
-    old.change_jobs(JobKind::Rebalance, JobChange::Resume)
-        .await?;
+    old.change_jobs(JobKind::Rebalance, JobChange::Resume).await?;
     cluster.until(secs(35)).await;
     let copy = job(new, JobKind::Rebalance).await?;
-    assert_eq!(
-        (copy.state, copy.total),
-        (JobState::Throttled, FILES),
-        "{copy:?}"
-    );
+    assert_eq!((copy.state, copy.total), (JobState::Throttled, FILES), "{copy:?}");
     assert!((FILES / 4..FILES * 3 / 4).contains(&copy.done), "{copy:?}");
     cluster.until(secs(55)).await;
     assert_eq!(old.cluster().await?.view.phase, Phase::Stable);
@@ -96,9 +86,7 @@ fn a_paused_rebuild_holds_up_no_join() {
             cluster.until(secs(2)).await;
             let client = cluster.client_of([1], 0).await;
             let client = client.unrecorded();
-            client
-                .change_jobs(JobKind::Rebuild, JobChange::Pause)
-                .await?;
+            client.change_jobs(JobKind::Rebuild, JobChange::Pause).await?;
             cluster.until(secs(8)).await;
             join(client).await?;
             cluster.until(secs(20)).await;
@@ -130,16 +118,10 @@ async fn join_beside_paused_rebuilds(cluster: Cluster) -> ClientResult {
         copy = job(new.unrecorded(), JobKind::Rebalance).await?;
     }
     assert_eq!(copy.state, JobState::Waiting, "{copy:?}");
-    assert!(
-        copy.waits_for
-            .is_some_and(|own| own.starts_with("the rebuild of"))
-    );
+    assert!(copy.waits_for.is_some_and(|own| own.starts_with("the rebuild of")));
     old.change_jobs(JobKind::Rebuild, JobChange::Resume).await?;
     cluster.until(secs(55)).await;
-    assert_eq!(
-        job(new.unrecorded(), JobKind::Rebalance).await?.state,
-        JobState::Idle
-    );
+    assert_eq!(job(new.unrecorded(), JobKind::Rebalance).await?.state, JobState::Idle);
     Ok(())
 }
 

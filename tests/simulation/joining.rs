@@ -8,8 +8,7 @@ use cartwheel::message::client::{PeerStatus, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel::store::StoreOperation;
 use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, Notebook, Simulation, Temper, change_member, links, millis, secs,
-    work,
+    ClientResult, Cluster, Fault, Notebook, Simulation, Temper, change_member, links, millis, secs, work,
 };
 
 use crate::seeds::seeds;
@@ -117,10 +116,7 @@ fn a_node_that_starts_later_finds_the_buckets_of_the_others() {
         .at(millis(0), Fault::Crash(vec![4]))
         .at(secs(5), Fault::Restart(vec![4]))
         .client("operator", |cluster| async move {
-            let bucket = |name: &str| Bucket {
-                name: name.to_owned(),
-                ..Bucket::default_bucket(3)
-            };
+            let bucket = |name: &str| Bucket { name: name.to_owned(), ..Bucket::default_bucket(3) };
             let client = cluster.client_of([1], 4).await;
             client.create_bucket(bucket("before")).await?;
             cluster.until(secs(5) + SOON).await;

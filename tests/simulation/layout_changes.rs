@@ -3,9 +3,7 @@
 use cartwheel::bucket::Bucket;
 use cartwheel::membership::MemberState;
 use cartwheel::node::NodeId;
-use cartwheel_simulation::{
-    Fault, Notebook, Simulation, Temper, change_layouts, change_member, millis, secs, work,
-};
+use cartwheel_simulation::{Fault, Notebook, Simulation, Temper, change_layouts, change_member, millis, secs, work};
 
 use crate::cases;
 use crate::seeds::seeds;
@@ -17,13 +15,7 @@ fn changing(seed: u64) -> Simulation {
         .configure(|config| config.ring.partitions = 8)
         .client("patient", |cluster| {
             let shifts = [secs(0)..secs(20)];
-            work(
-                cluster,
-                Temper::Patient,
-                Vec::new(),
-                shifts,
-                Notebook::default(),
-            )
+            work(cluster, Temper::Patient, Vec::new(), shifts, Notebook::default())
         })
         .client("operator", |cluster| change_layouts(cluster, secs(20)))
         .at_most(secs(150))
@@ -39,27 +31,21 @@ fn nodes_leave_and_join_and_nothing_is_lost() {
 #[test]
 fn a_coordinator_that_slept_through_a_change_loses_no_write() {
     for seed in seeds() {
-        cases::layouts::that_a_coordinator_misses(seed)
-            .run()
-            .assert_clean();
+        cases::layouts::that_a_coordinator_misses(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn writes_that_a_leaving_owner_has_missed_reach_the_new_ones() {
     for seed in seeds() {
-        cases::layouts::whose_old_owner_has_missed_writes(seed)
-            .run()
-            .assert_clean();
+        cases::layouts::whose_old_owner_has_missed_writes(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_fallback_that_becomes_an_owner_claims_nothing_that_it_gave_away() {
     for seed in seeds() {
-        cases::layouts::whose_new_owner_was_a_fallback(seed)
-            .run()
-            .assert_clean();
+        cases::layouts::whose_new_owner_was_a_fallback(seed).run().assert_clean();
     }
 }
 
@@ -93,16 +79,12 @@ fn a_replaced_disk_catches_up_with_the_layout_though_a_former_member_is_off() {
 
 #[test]
 fn writes_are_read_while_slow_owners_leave() {
-    cases::layouts::whose_old_owners_are_slow(1)
-        .run()
-        .assert_clean();
+    cases::layouts::whose_old_owners_are_slow(1).run().assert_clean();
 }
 
 #[test]
 fn two_halves_agree_on_one_layout() {
-    cases::layouts::for_which_two_halves_vote(1)
-        .run()
-        .assert_clean();
+    cases::layouts::for_which_two_halves_vote(1).run().assert_clean();
 }
 
 /// Node 3 loses its disk, and its vote with it, between the two.
@@ -146,10 +128,7 @@ fn a_node_that_joins_copies_buckets_that_it_has_not_heard_of() {
         .configure(|config| config.gossip.round_ms = 200)
         .client("alice", |cluster| async move {
             change_member(&cluster, NodeId(4), MemberState::Leaving).await;
-            let policy = Bucket {
-                name: "singles".to_owned(),
-                ..Bucket::default_bucket(1)
-            };
+            let policy = Bucket { name: "singles".to_owned(), ..Bucket::default_bucket(1) };
             let carts = cluster.client_of([1], 8).await;
             let carts = carts.create_bucket(policy).await?;
             for cart in 0..30 {
@@ -228,7 +207,5 @@ fn members_stay_what_operators_have_made_them_when_all_nodes_restart() {
 
 #[test]
 fn an_outdated_member_proposes_no_layout() {
-    cases::layouts::that_an_outdated_member_is_asked_to_propose(1)
-        .run()
-        .assert_clean();
+    cases::layouts::that_an_outdated_member_is_asked_to_propose(1).run().assert_clean();
 }

@@ -96,12 +96,7 @@ fn a_node_that_is_declared_lost_holds_up_no_change() {
         .client("alice", |cluster| async move {
             for (name, r, w) in [("all", 1, 3), ("one", 3, 1)] {
                 let name = name.to_owned();
-                let policy = Bucket {
-                    name,
-                    r: r.into(),
-                    w: w.into(),
-                    ..Bucket::default_bucket(3)
-                };
+                let policy = Bucket { name, r: r.into(), w: w.into(), ..Bucket::default_bucket(3) };
                 let client = cluster.client_of([1], 8).await;
                 client.create_bucket(policy).await?;
             }
@@ -201,9 +196,7 @@ fn a_node_that_leaves_may_be_stopped_once_it_has_handed_its_data_on() {
 
 #[test]
 fn a_change_ends_though_one_old_owner_is_removed_and_another_is_wiped() {
-    leaving::beside_a_removed_and_a_wiped_owner(1)
-        .run()
-        .assert_clean();
+    leaving::beside_a_removed_and_a_wiped_owner(1).run().assert_clean();
 }
 
 #[test]
@@ -213,9 +206,7 @@ fn a_node_that_has_left_hands_on_the_slices_behind_a_damaged_one() {
 
 #[test]
 fn an_owner_that_is_not_rebuilt_yet_counts_as_no_copy_for_a_removal() {
-    leaving::with_a_last_copy_beside_a_wiped_owner(1)
-        .run()
-        .assert_clean();
+    leaving::with_a_last_copy_beside_a_wiped_owner(1).run().assert_clean();
 }
 
 #[test]
@@ -225,7 +216,5 @@ fn each_of_several_removals_at_once_is_checked_with_those_before() {
 
 #[test]
 fn a_removal_that_arrives_after_its_deadline_is_refused() {
-    leaving::with_a_removal_that_is_stalled(1)
-        .run()
-        .assert_clean();
+    leaving::with_a_removal_that_is_stalled(1).run().assert_clean();
 }

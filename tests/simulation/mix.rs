@@ -5,9 +5,7 @@ use std::thread::available_parallelism;
 
 use cartwheel::bucket::{BucketDurability, ValueType};
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::{
-    BucketEdit, Condition, JobChange, StagedChange, Update, UserEdit,
-};
+use cartwheel::message::client::{BucketEdit, Condition, JobChange, StagedChange, Update, UserEdit};
 use cartwheel::message::{Sender, TABLE};
 use cartwheel::version::ConflictRule;
 use cartwheel_simulation::campaign::{campaign, simulation, simulation_with};
@@ -18,49 +16,22 @@ const SEEDS: u64 = 100;
 
 /// What no run sends, with the reason. A name also stands for the fields below it.
 const NOT_MIXED: &[(&str, &str)] = &[
-    (
-        "RestoreBegin",
-        "it needs a second cluster: tests/process/backup.rs",
-    ),
+    ("RestoreBegin", "it needs a second cluster: tests/process/backup.rs"),
     ("RestoreEnd", "as RestoreBegin"),
     ("SliceWrite", "as RestoreBegin"),
     ("RecordMerge", "as RestoreBegin"),
-    (
-        "Update::MergeIncrements",
-        "the command line drives a salvage: tests/process/salvage.rs",
-    ),
-    (
-        "LayoutCommit.without",
-        "it gives up acknowledged writes: lost_majorities.rs",
-    ),
-    (
-        "StagedChange::RemoveWithData",
-        "it gives up acknowledged writes: operator_faults.rs",
-    ),
-    (
-        "MemberState::Joining",
-        "the state of a new node, which no command sets",
-    ),
-    (
-        "UserChange.change.Add.password",
-        "passwords are hashed on a thread, which no seed decides",
-    ),
+    ("Update::MergeIncrements", "the command line drives a salvage: tests/process/salvage.rs"),
+    ("LayoutCommit.without", "it gives up acknowledged writes: lost_majorities.rs"),
+    ("StagedChange::RemoveWithData", "it gives up acknowledged writes: operator_faults.rs"),
+    ("MemberState::Joining", "the state of a new node, which no command sets"),
+    ("UserChange.change.Add.password", "passwords are hashed on a thread, which no seed decides"),
     ("UserEdit::Password", "as the password of a new user"),
-    (
-        "BucketChange.id",
-        "only the HTTP API sends it, which is not simulated",
-    ),
+    ("BucketChange.id", "only the HTTP API sends it, which is not simulated"),
 ];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.
-const UNUSED_FIELDS: &[&str] = &[
-    "options.r",
-    "options.pr",
-    "options.notfound_ok",
-    "bucket.pr",
-    "bucket.pw",
-    "bucket.dw",
-];
+const UNUSED_FIELDS: &[&str] =
+    &["options.r", "options.pr", "options.notfound_ok", "bucket.pr", "bucket.pw", "bucket.dw"];
 
 #[test]
 #[ignore = "run by `make sim-short`"]
@@ -70,17 +41,12 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
         Feature::Fault(kind) => *kind == FaultKind::Destroy,
         feature => !matches!(
             feature,
-            Feature::HintsAlone
-                | Feature::ReadRepairAlone
-                | Feature::AntiEntropyAlone
-                | Feature::ManyPartitions
+            Feature::HintsAlone | Feature::ReadRepairAlone | Feature::AntiEntropyAlone | Feature::ManyPartitions
         ),
     };
     let all: Features = Feature::all().filter(is_wanted).collect();
     let cores = available_parallelism().map_or(1, usize::from);
-    let totals = campaign(1..1 + SEEDS, cores, simulation, |report| {
-        _ = report.assert_clean()
-    });
+    let totals = campaign(1..1 + SEEDS, cores, simulation, |report| _ = report.assert_clean());
     assert!(totals.red.is_empty() && totals.runs == SEEDS);
     assert_eq!(totals.never_happened(), [""; 0], "no run saw these");
     let mut sent = totals.sent;
@@ -88,60 +54,34 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
         if unsent(&sent).iter().all(|name| is_excused(name)) {
             break;
         }
-        let totals = campaign(
-            seed..seed + 1,
-            1,
-            |seed| simulation_with(seed, &all),
-            |report| _ = report.assert_clean(),
-        );
-        totals
-            .sent
-            .into_iter()
-            .for_each(|(path, is_set)| *sent.entry(path).or_default() |= is_set);
+        let totals =
+            campaign(seed..seed + 1, 1, |seed| simulation_with(seed, &all), |report| _ = report.assert_clean());
+        totals.sent.into_iter().for_each(|(path, is_set)| *sent.entry(path).or_default() |= is_set);
     }
     let unsent = unsent(&sent);
     let unexcused: Vec<_> = unsent.iter().filter(|name| !is_excused(name)).collect();
-    assert!(
-        unexcused.is_empty(),
-        "add these to the mix, or to NOT_MIXED with a reason: {unexcused:?}"
-    );
-    let outdated: Vec<_> = NOT_MIXED
-        .iter()
-        .filter(|(name, _)| !unsent.contains(*name))
-        .collect();
-    assert!(
-        outdated.is_empty(),
-        "these are in the mix, or gone: {outdated:?}"
-    );
+    assert!(unexcused.is_empty(), "add these to the mix, or to NOT_MIXED with a reason: {unexcused:?}");
+    let outdated: Vec<_> = NOT_MIXED.iter().filter(|(name, _)| !unsent.contains(*name)).collect();
+    assert!(outdated.is_empty(), "these are in the mix, or gone: {outdated:?}");
 }
 
 #[test]
 fn a_hundred_seeds_draw_every_feature_and_none_draws_all() {
     let drawn: Vec<Features> = (1..=100).map(Features::draw).collect();
     for feature in Feature::all() {
-        let runs = drawn
-            .iter()
-            .filter(|features| features.has(feature))
-            .count();
+        let runs = drawn.iter().filter(|features| features.has(feature)).count();
         assert!((1..100).contains(&runs), "{feature} is in {runs} runs");
     }
 }
 
 fn is_excused(name: &str) -> bool {
-    NOT_MIXED.iter().any(|(excused, _)| name == *excused)
-        || UNUSED_FIELDS.iter().any(|field| name.ends_with(field))
+    NOT_MIXED.iter().any(|(excused, _)| name == *excused) || UNUSED_FIELDS.iter().any(|field| name.ends_with(field))
 }
 
 /// The messages of clients, the fields of their writes, and the variants of their commands that were never sent.
 fn unsent(sent: &BTreeMap<String, bool>) -> BTreeSet<String> {
-    let messages = TABLE
-        .iter()
-        .filter(|entry| entry.sender != Sender::Node)
-        .map(|entry| entry.name.to_owned());
-    let fields = sent
-        .iter()
-        .filter(|(_, is_set)| !**is_set)
-        .map(|(path, _)| path.clone());
+    let messages = TABLE.iter().filter(|entry| entry.sender != Sender::Node).map(|entry| entry.name.to_owned());
+    let fields = sent.iter().filter(|(_, is_set)| !**is_set).map(|(path, _)| path.clone());
     let variants = [
         variants::<Condition>("Put.condition"),
         variants::<Update>("Put.update"),
@@ -154,36 +94,20 @@ fn unsent(sent: &BTreeMap<String, bool>) -> BTreeSet<String> {
         variants::<ConflictRule>("BucketCreate.bucket.conflict"),
         variants::<BucketDurability>("BucketCreate.bucket.durability"),
     ];
-    let variants = variants
-        .into_iter()
-        .flatten()
-        .filter(|(path, _)| !sent.contains_key(path))
-        .map(|(_, name)| name);
-    let is_variant = |path: &String| {
-        path.rsplit('.')
-            .next()
-            .is_some_and(|last| last.starts_with(char::is_uppercase))
-    };
+    let variants = variants.into_iter().flatten().filter(|(path, _)| !sent.contains_key(path)).map(|(_, name)| name);
+    let is_variant = |path: &String| path.rsplit('.').next().is_some_and(|last| last.starts_with(char::is_uppercase));
     let fields = fields.filter(|path| !is_variant(path));
-    messages
-        .filter(|name| !sent.contains_key(name))
-        .chain(fields)
-        .chain(variants)
-        .collect()
+    messages.filter(|name| !sent.contains_key(name)).chain(fields).chain(variants).collect()
 }
 
 /// The variants of the enum in a field, each with its path and its name. Serde lists them when it refuses another one.
 fn variants<T: DeserializeOwned>(field: &str) -> Vec<(String, String)> {
     let refused = T::deserialize(IntoDeserializer::<value::Error>::into_deserializer("?"));
     let error = refused.err().expect("no variant is called ?").to_string();
-    let name = std::any::type_name::<T>()
-        .rsplit("::")
-        .next()
-        .unwrap_or_default();
+    let name = std::any::type_name::<T>().rsplit("::").next().unwrap_or_default();
     let variants = error.split('`').skip(3).step_by(2);
-    let variants: Vec<_> = variants
-        .map(|variant| (format!("{field}.{variant}"), format!("{name}::{variant}")))
-        .collect();
+    let variants: Vec<_> =
+        variants.map(|variant| (format!("{field}.{variant}"), format!("{name}::{variant}"))).collect();
     assert!(!variants.is_empty(), "{error}");
     variants
 }

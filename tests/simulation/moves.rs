@@ -16,10 +16,7 @@ const FILES: u64 = 1000;
 
 /// The checker does not know this bucket: it would take minutes to read so many keys one by one.
 async fn fill(client: &Client) -> ClientResult {
-    let policy = BucketPolicy {
-        name: "files".to_owned(),
-        ..BucketPolicy::default_bucket(3)
-    };
+    let policy = BucketPolicy { name: "files".to_owned(), ..BucketPolicy::default_bucket(3) };
     client.create_bucket(policy).await?;
     for first in (0..FILES).step_by(50) {
         let puts = (first..first + 50).map(|key| PutItem::new(key.to_string(), vec![7; 2000]));

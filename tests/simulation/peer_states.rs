@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{PeerStatus, StatusDescription};
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};
 
 /// When something goes wrong with node 3.
 const WRONG_SECS: u64 = 5;
@@ -14,20 +12,13 @@ const WRONG_SECS: u64 = 5;
 /// What a request may take while nothing of it waits for node 3: links of up to 10 ms, and a hedge.
 const REQUEST_MAX: Duration = millis(250);
 
-async fn status(
-    cluster: &Cluster,
-    node: u64,
-) -> Result<StatusDescription, cartwheel_client::Error> {
+async fn status(cluster: &Cluster, node: u64) -> Result<StatusDescription, cartwheel_client::Error> {
     let client = cluster.client_of([node], 4).await;
     client.unrecorded().status().await
 }
 
 /// A peer as a node sees it.
-async fn seen(
-    cluster: &Cluster,
-    node: u64,
-    peer: u64,
-) -> Result<PeerStatus, Box<dyn std::error::Error>> {
+async fn seen(cluster: &Cluster, node: u64, peer: u64) -> Result<PeerStatus, Box<dyn std::error::Error>> {
     let peers = status(cluster, node).await?.peers.into_iter();
     let found = peers.into_iter().find(|status| status.node.0 == peer);
     Ok(found.ok_or("it is no peer")?)
@@ -156,10 +147,7 @@ fn a_slow_peer_is_demoted_and_comes_back() {
             expect(&cluster, (1, 3), PeerState::Up, 0..=0).await
         })
         .at(secs(WRONG_SECS), Fault::SlowLinks(slow().0, slow().1))
-        .at(
-            secs(WRONG_SECS + 15),
-            Fault::SpeedUpLinks(slow().0, slow().1),
-        )
+        .at(secs(WRONG_SECS + 15), Fault::SpeedUpLinks(slow().0, slow().1))
         .run()
         .assert_clean();
 }

@@ -49,11 +49,8 @@ fn orphan_records_stop_neither_a_join_nor_anti_entropy() {
     let reports = [1, 2].map(|seed| cases::lost_majorities::with_orphan_records(seed).run());
     plant(None);
     // The checks don't know either that the bucket is deleted, and miss its records.
-    let mut complaints: Vec<_> = reports
-        .iter()
-        .flat_map(Report::complaints)
-        .map(|complaint| complaint.to_string())
-        .collect();
+    let mut complaints: Vec<_> =
+        reports.iter().flat_map(Report::complaints).map(|complaint| complaint.to_string()).collect();
     complaints.retain(|complaint| !complaint.contains(" lost/"));
     assert_eq!(complaints, [""; 0]);
 }
@@ -64,10 +61,7 @@ fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
     let (mut unnoticed, mut shown) = (Vec::new(), BTreeSet::new());
     let chosen = std::env::var("CARTWHEEL_BUG").ok();
     let chosen = chosen.and_then(|name| PlantedBug::of_name(&name));
-    for (bug, by) in BUGS
-        .iter()
-        .filter(|(bug, _)| chosen.is_none_or(|c| c == *bug))
-    {
+    for (bug, by) in BUGS.iter().filter(|(bug, _)| chosen.is_none_or(|c| c == *bug)) {
         plant(Some(*bug));
 
         let red = (1..=SEEDS_MAX).find_map(|seed| Some((seed, red(by, seed)?)));
@@ -83,30 +77,19 @@ fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
     assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
     let unshown = KINDS.iter().filter(|kind| !shown.contains(*kind));
     let unshown: Vec<_> = unshown.collect();
-    assert!(
-        chosen.is_some() || unshown.is_empty(),
-        "nothing shows {unshown:?}"
-    );
+    assert!(chosen.is_some() || unshown.is_empty(), "nothing shows {unshown:?}");
 }
 
 /// The report of a run that shows what it must not.
 fn red(shown: &Shown, seed: u64) -> Option<Report> {
     let report = match shown {
-        Only(features) | Showing(_, features) => {
-            simulation_with(seed, &features.iter().copied().collect())
-        }
+        Only(features) | Showing(_, features) => simulation_with(seed, &features.iter().copied().collect()),
         With(features) => {
             use FaultKind::*;
-            let faults = [
-                CrashOne, CrashAll, KillOne, Cut, Hold, Break, Isolate, Pause, SlowDisk, ClockJump,
-                KillClient,
-            ];
+            let faults =
+                [CrashOne, CrashAll, KillOne, Cut, Hold, Break, Isolate, Pause, SlowDisk, ClockJump, KillClient];
             let gc = seed.is_multiple_of(2).then_some(Feature::TombstoneGc);
-            let everyday = faults
-                .map(Feature::Fault)
-                .into_iter()
-                .chain([Feature::Values, Feature::Panics])
-                .chain(gc);
+            let everyday = faults.map(Feature::Fault).into_iter().chain([Feature::Values, Feature::Panics]).chain(gc);
             simulation_with(seed, &everyday.chain(features.iter().copied()).collect())
         }
         In(case) => case(seed),
@@ -114,10 +97,7 @@ fn red(shown: &Shown, seed: u64) -> Option<Report> {
     let report = report.run();
     assert!(!report.trace.is_empty());
     let is_red = match shown {
-        Showing(wanted, _) => report
-            .violations
-            .iter()
-            .any(|violation| kind(violation) == *wanted),
+        Showing(wanted, _) => report.violations.iter().any(|violation| kind(violation) == *wanted),
         _ => !report.violations.is_empty() || !report.failures.is_empty(),
     };
     is_red.then_some(report)

@@ -58,9 +58,7 @@ fn run(expected: u64, faults: impl FnOnce(Simulation) -> Simulation) -> Report {
 
 #[test]
 fn a_deleted_key_leaves_no_record() {
-    let report = run(3 * CARTS, |simulation| {
-        simulation.named("forgotten deletes")
-    });
+    let report = run(3 * CARTS, |simulation| simulation.named("forgotten deletes"));
     report.assert_clean();
 }
 
@@ -68,9 +66,7 @@ fn a_deleted_key_leaves_no_record() {
 fn a_delete_is_kept_while_a_node_is_away() {
     let report = run(0, |simulation| {
         let simulation = simulation.named("remembered deletes");
-        simulation
-            .at(secs(1), Fault::Crash(vec![4]))
-            .at(secs(32), Fault::Restart(vec![4]))
+        simulation.at(secs(1), Fault::Crash(vec![4])).at(secs(32), Fault::Restart(vec![4]))
     });
     report.assert_clean();
 }

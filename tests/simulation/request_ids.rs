@@ -51,10 +51,7 @@ fn apart() -> Report {
             put(&cluster, 2).await
         })
         .at(millis(1_900), Fault::partition(&[1], &[2, 3]))
-        .at(
-            secs(6),
-            Fault::Mend(cartwheel_simulation::links(&[1], &[2, 3])),
-        )
+        .at(secs(6), Fault::Mend(cartwheel_simulation::links(&[1], &[2, 3])))
         .run()
 }
 
@@ -68,10 +65,7 @@ fn a_name_is_remembered_by_who_took_it_when_its_value_was_replaced() {
             cart.put("cart", "eggs").context(seen.context).await?;
             put(&cluster, 1).await?;
             let now = cart.get("cart").await?;
-            assert_eq!(
-                now.value().ok().flatten().map(|value| &value[..]),
-                Some(&b"eggs"[..])
-            );
+            assert_eq!(now.value().ok().flatten().map(|value| &value[..]), Some(&b"eggs"[..]));
             Ok(())
         })
         .run();

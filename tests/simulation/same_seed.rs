@@ -15,35 +15,19 @@ const TRACE_FILE: &str = "CARTWHEEL_TRACE_FILE";
 /// A run with every workload, command and fault that doesn't make it long.
 fn busy(seed: u64) -> Simulation {
     use Feature::*;
-    let left_out = [
-        HintsAlone,
-        ReadRepairAlone,
-        AntiEntropyAlone,
-        ManyPartitions,
-        TombstoneGc,
-    ];
-    let is_wanted = |feature: &Feature| {
-        !left_out.contains(feature) && !matches!(feature, Fault(kind) if kind.is_lasting())
-    };
+    let left_out = [HintsAlone, ReadRepairAlone, AntiEntropyAlone, ManyPartitions, TombstoneGc];
+    let is_wanted =
+        |feature: &Feature| !left_out.contains(feature) && !matches!(feature, Fault(kind) if kind.is_lasting());
     simulation_with(seed, &Feature::all().filter(is_wanted).collect())
 }
 
 #[test]
 fn the_same_seed_gives_the_same_trace_on_two_threads_at_once() {
     let first = busy(7).run();
-    let acknowledged = first
-        .history
-        .writes
-        .iter()
-        .filter(|write| write.outcome() == Outcome::Acknowledged);
+    let acknowledged = first.history.writes.iter().filter(|write| write.outcome() == Outcome::Acknowledged);
     assert!(acknowledged.count() > 100);
     let traces = Mutex::new(Vec::new());
-    campaign(
-        0..2,
-        2,
-        |_| busy(7),
-        |report| traces.lock().unwrap().push(report.trace.clone()),
-    );
+    campaign(0..2, 2, |_| busy(7), |report| traces.lock().unwrap().push(report.trace.clone()));
     for again in traces.into_inner().unwrap() {
         let mut lines = first.trace.iter().zip(&again).enumerate();
         assert_eq!(lines.find(|(_, (a, b))| a != b), None);

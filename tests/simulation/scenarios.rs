@@ -42,14 +42,12 @@ fn what_is_left_broken_is_healed_before_the_last_look() {
 fn the_history_of_a_run_is_one_line_an_operation() {
     let report = Simulation::from_seed(3).client("alice", write_and_read);
     let lines = json_lines(&report.run().history);
-    let mine: Vec<_> = lines
-        .lines()
-        .filter(|line| line.contains("alice"))
-        .collect();
+    let mine: Vec<_> = lines.lines().filter(|line| line.contains("alice")).collect();
     let name = "alice-1";
     let put = r#"{"client":"alice","operation":"put","bucket":"default","key":"cart","context":[],"value":"alice-1","text":"milk""#;
     let get = r#"{"client":"alice","operation":"get","bucket":"default","key":"cart","context":["alice-1"],"values":["alice-1"]"#;
-    let delete = r#"{"client":"alice","operation":"delete","bucket":"default","key":"cart","context":["alice-1"],"invoked_ms":"#;
+    let delete =
+        r#"{"client":"alice","operation":"delete","bucket":"default","key":"cart","context":["alice-1"],"invoked_ms":"#;
     assert!(mine[0].starts_with(put), "{}", mine[0]);
     assert!(mine[1].starts_with(get), "{}", mine[1]);
     assert!(mine[2].starts_with(delete), "{}", mine[2]);
@@ -61,12 +59,7 @@ async fn write_and_read(cluster: Cluster) -> cartwheel_simulation::ClientResult 
     let bucket = cluster.client().await.bucket();
     let written = bucket.put("cart", "milk").await?;
     let cart = bucket.get("cart").context(&written.context).await?;
-    if cart
-        .value()
-        .ok()
-        .flatten()
-        .is_none_or(|value| value != "milk")
-    {
+    if cart.value().ok().flatten().is_none_or(|value| value != "milk") {
         cluster.fail(format!("the cart is {cart:?}"));
     }
     bucket.delete("cart", &cart.context).await?;
@@ -96,19 +89,14 @@ fn an_error_and_a_panic_of_a_client_fail_the_run() {
         Ok(())
     });
     let report = error.run();
-    assert!(
-        report.failures[0].starts_with("alice: it ended with:"),
-        "{report:?}"
-    );
+    assert!(report.failures[0].starts_with("alice: it ended with:"), "{report:?}");
     let panic = Simulation::from_seed(5).client("alice", |cluster| async move {
         let cart = cluster.client().await.bucket().get("cart").await?;
         assert!(cart.value().ok().flatten().is_some(), "the cart is empty");
         Ok(())
     });
     let report = panic.run();
-    let [complaint] = &report.complaints()[..] else {
-        panic!("{:?}", report.complaints())
-    };
+    let [complaint] = &report.complaints()[..] else { panic!("{:?}", report.complaints()) };
     assert!(complaint.starts_with("alice: it ended with: panicked at"));
     assert!(complaint.contains("the cart is empty"), "{complaint}");
     assert!(report.history.last.len() == 1, "the rest is judged");
@@ -125,35 +113,25 @@ fn a_value_that_nobody_recorded_is_called_invented() {
     });
     let report = report.run();
     let complaints = report.complaints().join("\n");
-    assert!(
-        complaints.contains(r#"Invented { key: "default/cart", value: "poison""#),
-        "{complaints}"
-    );
+    assert!(complaints.contains(r#"Invented { key: "default/cart", value: "poison""#), "{complaints}");
 }
 
 #[test]
 fn a_failed_run_tells_its_seed_and_the_files_of_its_history() {
-    let report =
-        Simulation::from_seed(8)
-            .named("an empty wish")
-            .client("alice", |cluster| async move {
-                cluster.client().await.bucket().put("cart", "milk").await?;
-                cluster.fail("it is not what was wished for");
-                Ok(())
-            });
+    let report = Simulation::from_seed(8).named("an empty wish").client("alice", |cluster| async move {
+        cluster.client().await.bucket().put("cart", "milk").await?;
+        cluster.fail("it is not what was wished for");
+        Ok(())
+    });
     let told = report.run().explain();
     assert!(told.contains("an empty wish, seed 8: alice: it is not what was wished for"));
-    let file = told
-        .split_whitespace()
-        .find(|word| word.ends_with(".jsonl"));
+    let file = told.split_whitespace().find(|word| word.ends_with(".jsonl"));
     let history = std::fs::read_to_string(file.expect("a file is named")).unwrap();
     assert!(history.contains(r#""text":"milk""#), "{history}");
 }
 
 #[test]
 fn a_fault_of_a_node_that_is_not_there_fails_the_run() {
-    let report = Simulation::from_seed(9)
-        .at(secs(1), Fault::Crash(vec![4]))
-        .run();
+    let report = Simulation::from_seed(9).at(secs(1), Fault::Crash(vec![4])).run();
     assert_eq!(report.failures, ["Crash([4]): no node-4 here"]);
 }

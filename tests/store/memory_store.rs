@@ -4,8 +4,7 @@ use std::sync::Mutex;
 
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::store::{
-    Completion, Durability, Family, Identity, IdentityError, Peek, ReplicaStore, StoreError,
-    StoreOperation,
+    Completion, Durability, Family, Identity, IdentityError, Peek, ReplicaStore, StoreError, StoreOperation,
 };
 use cartwheel_memory_store::{MemoryMode, MemoryOpenError, MemoryStore};
 
@@ -236,11 +235,7 @@ fn a_cold_store_has_to_load_and_a_warmed_one_has_not() {
 fn a_store_that_was_wiped_is_a_new_one() {
     let store = MemoryStore::new(MemoryMode::Immediate);
     assert_eq!(store.open(identity(1)), Ok(identity(1)));
-    assert_eq!(
-        store.open(identity(2)),
-        Ok(identity(1)),
-        "it stays what it is"
-    );
+    assert_eq!(store.open(identity(2)), Ok(identity(1)), "it stays what it is");
     store.wipe();
     assert_eq!(store.open(identity(3)), Ok(identity(3)));
 }
@@ -268,10 +263,7 @@ fn another_node_does_not_open_the_store() {
     store.open(identity(1)).unwrap();
     let (found, wanted) = (NodeId(1), NodeId(2));
     let node = wanted;
-    let refused = store.open(Identity {
-        node,
-        ..identity(1)
-    });
+    let refused = store.open(Identity { node, ..identity(1) });
     let cause = IdentityError::AnotherNode { found, wanted };
     assert_eq!(refused, Err(MemoryOpenError::Identity(cause)));
 }
@@ -280,10 +272,7 @@ fn another_node_does_not_open_the_store() {
 fn an_opening_that_was_told_to_fail_fails_once() {
     let store = MemoryStore::new(MemoryMode::Immediate);
     store.fail_next(StoreOperation::Open);
-    assert!(matches!(
-        store.open(identity(1)),
-        Err(MemoryOpenError::Failed(_))
-    ));
+    assert!(matches!(store.open(identity(1)), Err(MemoryOpenError::Failed(_))));
     assert_eq!(store.open(identity(2)), Ok(identity(2)));
 }
 
@@ -301,20 +290,12 @@ fn opening_again_ends_a_failure() {
     assert_eq!(shard.wait_for(1), [Completion::Committed { ticket }]);
 }
 
-fn put_numbers<S: Subject>(
-    shard: &Shard<S>,
-    numbers: std::ops::Range<u64>,
-    durability: Durability,
-) {
+fn put_numbers<S: Subject>(shard: &Shard<S>, numbers: std::ops::Range<u64>, durability: Durability) {
     for number in numbers {
         shard.put(&key(number), b"value", durability);
     }
 }
 
 fn identity(store: u64) -> Identity {
-    Identity {
-        store: StoreId(store),
-        node: NodeId(1),
-        cluster: ClusterId(1),
-    }
+    Identity { store: StoreId(store), node: NodeId(1), cluster: ClusterId(1) }
 }

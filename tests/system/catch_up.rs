@@ -20,11 +20,7 @@ pub struct CatchUp {
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
     /// The numbers of keys that change, one after the other
-    #[arg(
-        long,
-        value_delimiter = ',',
-        default_value = "0,1,10,1000,100000,200000"
-    )]
+    #[arg(long, value_delimiter = ',', default_value = "0,1,10,1000,100000,200000")]
     changed: Vec<u64>,
 }
 
@@ -34,29 +30,18 @@ impl CatchUp {
         let all = Data::create(&cluster, self.keys, 100).await?;
         prove_equal(&cluster).await?;
         let record_len = all.value_len as u64 + RECORD_OVERHEAD;
-        println!(
-            "{} keys, {} MB a node; all six exchanges together",
-            all.keys,
-            all.keys * record_len / 1_000_000
-        );
+        println!("{} keys, {} MB a node; all six exchanges together", all.keys, all.keys * record_len / 1_000_000);
         println!(
             "| changed | their bytes | bytes sent | records sent | records compared | seconds |\n|---|---|---|---|---|---|"
         );
         for (generation, keys) in (1..).map(Some).zip(self.changed) {
-            let data = Data {
-                keys,
-                generation,
-                ..all
-            };
+            let data = Data { keys, generation, ..all };
             miss(&cluster, data).await?;
             let (before, began) = (counts().await?, Instant::now());
             prove_equal(&cluster).await?;
             let (seconds, after) = (began.elapsed().as_secs_f64(), counts().await?);
             let [bytes, sent, compared] = [0, 1, 2].map(|at| after[at] - before[at]);
-            println!(
-                "| {keys} | {} | {bytes} | {sent} | {compared} | {seconds:.1} |",
-                keys * record_len
-            );
+            println!("| {keys} | {} | {bytes} | {sent} | {compared} | {seconds:.1} |", keys * record_len);
             ensure(sent >= keys, "the owner has not missed all changes")?;
             check_alone(&cluster, data).await?;
         }
@@ -87,10 +72,7 @@ async fn linked() -> Outcome {
             // This fails while the replica loads its trees, as a comparison would.
             client.bucket("default").tombstone("any").await?;
             let peers = client.status().await?.peers;
-            ensure(
-                peers.iter().all(|peer| peer.links_up == peer.links),
-                "links are down",
-            )
+            ensure(peers.iter().all(|peer| peer.links_up == peer.links), "links are down")
         })
         .await?;
     }

@@ -32,28 +32,13 @@ pub struct Place {
 impl Place {
     /// Creates the directory, with the library that gives nodes their faults.
     pub fn create(&self) -> Outcome {
-        ensure(
-            self.program.is_file(),
-            format!(
-                "{} is missing: `make system-test` builds it",
-                self.program.display()
-            ),
-        )?;
-        ensure(
-            !self.data.exists(),
-            format!(
-                "{} exists: remove it, or name another --data",
-                self.data.display()
-            ),
-        )?;
+        ensure(self.program.is_file(), format!("{} is missing: `make system-test` builds it", self.program.display()))?;
+        ensure(!self.data.exists(), format!("{} exists: remove it, or name another --data", self.data.display()))?;
         fs::create_dir_all(&self.data)?;
         fs::write(self.data.join("machine.c"), include_str!("machine.c"))?;
         let mut compiler = Command::new("cc");
         compiler.args("-O2 -shared -fPIC -o machine.so machine.c".split(' '));
-        ensure(
-            compiler.current_dir(&self.data).status()?.success(),
-            "cc can't compile machine.c",
-        )
+        ensure(compiler.current_dir(&self.data).status()?.success(), "cc can't compile machine.c")
     }
 }
 
@@ -74,9 +59,7 @@ impl Cluster {
     /// Starts a new cluster in place of the last one, and waits until it replies to reads.
     pub async fn found(place: &Place, founders: u64, settings: &[&str]) -> Outcome<Self> {
         let mut place = place.clone();
-        let settings = ["node.shards=1", "memory.budget=1GiB"]
-            .iter()
-            .chain(settings);
+        let settings = ["node.shards=1", "memory.budget=1GiB"].iter().chain(settings);
         place.set.splice(..0, settings.map(ToString::to_string));
         let nodes = place.data.join("nodes");
         if nodes.exists() {
@@ -101,9 +84,7 @@ impl Cluster {
 
     /// Whether a node has ended by itself without an error.
     pub fn has_left(&self, node: u64) -> bool {
-        self.nodes
-            .exit_status(node)
-            .is_some_and(|status| status.success())
+        self.nodes.exit_status(node).is_some_and(|status| status.success())
     }
 
     /// Starts a node on a healthy machine, without waiting for it.
@@ -116,10 +97,7 @@ impl Cluster {
             "exec".to_owned(),
             format!("node{node}"),
             "env".to_owned(),
-            format!(
-                "LD_PRELOAD={}",
-                self.place.data.join("machine.so").display()
-            ),
+            format!("LD_PRELOAD={}", self.place.data.join("machine.so").display()),
             format!("SYSTEM_TEST_MACHINE={}", self.machine_file(node).display()),
         ];
         let mut arguments = vec!["--insecure"];
@@ -132,17 +110,12 @@ impl Cluster {
 
     /// Ends a node by `kill -9`. Fails if it has ended with an error.
     pub fn kill(&self, node: u64) -> Outcome {
-        ensure(
-            !self.has_ended(node)? || self.has_left(node),
-            format!("node {node} has ended by itself"),
-        )?;
+        ensure(!self.has_ended(node)? || self.has_left(node), format!("node {node} has ended by itself"))?;
         Ok(self.nodes.kill(&[node])?)
     }
 
     pub fn has_ended(&self, node: u64) -> Outcome<bool> {
-        self.nodes
-            .process_id(node)
-            .ok_or("the node was not started")?;
+        self.nodes.process_id(node).ok_or("the node was not started")?;
         Ok(self.nodes.exit_status(node).is_some())
     }
 
@@ -155,30 +128,20 @@ impl Cluster {
     pub fn set_machine(&self, node: u64, machine: &Machine) -> Outcome {
         let words = [machine.clock_offset_s, machine.fails_syncs.into()].map(i64::to_ne_bytes);
         // In place: the node has mapped the file.
-        let file = File::options()
-            .create(true)
-            .write(true)
-            .truncate(false)
-            .open(self.machine_file(node))?;
+        let file = File::options().create(true).write(true).truncate(false).open(self.machine_file(node))?;
         Ok(file.write_all_at(words.as_flattened(), 0)?)
     }
 
     /// The length of a node's files, without space that is reserved behind their ends.
     pub fn disk_bytes(&self, node: u64) -> u64 {
-        let files = WalkDir::new(self.nodes.data_dir(node))
-            .into_iter()
-            .flatten();
-        files
-            .filter_map(|file| Some(file.metadata().ok()?.size()))
-            .sum()
+        let files = WalkDir::new(self.nodes.data_dir(node)).into_iter().flatten();
+        files.filter_map(|file| Some(file.metadata().ok()?.size())).sum()
     }
 
     /// The process of a running node.
     pub fn process(&self, node: u64) -> Outcome<Process> {
         let id = self.nodes.process_id(node);
-        Ok(Process::new(
-            id.ok_or("the node was not started")?.try_into()?,
-        )?)
+        Ok(Process::new(id.ok_or("the node was not started")?.try_into()?)?)
     }
 
     /// Adds a setting for the next starts.
@@ -208,21 +171,14 @@ impl Cluster {
 /// A client of one node.
 pub async fn client_of(node: u64) -> Outcome<Client> {
     let builder = Client::builder().endpoints([client_address(node)]);
-    Ok(builder
-        .timeout(Duration::from_secs(3))
-        .retries(0)
-        .build()
-        .await?)
+    Ok(builder.timeout(Duration::from_secs(3)).retries(0).build().await?)
 }
 
 /// Waits until a node replies to reads of all its keys.
 pub async fn serves(node: u64) -> Outcome {
     until(async || {
         let rebuild = client_of(node).await?.status().await?.rebuild;
-        ensure(
-            rebuild.is_none_or(|rebuild| rebuild.missing_slices == 0),
-            format!("node {node} rebuilds: {rebuild:?}"),
-        )
+        ensure(rebuild.is_none_or(|rebuild| rebuild.missing_slices == 0), format!("node {node} rebuilds: {rebuild:?}"))
     })
     .await
 }

@@ -29,11 +29,7 @@ pub struct Data {
 impl Data {
     /// Writes keys that don't exist yet.
     pub async fn create(cluster: &Cluster, keys: u64, value_len: usize) -> Outcome<Self> {
-        let data = Self {
-            keys,
-            value_len,
-            generation: Some(0),
-        };
+        let data = Self { keys, value_len, generation: Some(0) };
         data.each_batch(cluster, async |bucket, numbers| {
             let items = numbers.iter().filter_map(|number| data.item(*number));
             all(bucket.put_batch(items).send().await).map(drop)
@@ -46,8 +42,7 @@ impl Data {
     pub async fn write(self, cluster: &Cluster) -> Outcome {
         self.each_batch(cluster, async |bucket, numbers| {
             let found = numbers.iter().copied().zip(read(bucket, numbers).await?);
-            let replace =
-                |(number, old): (u64, Object)| Some(self.item(number)?.context(old.context));
+            let replace = |(number, old): (u64, Object)| Some(self.item(number)?.context(old.context));
             let delete = |(number, old): (u64, Object)| DeleteItem::new(key(number), old.context);
             let written = match self.generation {
                 Some(_) => bucket.put_batch(found.filter_map(replace)).send().await,
@@ -63,12 +58,7 @@ impl Data {
         self.each_batch(cluster, async |bucket, numbers| {
             let get = bucket.get_batch(numbers.iter().copied().map(key));
             for (number, found) in numbers.iter().zip(all(get.r(r).strict().send().await)?) {
-                if !found
-                    .values
-                    .iter()
-                    .map(|value| &value.bytes)
-                    .eq(&self.value(*number))
-                {
+                if !found.values.iter().map(|value| &value.bytes).eq(&self.value(*number)) {
                     return Err(format!("{} is wrong: {found:?}", key(*number)).into());
                 }
             }
@@ -77,25 +67,15 @@ impl Data {
         .await
     }
 
-    async fn each_batch(
-        self,
-        cluster: &Cluster,
-        work: impl AsyncFn(&Bucket, &[u64]) -> Outcome,
-    ) -> Outcome {
-        let client = cluster
-            .clients()
-            .timeout(Duration::from_secs(60))
-            .retries(50);
+    async fn each_batch(self, cluster: &Cluster, work: impl AsyncFn(&Bucket, &[u64]) -> Outcome) -> Outcome {
+        let client = cluster.clients().timeout(Duration::from_secs(60)).retries(50);
         let bucket = client.build().await?.bucket("default");
         let firsts = stream::iter((0..self.keys).step_by(BATCH_LEN as usize));
         let batches = firsts.map(async |first| {
             let numbers = Vec::from_iter(first..self.keys.min(first + BATCH_LEN));
             work(&bucket, &numbers).await
         });
-        batches
-            .buffer_unordered(BATCHES_IN_FLIGHT)
-            .try_collect()
-            .await
+        batches.buffer_unordered(BATCHES_IN_FLIGHT).try_collect().await
     }
 
     fn item(self, number: u64) -> Option<PutItem> {
@@ -115,10 +95,7 @@ pub fn key(number: u64) -> String {
 }
 
 async fn read(bucket: &Bucket, numbers: &[u64]) -> Outcome<Vec<Object>> {
-    all(bucket
-        .get_batch(numbers.iter().copied().map(key))
-        .send()
-        .await)
+    all(bucket.get_batch(numbers.iter().copied().map(key)).send().await)
 }
 
 fn all<T>(outcomes: Vec<Result<T, cartwheel_client::Error>>) -> Outcome<Vec<T>> {

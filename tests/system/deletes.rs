@@ -29,24 +29,12 @@ impl Deletes {
         let empty = cluster.disk_bytes(1);
         let data = Data::create(&cluster, self.keys, 100).await?;
         show("full", &cluster, &three_copies(&cluster, data.keys).await?);
-        println!(
-            "an idle node takes {:.2} % of a core",
-            idle_percent().await?
-        );
+        println!("an idle node takes {:.2} % of a core", idle_percent().await?);
 
-        let (client, deleted) = (
-            cluster.clients().build().await?,
-            Data {
-                generation: None,
-                ..data
-            },
-        );
+        let (client, deleted) = (cluster.clients().build().await?, Data { generation: None, ..data });
         let mut load = Load::new(&client, 500);
         cluster.kill(3)?;
-        println!(
-            "beside the deletes: {}",
-            load.during(deleted.write(&cluster)).await?
-        );
+        println!("beside the deletes: {}", load.during(deleted.write(&cluster)).await?);
         let counts = counted(&cluster, |sum| sum.tombstones >= 2 * data.keys).await?;
         show("deleted, node 3 is away", &cluster, &counts);
 
@@ -66,45 +54,27 @@ impl Deletes {
 /// Reads some of the deleted keys again and again. Reads of all would do the work of the repair.
 async fn watch(cluster: &Cluster, deleted: Data) -> Outcome {
     loop {
-        Data {
-            keys: deleted.keys.min(2000),
-            ..deleted
-        }
-        .check(cluster, 2)
-        .await?;
+        Data { keys: deleted.keys.min(2000), ..deleted }.check(cluster, 2).await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
 }
 
 async fn emptied(cluster: &Cluster, empty: u64) -> Outcome {
     let began = Instant::now();
-    let counts = counted(cluster, |sum| {
-        sum.records <= 3 * load::KEYS && sum.tombstones + sum.dedup_ids == 0
-    })
-    .await?;
+    let counts = counted(cluster, |sum| sum.records <= 3 * load::KEYS && sum.tombstones + sum.dedup_ids == 0).await?;
     until(async || {
         let bytes = [1, 2, 3].map(|node| cluster.disk_bytes(node));
-        ensure(
-            bytes.iter().all(|bytes| *bytes < empty + LEFT_BYTES_MAX),
-            format!("the disks have {bytes:?} bytes"),
-        )
+        ensure(bytes.iter().all(|bytes| *bytes < empty + LEFT_BYTES_MAX), format!("the disks have {bytes:?} bytes"))
     })
     .await?;
-    show(
-        &format!("{:.0?} after its return", began.elapsed()),
-        cluster,
-        &counts,
-    );
+    show(&format!("{:.0?} after its return", began.elapsed()), cluster, &counts);
     Ok(())
 }
 
 fn show(when: &str, cluster: &Cluster, counts: &[ScrubCounters]) {
     println!("{when}:");
     for (node, count) in cluster.nodes().into_iter().zip(counts) {
-        println!(
-            "  node {node}: {} bytes on disk, {count:?}",
-            cluster.disk_bytes(node)
-        );
+        println!("  node {node}: {} bytes on disk, {count:?}", cluster.disk_bytes(node));
     }
 }
 

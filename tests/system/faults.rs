@@ -51,10 +51,7 @@ impl Faults {
 
 async fn partition(some: &[u64], others: &[u64]) -> Outcome {
     let is_one_way = rand::random_ratio(1, 3);
-    for (one, other) in some
-        .iter()
-        .flat_map(|one| others.iter().map(|other| (*one, *other)))
-    {
+    for (one, other) in some.iter().flat_map(|one| others.iter().map(|other| (*one, *other))) {
         network::cut(one, other)?;
         if !is_one_way {
             network::cut(other, one)?;
@@ -75,18 +72,10 @@ async fn jump_clocks(cluster: &Cluster, some: &[u64], others: &[u64]) -> Outcome
     let nodes = [some[0], others[0]];
     for node in nodes {
         let clock_offset_s = rand::random_range(-3600..=3600) >> rand::random_range(0..10);
-        cluster.set_machine(
-            node,
-            &Machine {
-                clock_offset_s,
-                ..Machine::default()
-            },
-        )?;
+        cluster.set_machine(node, &Machine { clock_offset_s, ..Machine::default() })?;
     }
     partition(some, others).await?;
-    nodes
-        .into_iter()
-        .try_for_each(|node| cluster.set_machine(node, &Machine::default()))
+    nodes.into_iter().try_for_each(|node| cluster.set_machine(node, &Machine::default()))
 }
 
 async fn wipe(cluster: &Cluster, node: u64) -> Outcome {
@@ -97,20 +86,8 @@ async fn wipe(cluster: &Cluster, node: u64) -> Outcome {
 
 /// A node ends at its first sync that fails.
 async fn fail_syncs(cluster: &Cluster, node: u64) -> Outcome {
-    cluster.set_machine(
-        node,
-        &Machine {
-            fails_syncs: true,
-            ..Machine::default()
-        },
-    )?;
-    until(async || {
-        ensure(
-            cluster.has_ended(node)?,
-            format!("node {node} runs though its syncs fail"),
-        )
-    })
-    .await?;
+    cluster.set_machine(node, &Machine { fails_syncs: true, ..Machine::default() })?;
+    until(async || ensure(cluster.has_ended(node)?, format!("node {node} runs though its syncs fail"))).await?;
     cluster.start(node)
 }
 

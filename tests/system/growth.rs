@@ -79,12 +79,7 @@ impl Growth {
             rebalance(&cluster, JobChange::Throttle(limit)).await?;
         }
         let client = cluster.clients().follow_layout().build().await?;
-        let mut growing = Growing {
-            load: Load::new(&client, self.rate),
-            cluster,
-            client,
-            data,
-        };
+        let mut growing = Growing { load: Load::new(&client, self.rate), cluster, client, data };
         let mut before = steady(&mut growing.load, "steady").await?;
         for ((epoch, changes), costs) in (2..).zip(STEPS).zip(costs) {
             println!("{changes:?}");
@@ -101,12 +96,7 @@ impl Growth {
 
 impl Growing {
     /// Makes a change. Returns its cost, and the steady time after it.
-    async fn step(
-        &mut self,
-        epoch: u64,
-        changes: &[Change],
-        before: &Span,
-    ) -> Outcome<(Cost, Span)> {
+    async fn step(&mut self, epoch: u64, changes: &[Change], before: &Span) -> Outcome<(Cost, Span)> {
         let (cluster, load) = (&self.cluster, &mut self.load);
         let ring = self.client.ring().await?;
         let begun = measure(load, begin(cluster, epoch, changes)).await?;
@@ -120,11 +110,7 @@ impl Growing {
         let moved = moved + drained.beyond(&after) + stable.beyond(&after);
         let least = self.least_bytes(&ring).await?;
         let seconds = begun.seconds + copied.seconds + drained.seconds;
-        for (name, span) in [
-            ("start", &begun),
-            ("transfer", &copied),
-            ("cleanup", &drained),
-        ] {
+        for (name, span) in [("start", &begun), ("transfer", &copied), ("cleanup", &drained)] {
             println!("  {name}: {}; {:.1} s", span.figures, span.seconds);
         }
         let during = begun.figures.join(copied.figures)?.join(drained.figures)?;
@@ -156,15 +142,8 @@ impl Span {
 async fn measure(load: &mut Load, work: impl Future<Output = Outcome>) -> Outcome<Span> {
     let (bytes, began) = (peer_bytes()?, Instant::now());
     let figures = load.during(work).await?;
-    ensure(
-        figures.failed == 0,
-        format!("requests have failed: {figures}"),
-    )?;
-    Ok(Span {
-        figures,
-        bytes: (peer_bytes()? - bytes) as f64,
-        seconds: began.elapsed().as_secs_f64(),
-    })
+    ensure(figures.failed == 0, format!("requests have failed: {figures}"))?;
+    Ok(Span { figures, bytes: (peer_bytes()? - bytes) as f64, seconds: began.elapsed().as_secs_f64() })
 }
 
 /// Runs the load alone.
@@ -200,10 +179,7 @@ async fn finish(cluster: &Cluster, epoch: u64) -> Outcome {
 fn new_copies(before: &RingDescription, after: &RingDescription) -> f64 {
     let new = before.owners.iter().zip(&after.owners).map(|(old, new)| {
         let old = &old[..old.len().min(3)];
-        new.iter()
-            .take(3)
-            .filter(|owner| !old.contains(owner))
-            .count()
+        new.iter().take(3).filter(|owner| !old.contains(owner)).count()
     });
     new.sum::<usize>() as f64 / f64::from(after.partitions)
 }

@@ -52,11 +52,7 @@ impl Load {
             writes: 0,
             register: Register::default(),
         };
-        let keys = |worker| {
-            (0..KEYS_PER_WORKER)
-                .map(|number| key(worker, number))
-                .collect()
-        };
+        let keys = |worker| (0..KEYS_PER_WORKER).map(|number| key(worker, number)).collect();
         Self {
             bucket: client.bucket("default"),
             period: Duration::from_secs(2) * WORKERS / rate,
@@ -76,19 +72,15 @@ impl Load {
     /// Runs until other work is done. Fails at the first wrong read.
     pub async fn during(&mut self, work: impl Future<Output = Outcome>) -> Outcome<Figures> {
         let (figures, is_done) = (RefCell::new(Figures::new()?), Cell::new(false));
-        let workers =
-            (0..)
-                .zip(&mut self.workers)
-                .map(async |(worker, keys): (u32, &mut Vec<Key>)| {
-                    let mut ticks =
-                        interval_at(Instant::now() + self.period * worker / WORKERS, self.period);
-                    for at in (0..keys.len()).cycle().take_while(|_| !is_done.get()) {
-                        let due = ticks.tick().await;
-                        let outcome = keys[at].update(&self.bucket).await?;
-                        figures.borrow_mut().add(due.elapsed(), outcome)?;
-                    }
-                    Outcome::Ok(())
-                });
+        let workers = (0..).zip(&mut self.workers).map(async |(worker, keys): (u32, &mut Vec<Key>)| {
+            let mut ticks = interval_at(Instant::now() + self.period * worker / WORKERS, self.period);
+            for at in (0..keys.len()).cycle().take_while(|_| !is_done.get()) {
+                let due = ticks.tick().await;
+                let outcome = keys[at].update(&self.bucket).await?;
+                figures.borrow_mut().add(due.elapsed(), outcome)?;
+            }
+            Outcome::Ok(())
+        });
         let work = async { work.await.map(|()| is_done.set(true)) };
         tokio::try_join!(try_join_all(workers), work)?;
         Ok(figures.into_inner())
@@ -109,11 +101,7 @@ impl Key {
     /// Reads and writes. The inner error is that of a request.
     async fn update(&mut self, bucket: &Bucket) -> Outcome<Result<(), Error>> {
         let get = bucket.get(&self.name);
-        let get = if self.is_strict {
-            get.strict()
-        } else {
-            get.context(&self.context)
-        };
+        let get = if self.is_strict { get.strict() } else { get.context(&self.context) };
         let found = match get.await {
             Ok(found) => found,
             Err(error) => return Ok(Err(error)),
@@ -126,17 +114,8 @@ impl Key {
         Ok(outcome)
     }
 
-    async fn write(
-        &mut self,
-        bucket: &Bucket,
-        value: Option<u64>,
-        seen: Context,
-    ) -> Result<(), Error> {
-        let put = |value: u64| {
-            bucket
-                .put(&self.name, format!("{value:0100}"))
-                .context(&seen)
-        };
+    async fn write(&mut self, bucket: &Bucket, value: Option<u64>, seen: Context) -> Result<(), Error> {
+        let put = |value: u64| bucket.put(&self.name, format!("{value:0100}")).context(&seen);
         let written = match (value, self.is_strict) {
             (Some(value), true) => put(value).strict().await,
             (Some(value), false) => put(value).await,
@@ -148,10 +127,7 @@ impl Key {
     }
 
     fn judge(&self, found: &Object) -> Outcome<Values> {
-        let values = found
-            .values
-            .iter()
-            .map(|value| String::from_utf8_lossy(&value.bytes).parse());
+        let values = found.values.iter().map(|value| String::from_utf8_lossy(&value.bytes).parse());
         let values = values.collect::<Result<_, _>>()?;
         let judged = self.register.check(&values);
         judged.map_err(|error| format!("{}: {error}", self.name))?;
@@ -161,11 +137,7 @@ impl Key {
 
 impl Figures {
     fn new() -> Outcome<Self> {
-        Ok(Self {
-            latencies: Histogram::new(3)?,
-            failed: 0,
-            first_error: None,
-        })
+        Ok(Self { latencies: Histogram::new(3)?, failed: 0, first_error: None })
     }
 
     fn add(&mut self, latency: Duration, outcome: Result<(), Error>) -> Outcome {
@@ -197,8 +169,6 @@ impl fmt::Display for Figures {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (all, failed, p99) = (self.latencies.len(), self.failed, self.p99_ms());
         write!(out, "{all} updates, p99 {p99:.1} ms, {failed} failed")?;
-        self.first_error
-            .iter()
-            .try_for_each(|error| write!(out, " (the first: {:.160})", error.to_string()))
+        self.first_error.iter().try_for_each(|error| write!(out, " (the first: {:.160})", error.to_string()))
     }
 }

@@ -54,10 +54,7 @@ async fn main() -> ExitCode {
     let Err(error) = run_until_signal(&place, test).await else {
         return ExitCode::SUCCESS;
     };
-    eprintln!(
-        "system test: {error}\nData and logs stay in {}",
-        place.data.display()
-    );
+    eprintln!("system test: {error}\nData and logs stay in {}", place.data.display());
     ExitCode::FAILURE
 }
 

@@ -13,12 +13,8 @@ use crate::operator::{Change, commit, delivered, only, prove_equal, settle, thre
 use crate::outcome::{Outcome, ensure};
 
 /// The changes of each run, from epoch 2 on.
-const CHANGES: [Change; 4] = [
-    Change::Join(5),
-    Change::Capacity(3, 2),
-    Change::Replace { old: 1, new: 6 },
-    Change::Leave(2),
-];
+const CHANGES: [Change; 4] =
+    [Change::Join(5), Change::Capacity(3, 2), Change::Replace { old: 1, new: 6 }, Change::Leave(2)];
 
 /// Short rounds, so that a run takes less than a minute.
 const SETTINGS: [&str; 2] = ["gossip.round_ms=200", "repair.interval_ms=1000"];
@@ -41,10 +37,7 @@ impl Matrix {
             for number in 1..=self.runs {
                 let began = Instant::now();
                 let figures = run(place, faults).await?;
-                println!(
-                    "{faults:?} {number}: ok after {:.0?}, {figures}",
-                    began.elapsed()
-                );
+                println!("{faults:?} {number}: ok after {:.0?}, {figures}", began.elapsed());
             }
         }
         Ok(())
@@ -59,22 +52,12 @@ async fn run(place: &Place, faults: Faults) -> Outcome<String> {
         cluster.start(node)?;
         serves(node).await?;
     }
-    let client = cluster
-        .clients()
-        .timeout(Duration::from_secs(2))
-        .build()
-        .await?;
+    let client = cluster.clients().timeout(Duration::from_secs(2)).build().await?;
     let (mut load, mut caused) = (Load::new(&client, 200), 0);
     let changes = async { change(&cluster, faults).await.map(|count| caused = count) };
     let figures = load.during(changes).await?;
-    ensure(
-        figures.succeeded() > figures.failed,
-        format!("too few updates succeeded: {figures}"),
-    )?;
-    ensure(
-        faults != Faults::None || figures.failed == 0,
-        format!("without faults: {figures}"),
-    )?;
+    ensure(figures.succeeded() > figures.failed, format!("too few updates succeeded: {figures}"))?;
+    ensure(faults != Faults::None || figures.failed == 0, format!("without faults: {figures}"))?;
     check(&cluster, data, &load).await?;
     Ok(format!("{caused} faults, {figures}"))
 }

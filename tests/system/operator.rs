@@ -26,28 +26,13 @@ pub enum Change {
 
 impl Change {
     async fn stage(self, client: &Client) -> Outcome {
-        let member = |node, state| {
-            client.change_member(MemberChange {
-                node: NodeId(node),
-                state,
-            })
-        };
+        let member = |node, state| client.change_member(MemberChange { node: NodeId(node), state });
         let staged = match self {
             Self::Join(node) => return Ok(member(node, MemberState::Active).await.map(drop)?),
             Self::Leave(node) => return Ok(member(node, MemberState::Leaving).await.map(drop)?),
-            Self::Replace { old, new } => StagedChange::Replace {
-                old: NodeId(old),
-                new: NodeId(new),
-                is_lost: false,
-            },
-            Self::Capacity(node, capacity) => StagedChange::Capacity {
-                node: NodeId(node),
-                capacity,
-            },
-            Self::Zone(node, zone) => StagedChange::Zone {
-                node: NodeId(node),
-                zone: zone.to_owned(),
-            },
+            Self::Replace { old, new } => StagedChange::Replace { old: NodeId(old), new: NodeId(new), is_lost: false },
+            Self::Capacity(node, capacity) => StagedChange::Capacity { node: NodeId(node), capacity },
+            Self::Zone(node, zone) => StagedChange::Zone { node: NodeId(node), zone: zone.to_owned() },
         };
         Ok(client.stage_layout(staged).await.map(drop)?)
     }
@@ -63,10 +48,7 @@ pub async fn commit(cluster: &Cluster, epoch: u64, changes: &[Change]) -> Outcom
 /// it has happened.
 pub async fn commit_until(cluster: &Cluster, wanted: View, changes: &[Change]) -> Outcome {
     until(async || {
-        let node = *cluster
-            .nodes()
-            .choose(&mut rand::rng())
-            .ok_or("no node runs")?;
+        let node = *cluster.nodes().choose(&mut rand::rng()).ok_or("no node runs")?;
         let client = client_of(node).await?;
         let view = client.cluster().await?.view;
         if view.epoch + 1 == wanted.epoch {
@@ -86,14 +68,8 @@ pub async fn settle(cluster: &Cluster, epoch: u64) -> Outcome {
         for node in cluster.nodes() {
             let known = client_of(node).await?.cluster().await?;
             let is_settled = (known.view.epoch, known.view.phase) == (epoch, Phase::Stable);
-            let drains = known
-                .members
-                .iter()
-                .any(|member| member.state == MemberState::Leaving && member.has_data);
-            ensure(
-                is_settled && !drains,
-                format!("node {node} knows {known:?}"),
-            )?;
+            let drains = known.members.iter().any(|member| member.state == MemberState::Leaving && member.has_data);
+            ensure(is_settled && !drains, format!("node {node} knows {known:?}"))?;
         }
         Ok(())
     })
@@ -102,22 +78,13 @@ pub async fn settle(cluster: &Cluster, epoch: u64) -> Outcome {
 
 /// Waits until all other nodes have ended by themselves.
 pub async fn only(cluster: &Cluster, nodes: &[u64]) -> Outcome {
-    until(async || {
-        ensure(
-            cluster.nodes() == nodes,
-            format!("the nodes {:?} run", cluster.nodes()),
-        )
-    })
-    .await
+    until(async || ensure(cluster.nodes() == nodes, format!("the nodes {:?} run", cluster.nodes()))).await
 }
 
 /// Pauses or resumes the rebalance on all nodes.
 pub async fn rebalance(cluster: &Cluster, change: JobChange) -> Outcome {
     let node = cluster.nodes().into_iter().next().ok_or("no node runs")?;
-    client_of(node)
-        .await?
-        .change_jobs(JobKind::Rebalance, change)
-        .await?;
+    client_of(node).await?.change_jobs(JobKind::Rebalance, change).await?;
     Ok(())
 }
 
@@ -131,15 +98,9 @@ pub async fn prove_equal(cluster: &Cluster) -> Outcome {
         until(async || {
             let waited = began.elapsed();
             let repair = client_of(node).await?.repair().await?;
-            let mut ages = repair
-                .slices
-                .iter()
-                .map(|slice| slice.complete_ms.map(Duration::from_millis));
+            let mut ages = repair.slices.iter().map(|slice| slice.complete_ms.map(Duration::from_millis));
             let is_proven = ages.all(|age| age.is_some_and(|age| age <= waited));
-            ensure(
-                is_proven,
-                format!("node {node} has no proof: {:?}", repair.peers),
-            )
+            ensure(is_proven, format!("node {node} has no proof: {:?}", repair.peers))
         })
         .await?;
     }
@@ -147,19 +108,11 @@ pub async fn prove_equal(cluster: &Cluster) -> Outcome {
 }
 
 /// Waits until the last counts of the nodes' scrubs are as expected, and returns them.
-pub async fn counted(
-    cluster: &Cluster,
-    is_expected: impl Fn(ScrubCounters) -> bool,
-) -> Outcome<Vec<ScrubCounters>> {
+pub async fn counted(cluster: &Cluster, is_expected: impl Fn(ScrubCounters) -> bool) -> Outcome<Vec<ScrubCounters>> {
     until(async || {
         let (mut counts, mut sum) = (Vec::new(), ScrubCounters::default());
         for node in cluster.nodes() {
-            let count = client_of(node)
-                .await?
-                .counters()
-                .await?
-                .scrubbed
-                .ok_or("no count yet")?;
+            let count = client_of(node).await?.counters().await?.scrubbed.ok_or("no count yet")?;
             counts.push(count);
             sum += count;
         }
@@ -179,13 +132,8 @@ pub async fn delivered(cluster: &Cluster) -> Outcome {
     for node in cluster.nodes() {
         until(async || {
             let hints = client_of(node).await?.hints().await?;
-            let is_new = hints
-                .counted_ms
-                .is_some_and(|age| Duration::from_millis(age) < began.elapsed());
-            ensure(
-                is_new && hints.owners.iter().all(|owner| owner.hints == 0),
-                format!("{hints:?}"),
-            )
+            let is_new = hints.counted_ms.is_some_and(|age| Duration::from_millis(age) < began.elapsed());
+            ensure(is_new && hints.owners.iter().all(|owner| owner.hints == 0), format!("{hints:?}"))
         })
         .await?;
     }

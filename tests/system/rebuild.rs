@@ -33,13 +33,8 @@ impl Rebuild {
         let began = Instant::now();
         let during = load.during(serves(3)).await?;
         let gigabytes = (data.keys * (data.value_len as u64 + RECORD_OVERHEAD)) as f64 / 1e9;
-        let (pace, ratio) = (
-            began.elapsed().as_secs_f64() / gigabytes,
-            during.p99_ms() / before.p99_ms(),
-        );
-        println!(
-            "before: {before}\nduring: {during}\n{gigabytes:.2} GB at {pace:.0} s/GB, p99 {ratio:.2} times"
-        );
+        let (pace, ratio) = (began.elapsed().as_secs_f64() / gigabytes, during.p99_ms() / before.p99_ms());
+        println!("before: {before}\nduring: {during}\n{gigabytes:.2} GB at {pace:.0} s/GB, p99 {ratio:.2} times");
         ensure(during.failed == 0, "requests have failed")?;
         load.check(&client).await?;
         (1..=2).try_for_each(|node| cluster.kill(node))?;

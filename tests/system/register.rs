@@ -29,15 +29,11 @@ impl Register {
 
     /// Judges a read that has to see all acknowledged writes.
     pub fn check(&self, found: &Values) -> Result<(), String> {
-        if self.required.is_some_and(|value| !found.contains(&value))
-            || self.exists && found.is_empty()
-        {
+        if self.required.is_some_and(|value| !found.contains(&value)) || self.exists && found.is_empty() {
             return Err(format!("a write is lost: found {found:?} in {self:?}"));
         }
         if !found.is_subset(&self.allowed) {
-            return Err(format!(
-                "a value is back or invented: found {found:?} in {self:?}"
-            ));
+            return Err(format!("a value is back or invented: found {found:?} in {self:?}"));
         }
         Ok(())
     }

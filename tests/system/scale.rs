@@ -39,14 +39,9 @@ impl Scale {
         for budget in self.budgets {
             cluster.set(setting(budget));
             restart(&cluster).await?;
-            let (bench, keys) = (
-                "bench --bucket default --connections 6 --depth 64",
-                self.keys,
-            );
+            let (bench, keys) = ("bench --bucket default --connections 6 --depth 64", self.keys);
             // A minute of reads fills the caches. The puts add new keys.
-            cluster.command(&format!(
-                "{bench} --workload get --names key --keys {keys} --seconds 60"
-            ))?;
+            cluster.command(&format!("{bench} --workload get --names key --keys {keys} --seconds 60"))?;
             cluster.command(&format!("{bench} --workload put --keys {keys}"))?;
             mix(&cluster, data, budget).await?;
             has_fit &= fits(&cluster, budget)?;
@@ -86,26 +81,15 @@ async fn restart(cluster: &Cluster) -> Outcome {
             ensure(!found.is_absent(), "the first key is absent")
         })
         .await?;
-        println!(
-            "restart: node {node} replies {:.2?} after kill -9",
-            began.elapsed()
-        );
+        println!("restart: node {node} replies {:.2?} after kill -9", began.elapsed());
     }
     Ok(())
 }
 
 /// Replaces some small values, beside large ones with siblings.
 async fn mix(cluster: &Cluster, all: Data, generation: u64) -> Outcome {
-    let some = Data {
-        keys: all.keys / 100,
-        generation: Some(generation),
-        ..all
-    };
-    let client = cluster
-        .clients()
-        .timeout(Duration::from_secs(60))
-        .build()
-        .await?;
+    let some = Data { keys: all.keys / 100, generation: Some(generation), ..all };
+    let client = cluster.clients().timeout(Duration::from_secs(60)).build().await?;
     let bucket = client.bucket("default");
     let writers = (0..WRITERS).map(|_| write_siblings(&bucket, rand::random()));
     tokio::try_join!(some.write(cluster), try_join_all(writers))?;
@@ -120,10 +104,7 @@ async fn write_siblings(bucket: &Bucket, writer: u64) -> Outcome {
             bucket.put(&name, Bytes::from(value)).await?;
         }
         let found = bucket.get(&name).strict().await?.values.len();
-        ensure(
-            found == SIBLINGS,
-            format!("{name} has {found} of {SIBLINGS} siblings"),
-        )?;
+        ensure(found == SIBLINGS, format!("{name} has {found} of {SIBLINGS} siblings"))?;
     }
     Ok(())
 }

@@ -18,8 +18,8 @@ pub struct LatencyCounters {
 
 impl LatencyCounters {
     pub const BOUNDS_US: [u64; 16] = [
-        100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
-        1_000_000, 2_500_000, 5_000_000, 10_000_000,
+        100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
+        5_000_000, 10_000_000,
     ];
 
     pub fn count(&mut self, duration: Duration) {
@@ -38,9 +38,7 @@ impl AddAssign for LatencyCounters {
 }
 
 /// The latencies of a node's client requests, from the coordinator's receipt to its reply.
-#[derive(
-    derive_more::AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize,
-)]
+#[derive(derive_more::AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestLatencies {
     pub get: LatencyCounters,

@@ -82,13 +82,7 @@ mod tests {
         ] {
             counters.count::<()>(&Err(error));
         }
-        let expected = OutcomeCounters {
-            ok: 1,
-            refused: 1,
-            overloaded: 1,
-            timed_out: 1,
-            unavailable: 1,
-        };
+        let expected = OutcomeCounters { ok: 1, refused: 1, overloaded: 1, timed_out: 1, unavailable: 1 };
         assert_eq!(counters, expected);
         assert_eq!(counters.answered(), 4);
     }

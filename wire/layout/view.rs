@@ -18,9 +18,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The phase of a layout change.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "u8", try_from = "u8")]
 pub enum Phase {
     /// The layout is committed; requests still go to the old owners.
@@ -39,14 +37,8 @@ pub enum Phase {
 }
 
 impl Phase {
-    const ALL: [Self; 6] = [
-        Self::Announced,
-        Self::WritingBoth,
-        Self::Copying,
-        Self::ReadingNew,
-        Self::Closing,
-        Self::Stable,
-    ];
+    const ALL: [Self; 6] =
+        [Self::Announced, Self::WritingBoth, Self::Copying, Self::ReadingNew, Self::Closing, Self::Stable];
 
     /// The next phase; `None` after the last one.
     pub fn next(self) -> Option<Self> {
@@ -88,9 +80,7 @@ impl TryFrom<u8> for Phase {
 }
 
 /// The view of the layout that a replica message was sent under.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct View {
     pub epoch: u64,

@@ -28,15 +28,8 @@ pub fn encode_as<T: Serialize>(kind: Kind, message: &T) -> Bytes {
 }
 
 /// Decodes a body. Trailing bytes are an error.
-pub fn decode<'body, T: Deserialize<'body>>(
-    kind: Kind,
-    body: &'body [u8],
-) -> Result<T, DecodeError> {
-    messagepack::read(body).map_err(|malformed| DecodeError {
-        kind,
-        len: body.len(),
-        cause: malformed.cause,
-    })
+pub fn decode<'body, T: Deserialize<'body>>(kind: Kind, body: &'body [u8]) -> Result<T, DecodeError> {
+    messagepack::read(body).map_err(|malformed| DecodeError { kind, len: body.len(), cause: malformed.cause })
 }
 
 /// A body that does not match its kind.

@@ -40,15 +40,7 @@ impl Flags {
 
     /// Whether this combination of bits is defined.
     fn is_known(self) -> bool {
-        matches!(
-            self,
-            Self::REQUEST
-                | Self::REPEATED
-                | Self::REPLY
-                | Self::ERROR
-                | Self::CHUNK
-                | Self::LAST_CHUNK
-        )
+        matches!(self, Self::REQUEST | Self::REPEATED | Self::REPLY | Self::ERROR | Self::CHUNK | Self::LAST_CHUNK)
     }
 
     /// Whether this is a reply, with or without an error.
@@ -115,10 +107,7 @@ impl Frame {
     #[must_use]
     pub fn in_epoch(self, epoch: u64) -> Self {
         let remaining_ms = u32::try_from(epoch).unwrap_or(u32::MAX);
-        Self {
-            remaining_ms,
-            ..self
-        }
+        Self { remaining_ms, ..self }
     }
 
     /// A lower bound of the epoch of the node that sent this reply; zero if the reply has no epoch.
@@ -225,9 +214,7 @@ pub enum FrameError {
     #[error("protocol version {version} is not supported, only {FRAME_VERSION}")]
     UnknownVersion { version: u8 },
     /// Undefined flags.
-    #[error(
-        "unknown flags {flags}: a request has 0, a repeated one 16, a reply 1 or 3, a chunk 4 or 12"
-    )]
+    #[error("unknown flags {flags}: a request has 0, a repeated one 16, a reply 1 or 3, a chunk 4 or 12")]
     UnknownFlags { flags: u8 },
 }
 
@@ -236,13 +223,7 @@ mod tests {
     use super::*;
 
     fn example() -> Frame {
-        Frame {
-            kind: Kind(17),
-            flags: Flags::REPLY,
-            call: 42,
-            remaining_ms: 1_500,
-            body: Bytes::from_static(b"body"),
-        }
+        Frame { kind: Kind(17), flags: Flags::REPLY, call: 42, remaining_ms: 1_500, body: Bytes::from_static(b"body") }
     }
 
     fn encoded() -> BytesMut {
@@ -284,10 +265,7 @@ mod tests {
     #[test]
     fn a_long_frame_is_refused_from_its_first_four_bytes() {
         let mut buffer = BytesMut::from(&u32::MAX.to_be_bytes()[..]);
-        let expected = FrameError::TooLong {
-            length: u32::MAX,
-            limit: 100,
-        };
+        let expected = FrameError::TooLong { length: u32::MAX, limit: 100 };
         assert_eq!(Frame::parse(&mut buffer, 100), Err(expected));
     }
 

@@ -51,10 +51,7 @@ mod tests {
         for rest in [0x07, 0xc0, 0xc3, 0xdd] {
             assert_eq!(refused::<u8>(&[7, rest]).unwrap(), "bytes follow the value");
         }
-        assert_eq!(
-            refused::<()>(&[0xc0, 0xc0]).unwrap(),
-            "bytes follow the value"
-        );
+        assert_eq!(refused::<()>(&[0xc0, 0xc0]).unwrap(), "bytes follow the value");
     }
 
     #[test]

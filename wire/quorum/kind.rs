@@ -176,8 +176,7 @@ impl Visitor<'_> for Written {
 
     fn visit_str<E: Error>(self, name: &str) -> Result<QuorumKind, E> {
         // A query string has numbers as text.
-        name.parse()
-            .map_err(|_| E::invalid_value(Unexpected::Str(name), &self))
+        name.parse().map_err(|_| E::invalid_value(Unexpected::Str(name), &self))
     }
 }
 
@@ -206,10 +205,7 @@ mod tests {
             assert_eq!(text.parse::<QuorumKind>(), Err(NoQuorumKind), "{text}");
         }
         let text = NoQuorumKind.to_string();
-        assert_eq!(
-            text,
-            "it must be one, quorum, all, local, each, or a whole number from 1 to 15"
-        );
+        assert_eq!(text, "it must be one, quorum, all, local, each, or a whole number from 1 to 15");
     }
 
     #[test]
@@ -231,16 +227,8 @@ mod tests {
     #[test]
     fn a_request_resolves_names_by_the_owners_of_its_bucket() {
         let (r, w) = (QuorumKind::Quorum, QuorumKind::All);
-        let options = crate::message::client::QuorumOptions {
-            r,
-            w,
-            ..Default::default()
-        };
-        let quorum = |owners| {
-            crate::bucket::Bucket::default_bucket(5)
-                .quorum(&options, owners)
-                .unwrap()
-        };
+        let options = crate::message::client::QuorumOptions { r, w, ..Default::default() };
+        let quorum = |owners| crate::bucket::Bucket::default_bucket(5).quorum(&options, owners).unwrap();
         assert_eq!((quorum(5).r, quorum(5).w), (3.into(), 5.into()));
         assert_eq!((quorum(2).r, quorum(2).w), (2.into(), 2.into()));
         assert_eq!("one".parse(), Ok(QuorumKind::Count(1)));

@@ -31,11 +31,7 @@ impl Quorum {
     /// The strict quorum with the same numbers: only owners count.
     #[must_use]
     pub fn strict(self) -> Self {
-        Self {
-            pr: self.read_quorum(),
-            pw: self.write_quorum(),
-            ..self
-        }
+        Self { pr: self.read_quorum(), pw: self.write_quorum(), ..self }
     }
 
     /// The same quorum, with acknowledgements capped at `owners`.
@@ -45,11 +41,7 @@ impl Quorum {
             QuorumKind::Count(w) => QuorumKind::Count(w.min(owners)),
             by_zone => by_zone,
         };
-        Self {
-            w,
-            pw: self.pw.min(owners),
-            ..self
-        }
+        Self { w, pw: self.pw.min(owners), ..self }
     }
 
     /// Whether r or w is `local` or `each`.

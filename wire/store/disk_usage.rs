@@ -74,9 +74,7 @@ impl DiskUsage {
 
     /// Returns `usage` if the disk is at `pressure` or fuller.
     pub fn reaches(usage: Option<Self>, pressure: DiskPressure) -> Option<Self> {
-        usage.filter(|usage| {
-            usage.pressure() >= pressure && !failpoints::is_planted(PlantedBug::IgnoreAFullDisk)
-        })
+        usage.filter(|usage| usage.pressure() >= pressure && !failpoints::is_planted(PlantedBug::IgnoreAFullDisk))
     }
 
     /// The bytes that transfers can add before the disk reaches the low watermark.
@@ -92,11 +90,7 @@ mod tests {
 
     #[test]
     fn transfers_stop_before_puts_and_puts_before_repairs() {
-        let at = |free_bytes| DiskUsage {
-            data_bytes: 0,
-            free_bytes,
-            reserve_bytes: 100,
-        };
+        let at = |free_bytes| DiskUsage { data_bytes: 0, free_bytes, reserve_bytes: 100 };
         let levels = [200, 199, 100, 99, 50, 49].map(|free| at(free).pressure());
         use DiskPressure::{Exhausted, Full, Low, Normal};
         assert_eq!(levels, [Normal, Low, Low, Full, Full, Exhausted]);

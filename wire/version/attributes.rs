@@ -37,10 +37,7 @@ mod tests {
         let content_type = "text".to_owned();
         let pair = ("name".to_owned(), "value".to_owned());
         let metadata = vec![pair, Default::default()];
-        let attributes = Attributes {
-            content_type,
-            metadata,
-        };
+        let attributes = Attributes { content_type, metadata };
         assert_eq!(attributes.len(), 4 + 2 + 9 + 2);
     }
 }

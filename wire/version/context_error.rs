@@ -28,17 +28,12 @@ pub enum ContextError {
         minted: u64,
     },
     /// The increments that the context has observed can't be told from later ones any more.
-    #[error(
-        "the counter's old increments were folded after this context was read: read the key again"
-    )]
+    #[error("the counter's old increments were folded after this context was read: read the key again")]
     Folded,
 }
 
 impl ContextError {
     pub fn too_long(len: usize) -> Self {
-        Self::TooLong {
-            len: len as u64,
-            limit: CONTEXT_LEN_MAX as u64,
-        }
+        Self::TooLong { len: len as u64, limit: CONTEXT_LEN_MAX as u64 }
     }
 }

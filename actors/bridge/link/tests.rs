@@ -16,11 +16,7 @@ fn link() -> Arc<Link> {
         store: StoreId(1),
         incarnation: IncarnationId(1),
         address: "here".to_owned(),
-        settings: FixedSettings {
-            partitions: 256,
-            members: vec![NodeId(1), PEER],
-            secret: SecretDigest([0; 16]),
-        },
+        settings: FixedSettings { partitions: 256, members: vec![NodeId(1), PEER], secret: SecretDigest([0; 16]) },
     };
     let options = LinkOptions {
         connect_timeout: Duration::from_secs(1),
@@ -48,20 +44,11 @@ fn requests_in_flight_to_a_peer_never_exceed_its_credits() {
     let link = link();
     connect(&link);
     let peer = PEER;
-    let spent = CallError::CreditsSpent {
-        peer,
-        limit: BACKGROUND_CREDITS,
-    };
-    let replies: Vec<_> = (0..BACKGROUND_CREDITS)
-        .map(|_| ask(&link).unwrap())
-        .collect();
+    let spent = CallError::CreditsSpent { peer, limit: BACKGROUND_CREDITS };
+    let replies: Vec<_> = (0..BACKGROUND_CREDITS).map(|_| ask(&link).unwrap()).collect();
     let unwritten = link.outbox().unwrap().unwritten();
     assert_eq!(ask(&link).err(), Some(spent.clone()));
-    assert_eq!(
-        link.outbox().unwrap().unwritten(),
-        unwritten,
-        "nothing was sent"
-    );
+    assert_eq!(link.outbox().unwrap().unwritten(), unwritten, "nothing was sent");
     drop(replies);
     assert_eq!(ask(&link).err(), Some(spent), "the peer is still at work");
     connect(&link);
@@ -76,9 +63,7 @@ fn silent_extensions_use_no_credits_of_node_requests() {
         let (kind, wait) = (Kind::FIRST_OF_EXTENSIONS, Duration::from_secs(1));
         link.ask(kind, Bytes::new(), wait)
     };
-    let in_flight: Vec<_> = (0..EXTENSION_CREDITS)
-        .map(|_| ask_extension().unwrap())
-        .collect();
+    let in_flight: Vec<_> = (0..EXTENSION_CREDITS).map(|_| ask_extension().unwrap()).collect();
     let (peer, limit) = (PEER, EXTENSION_CREDITS);
     let spent = CallError::CreditsSpent { peer, limit };
     assert_eq!(ask_extension().err(), Some(spent));
@@ -92,17 +77,9 @@ fn callers_get_an_error_when_the_connection_ends() {
     assert!(matches!(ask(&link), Err(CallError::Unreachable { .. })));
     connect(&link);
     let mut reply = ask(&link).unwrap();
-    assert!(
-        reply
-            .try_recv()
-            .is_err_and(|error| error == oneshot::error::TryRecvError::Empty)
-    );
+    assert!(reply.try_recv().is_err_and(|error| error == oneshot::error::TryRecvError::Empty));
     link.connected().take();
-    assert!(
-        reply
-            .try_recv()
-            .is_err_and(|error| error == oneshot::error::TryRecvError::Closed)
-    );
+    assert!(reply.try_recv().is_err_and(|error| error == oneshot::error::TryRecvError::Closed));
 }
 
 #[test]

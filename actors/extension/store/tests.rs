@@ -77,9 +77,7 @@ fn two_extensions_do_not_see_each_other() {
     assert_eq!(read.entries, [("key".into(), "of the feed".into())]);
     let mut gone = Changes::new();
     gone.delete("key");
-    world
-        .done(world.feed.write(gone, Durability::Synced))
-        .unwrap();
+    world.done(world.feed.write(gone, Durability::Synced)).unwrap();
     assert_eq!(world.done(world.feed.get("key")), Ok(None));
     assert!(world.done(world.expiry.get("key")).unwrap().is_some());
 }
@@ -88,9 +86,7 @@ fn two_extensions_do_not_see_each_other() {
 fn a_crash_loses_only_unsynced_writes() {
     let world = World::new();
     world.write(&world.feed, "synced", "value");
-    let unsynced = world
-        .feed
-        .write(put("buffered", "value"), Durability::Buffered);
+    let unsynced = world.feed.write(put("buffered", "value"), Durability::Buffered);
     let mut unsynced = std::pin::pin!(unsynced);
     assert!(unsynced.as_mut().now_or_never().is_none());
     world.memory.write_queued();
@@ -118,10 +114,7 @@ fn a_batch_over_the_limit_is_refused_before_it_is_queued() {
     changes.put("key", vec![0; EXTENSION_BATCH_BYTES_MAX]);
     let (len, limit) = (EXTENSION_BATCH_BYTES_MAX + 3, EXTENSION_BATCH_BYTES_MAX);
     let refused = world.done(world.feed.write(changes, Durability::Synced));
-    assert_eq!(
-        refused,
-        Err(ExtensionStoreError::ChangesTooLarge { len, limit })
-    );
+    assert_eq!(refused, Err(ExtensionStoreError::ChangesTooLarge { len, limit }));
     assert_eq!(world.memory.queued(), 0);
 }
 

@@ -6,18 +6,12 @@ use tokio_rustls::rustls;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("{setting} holds no valid {wanted} in PEM: {cause}")]
-    Pem {
-        setting: &'static str,
-        wanted: &'static str,
-        cause: String,
-    },
+    Pem { setting: &'static str, wanted: &'static str, cause: String },
     #[error("tls.certificate must have one common name, such as node-1, but has {found:?}")]
     NoNode { found: String },
     #[error("tls.certificate belongs to {found}, but this is {node}")]
     OtherNode { node: NodeId, found: NodeId },
-    #[error(
-        "tls.certificate must be valid now, signed by tls.ca, and allow serverAuth and clientAuth: {0}"
-    )]
+    #[error("tls.certificate must be valid now, signed by tls.ca, and allow serverAuth and clientAuth: {0}")]
     Untrusted(rustls::Error),
     #[error("tls.key does not fit tls.certificate: {0}")]
     Key(rustls::Error),

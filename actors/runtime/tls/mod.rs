@@ -125,11 +125,7 @@ impl Tls {
     /// Answers the handshake of an incoming connection. The caller limits the time, and refuses plaintext.
     pub async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Accepted> {
         let mut stream = BufReader::with_capacity(READ_LEN, stream);
-        let first = *stream
-            .fill_buf()
-            .await?
-            .first()
-            .ok_or(io::ErrorKind::UnexpectedEof)?;
+        let first = *stream.fill_buf().await?.first().ok_or(io::ErrorKind::UnexpectedEof)?;
         if first != HANDSHAKE_RECORD {
             self.failed_handshakes.fetch_add(1, Ordering::Relaxed);
             return Ok(Accepted::plaintext(Box::new(stream)));
@@ -138,20 +134,13 @@ impl Tls {
         match acceptor.accept(stream).into_fallible().await {
             Ok(stream) => {
                 let certificate = common_name(stream.get_ref().1.peer_certificates());
-                Ok(Accepted {
-                    stream: Box::new(stream),
-                    security: Security::Encrypted { certificate },
-                })
+                Ok(Accepted { stream: Box::new(stream), security: Security::Encrypted { certificate } })
             }
             Err((error, mut stream)) => {
                 self.failed_handshakes.fetch_add(1, Ordering::Relaxed);
                 // Closing with unread bytes would reset the connection, and the client would lose the alert.
                 let _ = stream.shutdown().await;
-                let _ = timeout(
-                    ALERT_TIMEOUT,
-                    tokio::io::copy_buf(&mut stream, &mut tokio::io::sink()),
-                )
-                .await;
+                let _ = timeout(ALERT_TIMEOUT, tokio::io::copy_buf(&mut stream, &mut tokio::io::sink())).await;
                 Err(error)
             }
         }
@@ -166,14 +155,12 @@ impl Tls {
         // The verifier ignores the name, and an IP address keeps it out of the handshake.
         let name = ServerName::from(std::net::Ipv4Addr::UNSPECIFIED);
         let stream = BufReader::with_capacity(READ_LEN, stream);
-        let stream = TlsConnector::from(self.client_config())
-            .connect(name, stream)
-            .await?;
+        let stream = TlsConnector::from(self.client_config()).connect(name, stream).await?;
         let found = common_name(stream.get_ref().1.peer_certificates()).unwrap_or_default();
         match expected {
-            Some(node) if node_of(&found) != expected => Err(io::Error::other(format!(
-                "the certificate is that of {found}, not of {node}"
-            ))),
+            Some(node) if node_of(&found) != expected => {
+                Err(io::Error::other(format!("the certificate is that of {found}, not of {node}")))
+            }
             _ => Ok(Box::new(stream)),
         }
     }
@@ -181,10 +168,7 @@ impl Tls {
 
 impl Accepted {
     pub fn plaintext(stream: Box<dyn Stream>) -> Self {
-        Self {
-            stream,
-            security: Security::Plaintext,
-        }
+        Self { stream, security: Security::Plaintext }
     }
 }
 

@@ -16,9 +16,6 @@ impl Subject {
             [name] => name.as_str().ok().map(str::to_owned),
             _ => None,
         };
-        Some(Self {
-            common_name,
-            expires: parsed.validity().not_after.timestamp(),
-        })
+        Some(Self { common_name, expires: parsed.validity().not_after.timestamp() })
     }
 }

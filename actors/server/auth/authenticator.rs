@@ -89,12 +89,7 @@ impl Authenticator {
                 self.users.fetch().await?;
                 self.by_password(address, login).await?
             }
-            (
-                Security::Encrypted {
-                    certificate: Some(name),
-                },
-                None,
-            ) => {
+            (Security::Encrypted { certificate: Some(name) }, None) => {
                 // A node that asks its seed is no user.
                 if node_of(name).is_none() {
                     self.users.fetch().await?;
@@ -103,21 +98,14 @@ impl Authenticator {
                 principal.inspect_err(|error| self.refuse_certificate(address, error))?
             }
             (_, None) => {
-                return Err(unauthenticated(
-                    "give a user and password, or a client certificate",
-                ));
+                return Err(unauthenticated("give a user and password, or a client certificate"));
             }
         };
         Ok(Caller { principal, address })
     }
 
     /// Checks that a connection has the certificate of the node that its `Hello` names.
-    pub fn check_peer(
-        &self,
-        address: IpAddr,
-        security: &Security,
-        peer: NodeId,
-    ) -> Result<(), RequestError> {
+    pub fn check_peer(&self, address: IpAddr, security: &Security, peer: NodeId) -> Result<(), RequestError> {
         match security {
             _ if !self.is_on => Ok(()),
             Security::Plaintext => Err(RequestError::TlsRequired),
@@ -128,9 +116,7 @@ impl Authenticator {
                 Ok(())
             }
             Security::Encrypted { .. } => {
-                let error = unauthenticated(&format!(
-                    "a link from {peer} needs the certificate of {peer}"
-                ));
+                let error = unauthenticated(&format!("a link from {peer} needs the certificate of {peer}"));
                 self.refuse_certificate(address, &error);
                 Err(error)
             }
@@ -158,29 +144,15 @@ impl Authenticator {
     }
 
     /// Checks a request against the permission column of the message table. `bucket` is the bucket that it names.
-    pub fn authorize(
-        &self,
-        caller: &Caller,
-        kind: Kind,
-        bucket: Option<&str>,
-    ) -> Result<(), RequestError> {
+    pub fn authorize(&self, caller: &Caller, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
         if !self.is_on {
             return Ok(());
         }
-        let authorized =
-            self.users
-                .ring()
-                .read()
-                .users()
-                .authorize(&caller.principal, kind, bucket);
+        let authorized = self.users.ring().read().users().authorize(&caller.principal, kind, bucket);
         authorized.inspect_err(|_| self.stats.lock().denied_requests += 1)
     }
 
-    async fn by_password(
-        self: &Arc<Self>,
-        address: IpAddr,
-        login: Login,
-    ) -> Result<Principal, RequestError> {
+    async fn by_password(self: &Arc<Self>, address: IpAddr, login: Login) -> Result<Principal, RequestError> {
         // Remembered passwords wait for their turn too, or a quick reply would tell them from queued guesses.
         let turn = self.throttle.turn(address.into(), self.digest(&login.user));
         let turn = turn.await.ok_or_else(overloaded)?;
@@ -195,37 +167,22 @@ impl Authenticator {
         }
         // A task of its own keeps the turn even if the client disconnects.
         let own = Arc::clone(self);
-        let checked =
-            actix_rt::spawn(async move { own.verify(turn, attempt, login.password).await });
+        let checked = actix_rt::spawn(async move { own.verify(turn, attempt, login.password).await });
         checked.await.map_err(|_| overloaded())?
     }
 
     fn attempt(&self, address: IpAddr, Login { user, password }: &Login) -> Attempt {
         let (name, hash, since) = match self.users.ring().read().users().get(user) {
-            Some(User {
-                password, since, ..
-            }) => (user.clone(), password.clone(), *since),
+            Some(User { password, since, .. }) => (user.clone(), password.clone(), *since),
             None => (String::new(), None, 0),
         };
         let credential = self.digest((user, hash.as_ref().map(|hash| &hash.0), &password.0));
         let guess = self.digest((credential, address));
-        Attempt {
-            address,
-            name,
-            hash,
-            since,
-            credential,
-            guess,
-        }
+        Attempt { address, name, hash, since, credential, guess }
     }
 
     /// Checks a new guess. A wrong guess keeps its turn until the penalty is over.
-    async fn verify(
-        &self,
-        turn: Turn,
-        attempt: Attempt,
-        password: Password,
-    ) -> Result<Principal, RequestError> {
+    async fn verify(&self, turn: Turn, attempt: Attempt, password: Password) -> Result<Principal, RequestError> {
         let is_right = turn.hash(self.passwords.verify(password, attempt.hash.clone()));
         if !is_right.await.ok_or_else(overloaded)? {
             self.failed.remember(attempt.guess);
@@ -262,13 +219,9 @@ impl Authenticator {
 }
 
 fn overloaded() -> RequestError {
-    RequestError::Overloaded {
-        retry_after_ms: PENALTY.as_millis() as u32,
-    }
+    RequestError::Overloaded { retry_after_ms: PENALTY.as_millis() as u32 }
 }
 
 fn unauthenticated(cause: &str) -> RequestError {
-    RequestError::Unauthenticated {
-        cause: cause.to_owned(),
-    }
+    RequestError::Unauthenticated { cause: cause.to_owned() }
 }

@@ -25,10 +25,7 @@ impl Caller {
             // The decoder's text may quote a password.
             Some(RequestError::Malformed { .. }) => self.audit(command, "failed: malformed"),
             Some(error) => {
-                let outcome: String = format!("failed: {error}")
-                    .chars()
-                    .take(OUTCOME_LEN_MAX)
-                    .collect();
+                let outcome: String = format!("failed: {error}").chars().take(OUTCOME_LEN_MAX).collect();
                 self.audit(command, &outcome.replace(char::is_control, " "));
             }
         }

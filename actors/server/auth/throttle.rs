@@ -45,10 +45,7 @@ impl Throttle {
         let address = self.0.get(address, ADDRESSES_MAX)?;
         let queue = address.names.get(name, NAMES_MAX)?;
         let name = tokio::time::timeout(QUEUE_TIMEOUT, queue.lock_owned()).await;
-        Some(Turn {
-            address,
-            _name: name.ok()?,
-        })
+        Some(Turn { address, _name: name.ok()? })
     }
 }
 

@@ -21,12 +21,7 @@ pub struct UserSource {
 
 impl UserSource {
     pub fn new(node: NodeId, metadata: KnownBuckets, rebuild: Arc<StoreRebuild>) -> Self {
-        Self {
-            node,
-            metadata,
-            rebuild,
-            has_asked: AtomicBool::new(false),
-        }
+        Self { node, metadata, rebuild, has_asked: AtomicBool::new(false) }
     }
 
     pub(super) fn ring(&self) -> &Snapshot<Ring> {
@@ -40,10 +35,7 @@ impl UserSource {
         }
         if !matches!(self.metadata.ask.send(AskForBuckets).await, Ok(Ok(()))) {
             let cause = "its store is new, and it accepts logins once a majority of the members has sent it the users";
-            return Err(RequestError::NotServing {
-                node: self.node,
-                cause: cause.to_owned(),
-            });
+            return Err(RequestError::NotServing { node: self.node, cause: cause.to_owned() });
         }
         self.has_asked.store(true, Ordering::Relaxed);
         Ok(())
@@ -52,8 +44,7 @@ impl UserSource {
     /// The store of a node without slices is complete before the node has heard from any member.
     fn has_saved_users(&self) -> bool {
         let ring = self.ring().read();
-        let has_heard =
-            ring.is_in_epoch(self.node) || ring.layout().state().epoch.metadata.revision > 0;
+        let has_heard = ring.is_in_epoch(self.node) || ring.layout().state().epoch.metadata.revision > 0;
         has_heard && !self.rebuild.is_rebuilding()
     }
 }

@@ -6,11 +6,7 @@ use super::*;
 use crate::wire::{ByteBudget, FrameReader};
 
 fn too_many_siblings(value_len: usize) -> RequestError {
-    let sibling = Sibling {
-        value: Bytes::from(vec![7; value_len]),
-        attributes: None,
-        expires_ms: None,
-    };
+    let sibling = Sibling { value: Bytes::from(vec![7; value_len]), attributes: None, expires_ms: None };
     RequestError::TooManySiblings {
         siblings: 1,
         siblings_max: 1,
@@ -41,12 +37,7 @@ fn a_peer_that_does_not_read_gets_no_more_large_replies() {
 }
 
 fn operation(slot: u32) -> OperationId {
-    OperationId {
-        shard: 0,
-        start: 0,
-        slot,
-        generation: 0,
-    }
+    OperationId { shard: 0, start: 0, slot, generation: 0 }
 }
 
 /// Together they could exceed what the remote end of the link joins, and end it.

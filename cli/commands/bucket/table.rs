@@ -22,27 +22,16 @@ pub struct Row {
 impl Row {
     pub fn new(policy: Policy, sizes: &[BucketSize]) -> Self {
         let size = sizes.iter().find(|size| size.name == policy.name);
-        Self {
-            keys: size.map(|size| size.keys),
-            bytes: size.map(|size| size.bytes),
-            policy,
-        }
+        Self { keys: size.map(|size| size.keys), bytes: size.map(|size| size.bytes), policy }
     }
 }
 
-const HEADINGS: [&str; 8] = [
-    "bucket", "type", "n", "r", "w", "~keys", "~bytes", "options",
-];
+const HEADINGS: [&str; 8] = ["bucket", "type", "n", "r", "w", "~keys", "~bytes", "options"];
 
 pub fn as_text(rows: &[Row]) -> String {
     let mut table = output::table(&HEADINGS);
     let unknown = || "-".to_owned();
-    for Row {
-        policy,
-        keys,
-        bytes,
-    } in rows
-    {
+    for Row { policy, keys, bytes } in rows {
         table.add_row([
             policy.name.clone(),
             policy.value_type.to_string(),
@@ -59,9 +48,7 @@ pub fn as_text(rows: &[Row]) -> String {
 
 /// The settings that have no column and differ from their defaults.
 fn options(policy: &Policy) -> String {
-    let pairs = settings(policy)
-        .into_iter()
-        .zip(settings(&default_policy(&policy.name)));
+    let pairs = settings(policy).into_iter().zip(settings(&default_policy(&policy.name)));
     let own = pairs.filter(|(own, default)| own != default && !HEADINGS.contains(&own.0));
     let words = own.map(|((name, value), _)| match value.as_str() {
         "true" => name.to_owned(),
@@ -77,11 +64,7 @@ mod tests {
     #[test]
     fn the_options_are_the_settings_that_differ_from_their_defaults() {
         assert_eq!(options(&Policy::default_bucket(5)), "");
-        let policy = Policy {
-            ttl_ms: 1_800_000,
-            ordered: true,
-            ..default_policy("sessions")
-        };
+        let policy = Policy { ttl_ms: 1_800_000, ordered: true, ..default_policy("sessions") };
         assert_eq!(options(&policy), "ttl=30m ordered");
     }
 }

@@ -58,10 +58,7 @@ mod tests {
             committed_ms: 1_000,
             through: NodeId(1),
             moved: 12,
-            events: vec![
-                MemberEvent::Joined { node },
-                MemberEvent::Capacity { node, capacity },
-            ],
+            events: vec![MemberEvent::Joined { node }, MemberEvent::Capacity { node, capacity }],
         };
         let changes = "node-4 joined, node-4 has capacity 2";
         let shown = ["3", "2 minutes ago", "node-1", "12", changes];

@@ -24,8 +24,7 @@ const PORT: u16 = 7400;
 /// The directory of the stores, if the nodes run on other machines.
 const SYSTEM_DATA: &str = "/var/lib/cartwheel";
 
-const TLS_SECTION: &str =
-    "[tls]\nca = \"ca.crt\"\ncertificate = \"node.crt\"\nkey = \"node.key\"\n\n";
+const TLS_SECTION: &str = "[tls]\nca = \"ca.crt\"\ncertificate = \"node.crt\"\nkey = \"node.key\"\n\n";
 
 #[derive(Debug, Args)]
 pub struct Init {
@@ -59,19 +58,10 @@ struct Founder {
 
 impl Init {
     pub fn run(self, format: Option<Format>) -> Result<(), Failure> {
-        let data = self.data.clone().unwrap_or_else(|| {
-            if self.is_secure() {
-                SYSTEM_DATA.into()
-            } else {
-                self.dir.clone()
-            }
-        });
+        let data =
+            self.data.clone().unwrap_or_else(|| if self.is_secure() { SYSTEM_DATA.into() } else { self.dir.clone() });
         // Use an absolute path, so that a node started from another working directory finds the same store.
-        let data = absolute(&data).map_err(|cause| Failure::File {
-            action: "use",
-            path: data,
-            cause,
-        })?;
+        let data = absolute(&data).map_err(|cause| Failure::File { action: "use", path: data, cause })?;
         let secret = format!("{:032x}", rand::random::<u128>());
         let founders = self.founders(&data, &secret);
         let configs = founders.iter().map(|founder| founder.check(&secret));
@@ -83,10 +73,7 @@ impl Init {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             certificates::write(&path.with_file_name(""), &[(&name, text)])?;
         }
-        let paths: Vec<_> = founders
-            .iter()
-            .map(|founder| founder.path.display().to_string())
-            .collect();
+        let paths: Vec<_> = founders.iter().map(|founder| founder.path.display().to_string()).collect();
         Ok(output::show(format, &paths, |_| self.as_text(&founders))?)
     }
 
@@ -100,25 +87,12 @@ impl Init {
         let founder = |member: MemberDescription| {
             let (node, listen) = (member.node, self.listen(&member));
             let (path, tls, secret) = match self.is_secure() {
-                true => (
-                    format!("{node}/cartwheel.toml"),
-                    TLS_SECTION,
-                    "secret_file = \"cluster.secret\"".to_owned(),
-                ),
+                true => (format!("{node}/cartwheel.toml"), TLS_SECTION, "secret_file = \"cluster.secret\"".to_owned()),
                 false => (format!("{node}.toml"), "", format!("secret = \"{secret}\"")),
             };
-            let own = format!(
-                "[node]\nid = {}\ndata_dir = {:?}\n\n",
-                node.0,
-                data.join(node.to_string())
-            );
-            let text =
-                format!("{own}{listen}{tls}[cluster]\nid = \"{id:032x}\"\n{secret}\n{listed}");
-            Founder {
-                member,
-                path: self.dir.join(path),
-                text,
-            }
+            let own = format!("[node]\nid = {}\ndata_dir = {:?}\n\n", node.0, data.join(node.to_string()));
+            let text = format!("{own}{listen}{tls}[cluster]\nid = \"{id:032x}\"\n{secret}\n{listed}");
+            Founder { member, path: self.dir.join(path), text }
         };
         members.into_iter().map(founder).collect()
     }
@@ -159,12 +133,7 @@ impl Init {
             [_] => (" --bootstrap", ", with --bootstrap the first time only"),
             _ => ("", ""),
         };
-        let start = |founder: &Founder| {
-            format!(
-                "\n  cartwheel serve --config {}{flag}",
-                founder.path.display()
-            )
-        };
+        let start = |founder: &Founder| format!("\n  cartwheel serve --config {}{flag}", founder.path.display());
         let starts: String = founders.iter().map(start).collect();
         if !self.is_secure() {
             return format!(
@@ -172,9 +141,8 @@ impl Init {
             );
         }
         let endpoints: Vec<&str> = self.members.iter().map(Endpoint::as_str).collect();
-        let [ca, admin] = ["ca", Users::FIRST]
-            .map(|name| self.dir.join(name))
-            .map(|path| absolute(&path).unwrap_or(path));
+        let [ca, admin] =
+            ["ca", Users::FIRST].map(|name| self.dir.join(name)).map(|path| absolute(&path).unwrap_or(path));
         format!(
             "Copy each node's directory to its machine, and start the node there{once}:{starts}\nThen, as the user \
              admin:\n  export CARTWHEEL_TLS={} CARTWHEEL_ENDPOINTS={}\n  cartwheel health\nKeep {} off the nodes: its \
@@ -201,38 +169,25 @@ impl Founder {
 /// Refuses nodes of one host whose HTTP port is another node's port. Validation has compared the other ports.
 fn check_ports(configs: &[Config]) -> Result<(), UsageError> {
     for client in configs.iter().map(Config::public_client) {
-        let is_http = |other: &&str| {
-            host_of(other) == host_of(client) && port_of(other) == port_of(client) + 2
-        };
+        let is_http = |other: &&str| host_of(other) == host_of(client) && port_of(other) == port_of(client) + 2;
         if let Some(address) = configs.iter().map(Config::public_client).find(is_http) {
-            return Err(UsageError::PortsOverlap {
-                address: address.to_owned(),
-            });
+            return Err(UsageError::PortsOverlap { address: address.to_owned() });
         }
     }
     Ok(())
 }
 
 fn endpoint(text: &str) -> Result<Endpoint, BadEndpoint> {
-    text.parse()
-        .or_else(|error| format!("{text}:{PORT}").parse().map_err(|_| error))
+    text.parse().or_else(|error| format!("{text}:{PORT}").parse().map_err(|_| error))
 }
 
 fn port_of(address: &str) -> u32 {
-    address
-        .rsplit_once(':')
-        .and_then(|(_, port)| port.parse().ok())
-        .unwrap_or_default()
+    address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default()
 }
 
 fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
     let (host, _) = client.as_str().rsplit_once(':').unwrap_or_default();
     // Validation refuses a port over 65535.
     let bridge = format!("{host}:{}", port_of(client.as_str()) + 1);
-    MemberDescription {
-        node: NodeId(id),
-        client: client.to_string(),
-        bridge,
-        zone: String::new(),
-    }
+    MemberDescription { node: NodeId(id), client: client.to_string(), bridge, zone: String::new() }
 }

@@ -46,9 +46,7 @@ impl Pace {
             Some(_) => Self::Loaded,
             None => Self::Unknown,
         };
-        limit
-            .filter(|limit| *limit < pace.rate())
-            .map_or(pace, Self::Limit)
+        limit.filter(|limit| *limit < pace.rate()).map_or(pace, Self::Limit)
     }
 
     fn rate(self) -> u64 {
@@ -80,20 +78,14 @@ impl Pace {
 }
 
 /// Prints a plan, with an estimate for the present client load and rate limit.
-pub async fn show_plan(
-    client: &Client,
-    plan: &PlannedLayout,
-    format: Option<Format>,
-) -> Result<(), Failure> {
+pub async fn show_plan(client: &Client, plan: &PlannedLayout, format: Option<Format>) -> Result<(), Failure> {
     let jobs = client.jobs().await.into_iter().flat_map(|node| node.jobs);
     let rebalance = jobs.into_iter().find(|job| job.kind == JobKind::Rebalance);
     let limit = rebalance.as_ref().and_then(|job| job.limit);
     let pace = Pace::new(client_load(client).await, limit);
     output::show(format, plan, |plan| plan_as_text(plan, pace))?;
     if rebalance.is_some_and(|job| job.state == JobState::Paused) {
-        output::note(
-            "The rebalance is paused: no data moves until `cartwheel jobs resume rebalance`.",
-        );
+        output::note("The rebalance is paused: no data moves until `cartwheel jobs resume rebalance`.");
     }
     Ok(())
 }
@@ -102,10 +94,8 @@ pub async fn show_plan(
 async fn client_load(client: &Client) -> Option<ClientLoad> {
     let sample = async || {
         let counters = client.counters().await.ok()?;
-        let load = ClientLoad {
-            answered: counters.coordinators.requests.all().answered(),
-            slow: counters.coordinators.slow,
-        };
+        let load =
+            ClientLoad { answered: counters.coordinators.requests.all().answered(), slow: counters.coordinators.slow };
         Some((counters.node, load))
     };
     let before = sample().await;
@@ -122,17 +112,9 @@ async fn client_load(client: &Client) -> Option<ClientLoad> {
 }
 
 fn plan_as_text(plan: &PlannedLayout, pace: Pace) -> String {
-    let PlannedLayout {
-        epoch,
-        partitions,
-        moved,
-        lost,
-        ..
-    } = plan;
+    let PlannedLayout { epoch, partitions, moved, lost, .. } = plan;
     let copies = partitions * u32::from(plan.n);
-    let mut lines = vec![format!(
-        "epoch {epoch}: {moved} of {copies} partition replicas move"
-    )];
+    let mut lines = vec![format!("epoch {epoch}: {moved} of {copies} partition replicas move")];
     if *lost > 0 {
         lines.push(format!(
             "{lost} of {partitions} partitions have no replica left in the buckets with the smallest n: their \
@@ -151,16 +133,12 @@ fn estimate(plan: &PlannedLayout, pace: Pace) -> Option<String> {
     let most = bytes(plan.shares.iter().map(|share| share.gained).max()?)?;
     let time = HumanDuration(pace.time_for(most));
     let (all, rate) = (DecimalBytes(bytes(plan.moved)?), DecimalBytes(pace.rate()));
-    Some(output::wrapped(&format!(
-        "about {all}, which takes {time} at {rate}/s per node ({})",
-        pace.cause()
-    )))
+    Some(output::wrapped(&format!("about {all}, which takes {time} at {rate}/s per node ({})", pace.cause())))
 }
 
 fn shares(plan: &PlannedLayout) -> String {
     let mut table = output::table(&["node", "partitions before", "after", "data", "free disk"]);
-    let bytes =
-        |bytes: Option<u64>| bytes.map_or("-".to_owned(), |bytes| DecimalBytes(bytes).to_string());
+    let bytes = |bytes: Option<u64>| bytes.map_or("-".to_owned(), |bytes| DecimalBytes(bytes).to_string());
     for share in &plan.shares {
         table.add_row([
             share.node.to_string(),
@@ -179,11 +157,7 @@ fn warning(warning: &PlanWarning, n: u8) -> String {
             "warning: the {n} replicas of a key are in only {zones} zone(s), so several fail together: give every \
              node a zone, and use at least {n}"
         ),
-        PlanWarning::Unbalanced {
-            node,
-            partitions,
-            fair,
-        } => format!(
+        PlanWarning::Unbalanced { node, partitions, fair } => format!(
             "warning: {node} gets {partitions} partitions but its capacity calls for {fair}: even out the capacities \
              of nodes and zones"
         ),

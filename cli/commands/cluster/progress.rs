@@ -41,10 +41,7 @@ pub async fn settled(client: &Client, epoch: u64) -> Result<(), Failure> {
 async fn check_not_cancelled(client: &Client, epoch: u64) -> Result<(), Failure> {
     let history = patiently(async || Ok(client.layout_history().await?)).await?;
     let cancelled = MemberEvent::Cancelled { epoch };
-    if history
-        .iter()
-        .any(|record| record.events.contains(&cancelled))
-    {
+    if history.iter().any(|record| record.events.contains(&cancelled)) {
         output::note(&format!("the layout change to epoch {epoch} was cancelled"));
         return Err(Failure::Shown(FailureKind::Refused));
     }
@@ -69,10 +66,7 @@ pub fn progress(cluster: &ClusterDescription) -> String {
         true => String::new(),
         false => format!("; waiting for {}", awaited.join(", ")),
     };
-    let mut awaited = cluster
-        .members
-        .iter()
-        .filter(|own| cluster.waits_for.contains(&own.node));
+    let mut awaited = cluster.members.iter().filter(|own| cluster.waits_for.contains(&own.node));
     let is_stuck = phase <= Phase::Copying && awaited.any(|own| !own.is_up);
     let advice = if is_stuck {
         "; start the nodes that are down, or run `cartwheel cluster cancel`"
@@ -81,18 +75,14 @@ pub fn progress(cluster: &ClusterDescription) -> String {
     } else {
         ""
     };
-    format!(
-        "layout change to epoch {epoch}: {phase}, {moving} partition replicas move{waits}{advice}"
-    )
+    format!("layout change to epoch {epoch}: {phase}, {moving} partition replicas move{waits}{advice}")
 }
 
 fn has_data(cluster: &ClusterDescription, node: NodeId) -> String {
     let mut members = cluster.members.iter();
     match members.any(|member| member.node == node && member.is_up) {
         true => format!("; {node} must not be stopped yet"),
-        false => format!(
-            "; {node} is down and may have data: start it so that it can drain, or force-remove it"
-        ),
+        false => format!("; {node} is down and may have data: start it so that it can drain, or force-remove it"),
     }
 }
 
@@ -103,10 +93,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    const END: View = View {
-        epoch: 2,
-        phase: Phase::Stable,
-    };
+    const END: View = View { epoch: 2, phase: Phase::Stable };
 
     pub fn member(node: u64, is_up: bool) -> ClusterMember {
         ClusterMember {

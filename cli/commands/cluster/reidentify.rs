@@ -33,8 +33,7 @@ impl Reidentify {
         let config = self.sources()?.load()?;
         let path = Path::new(&config.node.data_dir);
         let store = OfflineStore::open(path).map_err(ServeError::from)?;
-        let written = reidentify(&config, |key| store.metadata(key))
-            .and_then(|batch| Ok(store.write(&batch)?));
+        let written = reidentify(&config, |key| store.metadata(key)).and_then(|batch| Ok(store.write(&batch)?));
         written.map_err(|cause| Failure::File {
             action: "reidentify",
             path: path.to_owned(),
@@ -43,9 +42,7 @@ impl Reidentify {
         FirstContact::forget(path)?;
         let cluster = config.cluster.id.to_string();
         let report = json!({ "data_dir": path, "cluster": cluster });
-        Ok(output::show(format, &report, |_| {
-            format!("{} now belongs to cluster {cluster}.", path.display())
-        })?)
+        Ok(output::show(format, &report, |_| format!("{} now belongs to cluster {cluster}.", path.display()))?)
     }
 
     fn sources(&self) -> Result<Sources, Failure> {

@@ -19,8 +19,7 @@ pub struct TransferBar(ProgressBar);
 impl TransferBar {
     /// Shows the bar on standard error until `wait` ends.
     pub async fn shown_during<T>(target: &Target, wait: impl Future<Output = T>) -> T {
-        let style = ProgressStyle::with_template("{bar:30} {msg}")
-            .unwrap_or_else(|_| ProgressStyle::default_bar());
+        let style = ProgressStyle::with_template("{bar:30} {msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
         let bar = Self(ProgressBar::no_length().with_style(style));
         tokio::select! {
             biased;
@@ -35,16 +34,9 @@ impl TransferBar {
             tokio::time::sleep(POLL).await;
             polls += 1;
             // The wait itself reports a cluster that does not reply.
-            let nodes = members::ask_each(target, async |client: Client| client.jobs().await)
-                .await
-                .unwrap_or_default();
-            let jobs = nodes
-                .into_iter()
-                .flat_map(|node| node.reply)
-                .flat_map(|node| node.jobs);
-            let jobs: Vec<_> = jobs
-                .filter(|job| job.kind == JobKind::Rebalance && job.total > 0)
-                .collect();
+            let nodes = members::ask_each(target, async |client: Client| client.jobs().await).await.unwrap_or_default();
+            let jobs = nodes.into_iter().flat_map(|node| node.reply).flat_map(|node| node.jobs);
+            let jobs: Vec<_> = jobs.filter(|job| job.kind == JobKind::Rebalance && job.total > 0).collect();
             self.show(&jobs, polls % POLLS_PER_LINE == 0);
         }
     }
@@ -55,18 +47,9 @@ impl TransferBar {
         let Some(percent) = (done * 100).checked_div(total) else {
             return;
         };
-        let eta = jobs
-            .iter()
-            .filter_map(|job| job.eta_ms)
-            .max()
-            .map(Duration::from_millis);
-        let eta = eta
-            .map(|eta| format!(", ETA {:#}", HumanDuration(eta)))
-            .unwrap_or_default();
-        let text = format!(
-            "{percent}% transferred, {:.1} MB/s{eta}",
-            sum(|job| job.bytes_per_second) as f64 / 1e6
-        );
+        let eta = jobs.iter().filter_map(|job| job.eta_ms).max().map(Duration::from_millis);
+        let eta = eta.map(|eta| format!(", ETA {:#}", HumanDuration(eta))).unwrap_or_default();
+        let text = format!("{percent}% transferred, {:.1} MB/s{eta}", sum(|job| job.bytes_per_second) as f64 / 1e6);
         if prints && self.0.is_hidden() {
             output::note(&text);
         }

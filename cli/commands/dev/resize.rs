@@ -104,10 +104,7 @@ impl RunningCluster {
         nodes.insert(new.id);
         self.plan.roster().write(&nodes)?;
         let served = timeout(START_WAIT, answers(self.plan.cluster(), &new.client)).await;
-        served.map_err(|_elapsed| Failure::NeverServed {
-            node: new.name(),
-            waited: START_WAIT,
-        })?;
+        served.map_err(|_elapsed| Failure::NeverServed { node: new.name(), waited: START_WAIT })?;
         output::note(&format!("{} serves clients on {}", new.name(), new.client));
         let node = NodeId(new.id.into());
         self.until_listed(node).await;
@@ -119,12 +116,7 @@ impl RunningCluster {
     }
 
     async fn remove(&self, id: u8, format: Option<Format>) -> Result<(), Failure> {
-        let (leaving, others): (Vec<_>, Vec<_>) = self
-            .plan
-            .nodes
-            .iter()
-            .cloned()
-            .partition(|node| node.id == id);
+        let (leaving, others): (Vec<_>, Vec<_>) = self.plan.nodes.iter().cloned().partition(|node| node.id == id);
         let Some(leaving) = leaving.first() else {
             let running = as_text(&self.plan.roster().read()?);
             return Err(ClusterFileError::NoNode { node: id, running }.into());
@@ -179,9 +171,7 @@ async fn empty(client: &Client, node: NodeId, format: Option<Format>) -> Result<
 /// Whether a node lists the new node. Also true if the node does not reply, so that the caller does not wait for it.
 async fn lists(client: &Client, new: NodeId) -> bool {
     let described = client.cluster().await;
-    described.map_or(true, |cluster| {
-        cluster.members.iter().any(|member| member.node == new)
-    })
+    described.map_or(true, |cluster| cluster.members.iter().any(|member| member.node == new))
 }
 
 /// Waits until `dev` has stopped or killed the node.

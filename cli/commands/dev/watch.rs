@@ -50,9 +50,7 @@ pub async fn watch(plan: &Plan, settings: &[Setting], nodes: &mut Vec<NodeProces
 /// The shell command that restarts a node with the same settings.
 fn restart(config: &Path, settings: &[Setting]) -> String {
     let config = quoted(&config.display().to_string());
-    let settings = settings
-        .iter()
-        .map(|setting| format!(" --set {}", quoted(&setting.to_string())));
+    let settings = settings.iter().map(|setting| format!(" --set {}", quoted(&setting.to_string())));
     let settings: String = settings.collect();
     format!("cartwheel serve --config {config}{settings}")
 }
@@ -100,19 +98,12 @@ async fn members(plan: &Plan, nodes: &[NodeProcess]) -> Result<Vec<ClusterMember
 }
 
 async fn next_end(nodes: &mut [NodeProcess]) -> (u8, ProcessError) {
-    let ends = nodes
-        .iter_mut()
-        .map(|process| Box::pin(async { (process.node.id, process.ended().await) }));
+    let ends = nodes.iter_mut().map(|process| Box::pin(async { (process.node.id, process.ended().await) }));
     select_all(ends).await.0
 }
 
 /// Starts and stops nodes to match the roster.
-async fn follow(
-    plan: &Plan,
-    settings: &[Setting],
-    known: &mut BTreeSet<u8>,
-    nodes: &mut Vec<NodeProcess>,
-) {
+async fn follow(plan: &Plan, settings: &[Setting], known: &mut BTreeSet<u8>, nodes: &mut Vec<NodeProcess>) {
     // A damaged roster is reported by the next command that reads it.
     let Ok(wanted) = plan.roster().read() else {
         return;

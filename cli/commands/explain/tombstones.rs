@@ -30,11 +30,7 @@ impl From<Reply<TombstoneDescription>> for Kept {
     fn from(reply: Reply<TombstoneDescription>) -> Self {
         let (member, tombstone, error) = reply.into_parts();
         let waits = tombstone.iter().flat_map(|tombstone| &tombstone.waits_for);
-        Self {
-            node: member.node,
-            reasons: waits.map(reason).collect(),
-            error,
-        }
+        Self { node: member.node, reasons: waits.map(reason).collect(), error }
     }
 }
 
@@ -50,11 +46,7 @@ impl Kept {
 
 fn reason(wait: &TombstoneWait) -> String {
     match wait {
-        TombstoneWait::Clock {
-            owner,
-            dot,
-            counter,
-        } => {
+        TombstoneWait::Clock { owner, dot, counter } => {
             let (origin, needed) = (dot.origin, dot.counter);
             format!(
                 "the last known clock of {owner} is at {counter} for origin {origin}, and anti-entropy must raise \

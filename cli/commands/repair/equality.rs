@@ -29,10 +29,7 @@ impl Equality {
     pub fn new(proofs: impl Iterator<Item = SliceProof>, all_replied: bool) -> Self {
         let mut by_slice = BTreeMap::<_, Vec<_>>::new();
         for proof in proofs {
-            by_slice
-                .entry((proof.partition, proof.n))
-                .or_default()
-                .push(proof);
+            by_slice.entry((proof.partition, proof.n)).or_default().push(proof);
         }
         let slices: Vec<_> = by_slice.into_iter().map(Slice::new).collect();
         let equal_ms = oldest(slices.iter().map(|slice| slice.equal_ms));
@@ -46,21 +43,14 @@ impl Equality {
         let (proven, all) = (proven.count(), self.slices.len());
         match self.equal_ms {
             Some(_) => format!("All owners are proven equal as of {}.", ago(self.equal_ms)),
-            None => format!(
-                "Not all owners are proven equal: {proven} of {all} reported slices have a proof."
-            ),
+            None => format!("Not all owners are proven equal: {proven} of {all} reported slices have a proof."),
         }
     }
 
     /// Formats a table with one line for each slice.
     pub fn table(&self) -> String {
         let mut table = output::table(&["partition", "n", "proven equal as of"]);
-        for Slice {
-            partition,
-            n,
-            equal_ms,
-        } in &self.slices
-        {
+        for Slice { partition, n, equal_ms } in &self.slices {
             table.add_row([partition.to_string(), n.to_string(), ago(*equal_ms)]);
         }
         table.to_string()
@@ -69,15 +59,9 @@ impl Equality {
 
 impl Slice {
     fn new(((partition, n), proofs): ((u16, u8), Vec<SliceProof>)) -> Self {
-        let are_all = proofs
-            .iter()
-            .all(|proof| usize::from(proof.owners) == proofs.len());
+        let are_all = proofs.iter().all(|proof| usize::from(proof.owners) == proofs.len());
         let equal_ms = oldest(proofs.iter().map(|proof| proof.complete_ms)).filter(|_| are_all);
-        Self {
-            partition,
-            n,
-            equal_ms,
-        }
+        Self { partition, n, equal_ms }
     }
 }
 
@@ -98,12 +82,7 @@ mod tests {
     use super::*;
 
     fn equal_ms(ages: &[Option<u64>], all_replied: bool) -> Option<u64> {
-        let proof = |&complete_ms| SliceProof {
-            partition: 0,
-            n: 2,
-            owners: 2,
-            complete_ms,
-        };
+        let proof = |&complete_ms| SliceProof { partition: 0, n: 2, owners: 2, complete_ms };
         Equality::new(ages.iter().map(proof), all_replied).equal_ms
     }
 

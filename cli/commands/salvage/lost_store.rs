@@ -27,23 +27,13 @@ pub struct LostStore<'a> {
 }
 
 impl<'a> LostStore<'a> {
-    pub fn open(
-        config: &'a Config,
-        memory: MemoryParts,
-        accept_lost_writes: bool,
-    ) -> Result<Self, Failure> {
+    pub fn open(config: &'a Config, memory: MemoryParts, accept_lost_writes: bool) -> Result<Self, Failure> {
         let path = Path::new(&config.node.data_dir);
         if !holds_store(path) {
-            return Err(refused(
-                path,
-                "it holds no store: name the directory of the lost node with --data",
-            ));
+            return Err(refused(path, "it holds no store: name the directory of the lost node with --data"));
         }
         if is_open(path) {
-            return Err(refused(
-                path,
-                "its node is running: only a stopped node can be salvaged",
-            ));
+            return Err(refused(path, "its node is running: only a stopped node can be salvaged"));
         }
         let store = NodeStore::open(config, memory, &[], OPEN_FILES_MAX, accept_lost_writes)?;
         Ok(Self { store, path })
@@ -69,21 +59,12 @@ impl<'a> LostStore<'a> {
         self.scan(Family::Objects, &from, &[high, low, u8::MAX])
     }
 
-    fn scan(
-        &self,
-        family: Family,
-        from: &[u8],
-        until: &[u8],
-    ) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+    fn scan(&self, family: Family, from: &[u8], until: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Failure> {
         let entries = self.store.shared().scan(family, from, until, PAGE);
         entries.map_err(|cause| refused(self.path, cause))
     }
 }
 
 pub fn refused(path: &Path, cause: impl ToString) -> Failure {
-    Failure::File {
-        action: "salvage",
-        path: path.to_owned(),
-        cause: std::io::Error::other(cause.to_string()),
-    }
+    Failure::File { action: "salvage", path: path.to_owned(), cause: std::io::Error::other(cause.to_string()) }
 }

@@ -68,35 +68,19 @@ impl Offers {
         record: &Bytes,
         offered: &mut Offered,
     ) -> Result<(), OfferError> {
-        let policy = self
-            .buckets
-            .iter()
-            .find(|known| known.name == lost.name)
-            .ok_or(OfferError::NoBucket)?;
+        let policy = self.buckets.iter().find(|known| known.name == lost.name).ok_or(OfferError::NoBucket)?;
         if policy.value_type != lost.value_type {
             return Err(OfferError::OtherType(lost.value_type));
         }
         let (record, (mut found, read)) = (Record::decode(record)?, self.read(policy, key).await?);
         let now = WallTime(now_ms(&self.client));
         offered.present = found.len();
-        offered.expired = record
-            .unseen(&read)
-            .filter(|version| version.has_expired(now))
-            .count();
+        offered.expired = record.unseen(&read).filter(|version| version.has_expired(now)).count();
         let unseen = if policy.value_type == ValueType::Counter {
             let (sum, increments) = counter::unobserved(&record, &read, now)?.unzip();
             offered.sum = sum.map(|sum| sum.to_string());
             let expires_ms = counter::expiry(&record, now);
-            Vec::from_iter(increments.map(|bytes| {
-                (
-                    ItemValue {
-                        bytes,
-                        expires_ms,
-                        ..ItemValue::default()
-                    },
-                    false,
-                )
-            }))
+            Vec::from_iter(increments.map(|bytes| (ItemValue { bytes, expires_ms, ..ItemValue::default() }, false)))
         } else {
             unseen(&record, &read, policy, now)
         };
@@ -109,10 +93,7 @@ impl Offers {
             found.extend((policy.value_type == ValueType::Set).then(|| value.clone()));
             if self.writes && (self.writes_older || !is_older) {
                 // The put has no context: the lost value is concurrent with the cluster's current values.
-                value
-                    .put(&self.client.bucket(&policy.name), key, policy.value_type)
-                    .strict()
-                    .await?;
+                value.put(&self.client.bucket(&policy.name), key, policy.value_type).strict().await?;
                 offered.written += 1;
             }
         }
@@ -120,38 +101,19 @@ impl Offers {
     }
 
     /// Reads from all owners: a newer value or a delete may be on only one of them.
-    async fn read(
-        &self,
-        policy: &Bucket,
-        key: &Bytes,
-    ) -> Result<(Vec<ItemValue>, Context), OfferError> {
+    async fn read(&self, policy: &Bucket, key: &Bytes) -> Result<(Vec<ItemValue>, Context), OfferError> {
         let get = self.client.bucket(&policy.name).get(key);
         let found = get.r(policy.n.min(self.owners)).strict().await?;
         let read = Context::open(found.context.as_bytes(), &self.secret, policy.id, key)?;
-        Ok((
-            found.values.into_iter().map(ItemValue::from).collect(),
-            read,
-        ))
+        Ok((found.values.into_iter().map(ItemValue::from).collect(), read))
     }
 }
 
 /// The unexpired values that a read has not seen, and whether each is older than the value that was read.
-fn unseen(
-    record: &Record,
-    read: &Context,
-    policy: &Bucket,
-    now: WallTime,
-) -> Vec<(ItemValue, bool)> {
-    let unexpired = record
-        .unseen(read)
-        .filter(|version| !version.has_expired(now));
+fn unseen(record: &Record, read: &Context, policy: &Bucket, now: WallTime) -> Vec<(ItemValue, bool)> {
+    let unexpired = record.unseen(read).filter(|version| !version.has_expired(now));
     unexpired
-        .filter_map(|version| {
-            Some((
-                ItemValue::of_version(version)?,
-                version.is_older(read, policy.conflict),
-            ))
-        })
+        .filter_map(|version| Some((ItemValue::of_version(version)?, version.is_older(read, policy.conflict))))
         .collect()
 }
 

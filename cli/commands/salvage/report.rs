@@ -21,36 +21,18 @@ pub struct Line {
 impl Line {
     /// A report line for a failure that does not belong to a key.
     pub fn failed(error: String) -> Self {
-        Self {
-            error: Some(error),
-            ..Self::default()
-        }
+        Self { error: Some(error), ..Self::default() }
     }
 
     fn as_text(&self) -> String {
-        let Offered {
-            present,
-            missing,
-            older,
-            written,
-            ..
-        } = self.offered;
+        let Offered { present, missing, older, written, .. } = self.offered;
         let outcome = match (&self.error, older) {
             (Some(error), _) => format!("failed: {error}"),
             (None, 0) => format!("{present} present, {missing} missing, {written} written"),
             (None, _) => format!("{present} present, {older} missing but older, {written} written"),
         };
-        let sum = self
-            .offered
-            .sum
-            .as_ref()
-            .map(|sum| format!(" (a sum of {sum})"));
-        format!(
-            "{}\t{}\t{outcome}{}",
-            self.bucket,
-            self.key,
-            sum.unwrap_or_default()
-        )
+        let sum = self.offered.sum.as_ref().map(|sum| format!(" (a sum of {sum})"));
+        format!("{}\t{}\t{outcome}{}", self.bucket, self.key, sum.unwrap_or_default())
     }
 }
 
@@ -67,10 +49,7 @@ pub struct Report {
 
 impl Report {
     pub fn new(format: Option<Format>) -> Self {
-        Self {
-            format,
-            ..Self::default()
-        }
+        Self { format, ..Self::default() }
     }
 
     /// Counts a line, and prints it unless the cluster has all values of the key.
@@ -89,24 +68,12 @@ impl Report {
         }
         // Avoid `Failure::Output`, which would make a closed pipe look like a complete salvage.
         let (action, path) = ("finish the salvage without", "standard output".into());
-        output::show(self.format, line, Line::as_text).map_err(|cause| Failure::File {
-            action,
-            path,
-            cause,
-        })
+        output::show(self.format, line, Line::as_text).map_err(|cause| Failure::File { action, path, cause })
     }
 
     pub fn finish(self) -> Result<(), Failure> {
-        let Self {
-            keys,
-            missing,
-            written,
-            failed,
-            ..
-        } = self;
-        output::note(&format!(
-            "{keys} keys compared, {missing} values missing, {written} written"
-        ));
+        let Self { keys, missing, written, failed, .. } = self;
+        output::note(&format!("{keys} keys compared, {missing} values missing, {written} written"));
         if self.expired > 0 || self.of_deleted_buckets > 0 {
             output::note(&format!(
                 "skipped: {} expired values, and {} keys of deleted or truncated buckets",
@@ -115,10 +82,7 @@ impl Report {
         }
         match failed {
             0 => Ok(()),
-            _ => Err(Failure::Transfer {
-                failed,
-                items: keys,
-            }),
+            _ => Err(Failure::Transfer { failed, items: keys }),
         }
     }
 }

@@ -44,11 +44,7 @@ pub struct DeleteItem {
 impl DeleteItem {
     /// Creates a delete of the values that the context covers.
     pub fn new(key: impl AsRef<[u8]>, context: impl Into<Context>) -> Self {
-        Self {
-            key: Bytes::copy_from_slice(key.as_ref()),
-            context: context.into(),
-            request_id: None,
-        }
+        Self { key: Bytes::copy_from_slice(key.as_ref()), context: context.into(), request_id: None }
     }
 
     /// Sets the id of the delete: see [`Delete::request_id`](crate::Delete::request_id).
@@ -107,12 +103,7 @@ impl Item for Delete {
 
 impl DeleteBatch {
     pub(crate) fn new(target: Target, items: Vec<DeleteItem>) -> Self {
-        Self {
-            target,
-            items,
-            options: QuorumOptions::default(),
-            timeout: None,
-        }
+        Self { target, items, options: QuorumOptions::default(), timeout: None }
     }
 
     /// Sends the deletes, like `.await`.
@@ -121,9 +112,6 @@ impl DeleteBatch {
         let items = self.items.into_iter();
         let items = items.map(|item| item.message(&self.target, self.options));
         let time = self.target.time(self.timeout);
-        self.target
-            .exchange()
-            .ask_batch(items.collect(), repeated, time)
-            .await
+        self.target.exchange().ask_batch(items.collect(), repeated, time).await
     }
 }

@@ -46,23 +46,14 @@ impl Item for Get {
 
 impl GetBatch {
     pub(crate) fn new(target: Target, keys: Vec<Bytes>) -> Self {
-        Self {
-            target,
-            keys,
-            options: QuorumOptions::default(),
-            timeout: None,
-        }
+        Self { target, keys, options: QuorumOptions::default(), timeout: None }
     }
 
     /// Sends the reads, and returns the keys that have a value, in order and with their values. Any failed read is an
     /// error.
     pub async fn entries(self) -> Result<Vec<(Bytes, Object)>, Error> {
         let keys = self.keys.clone();
-        let objects = self
-            .send()
-            .await
-            .into_iter()
-            .collect::<Result<Vec<_>, _>>()?;
+        let objects = self.send().await.into_iter().collect::<Result<Vec<_>, _>>()?;
         let entries = keys.into_iter().zip(objects);
         Ok(entries.filter(|(_, object)| !object.is_absent()).collect())
     }
@@ -78,9 +69,6 @@ impl GetBatch {
             element: None,
         });
         let time = self.target.time(self.timeout);
-        self.target
-            .exchange()
-            .ask_batch(items.collect(), false, time)
-            .await
+        self.target.exchange().ask_batch(items.collect(), false, time).await
     }
 }

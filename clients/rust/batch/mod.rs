@@ -67,11 +67,7 @@ impl Exchange {
     ) -> Vec<Result<I::Output, Error>> {
         let parts = cut(items).into_iter().map(|items| {
             let exchange = self.clone();
-            async move {
-                Part::new(items, &exchange.settings)
-                    .ask(&exchange, repeated, time)
-                    .await
-            }
+            async move { Part::new(items, &exchange.settings).ask(&exchange, repeated, time).await }
         });
         iter(parts).buffered(PARTS_AT_ONCE).concat().await
     }

@@ -44,16 +44,9 @@ enum State<Done> {
 
 impl<I: Item> Part<I> {
     pub(super) fn new(items: Vec<I>, settings: &Arc<Settings>) -> Self {
-        let places = items.into_iter().map(|item| Place {
-            item,
-            state: State::Waiting,
-            failed: Vec::new(),
-            restamps: 0,
-        });
-        Self {
-            places: places.collect(),
-            pauses: Pauses::new(settings),
-        }
+        let places =
+            items.into_iter().map(|item| Place { item, state: State::Waiting, failed: Vec::new(), restamps: 0 });
+        Self { places: places.collect(), pauses: Pauses::new(settings) }
     }
 
     /// Sends all items, and retries the items that were refused temporarily.
@@ -70,9 +63,7 @@ impl<I: Item> Part<I> {
                 Ok((outcomes, route)) => self.take(outcomes, &route, exchange.clock()),
                 Err(error) => self.settle_all(&error),
             }
-            let is_restamped = self
-                .unsettled()
-                .any(|place| matches!(place.state, State::Restamped));
+            let is_restamped = self.unsettled().any(|place| matches!(place.state, State::Restamped));
             let pause = self.pause(asked).or(is_restamped.then_some(Duration::ZERO));
             match pause.filter(|pause| time.allows(*pause)) {
                 Some(pause) => sleep(pause).await,
@@ -109,8 +100,7 @@ impl<I: Item> Part<I> {
     /// The pause before the remaining items are retried; none if a retry is useless.
     fn pause(&mut self, asked: usize) -> Option<Duration> {
         let refusals: Vec<RequestError> = self.refusals().cloned().collect();
-        let too_large =
-            |refusal: &RequestError| matches!(refusal, RequestError::AnswerTooLarge { .. });
+        let too_large = |refusal: &RequestError| matches!(refusal, RequestError::AnswerTooLarge { .. });
         if refusals.iter().all(too_large) {
             // Items that did not fit into the reply are retried without the others. These retries end, since each round
             // completes some items.
@@ -147,12 +137,7 @@ impl<I: Item> Place<I> {
         self.state = State::Waiting;
     }
 
-    fn refuse(
-        &mut self,
-        refusal: RequestError,
-        route: &Route,
-        clock: &WriteClock,
-    ) -> State<I::Done> {
+    fn refuse(&mut self, refusal: RequestError, route: &Route, clock: &WriteClock) -> State<I::Done> {
         let in_doubt = I::EFFECT == Effect::Write && refusal.leaves_the_outcome_open();
         let cause = AttemptError::Refused(refusal.clone());
         self.failed.push(route.last(cause, in_doubt));

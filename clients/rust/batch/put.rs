@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{
-    Put, PutBatch as PutBatchMessage, PutDone, QuorumOptions, RequestError,
-};
+use cartwheel_wire::message::client::{Put, PutBatch as PutBatchMessage, PutDone, QuorumOptions, RequestError};
 use cartwheel_wire::version::{Attributes, RequestId, write_id};
 
 use super::Item;
@@ -51,11 +49,7 @@ pub struct PutItem {
 impl PutItem {
     /// Creates a put that replaces nothing.
     pub fn new(key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Self {
-        Self {
-            key: Bytes::copy_from_slice(key.as_ref()),
-            value: value.into(),
-            ..Self::default()
-        }
+        Self { key: Bytes::copy_from_slice(key.as_ref()), value: value.into(), ..Self::default() }
     }
 
     /// Sets the context of the values to replace, from an earlier read or write.
@@ -143,12 +137,7 @@ impl Item for Put {
 
 impl PutBatch {
     pub(crate) fn new(target: Target, items: Vec<PutItem>) -> Self {
-        Self {
-            target,
-            items,
-            options: QuorumOptions::default(),
-            timeout: None,
-        }
+        Self { target, items, options: QuorumOptions::default(), timeout: None }
     }
 
     /// Sends the puts, like `.await`.
@@ -157,9 +146,6 @@ impl PutBatch {
         let items = self.items.into_iter();
         let items = items.map(|item| item.message(&self.target, self.options));
         let time = self.target.time(self.timeout);
-        self.target
-            .exchange()
-            .ask_batch(items.collect(), repeated, time)
-            .await
+        self.target.exchange().ask_batch(items.collect(), repeated, time).await
     }
 }

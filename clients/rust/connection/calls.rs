@@ -60,14 +60,7 @@ pub(super) struct Entered {
 
 impl Calls {
     pub(super) fn new() -> Self {
-        Self {
-            slots: Slab::new(),
-            generation: 0,
-            outbox: Vec::new(),
-            armed: None,
-            quiet_since: None,
-            ended: None,
-        }
+        Self { slots: Slab::new(), generation: 0, outbox: Vec::new(), armed: None, quiet_since: None, ended: None }
     }
 
     /// Queues a request and registers its call. Fails if the connection has ended.
@@ -86,26 +79,11 @@ impl Calls {
         // The generation is never zero, because call id 0 is reserved for errors of the whole connection.
         self.generation = self.generation.wrapping_add(1).max(1);
         let (sender, answer) = oneshot::channel();
-        let slot = self.slots.insert(Waiting {
-            generation: self.generation,
-            deadline,
-            answer: sender,
-        });
+        let slot = self.slots.insert(Waiting { generation: self.generation, deadline, answer: sender });
         let call = u64::from(self.generation) << 32 | slot as u64;
         let wake_writer = self.outbox.is_empty();
-        self.outbox.push(Frame {
-            kind,
-            flags,
-            call,
-            remaining_ms: remaining_ms(deadline - now),
-            body,
-        });
-        Ok(Entered {
-            call,
-            answer,
-            wake_writer,
-            wake_timer: self.arm(deadline),
-        })
+        self.outbox.push(Frame { kind, flags, call, remaining_ms: remaining_ms(deadline - now), body });
+        Ok(Entered { call, answer, wake_writer, wake_timer: self.arm(deadline) })
     }
 
     fn arm(&mut self, deadline: Instant) -> bool {
@@ -207,19 +185,11 @@ mod tests {
 
     fn enter(calls: &mut Calls, now: Instant, millis: u64) -> Entered {
         let deadline = now + Duration::from_millis(millis);
-        calls
-            .enter(Kind(16), Flags::REQUEST, Bytes::new(), now, deadline)
-            .unwrap()
+        calls.enter(Kind(16), Flags::REQUEST, Bytes::new(), now, deadline).unwrap()
     }
 
     fn answer_to(call: u64) -> Frame {
-        Frame {
-            kind: Kind(16),
-            flags: Flags::REPLY,
-            call,
-            remaining_ms: 0,
-            body: Bytes::new(),
-        }
+        Frame { kind: Kind(16), flags: Flags::REPLY, call, remaining_ms: 0, body: Bytes::new() }
     }
 
     #[test]
@@ -228,10 +198,7 @@ mod tests {
         let first = enter(&mut calls, now, 10);
         calls.expire(now + Duration::from_millis(10));
         let mut second = enter(&mut calls, now, 10);
-        assert_eq!(
-            first.call as u32, second.call as u32,
-            "the slot is the same"
-        );
+        assert_eq!(first.call as u32, second.call as u32, "the slot is the same");
         calls.answer(answer_to(first.call));
         assert!(second.answer.try_recv().is_err());
         calls.answer(answer_to(second.call));
@@ -284,14 +251,7 @@ mod tests {
         let mut entered = enter(&mut calls, now, 10);
         let cause = Arc::new(ConnectionError::Closed { unread: 0 });
         calls.end(&cause);
-        assert!(matches!(
-            entered.answer.try_recv(),
-            Ok(Err(Lost::Broken(_)))
-        ));
-        assert!(
-            calls
-                .enter(Kind(16), Flags::REQUEST, Bytes::new(), now, now)
-                .is_err()
-        );
+        assert!(matches!(entered.answer.try_recv(), Ok(Err(Lost::Broken(_)))));
+        assert!(calls.enter(Kind(16), Flags::REQUEST, Bytes::new(), now, now).is_err());
     }
 }

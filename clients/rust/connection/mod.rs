@@ -106,13 +106,7 @@ impl Connection {
         cause.unwrap_or_else(|| Arc::new(ConnectionError::Closed { unread: 0 }))
     }
 
-    fn enter(
-        &self,
-        kind: Kind,
-        flags: Flags,
-        body: Bytes,
-        deadline: Instant,
-    ) -> Result<Entered, Failure> {
+    fn enter(&self, kind: Kind, flags: Flags, body: Bytes, deadline: Instant) -> Result<Entered, Failure> {
         let now = Instant::now();
         if deadline <= now {
             return Err(Failure::unsent(AttemptError::NoReply));
@@ -129,10 +123,7 @@ impl Connection {
     }
 
     async fn wait(&self, entered: Entered) -> Result<Frame, Failure> {
-        let mut entry = Entry {
-            connection: self,
-            call: Some(entered.call),
-        };
+        let mut entry = Entry { connection: self, call: Some(entered.call) };
         let outcome = entered.answer.await;
         entry.call = None;
         let cause = match outcome {
@@ -207,10 +198,7 @@ mod tests {
         for _ in 0..2 {
             let deadline = Instant::now() + Duration::from_secs(1);
             let call = connection.call(Kind(16), Flags::REQUEST, Bytes::new(), deadline);
-            assert!(
-                call.now_or_never().is_none(),
-                "the call is dropped while it waits"
-            );
+            assert!(call.now_or_never().is_none(), "the call is dropped while it waits");
             assert_eq!(connection.credits.available_permits(), 1);
             assert_eq!(connection.calls().in_flight(), 0);
         }

@@ -40,30 +40,17 @@ pub(crate) struct Opened {
 
 impl Handshake {
     /// Connects and performs the handshake.
-    pub(crate) async fn open(
-        &self,
-        connect: &dyn Connect,
-        endpoint: &str,
-    ) -> Result<Opened, ConnectionError> {
+    pub(crate) async fn open(&self, connect: &dyn Connect, endpoint: &str) -> Result<Opened, ConnectionError> {
         let opened = timeout(self.patience, self.shake_hands(connect, endpoint)).await;
         let after = self.patience;
         opened.unwrap_or(Err(ConnectionError::NotWelcomed { after }))
     }
 
-    async fn shake_hands(
-        &self,
-        connect: &dyn Connect,
-        endpoint: &str,
-    ) -> Result<Opened, ConnectionError> {
+    async fn shake_hands(&self, connect: &dyn Connect, endpoint: &str) -> Result<Opened, ConnectionError> {
         let connected = connect.connect(endpoint).await;
-        let mut streams = connected.map_err(|source| {
-            ConnectionError::of(source, |source| ConnectionError::Connect { source })
-        })?;
-        let written = streams
-            .write
-            .write_all(&self.frame())
-            .await
-            .and(streams.write.flush().await);
+        let mut streams =
+            connected.map_err(|source| ConnectionError::of(source, |source| ConnectionError::Connect { source }))?;
+        let written = streams.write.write_all(&self.frame()).await.and(streams.write.flush().await);
         written.map_err(|source| ConnectionError::Broken { source })?;
         let mut rest = BytesMut::new();
         let frame = first_frame(&mut streams, &mut rest).await?;
@@ -72,11 +59,7 @@ impl Handshake {
         if !welcome.time_unverified {
             self.clock.observe_verified(welcome.time_ms);
         }
-        Ok(Opened {
-            connection: Connection::new(welcome),
-            streams,
-            rest,
-        })
+        Ok(Opened { connection: Connection::new(welcome), streams, rest })
     }
 
     fn frame(&self) -> BytesMut {
@@ -109,10 +92,7 @@ impl Connection {
     }
 }
 
-async fn first_frame(
-    streams: &mut Streams,
-    buffer: &mut BytesMut,
-) -> Result<Frame, ConnectionError> {
+async fn first_frame(streams: &mut Streams, buffer: &mut BytesMut) -> Result<Frame, ConnectionError> {
     loop {
         let parsed = Frame::parse(buffer, ANSWER_FRAME_LEN_MAX).map_err(BadAnswer::from)?;
         if let Parsed::Frame(frame) = parsed {
@@ -123,9 +103,7 @@ async fn first_frame(
             Ok(0) => return Err(ConnectionError::Closed { unread }),
             Ok(_) => {}
             Err(source) => {
-                return Err(ConnectionError::of(source, |source| {
-                    ConnectionError::Broken { source }
-                }));
+                return Err(ConnectionError::of(source, |source| ConnectionError::Broken { source }));
             }
         }
     }

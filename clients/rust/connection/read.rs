@@ -21,11 +21,7 @@ const NO_CALL: u64 = 0;
 
 impl Connection {
     /// Reads replies until the connection ends, and returns why it ended.
-    pub(super) async fn read(
-        &self,
-        mut stream: impl AsyncRead + Unpin,
-        mut buffer: BytesMut,
-    ) -> ConnectionError {
+    pub(super) async fn read(&self, mut stream: impl AsyncRead + Unpin, mut buffer: BytesMut) -> ConnectionError {
         loop {
             let missing = match self.hand_out(&mut buffer) {
                 Ok(missing) => missing,

@@ -11,12 +11,7 @@ use crate::connection_error::ConnectionError;
 
 impl Connection {
     /// Runs reader, writer and timer until one of them ends, and then ends every call in flight.
-    pub(crate) async fn run(
-        &self,
-        streams: Streams,
-        rest: BytesMut,
-        patience: Duration,
-    ) -> Arc<ConnectionError> {
+    pub(crate) async fn run(&self, streams: Streams, rest: BytesMut, patience: Duration) -> Arc<ConnectionError> {
         let cause = tokio::select! {
             biased;
             silent = self.watch(patience) => silent,

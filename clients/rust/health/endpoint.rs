@@ -35,19 +35,9 @@ pub(super) struct Endpoint {
 
 impl Endpoint {
     /// Starts a backoff pause of at least `least`. The pause doubles if the endpoint had another recent setback.
-    pub(super) fn put_back(
-        &mut self,
-        state: PeerState,
-        least: Duration,
-        now: Moment,
-        entropy: &mut dyn Entropy,
-    ) {
+    pub(super) fn put_back(&mut self, state: PeerState, least: Duration, now: Moment, entropy: &mut dyn Entropy) {
         let is_steady = self.state == PeerState::Up && now.since(self.set_back) >= STEADY_AFTER;
-        let doubled = if is_steady {
-            Duration::ZERO
-        } else {
-            self.pause * 2
-        };
+        let doubled = if is_steady { Duration::ZERO } else { self.pause * 2 };
         self.pause = doubled.max(least).clamp(PAUSE_MIN, PAUSE_MAX);
         self.next_try = now.after(self.pause + jitter(self.pause, entropy));
         self.state = state;

@@ -103,9 +103,7 @@ impl Health {
 
     /// The endpoint in `among` whose pause ends first, and when.
     pub(crate) fn next_try(&self, among: &[usize]) -> (usize, Moment) {
-        let tries = among
-            .iter()
-            .map(|number| (*number, self.0[*number].next_try()));
+        let tries = among.iter().map(|number| (*number, self.0[*number].next_try()));
         tries.min_by_key(|(_, time)| *time).unwrap_or_default()
     }
 

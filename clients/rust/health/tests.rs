@@ -66,11 +66,7 @@ fn a_failed_endpoint_gets_one_try_after_its_pause_and_is_up_after_a_good_reply()
     refuse(&mut health, 0, at(100));
     assert_eq!(order(&health, at(101)), [1, 0]);
     assert_eq!(health.rank(0, false, at(200)), Rank::Due);
-    assert_ne!(
-        health.rank(0, true, at(200)),
-        Rank::Due,
-        "a retry is no try"
-    );
+    assert_ne!(health.rank(0, true, at(200)), Rank::Due, "a retry is no try");
     health.sent(0, at(200));
     assert_eq!(order(&health, at(201)), [1, 0], "one try at a time");
     // A reply to what was sent before proves nothing.
@@ -121,11 +117,7 @@ fn an_endpoint_that_is_slower_than_the_others_comes_after_them_until_it_is_fast_
     assert_eq!(order(&health, at(now)), [0, 2, 1]);
     refuse(&mut health, 0, at(now));
     refuse(&mut health, 2, at(now));
-    assert_eq!(
-        order(&health, at(now)),
-        [1, 0, 2],
-        "but before those that are down"
-    );
+    assert_eq!(order(&health, at(now)), [1, 0, 2], "but before those that are down");
     let mut tries = 0;
     let mut now = now;
     while health.rank(1, false, at(now)) != Rank::Up {

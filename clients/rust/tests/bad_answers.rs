@@ -62,10 +62,7 @@ async fn a_chunk_is_an_invalid_reply() {
     frame.extend([FRAME_VERSION, 0, 16, Flags::CHUNK.0]);
     frame.extend([0; 12]);
     let flags = Flags::CHUNK;
-    assert_eq!(
-        read_answered_with(&frame).await,
-        BadAnswer::NotAnAnswer { flags }
-    );
+    assert_eq!(read_answered_with(&frame).await, BadAnswer::NotAnAnswer { flags });
 }
 
 #[tokio::test]
@@ -86,10 +83,7 @@ async fn connecting_to_a_node_of_another_version_fails() {
 #[tokio::test]
 async fn a_refused_handshake_returns_the_refusal() {
     let node = Node::listen().await;
-    let refusal = RequestError::WrongCluster {
-        wanted: "aa".to_owned(),
-        found: "bb".to_owned(),
-    };
+    let refusal = RequestError::WrongCluster { wanted: "aa".to_owned(), found: "bb".to_owned() };
     let script = async {
         let mut session = node.take().await;
         let hello = session.next().await;
@@ -149,10 +143,7 @@ async fn an_error_without_a_call_id_ends_the_connection() {
         assert!(session.next_or_end().await.is_none(), "the client closes");
     };
     let (object, ()) = join(client.bucket("default").get("key").send(), script).await;
-    assert!(matches!(
-        object.unwrap_err().refusal(),
-        Some(RequestError::BadFrame { .. })
-    ));
+    assert!(matches!(object.unwrap_err().refusal(), Some(RequestError::BadFrame { .. })));
 }
 
 #[tokio::test]

@@ -2,49 +2,32 @@
 
 use bytes::Bytes;
 use cartwheel_client::{AttemptError, BadAnswer, Context, Error, PutItem, RequestError};
-use cartwheel_wire::message::client::{
-    DeleteBatch, Deleted, GetBatch, Outcomes, PutBatch, PutDone, QuorumOptions,
-};
+use cartwheel_wire::message::client::{DeleteBatch, Deleted, GetBatch, Outcomes, PutBatch, PutDone, QuorumOptions};
 use futures::future::join;
 
 use crate::script::{Node, body, found};
 
 fn done(key: &Bytes) -> Result<PutDone, RequestError> {
-    Ok(PutDone {
-        context: key.clone(),
-        explain: None,
-    })
+    Ok(PutDone { context: key.clone(), explain: None })
 }
 
 #[tokio::test]
 async fn each_item_has_its_own_outcome_in_order() {
     let node = Node::listen().await;
     let (client, mut session) = node.connect(node.builder()).await;
-    let read = client
-        .bucket("default")
-        .get_batch(["a", "b", "c"])
-        .r(1)
-        .send();
-    let refusal = RequestError::KeyLength {
-        len: 1025,
-        limit: 1024,
-    };
+    let read = client.bucket("default").get_batch(["a", "b", "c"]).r(1).send();
+    let refusal = RequestError::KeyLength { len: 1025, limit: 1024 };
     let script = async {
         let question = session.next().await;
         let batch: GetBatch = body(&question);
         let r = 1.into();
-        let options = QuorumOptions {
-            r,
-            ..QuorumOptions::default()
-        };
+        let options = QuorumOptions { r, ..QuorumOptions::default() };
         assert!(batch.items.iter().all(|item| item.options == options));
         let items = vec![Ok(found("A")), Err(refusal.clone()), Ok(found("C"))];
         session.answer(&question, &Outcomes { items }).await;
     };
     let (outcomes, ()) = join(read, script).await;
-    let [a, b, c] = &outcomes[..] else {
-        panic!("{outcomes:?}")
-    };
+    let [a, b, c] = &outcomes[..] else { panic!("{outcomes:?}") };
     assert_eq!(a.as_ref().unwrap().value().unwrap().unwrap(), "A");
     assert!(matches!(b, Err(Error::Refused { refusal: found, .. }) if *found == refusal));
     assert_eq!(c.as_ref().unwrap().value().unwrap().unwrap(), "C");
@@ -73,9 +56,7 @@ async fn only_items_with_a_temporary_refusal_are_retried_with_the_same_request_i
         session.answer(&question, &Outcomes { items }).await;
     };
     let (outcomes, ()) = join(write, script).await;
-    let [a, b, c] = &outcomes[..] else {
-        panic!("{outcomes:?}")
-    };
+    let [a, b, c] = &outcomes[..] else { panic!("{outcomes:?}") };
     assert_eq!(a.as_ref().unwrap().context.as_bytes(), b"a");
     assert_eq!(b.as_ref().unwrap().context.as_bytes(), b"b");
     let refused = c.as_ref().unwrap_err();
@@ -107,24 +88,15 @@ async fn an_item_refused_after_a_lost_frame_has_an_unknown_outcome() {
     assert!(refused.outcome_is_unknown(), "{refused:?}");
     let causes = refused.attempts().iter().map(|attempt| &attempt.cause);
     let causes: Vec<&AttemptError> = causes.collect();
-    assert!(matches!(
-        causes[..],
-        [AttemptError::Connection(_), AttemptError::Refused(_)]
-    ));
+    assert!(matches!(causes[..], [AttemptError::Connection(_), AttemptError::Refused(_)]));
 }
 
 #[tokio::test]
 async fn an_item_whose_first_attempt_is_unknown_keeps_an_unknown_outcome() {
     let node = Node::listen().await;
     let (client, mut session) = node.connect(node.builder()).await;
-    let write = client
-        .bucket("default")
-        .put_batch([PutItem::new("a", "value")]);
-    let open = RequestError::TimedOut {
-        required: 2,
-        acknowledged: 1,
-        waited_ms: 10,
-    };
+    let write = client.bucket("default").put_batch([PutItem::new("a", "value")]);
+    let open = RequestError::TimedOut { required: 2, acknowledged: 1, waited_ms: 10 };
     let script = async {
         for refusal in [open, RequestError::ContextRequired] {
             let question = session.next().await;
@@ -133,9 +105,7 @@ async fn an_item_whose_first_attempt_is_unknown_keeps_an_unknown_outcome() {
         }
     };
     let (outcomes, ()) = join(write.send(), script).await;
-    let [Err(error)] = &outcomes[..] else {
-        panic!("{outcomes:?}")
-    };
+    let [Err(error)] = &outcomes[..] else { panic!("{outcomes:?}") };
     assert!(error.outcome_is_unknown());
     assert_eq!(error.attempts().len(), 2);
 }
@@ -146,23 +116,12 @@ async fn items_that_did_not_fit_one_reply_are_requested_again() {
     let (client, mut session) = node.connect(node.builder()).await;
     let keys = ["a", "b", "c"];
     let read = client.bucket("default").get_batch(keys).send();
-    let too_large = || {
-        Err(RequestError::AnswerTooLarge {
-            len: 60_000_000,
-            limit: 34_603_008,
-        })
-    };
+    let too_large = || Err(RequestError::AnswerTooLarge { len: 60_000_000, limit: 34_603_008 });
     let script = async {
         for (asked, fit) in [(3, 2), (1, 1)] {
             let question = session.next().await;
             assert_eq!(body::<GetBatch>(&question).items.len(), asked);
-            let items = (0..asked).map(|item| {
-                if item < fit {
-                    Ok(found("value"))
-                } else {
-                    too_large()
-                }
-            });
+            let items = (0..asked).map(|item| if item < fit { Ok(found("value")) } else { too_large() });
             let items = items.collect();
             session.answer(&question, &Outcomes { items }).await;
         }
@@ -184,7 +143,8 @@ async fn an_item_that_fits_no_reply_is_refused() {
         session.answer(&question, &Outcomes { items }).await;
     };
     let (outcomes, ()) = join(read, script).await;
-    let refused = |outcome: &Result<_, Error>| matches!(outcome, Err(Error::Refused { refusal: found, .. }) if *found == refusal);
+    let refused =
+        |outcome: &Result<_, Error>| matches!(outcome, Err(Error::Refused { refusal: found, .. }) if *found == refusal);
     assert!(outcomes.len() == 2 && outcomes.iter().all(refused));
 }
 
@@ -227,10 +187,7 @@ async fn too_few_outcomes_are_an_invalid_reply() {
         session.answer(&question, &Outcomes { items }).await;
     };
     let (outcomes, ()) = join(read, script).await;
-    let expected = BadAnswer::Outcomes {
-        asked: 2,
-        answered: 1,
-    };
+    let expected = BadAnswer::Outcomes { asked: 2, answered: 1 };
     let bad = |outcome: &Result<_, Error>| matches!(outcome, Err(Error::BadAnswer { cause, .. }) if *cause == expected);
     assert!(outcomes.len() == 2 && outcomes.iter().all(bad));
 }

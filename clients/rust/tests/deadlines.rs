@@ -92,28 +92,16 @@ async fn a_handshake_without_a_reply_times_out() {
     let builder = node.builder().connect_timeout(SHORT);
     let (client, _session) = join(builder.build(), node.take()).await;
     let error = client.unwrap_err();
-    let [
-        Attempt {
-            cause: AttemptError::Connection(cause),
-            ..
-        },
-    ] = error.attempts()
-    else {
+    let [Attempt { cause: AttemptError::Connection(cause), .. }] = error.attempts() else {
         panic!("{error:?}");
     };
-    assert!(matches!(
-        **cause,
-        ConnectionError::NotWelcomed { after: SHORT }
-    ));
+    assert!(matches!(**cause, ConnectionError::NotWelcomed { after: SHORT }));
 }
 
 #[tokio::test]
 async fn a_timeout_beyond_the_range_of_the_clock_is_capped() {
     let node = Node::listen().await;
-    let builder = node
-        .builder()
-        .timeout(Duration::MAX)
-        .attempt_timeout(Duration::MAX);
+    let builder = node.builder().timeout(Duration::MAX).attempt_timeout(Duration::MAX);
     let (client, mut session) = node.connect(builder).await;
     let script = async {
         let question = session.next().await;

@@ -47,11 +47,7 @@ async fn requests_take_turns_on_the_connections() {
         });
         received
     });
-    let received = || {
-        received
-            .each_ref()
-            .map(|count| count.load(Ordering::Relaxed))
-    };
+    let received = || received.each_ref().map(|count| count.load(Ordering::Relaxed));
     // Both handshakes are sent, but the client may not have read them yet.
     while received().contains(&0) {
         bucket.get("warm").await.unwrap();
@@ -82,10 +78,7 @@ async fn the_error_without_a_reachable_endpoint_names_all_endpoints() {
     let built = Client::builder().endpoints(&endpoints).build().await;
     let error = built.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
-    let tried = error
-        .attempts()
-        .iter()
-        .map(|attempt| attempt.endpoint.to_string());
+    let tried = error.attempts().iter().map(|attempt| attempt.endpoint.to_string());
     assert_eq!(tried.collect::<Vec<_>>(), endpoints);
     assert!(!error.outcome_is_unknown());
 }
@@ -201,8 +194,5 @@ async fn a_connection_closed_by_a_full_node_is_reopened_by_the_next_request() {
     };
     let bucket = client.bucket("default");
     let (object, ()) = join(bucket.get("key").send(), script).await;
-    assert_eq!(
-        object.unwrap().value().ok().flatten(),
-        Some(&Bytes::from("value"))
-    );
+    assert_eq!(object.unwrap().value().ok().flatten(), Some(&Bytes::from("value")));
 }

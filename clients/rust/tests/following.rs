@@ -26,19 +26,12 @@ async fn node(looks: Rc<RefCell<Vec<u64>>>) -> turmoil::Result {
         let body = match request.kind {
             Ring::KIND => {
                 looks.borrow_mut().push(second);
-                encode(&RingDescription {
-                    epoch,
-                    partitions: 1,
-                    members: Vec::new(),
-                    owners: Vec::new(),
-                })
+                encode(&RingDescription { epoch, partitions: 1, members: Vec::new(), owners: Vec::new() })
             }
             BucketList::KIND => encode(&<BucketList as Message>::Reply::new()),
             _ => encode(&found("milk")),
         };
-        session
-            .say(&reply(&request, Flags::REPLY, body).in_epoch(epoch))
-            .await?;
+        session.say(&reply(&request, Flags::REPLY, body).in_epoch(epoch)).await?;
     }
     Ok(())
 }
@@ -46,18 +39,11 @@ async fn node(looks: Rc<RefCell<Vec<u64>>>) -> turmoil::Result {
 #[test]
 fn a_client_asks_for_the_layout_every_ten_seconds_and_after_a_reply_from_a_newer_epoch() {
     let looks = Rc::default();
-    let mut sim = turmoil::Builder::new()
-        .rng_seed(1)
-        .simulation_duration(Duration::from_secs(20))
-        .build();
+    let mut sim = turmoil::Builder::new().rng_seed(1).simulation_duration(Duration::from_secs(20)).build();
     sim.host("node", || node(Rc::clone(&looks)));
     sim.client("client", async {
         let builder = Client::builder().endpoints([format!("node:{PORT}")]);
-        let client = builder
-            .connect(SimulatedConnect)
-            .follow_layout()
-            .build()
-            .await?;
+        let client = builder.connect(SimulatedConnect).follow_layout().build().await?;
         while turmoil::elapsed().as_secs() < 15 {
             client.bucket("default").get("cart").await?;
         }
@@ -108,20 +94,13 @@ async fn expect_only(zone: &str, client: &Client) -> turmoil::Result {
 
 #[test]
 fn a_client_asks_the_nodes_of_its_zone_as_long_as_one_replies() {
-    let mut sim = turmoil::Builder::new()
-        .rng_seed(1)
-        .simulation_duration(Duration::from_secs(60))
-        .build();
+    let mut sim = turmoil::Builder::new().rng_seed(1).simulation_duration(Duration::from_secs(60)).build();
     for zone in ZONES {
         sim.host(zone, move || node_of(zone));
     }
     sim.client("client", async {
         let builder = Client::builder().endpoints(ZONES.map(|zone| format!("{zone}:{PORT}")));
-        let client = builder
-            .connect(SimulatedConnect)
-            .zone("south")
-            .build()
-            .await?;
+        let client = builder.connect(SimulatedConnect).zone("south").build().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         expect_only("south", &client).await?;
         turmoil::hold("client", "south");

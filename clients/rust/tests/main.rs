@@ -1,8 +1,5 @@
 //! Tests of the client with a scripted node over real sockets, and one test in the simulated network.
-#![allow(
-    clippy::unwrap_used,
-    reason = "a suite: what it does outside of test functions may panic too"
-)]
+#![allow(clippy::unwrap_used, reason = "a suite: what it does outside of test functions may panic too")]
 
 mod bad_answers;
 mod batches;

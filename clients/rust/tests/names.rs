@@ -26,28 +26,16 @@ impl Connect for Names {
 
 #[tokio::test]
 async fn a_frozen_address_of_a_name_stops_no_request_and_a_new_address_is_found() {
-    let (frozen, first, later) = (
-        Node::listen().await,
-        Node::listen().await,
-        Node::listen().await,
-    );
-    let names = Names(Arc::new(Mutex::new(vec![
-        frozen.endpoint(),
-        first.endpoint(),
-    ])));
-    let builder = Client::builder()
-        .endpoints(["cartwheel:7400"])
-        .connect(names.clone())
-        .timeout(LONG)
-        .connect_timeout(LONG);
+    let (frozen, first, later) = (Node::listen().await, Node::listen().await, Node::listen().await);
+    let names = Names(Arc::new(Mutex::new(vec![frozen.endpoint(), first.endpoint()])));
+    let builder =
+        Client::builder().endpoints(["cartwheel:7400"]).connect(names.clone()).timeout(LONG).connect_timeout(LONG);
     let (client, mut session) = first.connect(builder).await;
     let serve = async {
         let get = session.next().await;
         session.answer(&get, &found("milk")).await;
     };
-    tokio::join!(client.bucket("default").get("cart").send(), serve)
-        .0
-        .unwrap();
+    tokio::join!(client.bucket("default").get("cart").send(), serve).0.unwrap();
     *names.0.lock().unwrap() = vec![later.endpoint()];
     later.accept().await;
 }
@@ -58,21 +46,9 @@ async fn a_write_that_a_draining_node_has_not_answered_is_not_in_doubt() {
     let (client, mut session) = node.connect(node.builder().retries(0)).await;
     let drain = async {
         let put = session.next().await;
-        let stopping = RequestError::NotServing {
-            node: cartwheel_wire::node::NodeId(1),
-            cause: "it is stopping".to_owned(),
-        };
-        session
-            .refuse(
-                &Frame {
-                    kind: Kind(0),
-                    flags: Flags::ERROR,
-                    call: 0,
-                    ..put
-                },
-                &stopping,
-            )
-            .await;
+        let stopping =
+            RequestError::NotServing { node: cartwheel_wire::node::NodeId(1), cause: "it is stopping".to_owned() };
+        session.refuse(&Frame { kind: Kind(0), flags: Flags::ERROR, call: 0, ..put }, &stopping).await;
     };
     let (added, ()) = tokio::join!(client.bucket("views").counter("page").add(1).send(), drain);
     assert!(!added.unwrap_err().outcome_is_unknown());

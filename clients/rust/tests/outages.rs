@@ -29,11 +29,7 @@ struct Node {
 
 impl Node {
     fn new(latency: Duration) -> Self {
-        Self {
-            latency,
-            answered: Rc::default(),
-            runs: Rc::new(Cell::new(true)),
-        }
+        Self { latency, answered: Rc::default(), runs: Rc::new(Cell::new(true)) }
     }
 
     async fn run(self) -> turmoil::Result {
@@ -86,10 +82,7 @@ async fn failed_read(bucket: &Bucket) -> (Error, Duration) {
 
 #[test]
 fn requests_go_to_the_healthy_one_of_three_endpoints_and_an_outage_of_all_is_told_at_once() {
-    let (fast, slow) = (
-        Node::new(Duration::ZERO),
-        Node::new(Duration::from_millis(100)),
-    );
+    let (fast, slow) = (Node::new(Duration::ZERO), Node::new(Duration::from_millis(100)));
     let mut builder = turmoil::Builder::new();
     let latency_max = Duration::from_millis(2);
     builder.max_message_latency(latency_max);

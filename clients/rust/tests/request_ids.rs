@@ -1,9 +1,7 @@
 //! Request ids set by the caller.
 
 use cartwheel_client::{Context, DeleteItem, PutItem, RequestId};
-use cartwheel_wire::message::client::{
-    DeleteBatch, Deleted, Outcomes, Put, PutBatch, PutDone, RequestError,
-};
+use cartwheel_wire::message::client::{DeleteBatch, Deleted, Outcomes, Put, PutBatch, PutDone, RequestError};
 use cartwheel_wire::message::frame::Flags;
 use futures::future::join;
 

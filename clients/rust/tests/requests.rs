@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cartwheel_client::{BucketId, BucketPolicy, Client, ClusterId, Context, NodeId};
 use cartwheel_wire::message::client::{
-    BucketCreate, BucketDescription, BucketList, Delete, Deleted, Explain, Get, Got, List, Listed,
-    Locate, Located, Put, PutDone, QuorumOptions, Ring, RingDescription,
+    BucketCreate, BucketDescription, BucketList, Delete, Deleted, Explain, Get, Got, List, Listed, Locate, Located,
+    Put, PutDone, QuorumOptions, Ring, RingDescription,
 };
 use cartwheel_wire::message::hello::PeerKind;
 use cartwheel_wire::version::Attributes;
@@ -62,10 +62,7 @@ async fn hello_names_client_and_cluster() {
 
 #[tokio::test]
 async fn a_get_with_all_options() {
-    let answer = Got {
-        explain: Some(explain()),
-        ..found("value")
-    };
+    let answer = Got { explain: Some(explain()), ..found("value") };
     let context = Context::from_bytes("seen");
     let ask = async |client: Client| {
         let get = client.bucket("carts").get("key").context(context);
@@ -74,12 +71,7 @@ async fn a_get_with_all_options() {
     let (get, object): (Get, _) = exchange(ask, &answer).await;
     assert_eq!((&*get.bucket, &get.key[..]), ("carts", &b"key"[..]));
     assert_eq!(get.context, "seen");
-    let expected = QuorumOptions {
-        r: 1.into(),
-        pr: 2,
-        explain: true,
-        ..QuorumOptions::default()
-    };
+    let expected = QuorumOptions { r: 1.into(), pr: 2, explain: true, ..QuorumOptions::default() };
     assert_eq!(get.options, expected);
     let object = object.unwrap();
     assert_eq!(object.value().unwrap().unwrap(), "value");
@@ -89,10 +81,7 @@ async fn a_get_with_all_options() {
 
 #[tokio::test]
 async fn a_key_without_values_is_absent_and_one_with_two_has_no_single_value() {
-    let nothing = Got {
-        values: Vec::new(),
-        ..found("")
-    };
+    let nothing = Got { values: Vec::new(), ..found("") };
     let ask = async |client: Client| client.bucket("default").get("key").await;
     let (_, absent): (Get, _) = exchange(ask, &nothing).await;
     assert!(absent.unwrap().is_absent());
@@ -100,43 +89,24 @@ async fn a_key_without_values_is_absent_and_one_with_two_has_no_single_value() {
     two.values.extend(found("other").values);
     let (_, siblings): (Get, _) = exchange(ask, &two).await;
     let siblings = siblings.unwrap();
-    assert_eq!(
-        siblings.value(),
-        Err(cartwheel_client::Conflict { siblings: 2 })
-    );
+    assert_eq!(siblings.value(), Err(cartwheel_client::Conflict { siblings: 2 }));
 }
 
 #[tokio::test]
 async fn a_put_with_all_options() {
-    let answer = PutDone {
-        context: Bytes::from_static(b"new"),
-        explain: Some(explain()),
-    };
+    let answer = PutDone { context: Bytes::from_static(b"new"), explain: Some(explain()) };
     let ask = async |client: Client| {
         let put = client.bucket("carts").put("key", "value");
-        let put = put
-            .context(Context::from_bytes("old"))
-            .content_type("text/plain");
+        let put = put.context(Context::from_bytes("old")).content_type("text/plain");
         put.metadata("a", "b").w(1).pw(2).dw(3).explain().await
     };
     let (put, written): (Put, _) = exchange(ask, &answer).await;
     assert_eq!((&*put.bucket, &put.key[..]), ("carts", &b"key"[..]));
-    assert_eq!(
-        (&put.value[..], &put.context[..]),
-        (&b"value"[..], &b"old"[..])
-    );
-    let attributes = Attributes {
-        content_type: "text/plain".to_owned(),
-        metadata: vec![("a".to_owned(), "b".to_owned())],
-    };
+    assert_eq!((&put.value[..], &put.context[..]), (&b"value"[..], &b"old"[..]));
+    let attributes =
+        Attributes { content_type: "text/plain".to_owned(), metadata: vec![("a".to_owned(), "b".to_owned())] };
     assert_eq!(put.attributes, Some(Box::new(attributes)));
-    let expected = QuorumOptions {
-        w: 1.into(),
-        pw: 2,
-        dw: 3,
-        explain: true,
-        ..QuorumOptions::default()
-    };
+    let expected = QuorumOptions { w: 1.into(), pw: 2, dw: 3, explain: true, ..QuorumOptions::default() };
     assert_eq!(put.options, expected);
     let written = written.unwrap();
     assert_eq!(written.context.as_bytes(), b"new");
@@ -145,17 +115,11 @@ async fn a_put_with_all_options() {
 
 #[tokio::test]
 async fn a_delete_sends_its_context() {
-    let answer = Deleted {
-        context: Bytes::from_static(b"gone"),
-        explain: None,
-    };
+    let answer = Deleted { context: Bytes::from_static(b"gone"), explain: None };
     let seen = Context::from_bytes("seen");
     let ask = async |client: Client| client.bucket("default").delete("key", &seen).await;
     let (delete, deleted): (Delete, _) = exchange(ask, &answer).await;
-    assert_eq!(
-        (&delete.key[..], &delete.context[..]),
-        (&b"key"[..], &b"seen"[..])
-    );
+    assert_eq!((&delete.key[..], &delete.context[..]), (&b"key"[..], &b"seen"[..]));
     assert_eq!(deleted.unwrap().context.as_bytes(), b"gone");
 }
 
@@ -184,17 +148,9 @@ async fn a_listing_is_read_page_by_page_to_the_end() {
 
 #[tokio::test]
 async fn buckets_are_created_and_listed() {
-    let bucket = BucketPolicy {
-        name: "carts".to_owned(),
-        ..BucketPolicy::default_bucket(3)
-    };
-    let made = BucketPolicy {
-        id: BucketId(4),
-        ..bucket.clone()
-    };
-    let answer = BucketDescription {
-        bucket: made.clone(),
-    };
+    let bucket = BucketPolicy { name: "carts".to_owned(), ..BucketPolicy::default_bucket(3) };
+    let made = BucketPolicy { id: BucketId(4), ..bucket.clone() };
+    let answer = BucketDescription { bucket: made.clone() };
     let asked = bucket.clone();
     let ask = async |client: Client| client.create_bucket(asked).await;
     let (create, created): (BucketCreate, _) = exchange(ask, &answer).await;
@@ -206,20 +162,11 @@ async fn buckets_are_created_and_listed() {
 
 #[tokio::test]
 async fn the_ring_and_the_owners_of_a_key_are_returned() {
-    let ring = RingDescription {
-        epoch: 1,
-        partitions: 256,
-        members: Vec::new(),
-        owners: Vec::new(),
-    };
+    let ring = RingDescription { epoch: 1, partitions: 256, members: Vec::new(), owners: Vec::new() };
     let ask = async |client: Client| client.ring().await;
     let (_, result): (Ring, _) = exchange(ask, &ring).await;
     assert_eq!(result.unwrap(), ring);
-    let located = Located {
-        hash: 9,
-        partition: 3,
-        owners: Vec::new(),
-    };
+    let located = Located { hash: 9, partition: 3, owners: Vec::new() };
     let ask = async |client: Client| client.bucket("default").locate("key").await;
     let (locate, result): (Locate, _) = exchange(ask, &located).await;
     assert_eq!((locate.key, result.unwrap()), (Bytes::from("key"), located));
@@ -237,10 +184,7 @@ async fn an_update_has_the_time_to_live_of_its_typed_bucket() {
         session.answer(&get, &found("1")).await;
         let put = session.next().await;
         assert_eq!(body::<Put>(&put).ttl_ms, Some(2000));
-        let done = PutDone {
-            context: b"done"[..].into(),
-            explain: None,
-        };
+        let done = PutDone { context: b"done"[..].into(), explain: None };
         session.answer(&put, &done).await;
     };
     assert_eq!(join(update, script).await.0.unwrap().value, 2);

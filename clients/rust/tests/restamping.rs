@@ -8,10 +8,7 @@ use crate::script::{Node, body};
 
 const TIME_MS: u64 = 1_800_000_000_000;
 
-const TOO_OLD: RequestError = RequestError::WrongStamp {
-    offset_ms: -90_000,
-    time_ms: TIME_MS + 90_000,
-};
+const TOO_OLD: RequestError = RequestError::WrongStamp { offset_ms: -90_000, time_ms: TIME_MS + 90_000 };
 
 #[tokio::test]
 async fn a_write_with_a_stale_stamp_gets_a_later_stamp() {
@@ -24,10 +21,7 @@ async fn a_write_with_a_stale_stamp_gets_a_later_stamp() {
         let second = session.next().await;
         let time = body::<Put>(&second).issued.unwrap().stamp.time();
         assert!(time.0 >= TIME_MS + 90_000, "{time:?}");
-        let done = PutDone {
-            context: b"done"[..].into(),
-            explain: None,
-        };
+        let done = PutDone { context: b"done"[..].into(), explain: None };
         session.answer(&second, &done).await;
     };
     join(write, script).await.0.unwrap();

@@ -13,17 +13,10 @@ use tracing::Level;
 use crate::script::{LONG, Node, SHORT, body, found};
 
 fn done() -> PutDone {
-    PutDone {
-        context: b"done"[..].into(),
-        explain: None,
-    }
+    PutDone { context: b"done"[..].into(), explain: None }
 }
 
-const UNREACHABLE: RequestError = RequestError::QuorumUnreachable {
-    required: 2,
-    acknowledged: 1,
-    failed: 2,
-};
+const UNREACHABLE: RequestError = RequestError::QuorumUnreachable { required: 2, acknowledged: 1, failed: 2 };
 
 #[tokio::test]
 async fn a_retry_after_a_broken_connection_has_the_same_request_id() {
@@ -101,10 +94,7 @@ async fn a_connection_that_ends_inside_a_reply_is_reported_as_closed() {
     };
     assert_eq!((attempts.len(), attempts[0].in_doubt), (1, true));
     assert_eq!(*attempts[0].endpoint, node.endpoint());
-    assert!(
-        error.to_string().ends_with("7 bytes into a frame"),
-        "{error}"
-    );
+    assert!(error.to_string().ends_with("7 bytes into a frame"), "{error}");
 }
 
 #[tokio::test]
@@ -131,9 +121,7 @@ async fn a_request_to_an_overloaded_node_is_retried_after_the_given_delay() {
 async fn a_request_fails_at_once_if_a_retry_would_be_too_late() {
     let node = Node::listen().await;
     let (client, mut session) = node.connect(node.builder()).await;
-    let refusal = RequestError::Overloaded {
-        retry_after_ms: u32::MAX,
-    };
+    let refusal = RequestError::Overloaded { retry_after_ms: u32::MAX };
     let began = Instant::now();
     let read = client.bucket("default").get("key").send();
     let script = async {
@@ -172,11 +160,7 @@ async fn a_timeout_after_several_attempts_covers_all_of_them() {
     let node = Node::listen().await;
     let (client, mut session) = node.connect(node.builder().retries(1)).await;
     let write = client.bucket("default").put("key", "value").send();
-    let late = RequestError::TimedOut {
-        required: 2,
-        acknowledged: 1,
-        waited_ms: 7,
-    };
+    let late = RequestError::TimedOut { required: 2, acknowledged: 1, waited_ms: 7 };
     let script = async {
         for _ in 0..2 {
             let question = session.next().await;
@@ -203,10 +187,7 @@ async fn a_request_is_retried_on_another_node_if_one_does_not_serve() {
     let sessions = join(both, serving.accept());
     let (client, ((one, other), mut serving)) = join(builder.build(), sessions).await;
     let client = client.unwrap();
-    let refusal = RequestError::NotServing {
-        node: NodeId(1),
-        cause: "starting".to_owned(),
-    };
+    let refusal = RequestError::NotServing { node: NodeId(1), cause: "starting".to_owned() };
     for mut session in [one, other] {
         let refusal = refusal.clone();
         tokio::spawn(async move {
@@ -245,10 +226,7 @@ async fn a_final_refusal_is_not_retried() {
         let question = session.next().await;
         session.refuse(&question, &refusal).await;
         let again = tokio::time::timeout(SHORT, session.next()).await;
-        assert!(
-            again.is_err(),
-            "only the caller can merge what nobody has read"
-        );
+        assert!(again.is_err(), "only the caller can merge what nobody has read");
     };
     let (written, ()) = join(write, script).await;
     let error = written.unwrap_err();

@@ -29,10 +29,7 @@ pub struct Node {
 
 impl Node {
     pub async fn listen() -> Self {
-        Self {
-            listener: TcpListener::bind("127.0.0.1:0").await.unwrap(),
-            welcome: welcome(),
-        }
+        Self { listener: TcpListener::bind("127.0.0.1:0").await.unwrap(), welcome: welcome() }
     }
 
     /// Sets the credits that the node grants.
@@ -135,11 +132,7 @@ impl<S: AsyncReadExt + AsyncWriteExt + Unpin> Session<S> {
             }
             let read = timeout(LONG, self.stream.read_buf(&mut self.buffer)).await;
             // A broken connection counts as the end.
-            if read
-                .expect("the client sends something in time")
-                .unwrap_or(0)
-                == 0
-            {
+            if read.expect("the client sends something in time").unwrap_or(0) == 0 {
                 return None;
             }
         }
@@ -168,13 +161,7 @@ impl<S: AsyncReadExt + AsyncWriteExt + Unpin> Session<S> {
 
 /// A reply to a frame.
 pub fn reply(question: &Frame, flags: Flags, body: Bytes) -> Frame {
-    Frame {
-        kind: question.kind,
-        flags,
-        call: question.call,
-        remaining_ms: 0,
-        body,
-    }
+    Frame { kind: question.kind, flags, call: question.call, remaining_ms: 0, body }
 }
 
 /// The body of a frame, decoded.
@@ -190,11 +177,7 @@ pub fn key_of(frame: &Frame) -> Bytes {
 /// The reply to a read, with one value.
 pub fn found(value: impl Into<Bytes>) -> Got {
     Got {
-        values: vec![Sibling {
-            value: value.into(),
-            attributes: None,
-            expires_ms: None,
-        }],
+        values: vec![Sibling { value: value.into(), attributes: None, expires_ms: None }],
         context: Bytes::from_static(b"context"),
         from_fallbacks: false,
         explain: None,

@@ -21,10 +21,7 @@ impl Connect for SimulatedConnect {
         let endpoint = endpoint.to_owned();
         Box::pin(async move {
             let (read, write) = TcpStream::connect(endpoint).await?.into_split();
-            Ok(Streams {
-                read: Box::new(read),
-                write: Box::new(write),
-            })
+            Ok(Streams { read: Box::new(read), write: Box::new(write) })
         })
     }
 }
@@ -57,10 +54,7 @@ async fn node() -> turmoil::Result {
 fn run(seed: u64) -> Vec<String> {
     let trace = Rc::new(RefCell::new(Vec::new()));
     let mut builder = turmoil::Builder::new();
-    let mut sim = builder
-        .rng_seed(seed)
-        .simulation_duration(Duration::from_secs(60))
-        .build();
+    let mut sim = builder.rng_seed(seed).simulation_duration(Duration::from_secs(60)).build();
     sim.host("one", node);
     sim.host("other", node);
     let log = trace.clone();
@@ -78,11 +72,7 @@ fn run(seed: u64) -> Vec<String> {
                 _ => {}
             }
             let object = client.bucket("default").get(format!("key {key}")).await?;
-            let line = format!(
-                "{:?} {:?}",
-                turmoil::elapsed(),
-                object.value().ok().flatten()
-            );
+            let line = format!("{:?} {:?}", turmoil::elapsed(), object.value().ok().flatten());
             log.borrow_mut().push(line);
         }
         Ok(())

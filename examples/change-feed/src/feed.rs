@@ -29,9 +29,7 @@ fn key(position: u64) -> Bytes {
 
 async fn ends(node: &NodeHandle) -> Outcome<Ends> {
     let stored = node.store().get("").await?;
-    Ok(stored.map_or((0, 0), |ends| {
-        rmp_serde::from_slice(&ends).unwrap_or_default()
-    }))
+    Ok(stored.map_or((0, 0), |ends| rmp_serde::from_slice(&ends).unwrap_or_default()))
 }
 
 /// Appends changes, and drops the oldest over the limit.

@@ -7,10 +7,7 @@
 
 mod feed;
 
-use actix::{
-    Actor, ActorFutureExt, Context, Handler, ResponseActFuture, ResponseFuture, Supervised,
-    WrapFuture,
-};
+use actix::{Actor, ActorFutureExt, Context, Handler, ResponseActFuture, ResponseFuture, Supervised, WrapFuture};
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Message};
@@ -22,10 +19,7 @@ pub use feed::Cursor;
 
 /// The extension, for the node's `main`. The number limits the queued notices.
 pub fn extension() -> Extension {
-    Extension::new("change_feed", ChangeFeed::new)
-        .answers::<ChangesSince>(Reach::Everyone)
-        .observes(10_000)
-        .build()
+    Extension::new("change_feed", ChangeFeed::new).answers::<ChangesSince>(Reach::Everyone).observes(10_000).build()
 }
 
 /// The settings in `[extensions.change_feed]`.
@@ -82,11 +76,7 @@ struct ChangeFeed {
 impl ChangeFeed {
     fn new(node: NodeHandle, settings: Settings) -> Self {
         let life = node.entropy().fork().next_u64();
-        Self {
-            node,
-            settings,
-            life,
-        }
+        Self { node, settings, life }
     }
 
     fn change(&self, notice: Notice) -> Change {
@@ -94,9 +84,7 @@ impl ChangeFeed {
             return Change::Missed;
         };
         let bucket = self.node.bucket(accepted.bucket());
-        bucket.map_or(Change::Missed, |bucket| {
-            Change::Accepted(bucket.name.clone(), accepted.key())
-        })
+        bucket.map_or(Change::Missed, |bucket| Change::Accepted(bucket.name.clone(), accepted.key()))
     }
 }
 

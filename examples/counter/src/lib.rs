@@ -5,18 +5,12 @@ use std::time::Duration;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Supervised, WrapFuture};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Message};
-use cartwheel_actors::extension::{
-    Extension, Inspect, NodeHandle, Notice, Observed, Reach, Request, State,
-};
+use cartwheel_actors::extension::{Extension, Inspect, NodeHandle, Notice, Observed, Reach, Request, State};
 use serde::{Deserialize, Serialize};
 
 /// The extension: its name, the factory of its actor, and the actor's capabilities.
 pub fn extension() -> Extension {
-    Extension::new("counter", Counter::new)
-        .answers::<GetCount>(Reach::Everyone)
-        .observes(1000)
-        .shows_state()
-        .build()
+    Extension::new("counter", Counter::new).answers::<GetCount>(Reach::Everyone).observes(1000).shows_state().build()
 }
 
 /// The settings in `[extensions.counter]`.
@@ -58,16 +52,8 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 
 impl Counter {
     fn new(node: NodeHandle, settings: Settings) -> Self {
-        let counted = Counted {
-            accepted: 0,
-            gaps: 0,
-        };
-        Self {
-            node,
-            settings,
-            counted,
-            peers_accepted: 0,
-        }
+        let counted = Counted { accepted: 0, gaps: 0 };
+        Self { node, settings, counted, peers_accepted: 0 }
     }
 
     /// Requests the counts of all other nodes, and schedules the next round.

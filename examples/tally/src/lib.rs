@@ -8,8 +8,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Message};
 use cartwheel::store::Durability;
 use cartwheel_actors::extension::{
-    Changes, Extension, ExtensionStoreError, NoSettings, NodeHandle, Notice, Observed, Reach,
-    Request,
+    Changes, Extension, ExtensionStoreError, NoSettings, NodeHandle, Notice, Observed, Reach, Request,
 };
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;

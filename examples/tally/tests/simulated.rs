@@ -78,10 +78,7 @@ fn a_power_cut_loses_at_most_the_last_count_that_a_node_reported() {
                 cluster.until(secs(7)).await;
                 let kept = totals(&cluster, 1).await.get("cheap").copied();
                 let kept = kept.unwrap_or(0);
-                assert!(
-                    reported <= kept + 1,
-                    "seed {seed}: {reported} reported, {kept} kept"
-                );
+                assert!(reported <= kept + 1, "seed {seed}: {reported} reported, {kept} kept");
                 Ok(())
             })
             .at(millis(2_900), Fault::StickSyncs(vec![1]))

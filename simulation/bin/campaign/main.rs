@@ -54,18 +54,8 @@ fn main() -> ExitCode {
 
 impl Arguments {
     fn simulation(&self, seed: u64) -> Simulation {
-        let features = if self.only.is_empty() {
-            Features::draw(seed)
-        } else {
-            self.only.iter().copied().collect()
-        };
-        simulation_with(
-            seed,
-            &features
-                .iter()
-                .filter(|feature| !self.without.contains(feature))
-                .collect(),
-        )
+        let features = if self.only.is_empty() { Features::draw(seed) } else { self.only.iter().copied().collect() };
+        simulation_with(seed, &features.iter().filter(|feature| !self.without.contains(feature)).collect())
     }
 }
 
@@ -87,17 +77,9 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
     let bar = progress_bar(arguments.runs);
     let threads = arguments.jobs.unwrap_or(cores);
     let seeds = arguments.from..arguments.from.saturating_add(arguments.runs);
-    let totals = campaign(
-        seeds,
-        threads,
-        |seed| arguments.simulation(seed),
-        |_| bar.inc(1),
-    );
+    let totals = campaign(seeds, threads, |seed| arguments.simulation(seed), |_| bar.inc(1));
     bar.finish_and_clear();
-    let summary = Summary::new(
-        &totals,
-        arguments.only.is_empty() && arguments.without.is_empty(),
-    );
+    let summary = Summary::new(&totals, arguments.only.is_empty() && arguments.without.is_empty());
     write!(io::stdout(), "{summary}")?;
     Ok(summary.is_clean())
 }
@@ -106,7 +88,5 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
 fn progress_bar(runs: u64) -> ProgressBar {
     let bar = ProgressBar::new(runs);
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} runs, {eta} left");
-    style
-        .map(|style| bar.clone().with_style(style))
-        .unwrap_or(bar)
+    style.map(|style| bar.clone().with_style(style)).unwrap_or(bar)
 }

@@ -19,16 +19,8 @@ pub struct Summary<'a> {
 impl<'a> Summary<'a> {
     /// Only runs that draw from all features are expected to show everything.
     pub fn new(all: &'a Totals, has_all_features: bool) -> Self {
-        let never = if has_all_features {
-            all.never_happened()
-        } else {
-            Vec::new()
-        };
-        Self {
-            all,
-            never,
-            cpu: cpu(),
-        }
+        let never = if has_all_features { all.never_happened() } else { Vec::new() };
+        Self { all, never, cpu: cpu() }
     }
 
     /// Whether every run is clean, and what must happen sometimes has happened.
@@ -46,10 +38,7 @@ impl fmt::Display for Summary<'_> {
         let (simulated, cpu) = (self.all.simulated.as_secs_f64(), self.cpu.as_secs_f64());
         let (hours, ratio) = (simulated / 3600.0, simulated / cpu.max(0.001));
         let runs = self.all.runs;
-        writeln!(
-            out,
-            "{runs} runs, {hours:.1} simulated hours, {ratio:.0} simulated seconds a second of CPU"
-        )?;
+        writeln!(out, "{runs} runs, {hours:.1} simulated hours, {ratio:.0} simulated seconds a second of CPU")?;
         for told in self.all.red.values() {
             writeln!(out, "RED {told}")?;
         }
@@ -63,11 +52,7 @@ impl fmt::Display for Summary<'_> {
     }
 }
 
-fn list(
-    out: &mut fmt::Formatter<'_>,
-    title: &str,
-    counts: &BTreeMap<impl fmt::Display, u64>,
-) -> fmt::Result {
+fn list(out: &mut fmt::Formatter<'_>, title: &str, counts: &BTreeMap<impl fmt::Display, u64>) -> fmt::Result {
     writeln!(out, "{title}")?;
     for (what, count) in counts {
         writeln!(out, "{count:>10}  {what}")?;

@@ -9,11 +9,7 @@ use super::*;
 use crate::history::{Asked, BucketKey, Ended, History, Outcome};
 
 fn asked(secs: u64) -> Asked {
-    Asked {
-        number: secs,
-        at: Duration::from_secs(secs),
-        patience: Duration::from_secs(1),
-    }
+    Asked { number: secs, at: Duration::from_secs(secs), patience: Duration::from_secs(1) }
 }
 
 fn ended<T>(secs: u64, with: T) -> Option<Ended<T>> {
@@ -76,17 +72,14 @@ fn retried(r: u8) -> History {
     let mut policy = Bucket::default_bucket(3);
     (policy.r, policy.w) = (r.into(), (4 - r).into());
     history.opens(&Arc::new(policy));
-    history.writes = vec![
-        write(1, 1, Some("milk"), Outcome::Unknown),
-        write(1, 3, Some("milk"), Outcome::Acknowledged),
-    ];
+    history.writes =
+        vec![write(1, 1, Some("milk"), Outcome::Unknown), write(1, 3, Some("milk"), Outcome::Acknowledged)];
     history
 }
 
 fn names(violations: &[Violation]) -> Vec<String> {
     let told = violations.iter().map(|violation| format!("{violation:?}"));
-    told.map(|told| told.split(' ').next().unwrap_or_default().to_owned())
-        .collect()
+    told.map(|told| told.split(' ').next().unwrap_or_default().to_owned()).collect()
 }
 
 #[test]
@@ -131,11 +124,7 @@ fn where_reads_need_not_meet_a_context_from_before_the_acknowledgement_names_one
         history.writes.push(over_milk(delete, seen_at));
         history.reads.push(read(7, &["milk"]));
         let found = check(&history);
-        assert_eq!(
-            found.is_empty(),
-            clean,
-            "r={r}, seen at {seen_at}: {found:?}"
-        );
+        assert_eq!(found.is_empty(), clean, "r={r}, seen at {seen_at}: {found:?}");
     }
 }
 
@@ -151,8 +140,7 @@ fn a_read_of_one_owner_shows_nothing_that_its_own_context_has_seen_deleted() {
         history.reads.push(stale);
         let found = check(&history);
         assert_eq!(found.is_empty(), clean, "context of second {handed}");
-        let own =
-            |violation: &Violation| matches!(violation, Violation::CameBack { own, .. } if *own);
+        let own = |violation: &Violation| matches!(violation, Violation::CameBack { own, .. } if *own);
         assert!(found.iter().all(own), "{found:?}");
     }
 }

@@ -13,11 +13,7 @@ fn secs(secs: u64) -> Duration {
 }
 
 fn asked(at: u64) -> Asked {
-    Asked {
-        number: at,
-        at: secs(at),
-        patience: secs(5),
-    }
+    Asked { number: at, at: secs(at), patience: secs(5) }
 }
 
 fn history(conflict: ConflictRule) -> History {
@@ -36,10 +32,7 @@ fn siblings() -> History {
 /// A write of that second, which ends half a second later; its stamp is the second, too.
 fn write(history: &mut History, at: u64, value: Option<&str>, covers: &[&str], with: Outcome) {
     let told = with == Outcome::Acknowledged;
-    let dot = Dot {
-        origin: Origin(1),
-        counter: at,
-    };
+    let dot = Dot { origin: Origin(1), counter: at };
     history.writes.push(Write {
         client: "alice".to_owned(),
         request: RequestId::new(u128::from(at)),
@@ -51,10 +44,7 @@ fn write(history: &mut History, at: u64, value: Option<&str>, covers: &[&str], w
         context_in: None,
         context_out: None,
         asked: asked(at),
-        ended: Some(Ended {
-            at: secs(at) + Duration::from_millis(500),
-            with,
-        }),
+        ended: Some(Ended { at: secs(at) + Duration::from_millis(500), with }),
         dot: told.then_some(dot),
         stamp: told.then_some(Stamp(at)),
         synced: true,
@@ -72,14 +62,7 @@ fn page<'a>(history: &'a mut History, at: u64, ended: u64, keys: &[&str]) -> &'a
         from: Bytes::new(),
         limit: 9,
         asked: asked(at),
-        ended: Some(Ended {
-            at: secs(ended),
-            with: Some(Excerpt {
-                keys,
-                until: None,
-                incomplete: Vec::new(),
-            }),
-        }),
+        ended: Some(Ended { at: secs(ended), with: Some(Excerpt { keys, until: None, incomplete: Vec::new() }) }),
     });
     history.pages.last_mut().expect("one was pushed")
 }
@@ -146,10 +129,7 @@ fn where_the_last_writer_wins_a_delete_takes_what_is_stamped_no_later() {
         history.writes[0].stamp = Some(Stamp(2));
         write(&mut history, 3, None, &[], Outcome::Acknowledged);
         let stamp = Stamp(deleted);
-        let dot = Dot {
-            origin: Origin(0),
-            counter: deleted,
-        };
+        let dot = Dot { origin: Origin(0), counter: deleted };
         let delete = history.writes.last_mut().expect("the delete");
         (delete.stamp, delete.dot) = (Some(stamp), Some(dot));
         page(&mut history, 4, 5, &[]);
@@ -162,10 +142,7 @@ fn a_delete_that_has_told_no_stamp_may_have_that_of_any_that_nobody_told() {
     for (stamp, missing) in [(2, false), (1, false), (0, true)] {
         let mut history = with_milk(ConflictRule::Lww);
         write(&mut history, 3, None, &[], Outcome::Unknown);
-        let dot = Dot {
-            origin: Origin(0),
-            counter: 9,
-        };
+        let dot = Dot { origin: Origin(0), counter: 9 };
         let key = BucketKey::new(CARTS, "cart");
         history.version(dot, &key, Stamp(stamp), None);
         page(&mut history, 4, 5, &[]);
@@ -177,11 +154,7 @@ fn a_delete_that_has_told_no_stamp_may_have_that_of_any_that_nobody_told() {
 fn nothing_is_expected_while_an_owner_is_damaged_or_of_an_incomplete_partition() {
     let mut damaged = with_milk(ConflictRule::Siblings);
     page(&mut damaged, 2, 3, &[]);
-    damaged.damages.push(Damage {
-        key: BucketKey::new(CARTS, "cart"),
-        from: secs(3),
-        until: None,
-    });
+    damaged.damages.push(Damage { key: BucketKey::new(CARTS, "cart"), from: secs(3), until: None });
     assert!(!is_missing(&damaged));
     damaged.damages[0].from = secs(4);
     assert!(is_missing(&damaged));
@@ -239,11 +212,7 @@ fn two_keys() -> (History, [String; 2], [Bytes; 2]) {
     let mut keys = [("a", place("a")), ("b", place("b"))];
     keys.sort_by_key(|(_, place)| place.clone());
     let [(first, at_first), (second, at_second)] = keys;
-    (
-        history,
-        [first.to_owned(), second.to_owned()],
-        [at_first, at_second],
-    )
+    (history, [first.to_owned(), second.to_owned()], [at_first, at_second])
 }
 
 #[test]
@@ -268,28 +237,17 @@ fn a_page_shows_what_is_between_its_places() {
     page(&mut history, 3, 4, &[&first]).from = at_first.clone();
     excerpt(page(&mut history, 5, 6, &[&second])).until = Some(at_first.clone());
     let found = check(&history);
-    let twice = Violation::ListedTwice {
-        key: BucketKey::new(CARTS, &first),
-        at: secs(4),
-    };
-    let beyond = Violation::ListedOutOfOrder {
-        key: BucketKey::new(CARTS, &second),
-        at: secs(6),
-    };
+    let twice = Violation::ListedTwice { key: BucketKey::new(CARTS, &first), at: secs(4) };
+    let beyond = Violation::ListedOutOfOrder { key: BucketKey::new(CARTS, &second), at: secs(6) };
     assert_eq!(found, [twice, beyond]);
     history.pages.clear();
     for write in &mut history.writes {
-        write.ended = Some(Ended {
-            at: secs(3),
-            with: Outcome::Acknowledged,
-        });
+        write.ended = Some(Ended { at: secs(3), with: Outcome::Acknowledged });
     }
     excerpt(page(&mut history, 4, 5, &[])).until = Some(at_first.clone());
     page(&mut history, 4, 5, &[]).from = at_second;
     let missing = check(&history);
-    let [Violation::NotListed { key, .. }] = &missing[..] else {
-        panic!("{missing:?}")
-    };
+    let [Violation::NotListed { key, .. }] = &missing[..] else { panic!("{missing:?}") };
     assert_eq!(*key.key, *first, "the second is on no page that was asked");
 }
 
@@ -312,9 +270,7 @@ fn a_page_is_no_longer_than_it_may_be() {
     assert_eq!(check(&history), []);
     page(&mut history, 2, 2, &["cart"]).limit = 0;
     let found = check(&history);
-    let [Violation::PageTooLong { keys, limit, .. }] = found[..] else {
-        panic!("{found:?}")
-    };
+    let [Violation::PageTooLong { keys, limit, .. }] = found[..] else { panic!("{found:?}") };
     assert_eq!((keys, limit), (1, 0));
 }
 
@@ -335,11 +291,7 @@ fn a_page_calls_no_partition_incomplete_that_it_has_not_come_to() {
             excerpt.incomplete = vec![partition];
             let found = check(&history);
             let wrong = matches!(found[..], [Violation::IncompleteElsewhere { .. }]);
-            assert_eq!(
-                wrong,
-                !within.contains(&partition),
-                "{partition}: {found:?}"
-            );
+            assert_eq!(wrong, !within.contains(&partition), "{partition}: {found:?}");
         }
     }
 }

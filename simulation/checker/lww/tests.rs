@@ -22,11 +22,7 @@ fn history() -> History {
 }
 
 fn asked(at: u64) -> Asked {
-    Asked {
-        number: at,
-        at: Duration::from_secs(at),
-        patience: Duration::from_secs(1),
-    }
+    Asked { number: at, at: Duration::from_secs(at), patience: Duration::from_secs(1) }
 }
 
 fn ended<T>(at: u64, with: T) -> Ended<T> {
@@ -41,10 +37,7 @@ fn write(history: &mut History, at: u64, value: Option<&str>, stamp: u64, origin
         true => Outcome::Acknowledged,
         false => Outcome::Unknown,
     };
-    let dot = Dot {
-        origin: Origin(origin),
-        counter: at,
-    };
+    let dot = Dot { origin: Origin(origin), counter: at };
     history.writes.push(Write {
         client: "alice".to_owned(),
         request: RequestId::new(history.writes.len() as u128),
@@ -90,9 +83,7 @@ fn the_greater_stamp_wins_however_late_the_lower_one_comes() {
     assert_eq!(check(&history), []);
     read(&mut history, 4, &["behind"], 20);
     let violations = check(&history);
-    assert!(
-        matches!(&violations[0], Violation::Older { value, own: false, .. } if value == "behind")
-    );
+    assert!(matches!(&violations[0], Violation::Older { value, own: false, .. } if value == "behind"));
     assert!(matches!(&violations[1], Violation::Lost { value, .. } if value == "ahead"));
 }
 
@@ -151,10 +142,7 @@ fn a_write_is_stamped_after_what_its_context_has_seen() {
     write(&mut history, 2, Some("eggs"), 50, 2);
     history.writes[1].handed = Stamp(50);
     read(&mut history, 3, &["eggs"], 50);
-    assert!(matches!(
-        check(&history)[..],
-        [Violation::StampBehind { .. }]
-    ));
+    assert!(matches!(check(&history)[..], [Violation::StampBehind { .. }]));
 }
 
 /// Else it would take what its writer has not seen.
@@ -179,10 +167,7 @@ fn of_equal_stamps_a_delete_wins_whatever_the_dots() {
     read(&mut history, 3, &[], 50);
     assert_eq!(check(&history), []);
     read(&mut history, 4, &["milk"], 50);
-    assert!(matches!(
-        check(&history)[0],
-        Violation::Older { own: false, .. }
-    ));
+    assert!(matches!(check(&history)[0], Violation::Older { own: false, .. }));
 }
 
 #[test]
@@ -197,10 +182,7 @@ fn a_read_of_one_owner_shows_nothing_older_than_the_delete_whose_context_it_hand
     history.reads[0].context_in = history.writes[1].context_out;
     history.reads[0].handed = Stamp(50);
     let violations = check(&history);
-    assert!(matches!(
-        violations[..],
-        [Violation::Older { own: true, .. }]
-    ));
+    assert!(matches!(violations[..], [Violation::Older { own: true, .. }]));
 }
 
 /// It promises as much as any other: only the stamp is not in its answer.
@@ -212,10 +194,7 @@ fn an_acknowledgement_that_met_an_earlier_attempt_is_kept() {
     history.version(dot, &key(), Stamp(50), Some("milk".to_owned()));
     history.writes[0].stamp = None;
     read(&mut history, 3, &[], 0);
-    assert!(matches!(
-        check(&history)[..],
-        [Violation::Older { .. }, Violation::Lost { .. }]
-    ));
+    assert!(matches!(check(&history)[..], [Violation::Older { .. }, Violation::Lost { .. }]));
 }
 
 #[test]
@@ -227,10 +206,7 @@ fn a_deleted_key_may_be_forgotten_and_a_later_value_may_not() {
     assert_eq!(check(&history), []);
     write(&mut history, 4, Some("eggs"), 60, 3);
     read(&mut history, 5, &[], 0);
-    assert!(matches!(
-        check(&history)[..],
-        [Violation::Older { .. }, Violation::Lost { .. }]
-    ));
+    assert!(matches!(check(&history)[..], [Violation::Older { .. }, Violation::Lost { .. }]));
 }
 
 #[test]

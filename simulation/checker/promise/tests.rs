@@ -17,11 +17,7 @@ fn at(secs: u64) -> Duration {
 }
 
 fn asked(secs: u64) -> Asked {
-    Asked {
-        number: secs,
-        at: at(secs),
-        patience: at(1),
-    }
+    Asked { number: secs, at: at(secs), patience: at(1) }
 }
 
 /// A buffered bucket of three owners, in which a value was acknowledged in the first second.
@@ -42,10 +38,7 @@ fn history() -> History {
         context_in: None,
         context_out: None,
         asked: asked(1),
-        ended: Some(Ended {
-            at: at(2),
-            with: Outcome::Acknowledged,
-        }),
+        ended: Some(Ended { at: at(2), with: Outcome::Acknowledged }),
         dot: None,
         stamp: None,
         synced: false,
@@ -76,10 +69,7 @@ fn finds_nothing(history: &mut History, secs: u64) {
         context_in: None,
         context_out: None,
         asked: asked(secs),
-        ended: Some(Ended {
-            at: at(secs),
-            with: Some(Vec::new()),
-        }),
+        ended: Some(Ended { at: at(secs), with: Some(Vec::new()) }),
         stamp: Stamp::ZERO,
         strict: true,
     });
@@ -102,10 +92,7 @@ fn a_value_that_a_read_may_miss_is_waited_for_again() {
     finds_nothing(&mut history, 5);
     finds_nothing(&mut history, 8);
     let violations = check(&history);
-    assert!(
-        matches!(violations[..], [Violation::Missed { .. }]),
-        "{violations:?}"
-    );
+    assert!(matches!(violations[..], [Violation::Missed { .. }]), "{violations:?}");
 }
 
 #[test]
@@ -129,13 +116,7 @@ fn a_value_that_was_replaced_may_be_back_if_the_replacement_was_forgotten() {
         replaces.request = RequestId::new(2);
         replaces.value = None;
         replaces.covers.insert("milk".to_owned());
-        (replaces.asked, replaces.ended) = (
-            asked(3),
-            Some(Ended {
-                at: at(4),
-                with: Outcome::Acknowledged,
-            }),
-        );
+        (replaces.asked, replaces.ended) = (asked(3), Some(Ended { at: at(4), with: Outcome::Acknowledged }));
         history.writes.push(replaces);
         (1..=owners).for_each(|owner| forgets(&mut history, owner, 5, None));
         for one in &mut history.forgotten {

@@ -108,18 +108,11 @@ impl RecordedPutBatch {
         let key = self.recorder.key(&text(&item.key));
         let asked = self.recorder.ask(self.timeout);
         let text: String = text(&item.value).chars().take(64).collect();
-        let named = Named {
-            key: &key,
-            given: item.request_id,
-            context: &item.context,
-            text: &text,
-        };
+        let named = Named { key: &key, given: item.request_id, context: &item.context, text: &text };
         let name = self.recorder.name(&named, asked);
         let new = || self.bucket.client().new_request_id();
         let request = item.request_id.unwrap_or_else(new);
-        item.attributes
-            .metadata
-            .push((NAME.to_owned(), name.clone()));
+        item.attributes.metadata.push((NAME.to_owned(), name.clone()));
         let write = self.recorder.write(NewWrite {
             key: &key,
             request,
@@ -163,12 +156,7 @@ impl RecordedDeleteBatch {
 }
 
 impl Recorder {
-    fn ended(
-        &self,
-        what: &'static str,
-        writes: Vec<OpenWrite>,
-        answers: &[Result<Written, Error>],
-    ) {
+    fn ended(&self, what: &'static str, writes: Vec<OpenWrite>, answers: &[Result<Written, Error>]) {
         let asked = writes.len();
         for (mut write, answer) in writes.into_iter().zip(answers) {
             write.ended(answer);

@@ -6,8 +6,7 @@ use cartwheel_client::{Bucket, Context, DeleteItem, PutItem, RequestId};
 
 use super::recorder::Recorder;
 use super::{
-    RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList, RecordedPut,
-    RecordedPutBatch,
+    RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch,
 };
 
 /// A bucket whose operations are recorded.
@@ -55,19 +54,11 @@ impl RecordedBucket {
     pub fn put(&self, key: impl AsRef<str>, value: impl Into<Bytes>) -> RecordedPut {
         let (key, value) = (self.recorder.key(key.as_ref()), value.into());
         let text = String::from_utf8_lossy(&value).chars().take(64).collect();
-        RecordedPut::new(
-            (self.bucket.put(&*key.key, value), self.new_request_id()),
-            key,
-            text,
-            self.recorder.clone(),
-        )
+        RecordedPut::new((self.bucket.put(&*key.key, value), self.new_request_id()), key, text, self.recorder.clone())
     }
 
     /// Reads several keys, each for itself.
-    pub fn get_batch<K: Into<String>>(
-        &self,
-        keys: impl IntoIterator<Item = K>,
-    ) -> RecordedGetBatch {
+    pub fn get_batch<K: Into<String>>(&self, keys: impl IntoIterator<Item = K>) -> RecordedGetBatch {
         let keys = keys.into_iter().map(Into::into);
         RecordedGetBatch::new(self.bucket.clone(), keys.collect(), self.recorder.clone())
     }
@@ -79,10 +70,7 @@ impl RecordedBucket {
     }
 
     /// Deletes from several keys, each for itself.
-    pub fn delete_batch<I: Into<DeleteItem>>(
-        &self,
-        items: impl IntoIterator<Item = I>,
-    ) -> RecordedDeleteBatch {
+    pub fn delete_batch<I: Into<DeleteItem>>(&self, items: impl IntoIterator<Item = I>) -> RecordedDeleteBatch {
         let items = items.into_iter().map(Into::into);
         RecordedDeleteBatch::new(self.bucket.clone(), items.collect(), self.recorder.clone())
     }
@@ -96,11 +84,6 @@ impl RecordedBucket {
     pub fn delete(&self, key: impl AsRef<str>, context: impl Into<Context>) -> RecordedDelete {
         let (key, context) = (self.recorder.key(key.as_ref()), context.into());
         let delete = self.bucket.delete(&*key.key, &context);
-        RecordedDelete::new(
-            (delete, self.new_request_id()),
-            key,
-            context,
-            self.recorder.clone(),
-        )
+        RecordedDelete::new((delete, self.new_request_id()), key, context, self.recorder.clone())
     }
 }

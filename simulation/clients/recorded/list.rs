@@ -26,13 +26,7 @@ pub struct RecordedList {
 
 impl RecordedList {
     pub(super) fn new(list: List, recorder: Recorder) -> Self {
-        Self {
-            list,
-            cursor: Bytes::new(),
-            limit: LIST_LIMIT_MAX,
-            timeout: None,
-            recorder,
-        }
+        Self { list, cursor: Bytes::new(), limit: LIST_LIMIT_MAX, timeout: None, recorder }
     }
 
     /// Begins where an earlier page ended: its `next`.
@@ -92,10 +86,7 @@ impl Recorder {
             asked,
             ended: None,
         });
-        OpenPage {
-            at: history.pages.len() - 1,
-            recorder: self.clone(),
-        }
+        OpenPage { at: history.pages.len() - 1, recorder: self.clone() }
     }
 }
 
@@ -132,9 +123,7 @@ impl OpenPage {
             }
         });
         Excerpt {
-            keys: keys
-                .map(|key| String::from_utf8_lossy(key).into_owned())
-                .collect(),
+            keys: keys.map(|key| String::from_utf8_lossy(key).into_owned()).collect(),
             until,
             incomplete: page.incomplete.clone(),
         }
@@ -145,19 +134,15 @@ impl OpenPage {
             return self.recorder.happened("a listing that failed");
         };
         if !shown.incomplete.is_empty() {
-            self.recorder
-                .happened("a listing that too few owners answered");
+            self.recorder.happened("a listing that too few owners answered");
         }
         if shown.until.is_some() && shown.keys.len() < page.limit as usize {
-            self.recorder
-                .happened("a page of a listing that ended for its time");
+            self.recorder.happened("a page of a listing that ended for its time");
         }
         let at = self.recorder.now();
         let history = self.recorder.history.borrow();
-        let damaged = history
-            .damages
-            .iter()
-            .any(|damage| damage.key.bucket == page.bucket && damage.meets(page.asked.at, at));
+        let damaged =
+            history.damages.iter().any(|damage| damage.key.bucket == page.bucket && damage.meets(page.asked.at, at));
         drop(history);
         if damaged {
             self.recorder.happened("a listing that met a damaged owner");
@@ -178,9 +163,7 @@ impl OpenPage {
     }
 
     fn is_open(&self) -> bool {
-        self.recorder.history.borrow().pages[self.at]
-            .ended
-            .is_none()
+        self.recorder.history.borrow().pages[self.at].ended.is_none()
     }
 }
 
@@ -189,8 +172,7 @@ impl Drop for OpenPage {
         // After the end of the simulation nobody has gone away: the answer never came.
         if turmoil::sim_elapsed().is_some() && self.is_open() {
             let page = self.end(None);
-            self.recorder
-                .died("a client that died in the middle of a listing");
+            self.recorder.died("a client that died in the middle of a listing");
             self.tell(&page, "was given up");
         }
     }

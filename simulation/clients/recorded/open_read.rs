@@ -25,10 +25,7 @@ impl Recorder {
             stamp: Stamp::ZERO,
             strict,
         });
-        OpenRead {
-            at: history.reads.len() - 1,
-            recorder: self.clone(),
-        }
+        OpenRead { at: history.reads.len() - 1, recorder: self.clone() }
     }
 }
 
@@ -76,9 +73,7 @@ impl OpenRead {
     }
 
     fn is_open(&self) -> bool {
-        self.recorder.history.borrow().reads[self.at]
-            .ended
-            .is_none()
+        self.recorder.history.borrow().reads[self.at].ended.is_none()
     }
 }
 
@@ -87,10 +82,8 @@ impl Drop for OpenRead {
         // After the end of the simulation nobody has gone away: the answer never came.
         if turmoil::sim_elapsed().is_some() && self.is_open() {
             let read = self.end(None);
-            self.recorder
-                .died("a client that died in the middle of a read");
-            self.recorder
-                .note(read.asked, &format!("get {} was given up", read.key));
+            self.recorder.died("a client that died in the middle of a read");
+            self.recorder.note(read.asked, &format!("get {} was given up", read.key));
         }
     }
 }

@@ -45,10 +45,7 @@ impl Recorder {
             once: false,
             strict: write.strict,
         });
-        OpenWrite {
-            at: history.writes.len() - 1,
-            recorder: self.clone(),
-        }
+        OpenWrite { at: history.writes.len() - 1, recorder: self.clone() }
     }
 }
 
@@ -109,9 +106,7 @@ impl OpenWrite {
     /// Keeps of an acknowledgement what the checker wants to know.
     fn kept(&self, write: Write, written: &Written) {
         let recorder = &self.recorder;
-        let Written {
-            context, explain, ..
-        } = written;
+        let Written { context, explain, .. } = written;
         recorder.explained(&write.key, write.value.as_deref(), explain.as_deref());
         if let Some(explain) = explain {
             recorder.count_places(&write, explain);
@@ -164,9 +159,7 @@ impl OpenWrite {
     }
 
     fn is_open(&self) -> bool {
-        self.recorder.history.borrow().writes[self.at]
-            .ended
-            .is_none()
+        self.recorder.history.borrow().writes[self.at].ended.is_none()
     }
 }
 
@@ -174,10 +167,8 @@ impl Drop for OpenWrite {
     fn drop(&mut self) {
         if turmoil::sim_elapsed().is_some() && self.is_open() {
             let write = self.end(Outcome::Unknown, self.is_asked_once());
-            self.recorder
-                .died("a client that died in the middle of a write");
-            self.recorder
-                .note(write.asked, &format!("{} was given up", what(&write)));
+            self.recorder.died("a client that died in the middle of a write");
+            self.recorder.note(write.asked, &format!("{} was given up", what(&write)));
         }
     }
 }

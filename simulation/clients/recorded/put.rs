@@ -30,12 +30,7 @@ pub struct RecordedPut {
 awaited!(RecordedPut => Result<Written, Error>);
 
 impl RecordedPut {
-    pub(super) fn new(
-        (put, drawn): (Put, RequestId),
-        key: BucketKey,
-        text: String,
-        recorder: Recorder,
-    ) -> Self {
+    pub(super) fn new((put, drawn): (Put, RequestId), key: BucketKey, text: String, recorder: Recorder) -> Self {
         Self {
             put: as_strict!(put.explain(), recorder),
             drawn,
@@ -101,12 +96,7 @@ impl RecordedPut {
     /// Writes.
     pub async fn send(self) -> Result<Written, Error> {
         let asked = self.recorder.ask(self.timeout);
-        let named = Named {
-            key: &self.key,
-            given: self.given,
-            context: &self.context,
-            text: &self.text,
-        };
+        let named = Named { key: &self.key, given: self.given, context: &self.context, text: &self.text };
         let name = self.recorder.name(&named, asked);
         let request = self.given.unwrap_or(self.drawn);
         let mut write = self.recorder.write(NewWrite {

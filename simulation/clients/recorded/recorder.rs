@@ -44,10 +44,7 @@ impl Recorder {
     /// One for another bucket.
     pub(super) fn of(&self, policy: &Arc<Bucket>) -> Self {
         let policy = Arc::clone(policy);
-        Self {
-            policy,
-            ..self.clone()
-        }
+        Self { policy, ..self.clone() }
     }
 
     /// Whether fallbacks count for its requests.
@@ -69,11 +66,7 @@ impl Recorder {
     pub(super) fn ask(&self, timeout: Option<Duration>) -> Asked {
         let mut history = self.history.borrow_mut();
         history.begun += 1;
-        Asked {
-            number: history.begun,
-            at: now(),
-            patience: patience(timeout),
-        }
+        Asked { number: history.begun, at: now(), patience: patience(timeout) }
     }
 
     /// The name of the value that an operation puts. The same value with the same context under a
@@ -85,10 +78,7 @@ impl Recorder {
             let mut writes = history.writes.iter();
             let same = |write: &&Write| {
                 let same_bytes = write.text.as_deref() == Some(put.text);
-                write.request == given
-                    && write.key == *put.key
-                    && write.context_in == context
-                    && same_bytes
+                write.request == given && write.key == *put.key && write.context_in == context && same_bytes
             };
             writes.find(same)?.value.clone()
         });
@@ -132,12 +122,7 @@ impl Recorder {
     }
 
     /// Keeps of an account what the checker wants to know.
-    pub(super) fn explained(
-        &self,
-        key: &BucketKey,
-        value: Option<&str>,
-        explain: Option<&Explain>,
-    ) {
+    pub(super) fn explained(&self, key: &BucketKey, value: Option<&str>, explain: Option<&Explain>) {
         let Some(explain) = explain else { return };
         if explain.forwarded_by.is_some() {
             self.happened("a request that was handed on");
@@ -171,10 +156,8 @@ impl Recorder {
             return;
         };
         // A node that drains refuses the connection, and not the request.
-        let is_of_connection = matches!(
-            error.attempts().last().map(|last| &last.cause),
-            Some(AttemptError::Connection(_))
-        );
+        let is_of_connection =
+            matches!(error.attempts().last().map(|last| &last.cause), Some(AttemptError::Connection(_)));
         let kind = if is_of_connection { Hello::KIND } else { kind };
         // The request may have been an item of a batch.
         let too_large = matches!(refusal, RequestError::AnswerTooLarge { .. });

@@ -9,34 +9,21 @@ fn at(millis: u64) -> Moment {
 }
 
 fn change(scheduler: &mut Scheduler<JobKind>, kind: JobKind, change: JobChange) {
-    let settings = scheduler.settings.changed(JobsChange {
-        kind,
-        change,
-        request: 0,
-    });
+    let settings = scheduler.settings.changed(JobsChange { kind, change, request: 0 });
     scheduler.configure(&settings);
 }
 
 fn granted(scheduler: &mut Scheduler<JobKind>, now: Moment) -> Vec<JobKind> {
     let answers = std::iter::from_fn(|| scheduler.next(now));
-    answers
-        .filter_map(|(kind, grant)| grant.ok().map(|_| kind))
-        .collect()
+    answers.filter_map(|(kind, grant)| grant.ok().map(|_| kind)).collect()
 }
 
 /// One step of 100 records that takes no time.
 fn step(scheduler: &mut Scheduler<JobKind>, kind: JobKind, bytes: u64, now: Moment) {
     scheduler.request(kind, kind);
     let grant = scheduler.next(now).unwrap().1.unwrap();
-    let outcome = Delivered {
-        tried: 100,
-        delivered: 100,
-    };
-    let report = StepReport {
-        outcome,
-        bytes,
-        ..StepReport::default()
-    };
+    let outcome = Delivered { tried: 100, delivered: 100 };
+    let report = StepReport { outcome, bytes, ..StepReport::default() };
     scheduler.finish(grant.step, Some(report), ClientLoad::default(), now);
 }
 
@@ -46,10 +33,7 @@ fn slots_go_to_the_highest_priority_and_overdue_steps_free_theirs() {
     for kind in [Scrub, Repair, Cleanup, Rebalance, Hints, Rebuild] {
         scheduler.request(kind, kind);
     }
-    assert_eq!(
-        granted(&mut scheduler, at(0)),
-        [Rebuild, Hints, Rebalance, Cleanup]
-    );
+    assert_eq!(granted(&mut scheduler, at(0)), [Rebuild, Hints, Rebalance, Cleanup]);
     assert_eq!(scheduler.describe(Scrub, at(0)).state, JobState::Throttled);
     assert_eq!(scheduler.wake_in(at(0)), Some(OVERDUE_AFTER));
     assert_eq!(granted(&mut scheduler, at(249)), []);
@@ -70,10 +54,7 @@ fn client_load_that_one_job_meets_limits_all_jobs() {
 #[test]
 fn the_delays_of_concurrent_steps_add_up() {
     let mut scheduler = Scheduler::new(0);
-    let report = StepReport {
-        delay_factor: 1,
-        ..StepReport::default()
-    };
+    let report = StepReport { delay_factor: 1, ..StepReport::default() };
     let grants = [(); 2].map(|()| {
         scheduler.request(Rebalance, Rebalance);
         scheduler.next(at(0)).unwrap().1.unwrap()
@@ -119,25 +100,13 @@ fn a_rate_limit_delays_the_next_step_until_it_is_paid_or_lifted() {
 #[test]
 fn steps_advance_the_progress_and_give_rate_and_eta() {
     let mut scheduler = Scheduler::new(0);
-    scheduler.set_progress(
-        Rebuild,
-        JobProgress {
-            done: 100,
-            total: 1000,
-        },
-    );
+    scheduler.set_progress(Rebuild, JobProgress { done: 100, total: 1000 });
     step(&mut scheduler, Rebuild, 5000, at(0));
     let job = scheduler.describe(Rebuild, at(500));
-    assert_eq!(
-        (job.state, job.done, job.total),
-        (JobState::Running, 200, 1000)
-    );
+    assert_eq!((job.state, job.done, job.total), (JobState::Running, 200, 1000));
     assert_eq!((job.bytes_per_second, job.eta_ms), (5000, Some(8000)));
     scheduler.set_wait(Rebuild, Some("node-2".to_owned()));
-    assert_eq!(
-        scheduler.describe(Rebuild, at(2000)).state,
-        JobState::Waiting
-    );
+    assert_eq!(scheduler.describe(Rebuild, at(2000)).state, JobState::Waiting);
 }
 
 #[test]
@@ -160,10 +129,7 @@ fn a_transfer_waits_only_until_its_next_step() {
     let mut scheduler = Scheduler::new(0);
     step(&mut scheduler, Rebalance, 5000, at(0));
     scheduler.set_wait(Rebalance, Some("node-2".to_owned()));
-    assert_eq!(
-        scheduler.describe(Rebalance, at(1)).state,
-        JobState::Waiting
-    );
+    assert_eq!(scheduler.describe(Rebalance, at(1)).state, JobState::Waiting);
     step(&mut scheduler, Rebalance, 5000, at(1000));
     assert_eq!(scheduler.describe(Rebalance, at(9000)).waits_for, None);
 }

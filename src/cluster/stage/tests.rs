@@ -19,11 +19,8 @@ fn list() -> MemberList {
 
 /// The members have their fair shares.
 fn ring() -> Ring {
-    let member = |node| crate::layout::LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member =
+        |node| crate::layout::LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let mut first = list();
     first.merge(staged_state(&first, NodeId(5), MemberState::Leaving));
     let layout = Layout::first((1..=5).map(member).collect(), 6);
@@ -47,19 +44,12 @@ fn published() -> crate::membership::PublishedProfile {
     let life = Life::first(crate::node::IncarnationId(1));
     PublishedProfile {
         version: ProfileVersion { life, change: 0 },
-        profile: Profile {
-            capacity: 1,
-            ..Profile::default()
-        },
+        profile: Profile { capacity: 1, ..Profile::default() },
     }
 }
 
 fn followed(ring: &Ring, epoch: Epoch) -> Ring {
-    ring.with_layout(Layout::new(LayoutState {
-        epoch,
-        phase: Phase::Stable,
-        former: None,
-    }))
+    ring.with_layout(Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None }))
 }
 
 fn staged_state(list: &MemberList, node: NodeId, state: MemberState) -> Member {
@@ -89,9 +79,7 @@ fn a_successor_gets_exactly_what_the_old_member_had() {
         let next = ring.plan(&next).unwrap();
         let renamed = |node: &NodeId| if *node == old { new } else { *node };
         let before = ring.layout.state().epoch.owners.iter();
-        let expected: Vec<Vec<NodeId>> = before
-            .map(|owners| owners.iter().map(renamed).collect())
-            .collect();
+        let expected: Vec<Vec<NodeId>> = before.map(|owners| owners.iter().map(renamed).collect()).collect();
         assert_eq!(next.owners, expected);
     }
 }
@@ -100,15 +88,7 @@ fn a_successor_gets_exactly_what_the_old_member_had() {
 fn a_node_stays_a_successor_until_it_is_told_to_leave() {
     let (ring, list) = (ring(), with_new_address(list()));
     let (old, node, is_lost) = (NodeId(2), NEW, false);
-    let list = after(
-        &ring,
-        &list,
-        &Replace {
-            old,
-            new: node,
-            is_lost,
-        },
-    );
+    let list = after(&ring, &list, &Replace { old, new: node, is_lost });
     let list = after(&ring, &list, &Capacity { node, capacity: 2 });
     let replaces = |state| staged_state(&list, node, state).command.settings.replaces;
     assert_eq!(replaces(MemberState::Active), Some(old));
@@ -118,11 +98,7 @@ fn a_node_stays_a_successor_until_it_is_told_to_leave() {
 #[test]
 fn a_member_with_last_copies_is_replaced_once_their_loss_is_accepted() {
     let (mut ring, list) = (ring(), with_new_address(list()));
-    ring.insert(Bucket {
-        id: crate::key::BucketId(7),
-        name: "carts".to_owned(),
-        ..Bucket::default_bucket(1)
-    });
+    ring.insert(Bucket { id: crate::key::BucketId(7), name: "carts".to_owned(), ..Bucket::default_bucket(1) });
     let (old, new, is_lost) = (NodeId(2), NEW, true);
     let replace = Replace { old, new, is_lost };
     let refused = ring.stage(&list, &replace, &[]).unwrap_err().to_string();
@@ -151,14 +127,8 @@ fn only_a_new_node_takes_the_place_of_a_member() {
         ring.stage(&list, &Replace { old, new, is_lost }, &[])
     };
     let (old, new) = (NEW, NodeId(1));
-    assert_eq!(
-        replace(6, 1),
-        Err(StageError::NothingToReplace { old, new })
-    );
-    assert_eq!(
-        replace(1, 2),
-        Err(StageError::AlreadyMember { new: NodeId(2) })
-    );
+    assert_eq!(replace(6, 1), Err(StageError::NothingToReplace { old, new }));
+    assert_eq!(replace(1, 2), Err(StageError::AlreadyMember { new: NodeId(2) }));
     let unknown = UnknownMember { node: NodeId(9) };
     assert_eq!(replace(1, 9), Err(unknown.into()));
 }
@@ -169,11 +139,7 @@ fn a_staged_capacity_changes_the_shares() {
     let (node, capacity) = (NodeId(1), 2);
     let next = after(&ring, &list, &Capacity { node, capacity });
     let next = ring.plan(&next).unwrap();
-    assert_eq!(
-        share(&next, 1),
-        64,
-        "two of six shares, once in each partition"
-    );
+    assert_eq!(share(&next, 1), 64, "two of six shares, once in each partition");
     assert_eq!(share(&next, 2), 32);
     let zero = Capacity { node, capacity: 0 };
     assert_eq!(ring.stage(&list, &zero, &[]), Err(StageError::Capacity(0)));

@@ -18,11 +18,7 @@ const NOW: Moment = Moment::from_micros(0);
 
 /// Node 5 of five, where node 1, 2 and 3 own every key.
 fn coordinator() -> Coordinator<()> {
-    let member = |node| LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let layout = Layout::first((1..=5).map(member).collect(), 0);
     let ring = Ring::new(Arc::new(layout), [Bucket::default_bucket(3)]);
     let options = CoordinatorOptions {
@@ -34,8 +30,7 @@ fn coordinator() -> Coordinator<()> {
         slow_after: Duration::from_millis(50),
     };
     let secret = ContextSecret::new([7; 16]);
-    let mut coordinator =
-        Coordinator::new(NodeId(5), ShardId(0), 0, Arc::new(ring), secret, options);
+    let mut coordinator = Coordinator::new(NodeId(5), ShardId(0), 0, Arc::new(ring), secret, options);
     (1..=4).for_each(|peer| coordinator.on_peer_up(NodeId(peer)));
     coordinator
 }
@@ -48,10 +43,7 @@ fn get() -> ClientRequest<()> {
         options: QuorumOptions::default(),
         element: None,
     };
-    ClientRequest {
-        key_request: KeyRequest::Get(get),
-        ..put()
-    }
+    ClientRequest { key_request: KeyRequest::Get(get), ..put() }
 }
 
 fn put() -> ClientRequest<()> {

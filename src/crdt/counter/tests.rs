@@ -36,31 +36,12 @@ impl Owner for Minter {
 
 impl Replica {
     fn new(origin: u64) -> Self {
-        let minter = Minter {
-            last: Dot {
-                origin: Origin(origin),
-                counter: 0,
-            },
-            settled: History::new(),
-        };
-        Self {
-            record: Record::new(),
-            minter,
-            increments: BTreeMap::new(),
-            deleted: BTreeSet::new(),
-        }
+        let minter = Minter { last: Dot { origin: Origin(origin), counter: 0 }, settled: History::new() };
+        Self { record: Record::new(), minter, increments: BTreeMap::new(), deleted: BTreeSet::new() }
     }
 
     fn add_at(&mut self, delta: i64, now: WallTime, expires_ms: u64) -> Result<(), RequestError> {
-        let dot = increment(
-            &mut self.record,
-            Increment {
-                delta,
-                now,
-                expires_ms,
-            },
-            &mut self.minter,
-        )?;
+        let dot = increment(&mut self.record, Increment { delta, now, expires_ms }, &mut self.minter)?;
         self.increments.insert(dot, delta);
         Ok(())
     }
@@ -70,16 +51,12 @@ impl Replica {
     }
 
     fn context(&self) -> Context {
-        Context {
-            observed: Some(observed(&self.record)),
-            ..self.record.context()
-        }
+        Context { observed: Some(observed(&self.record)), ..self.record.context() }
     }
 
     fn delete(&mut self, read: &Self) -> Result<(), RequestError> {
         delete(&mut self.record, &read.context(), &mut self.minter)?;
-        self.deleted
-            .extend(read.increments.keys().chain(&read.deleted));
+        self.deleted.extend(read.increments.keys().chain(&read.deleted));
         Ok(())
     }
 
@@ -94,12 +71,8 @@ impl Replica {
     }
 
     fn expected(&self) -> Option<i128> {
-        let kept = self
-            .increments
-            .iter()
-            .filter(|(dot, _)| !self.deleted.contains(dot));
-        kept.map(|(_, delta)| i128::from(*delta))
-            .reduce(i128::wrapping_add)
+        let kept = self.increments.iter().filter(|(dot, _)| !self.deleted.contains(dot));
+        kept.map(|(_, delta)| i128::from(*delta)).reduce(i128::wrapping_add)
     }
 }
 
@@ -119,16 +92,11 @@ impl Owners {
         if self.round.1.as_flattened().iter().all(|merged| *merged) {
             let mut common = History::new();
             for (origin, _) in self.replicas[0].record.history().covered() {
-                let known = self
-                    .replicas
-                    .iter()
-                    .map(|replica| replica.record.history().up_to(origin));
+                let known = self.replicas.iter().map(|replica| replica.record.history().up_to(origin));
                 common.cover(origin, known.min().unwrap());
             }
             let settled = std::mem::replace(&mut self.round, (common, [[false; 3]; 3])).0;
-            self.replicas
-                .iter_mut()
-                .for_each(|replica| replica.minter.settled = settled.clone());
+            self.replicas.iter_mut().for_each(|replica| replica.minter.settled = settled.clone());
             self.rounds += 1;
         }
     }
@@ -138,49 +106,25 @@ impl Owners {
 fn increments_deletes_restarts_and_folds_count_exactly_and_keep_the_record_small() {
     let mut bases = 0;
     for seed in 0..60_u64 {
-        let mut owners = Owners {
-            replicas: [1, 2, 3].map(Replica::new),
-            round: Default::default(),
-            rounds: 0,
-        };
+        let mut owners = Owners { replicas: [1, 2, 3].map(Replica::new), round: Default::default(), rounds: 0 };
         let mut read: Option<(Replica, u32)> = None;
         for step in 4..1200_u64 {
-            let [kind, one, other, delta, rare, ..] =
-                xxh3_64_with_seed(&step.to_be_bytes(), seed).to_be_bytes();
+            let [kind, one, other, delta, rare, ..] = xxh3_64_with_seed(&step.to_be_bytes(), seed).to_be_bytes();
             let (one, other) = (usize::from(one % 3), usize::from(other % 3));
             match kind % 9 {
-                0 => {
-                    owners.replicas[one].minter.last = Dot {
-                        origin: Origin(step),
-                        counter: 0,
-                    }
-                }
+                0 => owners.replicas[one].minter.last = Dot { origin: Origin(step), counter: 0 },
                 1..4 => owners.replicas[one].add(i64::from(delta) - 100),
                 4 if u64::from(rare) < seed * seed / 14 => match read.take() {
                     // A context that has outlived a round may be refused.
-                    Some((read, round)) if round == owners.rounds => {
-                        owners.replicas[one].delete(&read).unwrap()
-                    }
+                    Some((read, round)) if round == owners.rounds => owners.replicas[one].delete(&read).unwrap(),
                     _ => read = Some((owners.replicas[one].clone(), owners.rounds)),
                 },
                 _ => owners.merge(one, other),
             }
             let Replica { record, .. } = &owners.replicas[one];
-            assert_eq!(
-                owners.replicas[one].total(),
-                owners.replicas[one].expected(),
-                "seed {seed}, step {step}"
-            );
-            assert!(
-                record.values_len() < 12_000,
-                "{} bytes with seed {seed}",
-                record.values_len()
-            );
-            bases += Shares::of(record.versions())
-                .runs
-                .keys()
-                .filter(|run| run.counter == BASE)
-                .count();
+            assert_eq!(owners.replicas[one].total(), owners.replicas[one].expected(), "seed {seed}, step {step}");
+            assert!(record.values_len() < 12_000, "{} bytes with seed {seed}", record.values_len());
+            bases += Shares::of(record.versions()).runs.keys().filter(|run| run.counter == BASE).count();
         }
     }
     assert!(bases > 1_000, "{bases}");
@@ -209,22 +153,12 @@ fn a_context_from_before_a_base_is_refused_and_that_of_an_increment_too() {
     replica.add(1);
     let read = replica.clone();
     for origin in 2..30 {
-        replica.minter = Minter {
-            settled: replica.record.history().clone(),
-            ..Replica::new(origin).minter
-        };
+        replica.minter = Minter { settled: replica.record.history().clone(), ..Replica::new(origin).minter };
         replica.add(1);
     }
     assert_eq!(replica.delete(&read), Err(ContextError::Folded.into()));
-    let blind = delete(
-        &mut replica.record,
-        &read.record.context(),
-        &mut replica.minter,
-    );
-    assert_eq!(
-        (blind.err(), replica.total()),
-        (Some(RequestError::ContextRequired), Some(29))
-    );
+    let blind = delete(&mut replica.record, &read.record.context(), &mut replica.minter);
+    assert_eq!((blind.err(), replica.total()), (Some(RequestError::ContextRequired), Some(29)));
 }
 
 #[test]
@@ -234,18 +168,13 @@ fn the_increments_of_a_lost_node_count_once_however_often_they_are_merged() {
     cluster.merge(&lost);
     lost.add(20);
     cluster.add(3);
-    let (sum, value) = unobserved(&lost.record, &cluster.context(), NOW)
-        .unwrap()
-        .unwrap();
+    let (sum, value) = unobserved(&lost.record, &cluster.context(), NOW).unwrap().unwrap();
     for _ in 0..2 {
         merge(&mut cluster.record, &value, 0, &mut cluster.minter).unwrap();
         assert_eq!((sum, cluster.total()), (20, Some(123)));
     }
     assert_eq!(unobserved(&lost.record, &cluster.context(), NOW), Ok(None));
-    assert_eq!(
-        merge(&mut cluster.record, b"no shares", 0, &mut cluster.minter),
-        None
-    );
+    assert_eq!(merge(&mut cluster.record, b"no shares", 0, &mut cluster.minter), None);
 }
 
 #[test]
@@ -261,10 +190,7 @@ fn the_increments_of_a_lost_node_are_not_merged_once_their_run_is_in_a_base() {
         restarted.add(0);
         cluster = restarted;
         let missing = unobserved(&lost.record, &cluster.context(), NOW);
-        assert!(
-            matches!(missing, Ok(Some((1, _))) | Err(FoldedSince { total: 1001 })),
-            "{missing:?}"
-        );
+        assert!(matches!(missing, Ok(Some((1, _))) | Err(FoldedSince { total: 1001 })), "{missing:?}");
     }
     assert!(unobserved(&lost.record, &cluster.context(), NOW).is_err());
 }
@@ -273,10 +199,7 @@ fn the_increments_of_a_lost_node_are_not_merged_once_their_run_is_in_a_base() {
 fn an_overflow_is_refused_and_changes_nothing() {
     let mut replica = Replica::new(1);
     replica.add(i64::MAX);
-    assert!(matches!(
-        replica.add_at(1, NOW, 0),
-        Err(RequestError::CounterOverflow { .. })
-    ));
+    assert!(matches!(replica.add_at(1, NOW, 0), Err(RequestError::CounterOverflow { .. })));
     assert_eq!(replica.total(), Some(i64::MAX.into()));
 }
 

@@ -22,12 +22,7 @@ impl World {
             forwards_late_after: Duration::from_millis(200),
         });
         let (millis, phi) = (0, 0.0);
-        let mut world = Self {
-            detector,
-            millis,
-            phi,
-            story: Vec::new(),
-        };
+        let mut world = Self { detector, millis, phi, story: Vec::new() };
         world.detector.link_up(PEER);
         world.detector.link_up(OTHER);
         world.run(10);
@@ -60,8 +55,7 @@ impl World {
     }
 
     fn reply(&mut self, node: NodeId) {
-        self.detector
-            .replied(node, Class::Replica, false, self.now());
+        self.detector.replied(node, Class::Replica, false, self.now());
     }
 
     /// Reads that take so long, one every ten milliseconds from both peers.

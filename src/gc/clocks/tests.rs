@@ -27,10 +27,7 @@ struct Shard {
 
 impl Shard {
     fn new() -> Self {
-        Self {
-            clocks: Clocks::new(ShardId(0), 1),
-            log: Batch::new(),
-        }
+        Self { clocks: Clocks::new(ShardId(0), 1), log: Batch::new() }
     }
 
     fn commit(&mut self, is_synced: bool) {

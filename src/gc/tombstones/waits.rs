@@ -25,21 +25,12 @@ pub struct KeptTombstone {
 
 impl GcRounds {
     /// The reasons why a tombstone has not passed its next GC step; at least one.
-    pub fn waits_of(
-        &self,
-        tombstone: &KeptTombstone,
-        gc_watermark: &SliceClocks,
-        now: Moment,
-    ) -> Vec<TombstoneWait> {
+    pub fn waits_of(&self, tombstone: &KeptTombstone, gc_watermark: &SliceClocks, now: Moment) -> Vec<TombstoneWait> {
         let clock = gc_watermark.get(&tombstone.slice);
         if clock.is_some_and(|clock| tombstone.history.is_within(|dot| clock.covers(dot))) {
             return vec![TombstoneWait::Scrub];
         }
-        let steps = [
-            self.clocks_below(tombstone),
-            self.fallbacks(tombstone.slice),
-            self.stage_waits(now),
-        ];
+        let steps = [self.clocks_below(tombstone), self.fallbacks(tombstone.slice), self.stage_waits(now)];
         let first = steps.into_iter().find(|waits| !waits.is_empty());
         // No peer blocks the tombstone, so GC continues with the node's next round.
         first.unwrap_or_else(|| vec![TombstoneWait::GracePeriod { left_ms: 0 }])
@@ -54,23 +45,14 @@ impl GcRounds {
         let below = clocks.filter_map(|(owner, clock)| {
             let dot = tombstone.history.beyond(|dot| clock.covers(dot)).next()?;
             let counter = clock.up_to(dot.origin);
-            Some(TombstoneWait::Clock {
-                owner,
-                dot,
-                counter,
-            })
+            Some(TombstoneWait::Clock { owner, dot, counter })
         });
         below.collect()
     }
 
     fn fallbacks(&self, slice: SliceId) -> Vec<TombstoneWait> {
-        let holding = self
-            .stands_in
-            .iter()
-            .filter(|(_, slices)| slices.contains(&slice));
-        holding
-            .map(|(&node, _)| TombstoneWait::Fallback { node })
-            .collect()
+        let holding = self.stands_in.iter().filter(|(_, slices)| slices.contains(&slice));
+        holding.map(|(&node, _)| TombstoneWait::Fallback { node }).collect()
     }
 
     /// The reasons why the current GC round can't advance.
@@ -83,9 +65,6 @@ impl GcRounds {
             Stage::Aging(_) => &self.peers,
             Stage::Asking(left) | Stage::Exchanging(left) => left,
         };
-        peers
-            .iter()
-            .map(|&peer| TombstoneWait::Exchange { peer })
-            .collect()
+        peers.iter().map(|&peer| TombstoneWait::Exchange { peer }).collect()
     }
 }

@@ -23,14 +23,7 @@ const MOVES_MAX: i64 = 1;
 pub trait Rules {
     /// Adds each node in `open` that may take over the place, with the number of transfers that the handover adds. An
     /// implementation may omit nodes that add more than `moves_max` transfers, and may add nodes outside `open`.
-    fn takers(
-        &self,
-        places: &Places,
-        place: usize,
-        open: &[usize],
-        moves_max: i64,
-        takers: &mut Vec<(usize, i64)>,
-    );
+    fn takers(&self, places: &Places, place: usize, open: &[usize], moves_max: i64, takers: &mut Vec<(usize, i64)>);
 
     /// Notes that a node has lost its place in a partition.
     fn left(&mut self, partition: usize, node: usize);
@@ -73,12 +66,7 @@ struct Search {
 
 impl<'a, R: Rules> Balance<'a, R> {
     pub fn new(places: &'a mut Places, rules: &'a mut R, bounds: &'a [Bounds]) -> Self {
-        Self {
-            places,
-            rules,
-            bounds,
-            potentials: vec![0; bounds.len() + 1],
-        }
+        Self { places, rules, bounds, potentials: vec![0; bounds.len() + 1] }
     }
 
     /// Moves places between nodes until no node above its share can pass a place on to a node below its share.
@@ -114,10 +102,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         }
         let mut labels = vec![None; self.pool() + 1];
         for source in &sources {
-            labels[*source] = Some(Label {
-                distance: 0,
-                from: None,
-            });
+            labels[*source] = Some(Label { distance: 0, from: None });
         }
         (!sources.is_empty()).then(|| Search {
             distance: 0,
@@ -138,8 +123,7 @@ impl<'a, R: Rules> Balance<'a, R> {
     /// The sum of all nodes' place counts, each clamped to the node's share, minus the number of places that exist.
     fn surplus_of_pool(&self) -> i64 {
         let nodes = self.bounds.iter().enumerate();
-        let settled =
-            nodes.map(|(node, bounds)| self.places.count(node).clamp(bounds.least, bounds.most));
+        let settled = nodes.map(|(node, bounds)| self.places.count(node).clamp(bounds.least, bounds.most));
         settled.sum::<usize>() as i64 - self.places.len() as i64
     }
 
@@ -179,8 +163,7 @@ impl<'a, R: Rules> Balance<'a, R> {
         self.places.held(from).iter().find_map(|place| {
             takers.clear();
             let open = &search.open;
-            self.rules
-                .takers(self.places, *place, open, moves_max, &mut takers);
+            self.rules.takers(self.places, *place, open, moves_max, &mut takers);
             self.reach(search, (from, Some(*place)), &takers)
         })
     }

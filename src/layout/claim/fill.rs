@@ -14,15 +14,11 @@ type Turns = BTreeSet<(u64, usize)>;
 
 /// Assigns as many unowned places as possible without moving a place that has an owner.
 pub fn fill(places: &mut Places, sets: &OwnerSets<'_>, bounds: &[Bounds]) {
-    let mut turns: Turns = (0..sets.nobody())
-        .filter_map(|node| turn(places, bounds, node))
-        .collect();
+    let mut turns: Turns = (0..sets.nobody()).filter_map(|node| turn(places, bounds, node)).collect();
     let mut empty = places.held(sets.nobody()).to_vec();
     empty.sort_unstable();
     for place in empty {
-        let next = turns
-            .iter()
-            .find(|(_, node)| sets.admits(places, place, *node));
+        let next = turns.iter().find(|(_, node)| sets.admits(places, place, *node));
         if let Some(next) = next.copied() {
             places.give(place, next.1);
             turns.remove(&next);

@@ -26,13 +26,7 @@ struct Gap<'a, I> {
 
 impl<'a> OwnerSets<'a> {
     pub fn new(roster: &'a Roster, former: &'a Former, shares: &'a Shares, depth: usize) -> Self {
-        Self {
-            roster,
-            former,
-            zones: &shares.zones,
-            bound: shares.zones.iter().map(|zone| zone.least).sum(),
-            depth,
-        }
+        Self { roster, former, zones: &shares.zones, bound: shares.zones.iter().map(|zone| zone.least).sum(), depth }
     }
 
     /// The number that stands for no owner.
@@ -85,25 +79,14 @@ impl<'a> OwnerSets<'a> {
 
     fn gap<I: Iterator<Item = usize> + Clone>(&self, others: I) -> Gap<'_, I> {
         let others_after = self.depth - 1 - others.clone().count();
-        let mut gap = Gap {
-            sets: self,
-            others,
-            is_bound: false,
-        };
+        let mut gap = Gap { sets: self, others, is_bound: false };
         gap.is_bound = self.bound - gap.in_bound_places() > others_after;
         gap
     }
 }
 
 impl Rules for OwnerSets<'_> {
-    fn takers(
-        &self,
-        places: &Places,
-        place: usize,
-        open: &[usize],
-        moves_max: i64,
-        takers: &mut Vec<(usize, i64)>,
-    ) {
+    fn takers(&self, places: &Places, place: usize, open: &[usize], moves_max: i64, takers: &mut Vec<(usize, i64)>) {
         let (partition, owner) = (places.partition(place), places.owner(place));
         let gap = self.gap(self.owners_beside(places, place));
         let mut add = |node: usize| {
@@ -129,11 +112,7 @@ impl<I: Iterator<Item = usize> + Clone> Gap<'_, I> {
         }
         let zone = self.sets.roster.zones[node];
         let bounds = self.sets.zones[zone];
-        let most = if self.is_bound {
-            bounds.least
-        } else {
-            bounds.most
-        };
+        let most = if self.is_bound { bounds.least } else { bounds.most };
         self.in_zone(self.others.clone(), zone) < most
     }
 
@@ -147,8 +126,6 @@ impl<I: Iterator<Item = usize> + Clone> Gap<'_, I> {
     }
 
     fn in_zone(&self, nodes: impl Iterator<Item = usize>, zone: usize) -> usize {
-        nodes
-            .filter(|node| self.sets.roster.zones[*node] == zone)
-            .count()
+        nodes.filter(|node| self.sets.roster.zones[*node] == zone).count()
     }
 }

@@ -20,12 +20,7 @@ impl Places {
             positions.push(held[*owner].len());
             held[*owner].push(place);
         }
-        Self {
-            width,
-            owners,
-            held,
-            positions,
-        }
+        Self { width, owners, held, positions }
     }
 
     /// How many places each partition has.
@@ -64,9 +59,7 @@ impl Places {
     pub fn others(&self, place: usize) -> impl Iterator<Item = usize> + Clone {
         let owners = self.owners(self.partition(place)).iter().enumerate();
         let position = place % self.width;
-        owners
-            .filter(move |(at, _)| *at != position)
-            .map(|(_, owner)| *owner)
+        owners.filter(move |(at, _)| *at != position).map(|(_, owner)| *owner)
     }
 
     /// Gives a place to another node.

@@ -23,16 +23,11 @@ struct Prefixes<'a> {
 /// The owners of each partition in order of preference.
 pub fn ordered(sets: &Places, roster: &Roster, former: &Former) -> Vec<Vec<usize>> {
     let partitions = 0..sets.len() / sets.width();
-    let mut rest: Vec<_> = partitions
-        .map(|partition| sets.owners(partition).to_vec())
-        .collect();
+    let mut rest: Vec<_> = partitions.map(|partition| sets.owners(partition).to_vec()).collect();
     let mut lists = vec![Vec::with_capacity(sets.width()); rest.len()];
     for depth in (1..sets.width()).rev() {
         let last = shorten(&mut rest, roster, former, depth);
-        lists
-            .iter_mut()
-            .zip(last)
-            .for_each(|(list, last)| list.push(last));
+        lists.iter_mut().zip(last).for_each(|(list, last)| list.push(last));
     }
     for (list, first) in lists.iter_mut().zip(rest) {
         list.extend(first);
@@ -44,13 +39,7 @@ pub fn ordered(sets: &Places, roster: &Roster, former: &Former) -> Vec<Vec<usize
 /// Removes the last owner from each partition, so that `depth` owners are left.
 fn shorten(rest: &mut [Vec<usize>], roster: &Roster, former: &Former, depth: usize) -> Vec<usize> {
     let shares = Shares::new(roster, rest.len(), depth);
-    let mut prefixes = Prefixes {
-        roster,
-        former,
-        zones: &shares.zones,
-        depth,
-        last: Vec::with_capacity(rest.len()),
-    };
+    let mut prefixes = Prefixes { roster, former, zones: &shares.zones, depth, last: Vec::with_capacity(rest.len()) };
     prefixes.choose(rest, &shares.nodes);
     let mut places = Places::new(depth, roster.len(), rest.concat());
     Balance::new(&mut places, &mut prefixes, &shares.nodes).settle();
@@ -91,14 +80,7 @@ impl Prefixes<'_> {
 }
 
 impl Rules for Prefixes<'_> {
-    fn takers(
-        &self,
-        places: &Places,
-        place: usize,
-        _: &[usize],
-        _: i64,
-        takers: &mut Vec<(usize, i64)>,
-    ) {
+    fn takers(&self, places: &Places, place: usize, _: &[usize], _: i64, takers: &mut Vec<(usize, i64)>) {
         let (partition, owner) = (places.partition(place), places.owner(place));
         let last = self.last[partition];
         let all = [places.owners(partition), &[last]].concat();

@@ -69,10 +69,7 @@ pub fn check(request: &ClaimRequest<'_>) -> Result<(), ClaimError> {
     }
     let current = request.current.len();
     if current != 0 && current != partitions {
-        return Err(ClaimError::PartitionsDiffer {
-            current,
-            partitions,
-        });
+        return Err(ClaimError::PartitionsDiffer { current, partitions });
     }
     check_candidates(request.candidates)
 }

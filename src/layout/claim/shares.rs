@@ -44,21 +44,14 @@ impl Shares {
         let nodes = roster.capacities.iter().zip(&roster.zones).map(node);
         let zones = zone_places(roster, &rates, partitions);
         let zones = zones.into_iter().zip(&rates);
-        let zone =
-            |(places, rate): (u128, &Rate)| bounds(places, rate.capacity * partitions as u128);
-        Self {
-            nodes: nodes.collect(),
-            zones: zones.map(zone).collect(),
-        }
+        let zone = |(places, rate): (u128, &Rate)| bounds(places, rate.capacity * partitions as u128);
+        Self { nodes: nodes.collect(), zones: zones.map(zone).collect() }
     }
 }
 
 fn bounds(places: u128, of: u128) -> Bounds {
     let whole = |places: u128| usize::try_from(places).unwrap_or(usize::MAX);
-    Bounds {
-        least: whole(places / of),
-        most: whole(places.div_ceil(of)),
-    }
+    Bounds { least: whole(places / of), most: whole(places.div_ceil(of)) }
 }
 
 impl Rate {
@@ -66,10 +59,7 @@ impl Rate {
     fn new(mut capacities: Vec<u32>, places: usize, partitions: usize) -> Self {
         capacities.sort_unstable_by(|one, other| other.cmp(one));
         let partitions = partitions as u128;
-        let mut rate = Self {
-            places: places as u128,
-            capacity: capacities.iter().copied().map(u128::from).sum(),
-        };
+        let mut rate = Self { places: places as u128, capacity: capacities.iter().copied().map(u128::from).sum() };
         for capacity in capacities.into_iter().map(u128::from) {
             if capacity * rate.places < partitions * rate.capacity {
                 return rate;
@@ -78,10 +68,7 @@ impl Rate {
             rate.capacity -= capacity;
         }
         // Every node is in every partition.
-        Self {
-            places: partitions,
-            capacity: 1,
-        }
+        Self { places: partitions, capacity: 1 }
     }
 
     /// The places of one node, times [`Rate::capacity`].
@@ -125,8 +112,5 @@ fn zone_places(roster: &Roster, rates: &[Rate], partitions: usize) -> Vec<u128> 
 
 fn capacities(roster: &Roster, of_zone: impl Fn(usize) -> bool) -> Vec<u32> {
     let nodes = roster.zones.iter().zip(&roster.capacities);
-    nodes
-        .filter(|(zone, _)| of_zone(**zone))
-        .map(|(_, capacity)| *capacity)
-        .collect()
+    nodes.filter(|(zone, _)| of_zone(**zone)).map(|(_, capacity)| *capacity).collect()
 }

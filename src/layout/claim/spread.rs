@@ -30,15 +30,9 @@ struct Meetings {
 
 /// Swaps places for a more even spread.
 pub fn spread(places: &mut Places, sets: &OwnerSets<'_>) {
-    let mut new: Vec<_> = (0..places.len())
-        .filter(|place| sets.is_new(places, *place))
-        .collect();
+    let mut new: Vec<_> = (0..places.len()).filter(|place| sets.is_new(places, *place)).collect();
     let meetings = Meetings::new(places, sets.nobody());
-    let mut spread = Spread {
-        places,
-        sets,
-        meetings,
-    };
+    let mut spread = Spread { places, sets, meetings };
     for round in 0..ROUNDS_MAX.min(TRIALS_MAX / new.len().max(1)) {
         for at in 0..new.len() {
             let place = new[at];
@@ -56,9 +50,7 @@ impl Spread<'_> {
     fn partner(&self, new: &[usize], place: usize, chance: usize) -> usize {
         let (kind, chance) = (chance % 2, chance / 2);
         let lost = self.sets.lost(self.places, self.places.partition(place));
-        let held = lost
-            .filter(|_| kind == 0)
-            .map(|node| self.places.held(node));
+        let held = lost.filter(|_| kind == 0).map(|node| self.places.held(node));
         let from = held.filter(|held| !held.is_empty()).unwrap_or(new);
         from[chance % from.len()]
     }
@@ -92,19 +84,14 @@ impl Spread<'_> {
         partitions.0 != partitions.1
             && sets.admits(places, one, owners.1)
             && sets.admits(places, other, owners.0)
-            && sets.moves(partitions.0, owners.0, owners.1)
-                + sets.moves(partitions.1, owners.1, owners.0)
-                <= 0
+            && sets.moves(partitions.0, owners.0, owners.1) + sets.moves(partitions.1, owners.1, owners.0) <= 0
     }
 }
 
 impl Meetings {
     fn new(places: &Places, nodes: usize) -> Self {
         let weight = |node| (WEIGHT / places.count(node).max(1)) as u64;
-        let mut meetings = Self {
-            counts: vec![0; nodes * nodes],
-            weights: (0..nodes).map(weight).collect(),
-        };
+        let mut meetings = Self { counts: vec![0; nodes * nodes], weights: (0..nodes).map(weight).collect() };
         for place in 0..places.len() {
             for other in places.others(place) {
                 meetings.counts[places.owner(place) * nodes + other] += 1;

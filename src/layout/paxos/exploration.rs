@@ -59,10 +59,7 @@ fn assert_found(nodes: [u64; 2], losses: u8, mistake: Mistake) {
 }
 
 fn assert_found_in(cluster: &Cluster, mistake: Mistake) {
-    let mut search = Search {
-        mistake: Some(mistake),
-        ..Search::default()
-    };
+    let mut search = Search { mistake: Some(mistake), ..Search::default() };
     let violation = search.violation(cluster);
     assert!(violation.is_some(), "{mistake:?} was not found");
 }

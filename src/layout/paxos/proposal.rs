@@ -31,22 +31,12 @@ impl Voters {
     /// Voters of which a majority decides.
     pub fn majority(nodes: Vec<NodeId>, lost: BTreeSet<NodeId>) -> Self {
         let are_all_asked = false;
-        Self {
-            nodes,
-            former: Vec::new(),
-            lost,
-            are_all_asked,
-        }
+        Self { nodes, former: Vec::new(), lost, are_all_asked }
     }
 
     /// Voters that must be unanimous.
     pub fn all(nodes: Vec<NodeId>) -> Self {
-        Self {
-            nodes,
-            former: Vec::new(),
-            lost: BTreeSet::new(),
-            are_all_asked: true,
-        }
+        Self { nodes, former: Vec::new(), lost: BTreeSet::new(), are_all_asked: true }
     }
 
     /// The round of the first proposal to these voters.
@@ -111,10 +101,7 @@ pub enum ProposalStep<V> {
 impl<V: Value> Proposal<V> {
     /// Begins an attempt to have `value` chosen by the voters. The first round is [`Voters::first_round`].
     pub fn begin(own: NodeId, round: u64, voters: Voters, value: V) -> Self {
-        let ballot = Ballot {
-            round,
-            proposer: own,
-        };
+        let ballot = Ballot { round, proposer: own };
         Self {
             ballot,
             own: value,
@@ -142,12 +129,8 @@ impl<V: Value> Proposal<V> {
                 self.send(Stage::Accepting, request)
             }
             Outcome::Agreed => ProposalStep::Chosen(self.value()),
-            Outcome::Preempted => ProposalStep::Preempted {
-                round: self.next_round(),
-            },
-            Outcome::VotesLost => ProposalStep::Preempted {
-                round: self.next_round().max(Ballot::FIRST_ROUND_OF_ALL),
-            },
+            Outcome::Preempted => ProposalStep::Preempted { round: self.next_round() },
+            Outcome::VotesLost => ProposalStep::Preempted { round: self.next_round().max(Ballot::FIRST_ROUND_OF_ALL) },
             Outcome::Missing(missing) => ProposalStep::Missing(missing),
         }
     }

@@ -63,11 +63,7 @@ impl Tally {
     pub(super) fn of(voters: &Voters, ballot: Ballot) -> Self {
         let former = Some(&voters.former).filter(|former| !former.is_empty());
         let groups = [&voters.nodes].into_iter().chain(former);
-        Self(
-            groups
-                .map(|nodes| Group::of(nodes, voters, ballot))
-                .collect(),
-        )
+        Self(groups.map(|nodes| Group::of(nodes, voters, ballot)).collect())
     }
 
     /// The voters that have not replied yet.
@@ -78,9 +74,7 @@ impl Tally {
     }
 
     pub(super) fn record(&mut self, voter: NodeId, reply: Reply) {
-        self.0
-            .iter_mut()
-            .for_each(|group| group.record(voter, reply.clone()));
+        self.0.iter_mut().for_each(|group| group.record(voter, reply.clone()));
     }
 
     /// The outcome in the group that is furthest from agreement.
@@ -92,11 +86,7 @@ impl Tally {
             Outcome::VotesLost => 3,
             Outcome::Missing(_) => 4,
         };
-        self.0
-            .iter()
-            .map(Group::outcome)
-            .max_by_key(distance)
-            .unwrap_or(Outcome::Open)
+        self.0.iter().map(Group::outcome).max_by_key(distance).unwrap_or(Outcome::Open)
     }
 }
 
@@ -132,8 +122,7 @@ impl Group {
         let required = self.required;
         let agreed = self.count(|reply| *reply == Reply::Agreed);
         let awaited = self.count(|reply| *reply == Reply::Awaited);
-        let preempted =
-            self.count(|reply| matches!(reply, Reply::Refused(Refused::Preempted { .. })));
+        let preempted = self.count(|reply| matches!(reply, Reply::Refused(Refused::Preempted { .. })));
         let forgetful = self.count(|reply| *reply == Reply::Refused(Refused::VoteLost));
         let lost = self.count(|reply| *reply == Reply::Lost);
         if agreed >= required {
@@ -150,10 +139,7 @@ impl Group {
     }
 
     fn count(&self, is_counted: impl Fn(&Reply) -> bool) -> usize {
-        self.replies
-            .values()
-            .filter(|reply| is_counted(reply))
-            .count()
+        self.replies.values().filter(|reply| is_counted(reply)).count()
     }
 
     fn missing(&self, required: usize, available: usize) -> VotersMissing {

@@ -60,10 +60,7 @@ pub struct Unsaved<V, R> {
 
 impl<V> Default for Vote<V> {
     fn default() -> Self {
-        Self {
-            promised: None,
-            accepted: Vec::new(),
-        }
+        Self { promised: None, accepted: Vec::new() }
     }
 }
 
@@ -92,14 +89,8 @@ impl<V: Value> Vote<V> {
         match self.promised {
             Some(promised) if promised >= ballot => Err(Refused::Preempted { promised }),
             _ => Ok(Unsaved {
-                vote: Self {
-                    promised: Some(ballot),
-                    accepted: self.accepted.clone(),
-                },
-                reply: Promise {
-                    ballot,
-                    accepted: self.accepted.clone(),
-                },
+                vote: Self { promised: Some(ballot), accepted: self.accepted.clone() },
+                reply: Promise { ballot, accepted: self.accepted.clone() },
             }),
         }
     }
@@ -109,10 +100,7 @@ impl<V: Value> Vote<V> {
         match self.promised {
             Some(promised) if promised > ballot => Err(Refused::Preempted { promised }),
             _ => Ok(Unsaved {
-                vote: Self {
-                    promised: Some(ballot),
-                    accepted: self.and_accepted(ballot, value),
-                },
+                vote: Self { promised: Some(ballot), accepted: self.and_accepted(ballot, value) },
                 reply: ballot,
             }),
         }

@@ -29,18 +29,12 @@ struct Owners {
 
 impl Owners {
     fn new() -> Self {
-        let member = |node| LayoutMember {
-            node: NodeId(node),
-            client: String::new(),
-            bridge: String::new(),
-        };
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let members = (1..=MEMBERS).map(member).collect();
         let layout = Arc::new(Layout::first(members, 2));
         Self {
             ring: Arc::new(Ring::new(layout, [Bucket::default_bucket(3)])),
-            keys: (1..=MEMBERS)
-                .map(|node| (NodeId(node), BTreeMap::new()))
-                .collect(),
+            keys: (1..=MEMBERS).map(|node| (NodeId(node), BTreeMap::new())).collect(),
             away: Vec::new(),
             silent: Vec::new(),
             busy: Vec::new(),
@@ -74,17 +68,9 @@ impl Owners {
         let looked = self.looks.min(list.limit as usize);
         let keys = all.iter().take(looked);
         let keys: Vec<_> = keys.map(|(key, live)| ((*key).clone(), **live)).collect();
-        let through = if all.len() > keys.len() {
-            keys.last().map(|(key, _)| key.clone())
-        } else {
-            None
-        };
+        let through = if all.len() > keys.len() { keys.last().map(|(key, _)| key.clone()) } else { None };
         let through = through.unwrap_or_default();
-        Ok(ReplicaListed {
-            view: self.ring.layout().view(),
-            keys,
-            through,
-        })
+        Ok(ReplicaListed { view: self.ring.layout().view(), keys, through })
     }
 
     fn page(&self, cursor: Bytes, limit: u32) -> Listed {
@@ -134,11 +120,7 @@ impl Owners {
 
 fn begin(ring: &Arc<Ring>, cursor: Bytes, limit: u32) -> Result<Listing, RequestError> {
     let bucket = "default".to_owned();
-    let list = List {
-        bucket,
-        cursor,
-        limit,
-    };
+    let list = List { bucket, cursor, limit };
     Listing::begin(Arc::clone(ring), &list, Moment::default(), WAIT)
 }
 
@@ -170,9 +152,7 @@ fn a_page_ends_at_its_time_limit_and_the_next_continues() {
         owners.put(&format!("deleted-{at}"), &[1, 2, 3], false);
     }
     let names = ["cart", "list", "milk"];
-    names
-        .iter()
-        .for_each(|name| owners.put(name, &[1, 2, 3], true));
+    names.iter().for_each(|name| owners.put(name, &[1, 2, 3], true));
     let page = owners.page(Bytes::new(), 1000);
     assert!(!page.next.is_empty(), "there is more");
     assert!(page.keys.len() < names.len());
@@ -212,11 +192,8 @@ fn a_listing_with_too_few_replies_fails_with_its_r_before_the_client_times_out()
     let (page, ended) = owners.timed_page(Bytes::new(), 10);
     let waited = ended.since(Moment::default());
     assert!(waited > WAIT / 2 && waited < WAIT, "{waited:?}");
-    let expected = RequestError::TimedOut {
-        required: 2,
-        acknowledged: 1,
-        waited_ms: u32::try_from(waited.as_millis()).unwrap(),
-    };
+    let expected =
+        RequestError::TimedOut { required: 2, acknowledged: 1, waited_ms: u32::try_from(waited.as_millis()).unwrap() };
     assert_eq!(page, Err(expected));
 }
 
@@ -238,13 +215,7 @@ fn a_range_with_too_few_replies_is_left_to_the_next_page() {
     };
     assert_eq!(now.since(Moment::default()), LIST_PAGE_TIME);
     assert_eq!(listed.incomplete, [0_u16; 0]);
-    assert_eq!(
-        begin(&owners.ring, listed.next, 10)
-            .unwrap()
-            .cursor
-            .partition,
-        1
-    );
+    assert_eq!(begin(&owners.ring, listed.next, 10).unwrap().cursor.partition, 1);
 }
 
 #[test]
@@ -268,10 +239,7 @@ fn a_late_reply_is_ignored_but_marks_its_owner_as_responsive() {
     listing.answered(owner, &list, owners.answer(owner, &list));
     assert!(listing.answers.is_empty());
     let next = listing.step(now);
-    assert!(
-        matches!(next, ListingStep::Ask(next, _) if next == owner),
-        "{next:?}"
-    );
+    assert!(matches!(next, ListingStep::Ask(next, _) if next == owner), "{next:?}");
 }
 
 #[test]
@@ -323,21 +291,14 @@ fn a_reply_without_progress_counts_as_no_reply() {
     cursor.advance(stored.as_bytes().clone());
     let now = Moment::default();
     let mut listing = begin(&owners.ring, cursor.encode(), 10).unwrap();
-    let stuck = ReplicaListed {
-        view: owners.ring.layout().view(),
-        keys: Vec::new(),
-        through: stored.as_bytes().clone(),
-    };
+    let stuck =
+        ReplicaListed { view: owners.ring.layout().view(), keys: Vec::new(), through: stored.as_bytes().clone() };
     for _ in 0..3 * 4 {
         let ListingStep::Ask(owner, list) = listing.step(now) else {
             panic!("every owner is asked");
         };
         let here = listing.cursor.partition == 0;
-        let answer = if here {
-            Ok(stuck.clone())
-        } else {
-            Err(NotListed::Failed)
-        };
+        let answer = if here { Ok(stuck.clone()) } else { Err(NotListed::Failed) };
         listing.answered(owner, &list, answer);
     }
     let ListingStep::Done(listed) = listing.step(now) else {
@@ -348,11 +309,7 @@ fn a_reply_without_progress_counts_as_no_reply() {
 
 #[test]
 fn an_unknown_bucket_is_refused() {
-    let list = List {
-        bucket: "nowhere".to_owned(),
-        cursor: Bytes::new(),
-        limit: 10,
-    };
+    let list = List { bucket: "nowhere".to_owned(), cursor: Bytes::new(), limit: 10 };
     let refused = Listing::begin(Owners::new().ring, &list, Moment::default(), WAIT).err();
     let name = "nowhere".to_owned();
     assert_eq!(refused, Some(RequestError::UnknownBucket { name }));

@@ -28,9 +28,7 @@ fn written(forest: &mut Forest) -> Vec<(Bytes, Bytes)> {
 }
 
 fn sums(forest: &Forest) -> Vec<Option<Sum>> {
-    let roots = (0..1 << BITS)
-        .map(PartitionId)
-        .map(|partition| TreeNode::root(SliceId { partition, n: 3 }));
+    let roots = (0..1 << BITS).map(PartitionId).map(|partition| TreeNode::root(SliceId { partition, n: 3 }));
     let used = roots.filter(|root| forest.trees.get(&root.slice).is_some());
     used.map(|root| forest.sum(root)).collect()
 }
@@ -44,10 +42,7 @@ fn loaded(mut entries: Vec<(Bytes, Bytes)>) -> Forest {
         let inside = entries.iter().filter(|(key, _)| range.from <= *key);
         let inside = inside.filter(|(key, _)| *key < range.until).cloned();
         // So few that there are several ranges.
-        let range = Range {
-            entries_max: 7,
-            ..range.clone()
-        };
+        let range = Range { entries_max: 7, ..range.clone() };
         if let Some(forest) = load.loaded(range.read(inside.map(Ok))) {
             return forest;
         }
@@ -95,11 +90,7 @@ fn a_replaced_record_that_was_unreadable_leaves_an_unknown_sum() {
     let mut reloaded = loaded(written(&mut forest));
     assert_eq!(sums(&reloaded), [None]);
     reloaded.replace(&key(1), Replaced::Record(digest(2)), None);
-    assert_eq!(
-        sums(&reloaded),
-        [None],
-        "a later write does not know it either"
-    );
+    assert_eq!(sums(&reloaded), [None], "a later write does not know it either");
 }
 
 #[test]
@@ -114,25 +105,15 @@ fn a_shard_loads_its_own_partitions_and_those_it_can_not_read_are_unknown() {
     let entries = entries[..=half].to_vec();
     let whole = false;
     assert!(load.loaded(Ok(RangeRead { entries, whole })).is_none());
-    let error = StoreError {
-        operation: StoreOperation::Read,
-        cause: "a bad block".to_owned(),
-    };
+    let error = StoreError { operation: StoreOperation::Read, cause: "a bad block".to_owned() };
     let loaded = load.loaded(Err(error)).expect("there is no more to load");
     let root = |partition| {
         let partition = PartitionId(partition);
         TreeNode::root(SliceId { partition, n: 3 })
     };
-    assert_eq!(
-        loaded.sum(root(0)),
-        Some(Sum::default()),
-        "of another shard"
-    );
+    assert_eq!(loaded.sum(root(0)), Some(Sum::default()), "of another shard");
     assert_eq!(loaded.sum(root(1)), forest.sum(root(1)));
-    assert_eq!(
-        [2, 3].map(|partition| loaded.sum(root(partition))),
-        [None; 2]
-    );
+    assert_eq!([2, 3].map(|partition| loaded.sum(root(partition))), [None; 2]);
 }
 
 #[test]

@@ -18,11 +18,7 @@ impl<A: Clone> Pipeline<A> {
     ) -> Ticket {
         let ticket = self.batch_for(Durability::Synced, effects);
         let committing = self.batches.entry(ticket).or_default();
-        committing.replies.push((
-            command.requester.clone(),
-            command.operation,
-            ReplicaReply::Stored(Ok(())),
-        ));
+        committing.replies.push((command.requester.clone(), command.operation, ReplicaReply::Stored(Ok(()))));
         match &bulk {
             Bulk::Ingest(table) if self.observed => committing.observed.clone_from(&table.records),
             Bulk::Ingest(_) => {}
@@ -30,9 +26,7 @@ impl<A: Clone> Pipeline<A> {
         }
         if let Some(open) = &mut self.open {
             if let Bulk::Ingest(table) = &bulk {
-                table.records.iter().for_each(|(key, record)| {
-                    index::update(&mut open.batch, key, None, Some(record))
-                });
+                table.records.iter().for_each(|(key, record)| index::update(&mut open.batch, key, None, Some(record)));
             }
             open.batch.bulk = Some(bulk);
         }
@@ -40,20 +34,13 @@ impl<A: Clone> Pipeline<A> {
         ticket
     }
 
-    pub(super) fn index(
-        &mut self,
-        key: &StoredKey,
-        expiry: Option<WallTime>,
-        record: Option<&Bytes>,
-    ) {
+    pub(super) fn index(&mut self, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
         let Some(OpenBatch { batch, .. }) = &mut self.open else {
             return;
         };
         if failpoints::is_planted(PlantedBug::IndexOutsideTheBatch) {
             let late = self.late_entry.replace((key.clone(), record.cloned()));
-            return late
-                .into_iter()
-                .for_each(|(key, record)| index::update(batch, &key, None, record.as_ref()));
+            return late.into_iter().for_each(|(key, record)| index::update(batch, &key, None, record.as_ref()));
         }
         index::update(batch, key, expiry, record);
     }

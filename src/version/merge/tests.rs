@@ -20,10 +20,7 @@ fn version(origin: Origin, counter: u64) -> Version {
         dot: Dot { origin, counter },
         request: RequestId::new(u128::from(origin.0) << 64 | u128::from(counter)),
         stamp: Stamp(counter),
-        value: Value::Live {
-            bytes: Bytes::from(format!("{origin}-{counter}")),
-            attributes: None,
-        },
+        value: Value::Live { bytes: Bytes::from(format!("{origin}-{counter}")), attributes: None },
     }
 }
 
@@ -44,19 +41,10 @@ fn two_blind_writes_are_siblings() {
 fn a_context_that_covers_one_sibling_leaves_the_other() {
     let mut record = written(&[(A, 5), (A, 9)]);
     let mut seen = History::new();
-    seen.insert(Dot {
-        origin: A,
-        counter: 9,
-    });
+    seen.insert(Dot { origin: A, counter: 9 });
     record.cover(&seen);
     let left: Vec<Dot> = record.dots().collect();
-    assert_eq!(
-        left,
-        [Dot {
-            origin: A,
-            counter: 5
-        }]
-    );
+    assert_eq!(left, [Dot { origin: A, counter: 5 }]);
 }
 
 #[test]
@@ -74,12 +62,7 @@ fn a_replaced_version_does_not_come_back_from_an_old_replica() {
 
 /// The version of a retry through another coordinator, with the request id of the first attempt.
 fn retry_of(first: &Version, origin: Origin, counter: u64) -> Version {
-    Version {
-        request: first.request,
-        extras: Extras::default(),
-        repeated: true,
-        ..version(origin, counter)
-    }
+    Version { request: first.request, extras: Extras::default(), repeated: true, ..version(origin, counter) }
 }
 
 fn only(version: Version) -> Record {
@@ -183,13 +166,7 @@ fn the_last_writer_wins_under_its_rule() {
     let mut record = written(&[(A, 5)]);
     let lost = record.merge(&written(&[(B, 7)]), ConflictRule::Lww);
     assert_eq!(lost.values, 1);
-    assert_eq!(
-        record.dots().collect::<Vec<_>>(),
-        [Dot {
-            origin: B,
-            counter: 7
-        }]
-    );
+    assert_eq!(record.dots().collect::<Vec<_>>(), [Dot { origin: B, counter: 7 }]);
 }
 
 /// Two attempts of one last-writer-wins request with another write between their stamps: one value must
@@ -214,10 +191,7 @@ fn attempts_lose_to_a_greater_stamp_whatever_their_dots() {
     };
     let one = merged(&merged(&first, &retry), &between);
     let other = merged(&merged(&between, &retry), &first);
-    assert_eq!(
-        merged(&one, &other).dots().collect::<Vec<_>>(),
-        retry.dots().collect::<Vec<_>>()
-    );
+    assert_eq!(merged(&one, &other).dots().collect::<Vec<_>>(), retry.dots().collect::<Vec<_>>());
 }
 
 #[test]

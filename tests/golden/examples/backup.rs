@@ -4,8 +4,7 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::message::client::BackupEnd;
 use cartwheel::message::client::{
-    ExportedMetadata, ExportedUser, Grant, MetadataExport, PasswordHash, RecordMerge, RestoreBegin,
-    RestoreEnd, Role,
+    ExportedMetadata, ExportedUser, Grant, MetadataExport, PasswordHash, RecordMerge, RestoreBegin, RestoreEnd, Role,
 };
 use cartwheel::version::Record;
 
@@ -17,13 +16,8 @@ pub fn examples() -> Vec<Example> {
     let users = || {
         vec![ExportedUser {
             name: "shop".to_owned(),
-            password: Some(PasswordHash(
-                "$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned(),
-            )),
-            grants: vec![Grant {
-                bucket: "default".to_owned(),
-                role: Role::Write,
-            }],
+            password: Some(PasswordHash("$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned())),
+            grants: vec![Grant { bucket: "default".to_owned(), role: Role::Write }],
         }]
     };
     let exported = ExportedMetadata {
@@ -33,24 +27,14 @@ pub fn examples() -> Vec<Example> {
         restoring: Some(backup()),
         deleted: vec![cartwheel::key::BucketId(7)],
     };
-    let merge = RecordMerge {
-        bucket: "default".to_owned(),
-        key: Bytes::from("cart:1001"),
-        record: Record::new().encode(),
-    };
+    let merge =
+        RecordMerge { bucket: "default".to_owned(), key: Bytes::from("cart:1001"), record: Record::new().encode() };
     vec![
         request("the end of a backup", BackupEnd {}),
         reply::<BackupEnd>("recorded", ()),
         request("without fields", MetadataExport {}),
         reply::<MetadataExport>("during a restore", exported),
-        request(
-            "a bucket and a user",
-            RestoreBegin {
-                backup: backup(),
-                buckets: buckets(),
-                users: users(),
-            },
-        ),
+        request("a bucket and a user", RestoreBegin { backup: backup(), buckets: buckets(), users: users() }),
         reply::<RestoreBegin>("done", ()),
         request("a backup", RestoreEnd { backup: backup() }),
         reply::<RestoreEnd>("done", ()),

@@ -3,8 +3,7 @@
 use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{
-    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
-    BucketUpdate,
+    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
 };
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
@@ -15,55 +14,25 @@ pub fn examples() -> Vec<Example> {
     let described = |bucket| BucketDescription { bucket };
     let buckets = [default(), carts(), locks()];
     vec![
-        request(
-            "last writer wins, buffered",
-            BucketCreate {
-                bucket: carts(),
-                request: 4711,
-            },
-        ),
+        request("last writer wins, buffered", BucketCreate { bucket: carts(), request: 4711 }),
         reply::<BucketCreate>("created", described(carts())),
         request("all", BucketList {}),
         reply::<BucketList>("every rule", buckets.map(described).to_vec()),
-        request(
-            "an update of every field",
-            change(BucketEdit::Update(update())),
-        ),
+        request("an update of every field", change(BucketEdit::Update(update()))),
         request("a truncation", change(BucketEdit::Truncate)),
-        request(
-            "a deletion, by name alone",
-            BucketChange {
-                id: None,
-                ..change(BucketEdit::Delete)
-            },
-        ),
+        request("a deletion, by name alone", BucketChange { id: None, ..change(BucketEdit::Delete) }),
         reply::<BucketChange>(
             "sets and counters",
-            [ValueType::Set, ValueType::Counter]
-                .map(typed)
-                .map(described)
-                .to_vec(),
+            [ValueType::Set, ValueType::Counter].map(typed).map(described).to_vec(),
         ),
         request("all", BucketSizes {}),
-        reply::<BucketSizes>(
-            "one bucket",
-            vec![BucketSize {
-                name: "carts".to_owned(),
-                keys: 1200,
-                bytes: 150_000,
-            }],
-        ),
+        reply::<BucketSizes>("one bucket", vec![BucketSize { name: "carts".to_owned(), keys: 1200, bytes: 150_000 }]),
     ]
 }
 
 fn change(change: BucketEdit) -> BucketChange {
     let Bucket { name, id, .. } = carts();
-    BucketChange {
-        name,
-        id: Some(id),
-        change,
-        request: 4711,
-    }
+    BucketChange { name, id: Some(id), change, request: 4711 }
 }
 
 fn update() -> BucketUpdate {

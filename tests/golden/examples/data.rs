@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use cartwheel::message::client::{
-    Delete, DeleteBatch, Deleted, Get, GetBatch, Got, List, Listed, Outcomes, Put, PutBatch,
-    PutDone, QuorumOptions, RequestError, Sibling,
+    Delete, DeleteBatch, Deleted, Get, GetBatch, Got, List, Listed, Outcomes, Put, PutBatch, PutDone, QuorumOptions,
+    RequestError, Sibling,
 };
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp};
@@ -11,10 +11,7 @@ use cartwheel::version::{Attributes, Issued, RequestId, Stamp};
 use super::{Example, explain, reply, request};
 
 pub fn examples() -> Vec<Example> {
-    [singles(), batches(), listings()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [singles(), batches(), listings()].into_iter().flatten().collect()
 }
 
 fn singles() -> Vec<Example> {
@@ -23,23 +20,11 @@ fn singles() -> Vec<Example> {
         request("with a context and all options", get_with_options()),
         reply::<Get>("nothing", not_found()),
         reply::<Get>("two siblings", siblings()),
-        reply::<Get>(
-            "explained",
-            Got {
-                explain: Some(Box::new(explain::example())),
-                ..not_found()
-            },
-        ),
+        reply::<Get>("explained", Got { explain: Some(Box::new(explain::example())), ..not_found() }),
         request("blind, without attributes", put()),
         request("with a context and attributes", put_with_attributes()),
         reply::<Put>("done", put_done()),
-        reply::<Put>(
-            "explained",
-            PutDone {
-                explain: Some(Box::new(explain::example())),
-                ..put_done()
-            },
-        ),
+        reply::<Put>("explained", PutDone { explain: Some(Box::new(explain::example())), ..put_done() }),
         request("what a context covers", delete()),
         reply::<Delete>("done", deleted()),
     ]
@@ -47,52 +32,21 @@ fn singles() -> Vec<Example> {
 
 fn batches() -> Vec<Example> {
     let items = vec![get(), get_with_options()];
-    let got = vec![
-        Ok(siblings()),
-        Err(RequestError::ContextRequired),
-        Ok(not_found()),
-    ];
+    let got = vec![Ok(siblings()), Err(RequestError::ContextRequired), Ok(not_found())];
     vec![
         request("two keys", GetBatch { items }),
         reply::<GetBatch>("found, failed and not found", Outcomes { items: got }),
-        request(
-            "two keys",
-            PutBatch {
-                items: vec![put(), put_with_attributes()],
-            },
-        ),
-        reply::<PutBatch>(
-            "done",
-            Outcomes {
-                items: vec![Ok(put_done())],
-            },
-        ),
-        request(
-            "one key",
-            DeleteBatch {
-                items: vec![delete()],
-            },
-        ),
-        reply::<DeleteBatch>(
-            "done",
-            Outcomes {
-                items: vec![Ok(deleted())],
-            },
-        ),
+        request("two keys", PutBatch { items: vec![put(), put_with_attributes()] }),
+        reply::<PutBatch>("done", Outcomes { items: vec![Ok(put_done())] }),
+        request("one key", DeleteBatch { items: vec![delete()] }),
+        reply::<DeleteBatch>("done", Outcomes { items: vec![Ok(deleted())] }),
         reply::<DeleteBatch>("nothing asked", Outcomes { items: Vec::new() }),
     ]
 }
 
 fn listings() -> Vec<Example> {
     vec![
-        request(
-            "the first page",
-            List {
-                bucket: bucket(),
-                cursor: Bytes::new(),
-                limit: 1000,
-            },
-        ),
+        request("the first page", List { bucket: bucket(), cursor: Bytes::new(), limit: 1000 }),
         reply::<List>(
             "a page with more behind it",
             Listed {
@@ -118,13 +72,7 @@ fn context() -> Bytes {
 
 fn get() -> Get {
     let options = QuorumOptions::default();
-    Get {
-        bucket: bucket(),
-        key: key(),
-        context: Bytes::new(),
-        options,
-        element: None,
-    }
+    Get { bucket: bucket(), key: key(), context: Bytes::new(), options, element: None }
 }
 
 fn get_with_options() -> Get {
@@ -138,40 +86,18 @@ fn get_with_options() -> Get {
         explain: true,
         strict: true,
     };
-    Get {
-        context: context(),
-        options,
-        element: Some(Bytes::from_static(b"milk")),
-        ..get()
-    }
+    Get { context: context(), options, element: Some(Bytes::from_static(b"milk")), ..get() }
 }
 
 fn not_found() -> Got {
-    Got {
-        values: Vec::new(),
-        context: Bytes::new(),
-        from_fallbacks: false,
-        explain: None,
-    }
+    Got { values: Vec::new(), context: Bytes::new(), from_fallbacks: false, explain: None }
 }
 
 fn siblings() -> Got {
-    let plain = Sibling {
-        value: Bytes::from_static(b"milk"),
-        attributes: None,
-        expires_ms: None,
-    };
-    let described = Sibling {
-        value: Bytes::new(),
-        attributes: Some(attributes()),
-        expires_ms: Some(1_700_000_000_000),
-    };
-    Got {
-        values: vec![plain, described],
-        context: context(),
-        from_fallbacks: false,
-        explain: None,
-    }
+    let plain = Sibling { value: Bytes::from_static(b"milk"), attributes: None, expires_ms: None };
+    let described =
+        Sibling { value: Bytes::new(), attributes: Some(attributes()), expires_ms: Some(1_700_000_000_000) };
+    Got { values: vec![plain, described], context: context(), from_fallbacks: false, explain: None }
 }
 
 fn attributes() -> Box<Attributes> {
@@ -183,10 +109,7 @@ fn attributes() -> Box<Attributes> {
 
 pub fn put() -> Put {
     Put {
-        issued: Some(Issued {
-            stamp: Stamp(1_800_000_000_000 << 16),
-            is_final: false,
-        }),
+        issued: Some(Issued { stamp: Stamp(1_800_000_000_000 << 16), is_final: false }),
         bucket: bucket(),
         key: key(),
         value: Bytes::from_static(b"milk"),
@@ -203,10 +126,7 @@ pub fn put() -> Put {
 
 fn put_with_attributes() -> Put {
     Put {
-        issued: Some(Issued {
-            stamp: Stamp(1_800_000_000_000 << 16),
-            is_final: false,
-        }),
+        issued: Some(Issued { stamp: Stamp(1_800_000_000_000 << 16), is_final: false }),
         context: context(),
         attributes: Some(attributes()),
         ..put()
@@ -214,18 +134,12 @@ fn put_with_attributes() -> Put {
 }
 
 fn put_done() -> PutDone {
-    PutDone {
-        context: context(),
-        explain: None,
-    }
+    PutDone { context: context(), explain: None }
 }
 
 pub fn delete() -> Delete {
     Delete {
-        issued: Some(Issued {
-            stamp: Stamp(1_800_000_000_000 << 16),
-            is_final: false,
-        }),
+        issued: Some(Issued { stamp: Stamp(1_800_000_000_000 << 16), is_final: false }),
         bucket: bucket(),
         key: key(),
         context: context(),
@@ -236,8 +150,5 @@ pub fn delete() -> Delete {
 }
 
 fn deleted() -> Deleted {
-    Deleted {
-        context: context(),
-        explain: None,
-    }
+    Deleted { context: context(), explain: None }
 }

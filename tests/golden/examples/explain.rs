@@ -5,11 +5,7 @@ use cartwheel::node::NodeId;
 use cartwheel::version::{Dot, Origin};
 
 pub fn example() -> Explain {
-    let at = |(at_us, step)| ExplainEvent {
-        at_us,
-        node: NodeId(at_us % 3 + 1),
-        step,
-    };
+    let at = |(at_us, step)| ExplainEvent { at_us, node: NodeId(at_us % 3 + 1), step };
     Explain {
         coordinator: NodeId(1),
         forwarded_by: Some(NodeId(4)),
@@ -22,10 +18,7 @@ pub fn example() -> Explain {
 }
 
 fn steps() -> Vec<ExplainStep> {
-    let dot = Dot {
-        origin: Origin(0xaabb_ccdd),
-        counter: 300,
-    };
+    let dot = Dot { origin: Origin(0xaabb_ccdd), counter: 300 };
     vec![
         ExplainStep::Asked,
         ExplainStep::Hedged,

@@ -11,31 +11,16 @@ use super::{Example, reply, request};
 
 const CLUSTER: [u8; 16] = *b"sixteen byte id!";
 
-const AGE: StoreAge = StoreAge {
-    store: StoreId(5),
-    start: 6,
-    incarnation: IncarnationId(7),
-    exchanges: 8,
-};
+const AGE: StoreAge = StoreAge { store: StoreId(5), start: 6, incarnation: IncarnationId(7), exchanges: 8 };
 
 pub fn examples() -> Vec<Example> {
     vec![
         request("a client that leaves the cluster open", client()),
-        request(
-            "a node",
-            Hello {
-                cluster: Some(CLUSTER.to_vec()),
-                peer_kind: node(),
-                ..client()
-            },
-        ),
+        request("a node", Hello { cluster: Some(CLUSTER.to_vec()), peer_kind: node(), ..client() }),
         request(
             "a client with a password",
             Hello {
-                login: Some(Login {
-                    user: "shop".to_owned(),
-                    password: Password("correct horse".to_owned()),
-                }),
+                login: Some(Login { user: "shop".to_owned(), password: Password("correct horse".to_owned()) }),
                 ..client()
             },
         ),

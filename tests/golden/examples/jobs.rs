@@ -2,24 +2,13 @@
 
 use std::num::NonZeroU64;
 
-use cartwheel::message::client::{
-    JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription,
-};
+use cartwheel::message::client::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 use cartwheel::node::NodeId;
 
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
-    let change = |label, change| {
-        request(
-            label,
-            JobsChange {
-                kind: JobKind::Rebalance,
-                change,
-                request: 4711,
-            },
-        )
-    };
+    let change = |label, change| request(label, JobsChange { kind: JobKind::Rebalance, change, request: 4711 });
     vec![
         request("without fields", Jobs {}),
         reply::<Jobs>("a throttled rebalance", jobs()),
@@ -42,8 +31,5 @@ fn jobs() -> JobsDescription {
         eta_ms: Some(10_000),
         waits_for: Some("its rate limit".to_owned()),
     };
-    JobsDescription {
-        node: NodeId(4),
-        jobs: vec![job],
-    }
+    JobsDescription { node: NodeId(4), jobs: vec![job] }
 }

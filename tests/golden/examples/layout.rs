@@ -5,18 +5,16 @@ use cartwheel::bucket::Bucket;
 use cartwheel::layout::claim::Candidate;
 use cartwheel::layout::paxos::{Accepted, Ballot, Promise, Refused};
 use cartwheel::layout::{
-    Epoch, EpochRecord, FormerMember, LayoutMember, LayoutState, Lineage, MemberEvent, Metadata,
-    Phase, Revision, View,
+    Epoch, EpochRecord, FormerMember, LayoutMember, LayoutState, Lineage, MemberEvent, Metadata, Phase, Revision, View,
 };
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
-    Cluster, ClusterDescription, ClusterMember, JobChange, JobKind, JobsChange, LayoutCancel,
-    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning,
-    PlannedLayout, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, JobChange, JobKind, JobsChange, LayoutCancel, LayoutCommit,
+    LayoutHistory, LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 use cartwheel::message::layout::{
-    CancelVote, LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove,
-    Readiness, ReadinessQuery, Removal,
+    CancelVote, LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, Readiness,
+    ReadinessQuery, Removal,
 };
 use cartwheel::node::NodeId;
 use cartwheel::store::DiskUsage;
@@ -33,10 +31,7 @@ pub fn examples() -> Vec<Example> {
 }
 
 fn of_clients() -> Vec<Example> {
-    let change = MemberChange {
-        node: NodeId(4),
-        state: MemberState::Active,
-    };
+    let change = MemberChange { node: NodeId(4), state: MemberState::Active };
     let mut examples = staged();
     examples.extend([
         request("without fields", Cluster {}),
@@ -48,13 +43,7 @@ fn of_clients() -> Vec<Example> {
         request("of what is staged", LayoutPlan { force: false }),
         reply::<LayoutPlan>("a second node gets half", planned()),
         request("of what is staged", LayoutCommit::default()),
-        request(
-            "without a lost member",
-            LayoutCommit {
-                without: vec![NodeId(2)],
-                force: true,
-            },
-        ),
+        request("without a lost member", LayoutCommit { without: vec![NodeId(2)], force: true }),
         reply::<LayoutCommit>("the chosen layout", planned()),
         request("without fields", LayoutHistory {}),
         reply::<LayoutHistory>("one commit", vec![record()]),
@@ -67,15 +56,9 @@ fn staged() -> Vec<Example> {
     let (zone, is_lost) = ("rack-2".to_owned(), false);
     let stage = |change| LayoutStage { change };
     vec![
-        request(
-            "a capacity",
-            stage(StagedChange::Capacity { node, capacity: 2 }),
-        ),
+        request("a capacity", stage(StagedChange::Capacity { node, capacity: 2 })),
         request("a zone", stage(StagedChange::Zone { node, zone })),
-        request(
-            "a successor",
-            stage(StagedChange::Replace { old, new, is_lost }),
-        ),
+        request("a successor", stage(StagedChange::Replace { old, new, is_lost })),
         request("a loss", stage(StagedChange::RemoveWithData { node })),
         request("nothing", stage(StagedChange::Clear)),
         reply::<LayoutStage>("one member, while a change is open", cluster()),
@@ -95,16 +78,7 @@ fn around_commits() -> Vec<Example> {
 fn removals() -> Vec<Example> {
     let (node, new) = (NodeId(1), NodeId(4));
     let sent = WallTime(1_800_000_000_000);
-    let remove = |label, removal| {
-        request(
-            label,
-            LayoutRemove {
-                node,
-                removal,
-                sent,
-            },
-        )
-    };
+    let remove = |label, removal| request(label, LayoutRemove { node, removal, sent });
     vec![
         remove("a member", Removal::Plain),
         remove("a loss", Removal::WithData),
@@ -133,35 +107,17 @@ fn record() -> EpochRecord {
 
 fn of_nodes() -> Vec<Example> {
     let ballot = ballot(1);
-    let accepted = vec![Accepted {
-        ballot: self::ballot(0),
-        value: epoch(),
-    }];
+    let accepted = vec![Accepted { ballot: self::ballot(0), value: epoch() }];
     let promise = Promise { ballot, accepted };
-    let refused = Refused::Preempted {
-        promised: self::ballot(2),
-    };
-    let state = LayoutState {
-        epoch: epoch(),
-        phase: Phase::Copying,
-        former: Some(epoch()),
-    };
-    let accept = LayoutAccept {
-        epoch: epoch(),
-        ballot,
-    };
+    let refused = Refused::Preempted { promised: self::ballot(2) };
+    let state = LayoutState { epoch: epoch(), phase: Phase::Copying, former: Some(epoch()) };
+    let accept = LayoutAccept { epoch: epoch(), ballot };
     vec![
         request("without fields", LayoutPull),
         reply::<LayoutPull>("an open change", state.clone()),
         request("an open change", LayoutPush { state }),
         reply::<LayoutPush>("followed", ()),
-        request(
-            "the first attempt",
-            LayoutPrepare {
-                after: epoch().after,
-                ballot,
-            },
-        ),
+        request("the first attempt", LayoutPrepare { after: epoch().after, ballot }),
         reply::<LayoutPrepare>("a promise, with an accepted value", Ok(promise)),
         reply::<LayoutPrepare>("refused", Err(refused.clone())),
         request("a value", accept),
@@ -172,10 +128,7 @@ fn of_nodes() -> Vec<Example> {
     ]
 }
 
-const VIEW: View = View {
-    epoch: 2,
-    phase: Phase::Copying,
-};
+const VIEW: View = View { epoch: 2, phase: Phase::Copying };
 
 fn cluster() -> ClusterDescription {
     let member = ClusterMember {
@@ -221,39 +174,22 @@ fn planned() -> PlannedLayout {
         partition_bytes: Some(4_000_000),
         warnings: vec![
             PlanWarning::FewZones { zones: 1 },
-            PlanWarning::Unbalanced {
-                node: NodeId(2),
-                partitions: 128,
-                fair: 64,
-            },
+            PlanWarning::Unbalanced { node: NodeId(2), partitions: 128, fair: 64 },
         ],
     }
 }
 
 fn epoch() -> Epoch {
-    let member = LayoutMember {
-        node: NodeId(1),
-        client: "10.0.0.1:7400".to_owned(),
-        bridge: "10.0.0.1:7401".to_owned(),
-    };
+    let member =
+        LayoutMember { node: NodeId(1), client: "10.0.0.1:7400".to_owned(), bridge: "10.0.0.1:7401".to_owned() };
     Epoch {
         number: 2,
-        after: Revision {
-            epoch: 1,
-            metadata: 0,
-        },
+        after: Revision { epoch: 1, metadata: 0 },
         lineage: Lineage::default().without(&[NodeId(3)], 7),
         members: vec![member],
         owners: vec![vec![NodeId(1)]],
-        decommissioned: vec![FormerMember {
-            node: NodeId(2),
-            since: 2,
-        }],
-        candidates: vec![Candidate {
-            node: NodeId(1),
-            capacity: 1,
-            zone: "rack-1".to_owned(),
-        }],
+        decommissioned: vec![FormerMember { node: NodeId(2), since: 2 }],
+        candidates: vec![Candidate { node: NodeId(1), capacity: 1, zone: "rack-1".to_owned() }],
         history: vec![record()],
         metadata: Metadata {
             was_restored: false,

@@ -3,8 +3,7 @@
 use cartwheel::cluster::Progress;
 use cartwheel::layout::{Phase, View};
 use cartwheel::membership::{
-    Beat, Life, Member, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile,
-    StateCommand,
+    Beat, Life, Member, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile, StateCommand,
 };
 use cartwheel::message::membership::{MembersPull, MembersPulled, MembersPush};
 use cartwheel::node::{IncarnationId, NodeId};
@@ -12,13 +11,8 @@ use cartwheel::node::{IncarnationId, NodeId};
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
-    let pulled = MembersPulled {
-        newer: members(),
-        digest: vec![versions()],
-    };
-    let pull = MembersPull {
-        digest: vec![versions(), unknown()],
-    };
+    let pulled = MembersPulled { newer: members(), digest: vec![versions()] };
+    let pull = MembersPull { digest: vec![versions(), unknown()] };
     let push = MembersPush { newer: members() };
     vec![
         request("a member that is heard, and one that never started", pull),
@@ -29,12 +23,7 @@ pub fn examples() -> Vec<Example> {
 }
 
 fn states() -> Vec<MemberState> {
-    vec![
-        MemberState::Joining,
-        MemberState::Active,
-        MemberState::Leaving,
-        MemberState::Removed,
-    ]
+    vec![MemberState::Joining, MemberState::Active, MemberState::Leaving, MemberState::Removed]
 }
 
 fn members() -> Vec<Member> {
@@ -56,10 +45,7 @@ fn published() -> PublishedProfile {
         zone: "rack-1".to_owned(),
         capacity: 1,
         progress: Progress {
-            view: View {
-                epoch: 2,
-                phase: Phase::Copying,
-            },
+            view: View { epoch: 2, phase: Phase::Copying },
             copied: 1,
             confirmed: 1,
             drained_epoch: 0,
@@ -67,37 +53,22 @@ fn published() -> PublishedProfile {
             metadata: 0,
         },
     };
-    let version = ProfileVersion {
-        life: life(),
-        change: 0,
-    };
+    let version = ProfileVersion { life: life(), change: 0 };
     PublishedProfile { version, profile }
 }
 
 fn life() -> Life {
-    Life {
-        generation: 3,
-        incarnation: IncarnationId(0x0123_4567_89ab_cdef),
-    }
+    Life { generation: 3, incarnation: IncarnationId(0x0123_4567_89ab_cdef) }
 }
 
 fn versions() -> MemberVersions {
     let (life, count) = (life(), 70_000);
-    MemberVersions {
-        profile: Some(published().version),
-        beat: Some(Beat { life, count }),
-        ..unknown()
-    }
+    MemberVersions { profile: Some(published().version), beat: Some(Beat { life, count }), ..unknown() }
 }
 
 fn unknown() -> MemberVersions {
     let (number, state) = (0, MemberState::Active);
-    MemberVersions {
-        node: NodeId(2),
-        command: StateCommand::new(number, state),
-        profile: None,
-        beat: None,
-    }
+    MemberVersions { node: NodeId(2), command: StateCommand::new(number, state), profile: None, beat: None }
 }
 
 #[cfg(test)]

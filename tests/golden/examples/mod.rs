@@ -110,9 +110,7 @@ where
         part,
         label,
         bytes: message::encode_as(kind, &value),
-        recode: |kind, bytes| {
-            message::decode::<T>(kind, bytes).map(|value| message::encode_as(kind, &value))
-        },
+        recode: |kind, bytes| message::decode::<T>(kind, bytes).map(|value| message::encode_as(kind, &value)),
         is_the_same: Box::new(move |bytes| Ok(message::decode::<T>(Kind(0), bytes)? == value)),
     }
 }

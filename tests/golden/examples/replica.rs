@@ -7,9 +7,8 @@ use cartwheel::merkle::LeafSum;
 use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::replica::{
-    Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, ReplicaGet,
-    ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaPut, ReplicaPutItem,
-    ReplicaScan, ReplicaScanned, ReplicaStored,
+    Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, ReplicaGet, ReplicaGetItem,
+    ReplicaGot, ReplicaList, ReplicaListed, ReplicaPut, ReplicaPutItem, ReplicaScan, ReplicaScanned, ReplicaStored,
 };
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{RecordReply, ReplicaError, Summary};
@@ -20,10 +19,7 @@ use cartwheel::version::Digest;
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
-    [puts(), gets(), forwards(), listings(), scans(), hints()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [puts(), gets(), forwards(), listings(), scans(), hints()].into_iter().flatten().collect()
 }
 
 fn puts() -> Vec<Example> {
@@ -56,21 +52,15 @@ fn puts() -> Vec<Example> {
                 outranked: Vec::new(),
                 view: VIEW,
                 stored: vec![operation(1), operation(70_000)],
-                failed: failed
-                    .map(|(slot, error)| (operation(slot), error))
-                    .collect(),
+                failed: failed.map(|(slot, error)| (operation(slot), error)).collect(),
             },
         ),
     ]
 }
 
 fn gets() -> Vec<Example> {
-    let item = |slot, summary, fallback| ReplicaGetItem {
-        operation: operation(slot),
-        address: address(),
-        summary,
-        fallback,
-    };
+    let item =
+        |slot, summary, fallback| ReplicaGetItem { operation: operation(slot), address: address(), summary, fallback };
     let digest = Digest(*b"sixteen byte sum");
     let summary = |leaf| Some(Summary { digest, leaf });
     let items = (1..).zip(answers());
@@ -88,12 +78,7 @@ fn gets() -> Vec<Example> {
         ),
         reply::<ReplicaGet>(
             "every answer",
-            ReplicaGot {
-                view: VIEW,
-                items: items
-                    .map(|(slot, answer)| (operation(slot), answer))
-                    .collect(),
-            },
+            ReplicaGot { view: VIEW, items: items.map(|(slot, answer)| (operation(slot), answer)).collect() },
         ),
     ]
 }
@@ -106,38 +91,17 @@ fn forwards() -> Vec<Example> {
         repeated: true,
         body: Bytes::from_static(b"the body of a put"),
     };
-    let outcomes = [
-        Ok(Bytes::from_static(b"the body of an answer")),
-        Err(RequestError::ContextRequired),
-    ];
-    let answer = |(slot, outcome)| ForwardedItem {
-        operation: operation(slot),
-        outcome,
-    };
+    let outcomes = [Ok(Bytes::from_static(b"the body of an answer")), Err(RequestError::ContextRequired)];
+    let answer = |(slot, outcome)| ForwardedItem { operation: operation(slot), outcome };
     vec![
-        request(
-            "one put",
-            Forward {
-                sent: WallTime(1_800_000_000_000),
-                items: vec![item],
-            },
-        ),
-        reply::<Forward>(
-            "done, and refused",
-            Forwarded {
-                items: (1..).zip(outcomes).map(answer).collect(),
-            },
-        ),
+        request("one put", Forward { sent: WallTime(1_800_000_000_000), items: vec![item] }),
+        reply::<Forward>("done, and refused", Forwarded { items: (1..).zip(outcomes).map(answer).collect() }),
     ]
 }
 
 fn listings() -> Vec<Example> {
-    let list = ReplicaList {
-        bucket: BucketId(1),
-        partition: 255,
-        after: Bytes::from_static(b"a stored key"),
-        limit: 1000,
-    };
+    let list =
+        ReplicaList { bucket: BucketId(1), partition: 255, after: Bytes::from_static(b"a stored key"), limit: 1000 };
     let keys = [(&b"live"[..], true), (b"deleted", false)];
     vec![
         request("behind a key", list),
@@ -145,9 +109,7 @@ fn listings() -> Vec<Example> {
             "one live, one deleted",
             ReplicaListed {
                 view: VIEW,
-                keys: keys
-                    .map(|(key, live)| (Bytes::from_static(key), live))
-                    .to_vec(),
+                keys: keys.map(|(key, live)| (Bytes::from_static(key), live)).to_vec(),
                 through: Bytes::new(),
             },
         ),
@@ -166,56 +128,28 @@ fn scans() -> Vec<Example> {
     };
     let scanned = ReplicaScanned {
         view: VIEW,
-        names: vec![
-            (Bytes::from_static(b"photos/index"), false),
-            (Bytes::from_static(b"photos/2021/"), true),
-        ],
+        names: vec![(Bytes::from_static(b"photos/index"), false), (Bytes::from_static(b"photos/2021/"), true)],
         rest: Some(Bytes::from_static(b"photos/2021")),
         lacking: vec![255],
     };
-    vec![
-        request("backwards, by prefix", scan),
-        reply::<ReplicaScan>("two names, and more", scanned),
-    ]
+    vec![request("backwards, by prefix", scan), reply::<ReplicaScan>("two names, and more", scanned)]
 }
 
 fn hints() -> Vec<Example> {
     let hint = Bytes::from_static(b"a hint");
-    let pull = HintPull {
-        owner: NodeId(3),
-        after: hint.clone(),
-        requests: (1000, 3),
-    };
-    let pulled = HintsPulled {
-        tried: 128,
-        delivered: 128,
-        through: hint,
-    };
-    vec![
-        request("behind a hint", pull),
-        reply::<HintPull>("with more behind", pulled),
-    ]
+    let pull = HintPull { owner: NodeId(3), after: hint.clone(), requests: (1000, 3) };
+    let pulled = HintsPulled { tried: 128, delivered: 128, through: hint };
+    vec![request("behind a hint", pull), reply::<HintPull>("with more behind", pulled)]
 }
 
-const VIEW: View = View {
-    epoch: 1,
-    phase: Phase::Stable,
-};
+const VIEW: View = View { epoch: 1, phase: Phase::Stable };
 
 fn operation(slot: u32) -> OperationId {
-    OperationId {
-        shard: 1,
-        start: 2,
-        slot,
-        generation: 3,
-    }
+    OperationId { shard: 1, start: 2, slot, generation: 3 }
 }
 
 fn address() -> Address {
-    Address {
-        bucket: BucketId(0),
-        key: Bytes::from_static(b"cart:1001"),
-    }
+    Address { bucket: BucketId(0), key: Bytes::from_static(b"cart:1001") }
 }
 
 fn answers() -> Vec<RecordReply> {
@@ -239,14 +173,8 @@ fn errors() -> Vec<ReplicaError> {
         ReplicaError::NotOwner,
         ReplicaError::HintsFull,
         ReplicaError::DiskFull(DiskUsage::default()),
-        ReplicaError::Late {
-            age_ms: 61_000,
-            life_ms: 60_000,
-        },
-        ReplicaError::RecordTooLarge {
-            len: 268_435_457,
-            limit: 268_435_456,
-        },
+        ReplicaError::Late { age_ms: 61_000, life_ms: 60_000 },
+        ReplicaError::RecordTooLarge { len: 268_435_457, limit: 268_435_456 },
         ReplicaError::Malformed,
         ReplicaError::Restarted,
         ReplicaError::Silent,

@@ -1,59 +1,26 @@
 //! Bulk reads and writes of a slice.
 
 use bytes::Bytes;
-use cartwheel::message::client::{
-    SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten,
-};
+use cartwheel::message::client::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
 use cartwheel::transfer::Page;
 
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
     let (partition, n) = (7, 3);
-    let records = Page::pack(&[(
-        Bytes::from_static(b"stored key"),
-        Bytes::from_static(b"record"),
-    )]);
+    let records = Page::pack(&[(Bytes::from_static(b"stored key"), Bytes::from_static(b"record"))]);
     vec![
         request(
             "a whole slice",
-            SliceRead {
-                partition,
-                n,
-                leaves: (0, 1024),
-                after: Bytes::new(),
-                bytes_max: 1 << 20,
-            },
+            SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1 << 20 },
         ),
         reply::<SliceRead>(
             "the last page",
-            SlicePage {
-                records: records.clone(),
-                through: Bytes::new(),
-                requests: (900, 2),
-            },
+            SlicePage { records: records.clone(), through: Bytes::new(), requests: (900, 2) },
         ),
         request("a slice", SliceLeaves { partition, n }),
-        reply::<SliceLeaves>(
-            "three of the sums",
-            SliceSums {
-                sums: vec![Some(0), Some(0x0123_4567_89ab_cdef), None],
-            },
-        ),
-        request(
-            "one record",
-            SliceWrite {
-                partition,
-                n,
-                records,
-            },
-        ),
-        reply::<SliceWrite>(
-            "one new record",
-            SliceWritten {
-                stored: 1,
-                skipped: 0,
-            },
-        ),
+        reply::<SliceLeaves>("three of the sums", SliceSums { sums: vec![Some(0), Some(0x0123_4567_89ab_cdef), None] }),
+        request("one record", SliceWrite { partition, n, records }),
+        reply::<SliceWrite>("one new record", SliceWritten { stored: 1, skipped: 0 }),
     ]
 }

@@ -2,15 +2,14 @@
 
 use bytes::Bytes;
 use cartwheel::counters::{
-    CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters,
-    ScrubCounters, SiblingCounters,
+    CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters, ScrubCounters,
+    SiblingCounters,
 };
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
-    ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
-    FoundingDescription, Hints, HintsDescription, HintsForOwner, Locate, Located,
-    MemberDescription, PeerRepair, PeerStatus, Repair, RepairDescription, RepairNow, Ring,
-    RingDescription, ShardStatus, SliceProof, Status, StatusDescription,
+    ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Hints,
+    HintsDescription, HintsForOwner, Locate, Located, MemberDescription, PeerRepair, PeerStatus, Repair,
+    RepairDescription, RepairNow, Ring, RingDescription, ShardStatus, SliceProof, Status, StatusDescription,
 };
 use cartwheel::message::client::{MemberStatus, Survey, TlsStatus};
 use cartwheel::node::{NodeId, StoreId};
@@ -25,27 +24,15 @@ pub fn examples() -> Vec<Example> {
         reply::<Survey>(
             "one member is silent",
             vec![
-                MemberStatus {
-                    node: NodeId(1),
-                    status: Some(status()),
-                },
-                MemberStatus {
-                    node: NodeId(2),
-                    status: None,
-                },
+                MemberStatus { node: NodeId(1), status: Some(status()) },
+                MemberStatus { node: NodeId(2), status: None },
             ],
         ),
         request("of the node that is asked", Status {}),
-        reply::<Status>(
-            "one shard, one peer, two extensions, one of which did not answer",
-            status(),
-        ),
+        reply::<Status>("one shard, one peer, two extensions, one of which did not answer", status()),
         request("of the node that is asked", Hints {}),
         reply::<Hints>("a node that counts them", hints(None, vec![])),
-        reply::<Hints>(
-            "one owner that gets its writes",
-            hints(Some(1200), vec![hints_for_owner()]),
-        ),
+        reply::<Hints>("one owner that gets its writes", hints(Some(1200), vec![hints_for_owner()])),
         request("of the node that is asked", Counters {}),
         reply::<Counters>("one owner with hints, one peer", counters()),
         request("without fields", Repair {}),
@@ -64,32 +51,13 @@ pub fn examples() -> Vec<Example> {
                 owners: vec![vec![NodeId(1)], vec![NodeId(1)]],
             },
         ),
-        request(
-            "one key",
-            Locate {
-                bucket: "default".to_owned(),
-                key: Bytes::from_static(b"cart:1001"),
-            },
-        ),
-        reply::<Locate>(
-            "its only owner",
-            Located {
-                hash: u64::MAX,
-                partition: 255,
-                owners: vec![member()],
-            },
-        ),
+        request("one key", Locate { bucket: "default".to_owned(), key: Bytes::from_static(b"cart:1001") }),
+        reply::<Locate>("its only owner", Located { hash: u64::MAX, partition: 255, owners: vec![member()] }),
     ]
 }
 
 fn repair() -> RepairDescription {
-    let up = PeerRepair {
-        peer: NodeId(2),
-        complete_ms: Some(1200),
-        received: 7,
-        compared: 30,
-        error: None,
-    };
+    let up = PeerRepair { peer: NodeId(2), complete_ms: Some(1200), received: 7, compared: 30, error: None };
     let down = PeerRepair {
         peer: NodeId(3),
         complete_ms: None,
@@ -104,12 +72,7 @@ fn repair() -> RepairDescription {
         missing_slices: 12,
         peers: vec![up, down],
         unreadable: vec![17],
-        slices: vec![SliceProof {
-            partition: 255,
-            n: 2,
-            owners: 2,
-            complete_ms: Some(1200),
-        }],
+        slices: vec![SliceProof { partition: 255, n: 2, owners: 2, complete_ms: Some(1200) }],
     }
 }
 
@@ -142,11 +105,7 @@ fn status() -> StatusDescription {
         cpu_us: 1_500_000,
         file_system: "ext4".to_owned(),
         disk: Some(disk()),
-        clock: Some(ClockStatus {
-            offset_ms: 12,
-            is_ahead: true,
-            limit_ms: 500,
-        }),
+        clock: Some(ClockStatus { offset_ms: 12, is_ahead: true, limit_ms: 500 }),
         uptime_ms: 60_000,
         restarts: 4,
         rebuild: None,
@@ -155,38 +114,21 @@ fn status() -> StatusDescription {
         extensions: vec![
             extension("change_feed", shown(vec![("cursor", "17")])),
             extension("expiry", ExtensionState::Silent),
-            extension(
-                "counter",
-                ExtensionState::BackingOff {
-                    delay_ms: 200,
-                    cause: cause(),
-                },
-            ),
+            extension("counter", ExtensionState::BackingOff { delay_ms: 200, cause: cause() }),
             extension("index", ExtensionState::Ended { cause: cause() }),
         ],
         is_serving: true,
         has_bad_configuration: false,
-        tls: Some(TlsStatus {
-            has_expired: false,
-            has_bad_files: true,
-        }),
+        tls: Some(TlsStatus { has_expired: false, has_bad_files: true }),
     }
 }
 
 fn disk() -> DiskUsage {
-    DiskUsage {
-        data_bytes: 3 << 30,
-        free_bytes: 40 << 30,
-        reserve_bytes: 2 << 30,
-    }
+    DiskUsage { data_bytes: 3 << 30, free_bytes: 40 << 30, reserve_bytes: 2 << 30 }
 }
 
 fn hints(counted_ms: Option<u64>, owners: Vec<HintsForOwner>) -> HintsDescription {
-    HintsDescription {
-        node: NodeId(1),
-        counted_ms,
-        owners,
-    }
+    HintsDescription { node: NodeId(1), counted_ms, owners }
 }
 
 fn hints_for_owner() -> HintsForOwner {
@@ -217,13 +159,7 @@ fn counters() -> CountersDescription {
             hints_refused: 6,
             overloaded: 7,
         },
-        scrubbed: Some(ScrubCounters {
-            records: 100,
-            bytes: 20_000,
-            tombstones: 3,
-            dedup_ids: 5,
-            dedup_id_bytes: 40,
-        }),
+        scrubbed: Some(ScrubCounters { records: 100, bytes: 20_000, tombstones: 3, dedup_ids: 5, dedup_id_bytes: 40 }),
         disk: Some(disk()),
         lists: outcomes(50),
         restarts: vec![("coordinator".to_owned(), 1), ("replica".to_owned(), 0)],
@@ -242,10 +178,7 @@ fn coordinators() -> CoordinatorCounters {
     latencies.put.count(std::time::Duration::from_millis(3));
     CoordinatorCounters {
         latencies,
-        refusals: cartwheel::counters::RefusalCounters {
-            conflict: 1,
-            ..Default::default()
-        },
+        refusals: cartwheel::counters::RefusalCounters { conflict: 1, ..Default::default() },
         requests: RequestCounters {
             get: outcomes(10),
             put: outcomes(20),
@@ -255,12 +188,7 @@ fn coordinators() -> CoordinatorCounters {
         slow: 1,
         siblings,
         read_repairs: 2,
-        overloads: OverloadCounters {
-            client: 3,
-            replica: 4,
-            forward: 5,
-            background: 6,
-        },
+        overloads: OverloadCounters { client: 3, replica: 4, forward: 5, background: 6 },
         handed_off: 7,
     }
 }
@@ -277,11 +205,7 @@ fn outcomes(first: u64) -> OutcomeCounters {
 }
 
 fn extension(name: &str, state: ExtensionState) -> ExtensionStatus {
-    ExtensionStatus {
-        name: name.to_owned(),
-        restarts: 2,
-        state,
-    }
+    ExtensionStatus { name: name.to_owned(), restarts: 2, state }
 }
 
 fn shown(values: Vec<(&str, &str)>) -> ExtensionState {

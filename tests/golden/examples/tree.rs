@@ -7,8 +7,8 @@ use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::hello::RebuildState;
 use cartwheel::message::tree::{
-    NodeContents, RecordsPull, RecordsPulled, SliceClocksQuery, SliceClocksRead, TreeChildren,
-    TreeChildrenRead, TreeRoots, TreeRootsRead,
+    NodeContents, RecordsPull, RecordsPulled, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead,
+    TreeRoots, TreeRootsRead,
 };
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::SetSums;
@@ -18,30 +18,17 @@ use cartwheel::version::{Dot, Origin};
 
 use super::{Example, reply, request};
 
-const SLICE: SliceId = SliceId {
-    partition: PartitionId(255),
-    n: 3,
-};
+const SLICE: SliceId = SliceId { partition: PartitionId(255), n: 3 };
 
 pub fn examples() -> Vec<Example> {
     let roots = TreeRoots {
-        age: Some(StoreAge {
-            store: StoreId(5),
-            start: 6,
-            incarnation: IncarnationId(7),
-            exchanges: 8,
-        }),
+        age: Some(StoreAge { store: StoreId(5), start: 6, incarnation: IncarnationId(7), exchanges: 8 }),
         owner: NodeId(3),
         complete_as_of: Some(WallTime(1_800_000_000_000)),
     };
-    let children = TreeChildren {
-        nodes: vec![TreeNode::root(SLICE)],
-    };
+    let children = TreeChildren { nodes: vec![TreeNode::root(SLICE)] };
     let mut clock = SliceClock::default();
-    clock.cover(Dot {
-        origin: Origin(7),
-        counter: 9,
-    });
+    clock.cover(Dot { origin: Origin(7), counter: 9 });
     vec![
         request("of the slices that node 3 owns as well", roots),
         reply::<TreeRoots>(
@@ -49,10 +36,7 @@ pub fn examples() -> Vec<Example> {
             TreeRootsRead {
                 as_of: WallTime(1_800_000_000_500),
                 state: RebuildState::Complete,
-                view: View {
-                    epoch: 1,
-                    phase: Phase::Stable,
-                },
+                view: View { epoch: 1, phase: Phase::Stable },
                 origins_digest: 5,
                 origins: vec![Origin(7), Origin(8)],
                 clocks: vec![clock.clone()],
@@ -63,15 +47,9 @@ pub fn examples() -> Vec<Example> {
         request("of a root", children),
         reply::<TreeChildren>(
             "of four children",
-            TreeChildrenRead {
-                origins_digest: 7,
-                sums: vec![Some(0), Some(1), None, Some(u64::MAX)],
-            },
+            TreeChildrenRead { origins_digest: 7, sums: vec![Some(0), Some(1), None, Some(u64::MAX)] },
         ),
-        request(
-            "of leaves with one record and with three",
-            pull(clock.clone()),
-        ),
+        request("of leaves with one record and with three", pull(clock.clone())),
         reply::<RecordsPull>("with more behind", pulled()),
         request("of the owned slices", SliceClocksQuery),
         reply::<SliceClocksQuery>("of one slice", SliceClocksRead::new([(SLICE, clock)])),
@@ -102,10 +80,7 @@ fn pull(clock: SliceClock) -> RecordsPull {
 fn pulled() -> RecordsPulled {
     RecordsPulled {
         requests: (70_000, 12),
-        records: vec![(
-            Bytes::from_static(b"a key"),
-            Bytes::from_static(b"a record"),
-        )],
+        records: vec![(Bytes::from_static(b"a key"), Bytes::from_static(b"a record"))],
         through: Bytes::from_static(b"a key"),
         common: Bytes::from_static(&[1]),
         summed: vec![Some(3), None],

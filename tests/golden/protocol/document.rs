@@ -18,9 +18,7 @@ impl Document {
     }
 
     fn page(name: &str) -> Self {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../docs")
-            .join(name);
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name);
         let text = fs::read_to_string(&path);
         Self(text.unwrap_or_else(|error| panic!("{}: {error}", path.display())))
     }
@@ -102,11 +100,7 @@ fn cells(line: &str) -> Vec<String> {
 /// As links name a heading.
 fn anchor(heading: &str) -> String {
     let kept = |c: &char| c.is_alphanumeric() || *c == '-' || *c == ' ' || *c == '_';
-    let kept = heading
-        .to_lowercase()
-        .chars()
-        .filter(kept)
-        .collect::<String>();
+    let kept = heading.to_lowercase().chars().filter(kept).collect::<String>();
     kept.replace(' ', "-")
 }
 
@@ -117,10 +111,7 @@ fn every_link_within_a_page_leads_somewhere() {
 
 fn check_links(document: &Document) {
     let headings = document.sections();
-    let anchors: Vec<String> = headings
-        .iter()
-        .map(|(heading, _)| anchor(heading))
-        .collect();
+    let anchors: Vec<String> = headings.iter().map(|(heading, _)| anchor(heading)).collect();
     for link in document.own_links() {
         assert!(anchors.contains(&link.to_owned()), "#{link}");
     }

@@ -45,40 +45,20 @@ fn exchange() -> Vec<(&'static str, Frame)> {
 }
 
 fn request<M: Message>(call: u64, remaining_ms: u32, message: &M) -> Frame {
-    Frame {
-        kind: M::KIND,
-        flags: Flags::REQUEST,
-        call,
-        remaining_ms,
-        body: encode_as(M::KIND, message),
-    }
+    Frame { kind: M::KIND, flags: Flags::REQUEST, call, remaining_ms, body: encode_as(M::KIND, message) }
 }
 
 fn reply(kind: Kind, call: u64, reply: &impl Serialize) -> Frame {
-    Frame {
-        kind,
-        flags: Flags::REPLY,
-        call,
-        remaining_ms: 0,
-        body: encode_as(kind, reply),
-    }
+    Frame { kind, flags: Flags::REPLY, call, remaining_ms: 0, body: encode_as(kind, reply) }
 }
 
 fn refusal(kind: Kind, call: u64) -> Frame {
     let name = "cards".to_owned();
-    Frame {
-        flags: Flags::ERROR,
-        ..reply(kind, call, &RequestError::UnknownBucket { name })
-    }
+    Frame { flags: Flags::ERROR, ..reply(kind, call, &RequestError::UnknownBucket { name }) }
 }
 
 fn hello() -> Hello {
-    Hello {
-        versions: PROTOCOL_VERSIONS,
-        cluster: None,
-        peer_kind: PeerKind::Client("example".to_owned()),
-        login: None,
-    }
+    Hello { versions: PROTOCOL_VERSIONS, cluster: None, peer_kind: PeerKind::Client("example".to_owned()), login: None }
 }
 
 fn welcome() -> Welcome {
@@ -115,30 +95,18 @@ fn put() -> Put {
 }
 
 fn attributes() -> Option<Box<Attributes>> {
-    Some(Box::new(Attributes {
-        content_type: "text/plain".to_owned(),
-        metadata: Vec::new(),
-    }))
+    Some(Box::new(Attributes { content_type: "text/plain".to_owned(), metadata: Vec::new() }))
 }
 
 /// Sealed with a secret that no cluster has.
 fn context() -> Bytes {
-    let mut context = Context {
-        stamp: Stamp::ZERO,
-        ..Context::default()
-    };
-    context.history.insert(Dot {
-        origin: Origin(0xaabb_ccdd_eeff_0011),
-        counter: 1,
-    });
+    let mut context = Context { stamp: Stamp::ZERO, ..Context::default() };
+    context.history.insert(Dot { origin: Origin(0xaabb_ccdd_eeff_0011), counter: 1 });
     context.seal(&ContextSecret::new(*b"a secret example"), BucketId(0), KEY)
 }
 
 fn put_done() -> PutDone {
-    PutDone {
-        context: context(),
-        explain: None,
-    }
+    PutDone { context: context(), explain: None }
 }
 
 fn get(bucket: &str) -> Get {
@@ -152,15 +120,6 @@ fn get(bucket: &str) -> Get {
 }
 
 fn got() -> Got {
-    let value = Sibling {
-        value: Bytes::from_static(b"milk"),
-        attributes: attributes(),
-        expires_ms: None,
-    };
-    Got {
-        values: vec![value],
-        context: context(),
-        from_fallbacks: false,
-        explain: None,
-    }
+    let value = Sibling { value: Bytes::from_static(b"milk"), attributes: attributes(), expires_ms: None };
+    Got { values: vec![value], context: context(), from_fallbacks: false, explain: None }
 }

@@ -40,11 +40,7 @@ impl Schema {
             };
             assert!(!twice, "{name} is described twice");
         }
-        Self {
-            structs,
-            enums,
-            has_names: false,
-        }
+        Self { structs, enums, has_names: false }
     }
 
     /// Whether the value is of this type, as the page writes types.
@@ -55,11 +51,7 @@ impl Schema {
             return self.check(value, of);
         }
         if let Some(of) = of.strip_suffix(" or nil") {
-            return if value.is_nil() {
-                Ok(())
-            } else {
-                self.check(value, of)
-            };
+            return if value.is_nil() { Ok(()) } else { self.check(value, of) };
         }
         if let Some(of) = of.strip_prefix("array of ") {
             let Some(items) = value.as_array() else {
@@ -93,25 +85,15 @@ impl Schema {
         if !self.has_names || fields.iter().all(|field| field.name.is_empty()) {
             return self.check_list(value, types);
         }
-        let entries = value
-            .as_map()
-            .ok_or_else(|| format!("{value} is not a map"))?;
+        let entries = value.as_map().ok_or_else(|| format!("{value} is not a map"))?;
         let (names, values): (Vec<_>, Vec<_>) = entries.iter().cloned().unzip();
-        if !names
-            .iter()
-            .map(Value::as_str)
-            .eq(fields.iter().map(|field| Some(&*field.name)))
-        {
+        if !names.iter().map(Value::as_str).eq(fields.iter().map(|field| Some(&*field.name))) {
             return Err(format!("{value} does not have the fields {fields:?}"));
         }
         self.check_list(&values.into(), types)
     }
 
-    fn check_list<'a>(
-        &self,
-        value: &Value,
-        types: impl IntoIterator<Item = &'a str>,
-    ) -> Result<(), String> {
+    fn check_list<'a>(&self, value: &Value, types: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
         let types: Vec<&str> = types.into_iter().collect();
         let items = value.as_array().map_or(&[][..], Vec::as_slice);
         if !value.is_array() || items.len() != types.len() {
@@ -125,22 +107,13 @@ impl Schema {
         let (name, argument) = generic(name);
         let filled = |of: &str| of.replace("<T>", &format!("<{argument}>"));
         let filled = |of: &str| {
-            if of == "T" {
-                argument.to_owned()
-            } else {
-                filled(of)
-            }
+            if of == "T" { argument.to_owned() } else { filled(of) }
         };
         if let Some(fields) = self.structs.get(&name) {
-            let filled = fields.iter().map(|field| Field {
-                name: field.name.clone(),
-                of: filled(&field.of),
-            });
+            let filled = fields.iter().map(|field| Field { name: field.name.clone(), of: filled(&field.of) });
             let fields: Vec<_> = filled.collect();
             if self.has_names && fields.is_empty() {
-                return (*value == Value::Map(Vec::new()))
-                    .then_some(())
-                    .ok_or(format!("{value} is not the empty map"));
+                return (*value == Value::Map(Vec::new())).then_some(()).ok_or(format!("{value} is not the empty map"));
             }
             return self.check_fields(value, &fields);
         }
@@ -172,19 +145,13 @@ fn type_heading(heading: &str) -> Option<(&str, &str)> {
 
 fn fields(lines: &[&str]) -> Vec<Field> {
     let rows = table(lines, "field").unwrap_or_default();
-    let field = |row: Vec<String>| Field {
-        name: row[0].clone(),
-        of: row[1].clone(),
-    };
+    let field = |row: Vec<String>| Field { name: row[0].clone(), of: row[1].clone() };
     rows.into_iter().map(field).collect()
 }
 
 fn variants(lines: &[&str]) -> Vec<Variant> {
     let rows = table(lines, "variant").expect("an enum has a table of its variants");
-    let variant = |row: Vec<String>| Variant {
-        name: row[0].clone(),
-        payload: row[1].replace("none", ""),
-    };
+    let variant = |row: Vec<String>| Variant { name: row[0].clone(), payload: row[1].replace("none", "") };
     rows.into_iter().map(variant).collect()
 }
 
@@ -198,15 +165,8 @@ fn generic(name: &str) -> (String, &str) {
 
 /// The types of a list, with or without names before them.
 fn fields_of(list: &str) -> Vec<Field> {
-    let parts = list
-        .split(", ")
-        .map(|part| part.split_once(": ").unwrap_or(("", part)));
-    parts
-        .map(|(name, of)| Field {
-            name: name.to_owned(),
-            of: of.to_owned(),
-        })
-        .collect()
+    let parts = list.split(", ").map(|part| part.split_once(": ").unwrap_or(("", part)));
+    parts.map(|(name, of)| Field { name: name.to_owned(), of: of.to_owned() }).collect()
 }
 
 /// The name of a variant and its payload.
@@ -216,9 +176,7 @@ fn written_variant(value: &Value) -> Result<(&str, Option<&Value>), String> {
         Some([(name, payload)]) => (name, Some(payload)),
         _ => (value, None),
     };
-    let name = name
-        .as_str()
-        .ok_or_else(|| format!("{value} is no variant"))?;
+    let name = name.as_str().ok_or_else(|| format!("{value} is no variant"))?;
     Ok((name, payload))
 }
 

@@ -2,8 +2,8 @@
 
 use serde::de::value::StrDeserializer;
 use serde::de::{
-    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error as _, IntoDeserializer,
-    VariantAccess, Visitor, value::Error,
+    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error as _, IntoDeserializer, VariantAccess, Visitor,
+    value::Error,
 };
 use serde::forward_to_deserialize_any;
 
@@ -22,10 +22,7 @@ pub enum Shape {
 
 /// The fields or variants of a type.
 pub fn shape_of<'de, T: Deserialize<'de>>() -> Shape {
-    let mut recorder = Recorder {
-        variant: None,
-        shape: None,
-    };
+    let mut recorder = Recorder { variant: None, shape: None };
     // It ends with an error as soon as the shape is known.
     let _ = T::deserialize(&mut recorder);
     recorder.shape.expect("a struct or an enum")
@@ -33,10 +30,7 @@ pub fn shape_of<'de, T: Deserialize<'de>>() -> Shape {
 
 /// What a variant of an enum holds.
 pub fn shape_of_variant<'de, T: Deserialize<'de>>(variant: &str) -> Shape {
-    let mut recorder = Recorder {
-        variant: Some(variant.to_owned()),
-        shape: None,
-    };
+    let mut recorder = Recorder { variant: Some(variant.to_owned()), shape: None };
     let _ = T::deserialize(&mut recorder);
     recorder.shape.expect("a variant of that name")
 }
@@ -70,11 +64,7 @@ impl<'de> Deserializer<'de> for &mut Recorder {
         self.record(Shape::Fields(owned(fields)))
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        _visitor: V,
-    ) -> Result<V::Value, Error> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, _visitor: V) -> Result<V::Value, Error> {
         self.record(Shape::Fields(Vec::new()))
     }
 
@@ -126,11 +116,7 @@ impl<'de> VariantAccess<'de> for &mut Recorder {
         Err(Error::custom("no message has such a variant"))
     }
 
-    fn struct_variant<V: Visitor<'de>>(
-        self,
-        fields: &'static [&'static str],
-        _visitor: V,
-    ) -> Result<V::Value, Error> {
+    fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], _visitor: V) -> Result<V::Value, Error> {
         self.record(Shape::Fields(owned(fields)))
     }
 }

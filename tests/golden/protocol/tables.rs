@@ -2,10 +2,10 @@
 
 use cartwheel::key::{BucketId, KeyHash};
 use cartwheel::limits::{
-    ANSWER_FRAME_LEN_MAX, ANSWER_VALUES_LEN_MAX, ATTRIBUTES_LEN_MAX, BATCH_ITEMS_MAX,
-    BUCKET_NAME_LEN_MAX, BUCKETS_MAX, CLIENT_FRAME_LEN_MAX, CONTEXT_LEN_MAX, HELLO_FRAME_LEN_MAX,
-    KEY_LEN_CEILING, KEY_LEN_MAX, LIST_LIMIT_MAX, N_MAX, RECORD_LEN_MAX, SESSION_BYTES_MAX,
-    SESSION_REQUESTS_MAX, SIBLINGS_CEILING, SIBLINGS_MAX, VALUE_LEN_CEILING, VALUE_LEN_MAX,
+    ANSWER_FRAME_LEN_MAX, ANSWER_VALUES_LEN_MAX, ATTRIBUTES_LEN_MAX, BATCH_ITEMS_MAX, BUCKET_NAME_LEN_MAX, BUCKETS_MAX,
+    CLIENT_FRAME_LEN_MAX, CONTEXT_LEN_MAX, HELLO_FRAME_LEN_MAX, KEY_LEN_CEILING, KEY_LEN_MAX, LIST_LIMIT_MAX, N_MAX,
+    RECORD_LEN_MAX, SESSION_BYTES_MAX, SESSION_REQUESTS_MAX, SIBLINGS_CEILING, SIBLINGS_MAX, VALUE_LEN_CEILING,
+    VALUE_LEN_MAX,
 };
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Sender, TABLE, decode};
@@ -40,16 +40,12 @@ fn the_kinds_are_those_of_the_table_of_messages() {
 fn errors_may_be_retried_and_leave_doubts_as_the_code_says() {
     let document = Document::read();
     let sections = document.sections();
-    let errors = sections
-        .iter()
-        .find(|(heading, _)| heading.starts_with("`RequestError`"));
+    let errors = sections.iter().find(|(heading, _)| heading.starts_with("`RequestError`"));
     let (_, lines) = errors.expect("the section of errors");
     let rows = super::document::table(lines, "variant").expect("a table");
     let yes_or_no = |yes| if yes { "yes" } else { "no" };
     let examples = examples::all();
-    let errors = examples
-        .iter()
-        .filter(|example| example.part == Part::Error);
+    let errors = examples.iter().filter(|example| example.part == Part::Error);
     for example in errors {
         let error: RequestError = decode(Kind(0), &example.bytes).expect("an error");
         let row = rows.iter().find(|row| row[0] == example.label);
@@ -86,13 +82,7 @@ fn requests_end_with_the_errors_that_the_page_lists() {
 }
 
 /// The errors that any request can end with: the page names them above the table.
-const EVERYWHERE: [&str; 5] = [
-    "UnknownKind",
-    "Malformed",
-    "Other",
-    "Unauthenticated",
-    "Forbidden",
-];
+const EVERYWHERE: [&str; 5] = ["UnknownKind", "Malformed", "Other", "Unauthenticated", "Forbidden"];
 
 macro_rules! limits {
     ($($name:ident),* $(,)?) => {

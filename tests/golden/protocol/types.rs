@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::counters::{
-    CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
-    ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
+    CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters, ReplicaCounters,
+    RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
 };
 use cartwheel::failure::PeerState;
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
@@ -13,23 +13,21 @@ use cartwheel::layout::{EpochRecord, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
-    BackupEnd, ExportedMetadata, ExportedUser, MemberStatus, MetadataExport, RecordMerge,
-    RestoreBegin, RestoreEnd, Survey, TlsStatus,
+    BackupEnd, ExportedMetadata, ExportedUser, MemberStatus, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
+    Survey, TlsStatus,
 };
 use cartwheel::message::client::{
-    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
-    BucketUpdate, ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters,
-    CountersDescription, Delete, DeleteBatch, Deleted, ErrorKind, Explain, ExplainEvent,
-    ExplainStep, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Get, GetBatch,
-    Got, Grant, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription, JobKind,
-    JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory,
-    LayoutPlan, LayoutStage, List, Listed, Locate, Located, Login, MemberChange, MemberDescription,
-    MemberShare, Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch,
-    PutDone, QuorumOptions, RebuildStatus, Repair, RepairDescription, RepairNow, RequestError,
-    Ring, RingDescription, Role, Scan, Scanned, ShardStatus, Sibling, SliceLeaves, SlicePage,
-    SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
-    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, Update, UserChange,
-    UserDescription, UserEdit, UserList,
+    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
+    ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters, CountersDescription, Delete,
+    DeleteBatch, Deleted, ErrorKind, Explain, ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus, Founding,
+    FoundingDescription, Get, GetBatch, Got, Grant, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription,
+    JobKind, JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
+    LayoutStage, List, Listed, Locate, Located, Login, MemberChange, MemberDescription, MemberShare, Outcomes,
+    PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair,
+    RepairDescription, RepairNow, RequestError, Ring, RingDescription, Role, Scan, Scanned, ShardStatus, Sibling,
+    SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, Update, UserChange, UserDescription, UserEdit,
+    UserList,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -139,14 +137,7 @@ fn others() -> Vec<(&'static str, Shape)> {
         SliceWritten
     ];
     shapes.extend(shapes![Grant, Login, UserChange, UserDescription, UserList]);
-    shapes.extend(shapes![
-        BucketChange,
-        BucketSize,
-        BucketSizes,
-        BucketUpdate,
-        Scan,
-        Scanned
-    ]);
+    shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
 }
@@ -211,17 +202,9 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         Update,
         ValueType
     ];
-    shapes.push((
-        "RequestError",
-        shape_of::<ErrorDetail>(),
-        shape_of_variant::<ErrorDetail>,
-    ));
+    shapes.push(("RequestError", shape_of::<ErrorDetail>(), shape_of_variant::<ErrorDetail>));
     type Either = Result<Got, RequestError>;
-    shapes.push((
-        "Result<T>",
-        shape_of::<Either>(),
-        shape_of_variant::<Either>,
-    ));
+    shapes.push(("Result<T>", shape_of::<Either>(), shape_of_variant::<Either>));
     shapes
 }
 

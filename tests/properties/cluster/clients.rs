@@ -69,10 +69,7 @@ impl Clients {
                 self.retried.insert(value);
             }
         }
-        self.calls.push(Call {
-            wanted,
-            fate: Fate::Open,
-        });
+        self.calls.push(Call { wanted, fate: Fate::Open });
         self.calls.len() - 1
     }
 
@@ -108,8 +105,7 @@ impl Clients {
     /// Takes an answer.
     pub fn answered(&mut self, call: usize, answer: Answered) {
         if self.calls[call].fate != Fate::Open {
-            self.complaints
-                .push(format!("call {call} was answered twice"));
+            self.complaints.push(format!("call {call} was answered twice"));
         }
         self.calls[call].fate = match answer {
             Err(error) => Fate::Failed(error.to_string()),
@@ -139,15 +135,10 @@ impl Clients {
             }
             Wanted::Get { must_see } => {
                 let got: Got = decode(Get::KIND, body).expect("a get's answer");
-                let values: Vec<Value> = got
-                    .values
-                    .iter()
-                    .map(|sibling| value_of(&sibling.value))
-                    .collect();
+                let values: Vec<Value> = got.values.iter().map(|sibling| value_of(&sibling.value)).collect();
                 let shown: BTreeSet<Value> = values.iter().copied().collect();
                 if shown.len() != values.len() {
-                    self.complaints
-                        .push(format!("a retry is a sibling of itself: {values:?}"));
+                    self.complaints.push(format!("a retry is a sibling of itself: {values:?}"));
                 }
                 for value in must_see {
                     if !self.is_kept(value, &shown) {
@@ -156,10 +147,7 @@ impl Clients {
                     }
                 }
                 self.told.extend(&shown);
-                self.seen.push(Seen {
-                    context: got.context,
-                    values: shown.clone(),
-                });
+                self.seen.push(Seen { context: got.context, values: shown.clone() });
                 shown
             }
         }
@@ -201,38 +189,27 @@ impl Clients {
                 Wanted::Put { value: next, seen } => {
                     complaints.extend(self.revived(&seen.values, *next, live));
                 }
-                Wanted::Delete { seen } => {
-                    complaints.extend(self.revived(&seen.values, usize::MAX, live))
-                }
+                Wanted::Delete { seen } => complaints.extend(self.revived(&seen.values, usize::MAX, live)),
                 Wanted::Get { .. } => {}
             }
         }
-        complaints.extend(
-            live.iter()
-                .filter(|value| !self.was_put(**value))
-                .map(|value| format!("{value} is invented")),
-        );
+        complaints
+            .extend(live.iter().filter(|value| !self.was_put(**value)).map(|value| format!("{value} is invented")));
         complaints
     }
 
     /// Where the last writer wins, one value is left, and none only where something was deleted.
     pub fn judge_last_writers(&self, live: &BTreeSet<Value>) -> Vec<String> {
         let mut complaints = self.complaints.clone();
-        let open = self
-            .calls
-            .iter()
-            .filter(|call| call.fate == Fate::Open)
-            .count();
+        let open = self.calls.iter().filter(|call| call.fate == Fate::Open).count();
         if open > 0 {
             complaints.push(format!("{open} calls were never answered"));
         }
-        let deleted = self
+        let deleted = self.calls.iter().any(|call| matches!(call.wanted, Wanted::Delete { .. }));
+        let acknowledged = self
             .calls
             .iter()
-            .any(|call| matches!(call.wanted, Wanted::Delete { .. }));
-        let acknowledged = self.calls.iter().any(|call| {
-            matches!(call.wanted, Wanted::Put { .. }) && matches!(call.fate, Fate::Done(_))
-        });
+            .any(|call| matches!(call.wanted, Wanted::Put { .. }) && matches!(call.fate, Fate::Done(_)));
         if live.len() > 1 || (live.is_empty() && acknowledged && !deleted) {
             complaints.push(format!("{live:?} are left"));
         }
@@ -242,19 +219,13 @@ impl Clients {
     /// A write that was acknowledged has replaced what its client had seen, for good. A retry may
     /// bring a value back as another write.
     fn revived(&self, seen: &BTreeSet<Value>, by: Value, live: &BTreeSet<Value>) -> Vec<String> {
-        let revived = seen
-            .iter()
-            .filter(|value| **value != by && live.contains(value));
+        let revived = seen.iter().filter(|value| **value != by && live.contains(value));
         let revived = revived.filter(|value| !self.retried.contains(value));
-        revived
-            .map(|value| format!("{value} was replaced and is back"))
-            .collect()
+        revived.map(|value| format!("{value} was replaced and is back")).collect()
     }
 
     fn was_put(&self, value: Value) -> bool {
-        self.calls
-            .iter()
-            .any(|call| matches!(call.wanted, Wanted::Put { value: put, .. } if put == value))
+        self.calls.iter().any(|call| matches!(call.wanted, Wanted::Put { value: put, .. } if put == value))
     }
 }
 

@@ -12,13 +12,8 @@ impl Cluster {
     pub(super) fn left_over(&self) -> Vec<String> {
         let mut complaints = Vec::new();
         let target = target(&self.around.ring);
-        let owners = self
-            .nodes
-            .iter()
-            .filter(|node| target.owners().contains(&node.id));
-        let records: BTreeSet<_> = owners
-            .map(|node| node.stored(&target.stored).map(without_dedup_ids))
-            .collect();
+        let owners = self.nodes.iter().filter(|node| target.owners().contains(&node.id));
+        let records: BTreeSet<_> = owners.map(|node| node.stored(&target.stored).map(without_dedup_ids)).collect();
         if records.len() != 1 {
             complaints.push(format!("owners hold {} different records", records.len()));
         }

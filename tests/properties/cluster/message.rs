@@ -68,10 +68,6 @@ fn id(id: OperationId) -> String {
 /// A record's values and history, short enough for a line.
 fn dots(record: &Bytes) -> String {
     let record = Record::decode(record).unwrap_or_default();
-    let live: Vec<_> = record
-        .versions()
-        .iter()
-        .map(|version| (version.dot, &version.value))
-        .collect();
+    let live: Vec<_> = record.versions().iter().map(|version| (version.dot, &version.value)).collect();
     format!("{live:?} {:?}", record.history())
 }

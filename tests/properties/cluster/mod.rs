@@ -99,24 +99,12 @@ impl Cluster {
             random: Random(0),
             now: Moment::from_micros(1_000_000),
         };
-        let ids = around
-            .ring
-            .layout()
-            .members()
-            .iter()
-            .map(|member| member.node);
+        let ids = around.ring.layout().members().iter().map(|member| member.node);
         let ids: Vec<NodeId> = ids.collect();
-        let nodes = ids
-            .iter()
-            .map(|id| Node::new(*id, id.0 * 7 % 3 * 50, &mut around));
+        let nodes = ids.iter().map(|id| Node::new(*id, id.0 * 7 % 3 * 50, &mut around));
         let nodes: Vec<Node> = nodes.collect();
-        nodes
-            .iter()
-            .for_each(|node| node.store.set_cold(weather.cold));
-        let stuck = weather
-            .stuck
-            .iter()
-            .map(|(from, to)| (ids[*from], ids[*to]));
+        nodes.iter().for_each(|node| node.store.set_cold(weather.cold));
+        let stuck = weather.stuck.iter().map(|(from, to)| (ids[*from], ids[*to]));
         let stuck = stuck.collect();
         Self {
             around,
@@ -185,8 +173,7 @@ impl Cluster {
 
     fn deliver_first(&mut self, from: usize, to: usize, is_meant: impl Fn(&Body) -> bool) {
         let way = (self.nodes[from].id, self.nodes[to].id);
-        let is_meant =
-            |message: &Message| (message.from, message.to) == way && is_meant(&message.body);
+        let is_meant = |message: &Message| (message.from, message.to) == way && is_meant(&message.body);
         let at = self.flying.iter().position(is_meant);
         let message = self.flying.remove(at.expect("such a message"));
         self.receive(message);
@@ -194,10 +181,7 @@ impl Cluster {
 
     /// A client reads from all owners, through a node.
     pub fn get_from_all(&mut self, via: usize) {
-        let everyone = QuorumOptions {
-            r: N.into(),
-            ..QuorumOptions::default()
-        };
+        let everyone = QuorumOptions { r: N.into(), ..QuorumOptions::default() };
         self.get(via, Seen::default(), everyone);
     }
 
@@ -289,10 +273,7 @@ impl Cluster {
             update: None,
             expires_ms: None,
         });
-        if !target(&self.around.ring)
-            .owners()
-            .contains(&self.nodes[via].id)
-        {
+        if !target(&self.around.ring).owners().contains(&self.nodes[via].id) {
             self.clients.may_be_repeated(value);
         }
         if self.rule() == ConflictRule::Refuse && seen.context.is_empty() {
@@ -307,14 +288,10 @@ impl Cluster {
     }
 
     fn retry(&mut self, via: usize, index: &proptest::sample::Index) {
-        let puts = self
-            .clients
-            .calls
-            .iter()
-            .filter_map(|call| match &call.wanted {
-                Wanted::Put { value, seen } => Some((*value, seen.clone())),
-                _ => None,
-            });
+        let puts = self.clients.calls.iter().filter_map(|call| match &call.wanted {
+            Wanted::Put { value, seen } => Some((*value, seen.clone())),
+            _ => None,
+        });
         let puts: Vec<_> = puts.collect();
         if !puts.is_empty() {
             let (value, seen) = index.get(&puts).clone();
@@ -418,14 +395,11 @@ impl Cluster {
 
     /// What a node sent may still arrive after its link went down; answers go with the link.
     fn link(&mut self, one: usize, other: usize, up: bool) {
-        self.story
-            .push(format!("link of {one} and {other} is up: {up}"));
+        self.story.push(format!("link of {one} and {other} is up: {up}"));
         let [a, b] = [self.nodes[one].id, self.nodes[other].id];
         if !up {
-            let between =
-                |message: &Message| [(a, b), (b, a)].contains(&(message.from, message.to));
-            self.flying
-                .retain(|message| !(between(message) && message.body.is_reply()));
+            let between = |message: &Message| [(a, b), (b, a)].contains(&(message.from, message.to));
+            self.flying.retain(|message| !(between(message) && message.body.is_reply()));
         }
         for (at, peer) in [(one, b), (other, a)] {
             let outcome = self.nodes[at].link(peer, up, &mut self.around);
@@ -485,16 +459,8 @@ fn target(ring: &Ring) -> Target {
 }
 
 fn ring(rule: ConflictRule) -> Ring {
-    let member = |node| LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let members = (1..=NODES as u64).map(member).collect();
-    let bucket = Bucket {
-        strict: true,
-        conflict: rule,
-        ..Bucket::default_bucket(N)
-    };
+    let bucket = Bucket { strict: true, conflict: rule, ..Bucket::default_bucket(N) };
     Ring::new(Arc::new(Layout::first(members, 4)), [bucket])
 }

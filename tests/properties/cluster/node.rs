@@ -12,9 +12,7 @@ use cartwheel::message::client::ClientReply;
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::ring::Ring;
-use cartwheel::store::{
-    Committer, Completion, CompletionSink, Durability, Family, ReplicaStore, StoredKey,
-};
+use cartwheel::store::{Committer, Completion, CompletionSink, Durability, Family, ReplicaStore, StoredKey};
 use cartwheel::time::{Moment, WallTime};
 use cartwheel::version::ContextSecret;
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
@@ -78,10 +76,7 @@ struct Inbox(Mutex<Vec<Completion>>);
 
 impl CompletionSink for Inbox {
     fn complete(&self, completions: Vec<Completion>) {
-        self.0
-            .lock()
-            .expect("no test panics here")
-            .extend(completions);
+        self.0.lock().expect("no test panics here").extend(completions);
     }
 }
 
@@ -93,12 +88,7 @@ impl Node {
             id,
             store,
             coordinator: coordinator(id, 0, around),
-            replica: Replica::new(
-                SHARD,
-                around.secret.clone(),
-                around.cache_bytes,
-                &mut around.random,
-            ),
+            replica: Replica::new(SHARD, around.secret.clone(), around.cache_bytes, &mut around.random),
             inbox: Arc::default(),
             starts: 0,
             down: BTreeSet::new(),
@@ -114,20 +104,10 @@ impl Node {
         self.inbox = Arc::default();
         self.store.attach(SHARD, self.inbox.clone());
         self.coordinator = coordinator(self.id, self.starts, around);
-        self.replica = Replica::new(
-            SHARD,
-            around.secret.clone(),
-            around.cache_bytes,
-            &mut around.random,
-        );
+        self.replica = Replica::new(SHARD, around.secret.clone(), around.cache_bytes, &mut around.random);
         let trees = self.trees(around.ring.layout().partition_bits());
         self.replica.open(trees, Clocks::default());
-        let members = around
-            .ring
-            .layout()
-            .members()
-            .iter()
-            .map(|member| member.node);
+        let members = around.ring.layout().members().iter().map(|member| member.node);
         for peer in members.filter(|peer| *peer != self.id && !self.down.contains(peer)) {
             self.coordinator.on_peer_up(peer);
         }
@@ -137,9 +117,7 @@ impl Node {
     fn trees(&self, partition_bits: u8) -> Forest {
         let mut load = LeafLoad::new(partition_bits, SHARD, 1);
         let range = load.range();
-        let stored = self
-            .store
-            .scan(range.family, &range.from, &range.until, usize::MAX);
+        let stored = self.store.scan(range.family, &range.from, &range.until, usize::MAX);
         let read = stored.and_then(|stored| range.read(stored.into_iter().map(Ok)));
         load.loaded(read).expect("one range has all leaves")
     }
@@ -163,15 +141,10 @@ impl Node {
     }
 
     /// Begins a client's request.
-    pub fn request(
-        &mut self,
-        request: ClientRequest<CallId>,
-        around: &mut Surroundings,
-    ) -> Outcome {
+    pub fn request(&mut self, request: ClientRequest<CallId>, around: &mut Surroundings) -> Outcome {
         let mut wishes = Vec::new();
         let wall = WallTime(around.now.as_micros() / 1000 + self.skew_ms);
-        self.coordinator
-            .start(request, around.now, wall, &mut wishes);
+        self.coordinator.start(request, around.now, wall, &mut wishes);
         self.carry_out(wishes, around)
     }
 
@@ -206,17 +179,14 @@ impl Node {
             }
             Body::Forward(item) => return self.forwarded(from, &item, around),
             Body::Stored(id, outcome) => {
-                self.coordinator
-                    .on_stored(from, VIEW, id, outcome, now, &mut wishes);
+                self.coordinator.on_stored(from, VIEW, id, outcome, now, &mut wishes);
             }
             Body::Got(id, answer) => {
-                self.coordinator
-                    .on_got(from, VIEW, id, answer, now, &mut wishes);
+                self.coordinator.on_got(from, VIEW, id, answer, now, &mut wishes);
             }
             Body::Forwarded(id, outcome) => {
                 let outcome = outcome.map(ClientReply::Encoded);
-                self.coordinator
-                    .on_forwarded(from, id, outcome, now, &mut wishes);
+                self.coordinator.on_forwarded(from, id, outcome, now, &mut wishes);
             }
         }
         self.carry_out(wishes, around)
@@ -236,8 +206,7 @@ impl Node {
         let completions = std::mem::take(&mut *self.inbox.0.lock().expect("no test panics here"));
         for completion in completions {
             let mut effects = Vec::new();
-            self.replica
-                .complete(completion, &mut around.random, &mut effects);
+            self.replica.complete(completion, &mut around.random, &mut effects);
             self.effects(effects, &mut outcome, around);
         }
         outcome
@@ -273,12 +242,7 @@ impl Node {
         outcome
     }
 
-    fn wishes(
-        &mut self,
-        wishes: Vec<Wish<CallId>>,
-        outcome: &mut Outcome,
-        around: &mut Surroundings,
-    ) {
+    fn wishes(&mut self, wishes: Vec<Wish<CallId>>, outcome: &mut Outcome, around: &mut Surroundings) {
         for wish in wishes {
             let (to, body) = match wish {
                 Wish::Execute(command) => {
@@ -289,9 +253,7 @@ impl Node {
                     (to, Body::Forwarded(id, answer.map(ClientReply::into_bytes)))
                 }
                 Wish::Reply(call, answer) => {
-                    outcome
-                        .answers
-                        .push((call, answer.map(ClientReply::into_bytes)));
+                    outcome.answers.push((call, answer.map(ClientReply::into_bytes)));
                     continue;
                 }
                 // These clusters deliver no hints.
@@ -317,54 +279,32 @@ impl Node {
         }
     }
 
-    fn execute(
-        &mut self,
-        command: Command<Requester>,
-        outcome: &mut Outcome,
-        around: &mut Surroundings,
-    ) {
+    fn execute(&mut self, command: Command<Requester>, outcome: &mut Outcome, around: &mut Surroundings) {
         let mut effects = Vec::new();
         let store: &dyn ReplicaStore = &*self.store;
-        self.replica
-            .execute(command, store, &mut around.random, &mut effects);
+        self.replica.execute(command, store, &mut around.random, &mut effects);
         self.effects(effects, outcome, around);
     }
 
-    fn effects(
-        &mut self,
-        effects: Vec<Effect<Requester>>,
-        outcome: &mut Outcome,
-        around: &mut Surroundings,
-    ) {
+    fn effects(&mut self, effects: Vec<Effect<Requester>>, outcome: &mut Outcome, around: &mut Surroundings) {
         for effect in effects {
             match effect {
                 Effect::Submit(submission) => self.store.submit(submission),
                 Effect::Accepted { .. } => {}
                 Effect::Lost(key) => {
                     let mut wishes = Vec::new();
-                    self.coordinator
-                        .on_record_lost(&key, around.now, &mut wishes);
+                    self.coordinator.on_record_lost(&key, around.now, &mut wishes);
                     self.wishes(wishes, outcome, around);
                 }
                 Effect::Load { ticket, key } => {
-                    self.store
-                        .load(SHARD, ticket, Family::Objects, key.as_bytes().clone());
+                    self.store.load(SHARD, ticket, Family::Objects, key.as_bytes().clone());
                 }
-                Effect::Reply {
-                    requester: Requester::Own,
-                    operation,
-                    reply,
-                } => {
+                Effect::Reply { requester: Requester::Own, operation, reply } => {
                     let mut wishes = Vec::new();
-                    self.coordinator
-                        .on_local(operation, reply, around.now, &mut wishes);
+                    self.coordinator.on_local(operation, reply, around.now, &mut wishes);
                     self.wishes(wishes, outcome, around);
                 }
-                Effect::Reply {
-                    requester: Requester::Peer(to),
-                    operation,
-                    reply,
-                } => {
+                Effect::Reply { requester: Requester::Peer(to), operation, reply } => {
                     let body = match reply {
                         ReplicaReply::Stored(outcome) => Body::Stored(operation, outcome),
                         ReplicaReply::Got(answer) => Body::Got(operation, answer),
@@ -391,10 +331,7 @@ impl Node {
 }
 
 /// Nothing moves here: one layout for ever.
-const VIEW: View = View {
-    epoch: 1,
-    phase: Phase::Stable,
-};
+const VIEW: View = View { epoch: 1, phase: Phase::Stable };
 
 fn coordinator(id: NodeId, start: u32, around: &Surroundings) -> Coordinator<CallId> {
     let (ring, secret) = (around.ring.clone(), around.secret.clone());

@@ -38,11 +38,7 @@ pub fn weather() -> impl Strategy<Value = Weather> {
     let fanout = prop::sample::select(&[ReadFanout::All, ReadFanout::Quorum][..]);
     let stuck = prop::collection::vec((place(), place()), 0..5);
     let weather = (fanout, any::<bool>(), stuck);
-    weather.prop_map(|(fanout, cold, stuck)| Weather {
-        fanout,
-        cold,
-        stuck,
-    })
+    weather.prop_map(|(fanout, cold, stuck)| Weather { fanout, cold, stuck })
 }
 
 /// A run in which nothing breaks: messages and syncs only come late.

@@ -2,8 +2,7 @@
 
 use cartwheel::limits::MEMBERS_MAX;
 use cartwheel::membership::{
-    Life, Member, MemberList, MemberState, MemberVersions, Profile, ProfileVersion,
-    PublishedProfile, StateCommand,
+    Life, Member, MemberList, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile, StateCommand,
 };
 use cartwheel::node::{IncarnationId, NodeId};
 use proptest::prelude::*;
@@ -16,20 +15,11 @@ fn members() -> impl Strategy<Value = Member> {
     let command = (0..3_u64, states());
     let command = command.prop_map(|(number, state)| StateCommand::new(number, state));
     let parts = (1..5_u64, command, prop::option::of(profiles()));
-    parts.prop_map(|(node, command, published)| Member {
-        node: NodeId(node),
-        command,
-        published,
-    })
+    parts.prop_map(|(node, command, published)| Member { node: NodeId(node), command, published })
 }
 
 fn states() -> impl Strategy<Value = MemberState> {
-    prop::sample::select(vec![
-        MemberState::Joining,
-        MemberState::Active,
-        MemberState::Leaving,
-        MemberState::Removed,
-    ])
+    prop::sample::select(vec![MemberState::Joining, MemberState::Active, MemberState::Leaving, MemberState::Removed])
 }
 
 /// Profiles of one version may differ: then the laws hold all the same.
@@ -37,14 +27,8 @@ fn profiles() -> impl Strategy<Value = PublishedProfile> {
     let numbers = (1..3_u64, 1..3_u64, 0..2_u32, 1..3_u32);
     numbers.prop_map(|(generation, incarnation, change, capacity)| {
         let incarnation = IncarnationId(incarnation);
-        let life = Life {
-            generation,
-            incarnation,
-        };
-        let profile = Profile {
-            capacity,
-            ..Profile::default()
-        };
+        let life = Life { generation, incarnation };
+        let profile = Profile { capacity, ..Profile::default() };
         let version = ProfileVersion { life, change };
         PublishedProfile { version, profile }
     })

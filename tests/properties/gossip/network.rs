@@ -34,11 +34,7 @@ pub fn address(node: u64) -> String {
 
 /// The profile of a node.
 pub fn profile(node: u64) -> Profile {
-    Profile {
-        bridge: address(node),
-        capacity: 1,
-        ..Profile::default()
-    }
+    Profile { bridge: address(node), capacity: 1, ..Profile::default() }
 }
 
 impl Network {
@@ -81,10 +77,7 @@ impl Network {
 
     /// What is sent between these nodes is lost.
     pub fn cut(&mut self, some: &[u64], others: &[u64]) {
-        for (one, other) in some
-            .iter()
-            .flat_map(|one| others.iter().map(move |o| (one, o)))
-        {
+        for (one, other) in some.iter().flat_map(|one| others.iter().map(move |o| (one, o))) {
             self.cut.extend([(*one, *other), (*other, *one)]);
         }
     }
@@ -162,9 +155,7 @@ impl Network {
     /// Gives an operator's command to a node.
     pub fn command(&mut self, node: u64, member: u64, state: MemberState) {
         let gossip = self.nodes.get_mut(&node).expect("a node that runs");
-        gossip
-            .change_state(NodeId(member), state)
-            .expect("a member");
+        gossip.change_state(NodeId(member), state).expect("a member");
     }
 
     fn now(&self, at_ms: u64) -> Moment {
@@ -176,8 +167,7 @@ impl Network {
             Contact::Member(NodeId(node)) => *node,
             Contact::Seed(seed) => {
                 let mut all = 1..=u64::MAX;
-                all.find(|node| address(*node) == *seed)
-                    .expect("an address")
+                all.find(|node| address(*node) == *seed).expect("an address")
             }
         }
     }

@@ -85,11 +85,7 @@ fn one_of_five_that_is_cut_off_changes_nothing_for_the_other_four() {
         let before = network.nodes[&1].list().clone();
         network.heal();
         network.rounds_until(SOON, Network::hear_each_other);
-        assert_eq!(
-            *network.nodes[&1].list(),
-            before,
-            "the outage left no trace"
-        );
+        assert_eq!(*network.nodes[&1].list(), before, "the outage left no trace");
         assert!(network.agree());
     }
 }

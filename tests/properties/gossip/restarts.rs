@@ -12,9 +12,7 @@ const LONG: u64 = 600;
 
 /// Whether every node has the profile of a node's current run.
 fn know_the_run_of(network: &Network, node: u64) -> bool {
-    let own = network.nodes[&node]
-        .beat(NodeId(node))
-        .map(|beat| beat.life);
+    let own = network.nodes[&node].beat(NodeId(node)).map(|beat| beat.life);
     let mut lists = network.nodes.values().map(|gossip| gossip.list());
     lists.all(|list| {
         let member = list.get(NodeId(node));

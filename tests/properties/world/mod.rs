@@ -81,10 +81,7 @@ impl World {
             Step::Put { at, context, tick } => {
                 let seen = context.as_ref().and_then(|index| self.pick(index));
                 let id = RequestId::new(self.requests.len() as u128);
-                let request = Request {
-                    id,
-                    seen: seen.unwrap_or_default(),
-                };
+                let request = Request { id, seen: seen.unwrap_or_default() };
                 self.requests.push(request.clone());
                 self.put(*at, &request, *tick);
             }
@@ -125,24 +122,20 @@ impl World {
     /// All that any replica knows.
     pub fn all_facts(&self) -> Facts {
         let mut all = Facts::default();
-        self.replicas
-            .iter()
-            .for_each(|replica| all.learn(&replica.facts));
+        self.replicas.iter().for_each(|replica| all.learn(&replica.facts));
         all
     }
 
     /// Every record there is: the replicas' own, and all copies.
     pub fn records(&self) -> Vec<Record> {
         let own = self.replicas.iter().map(|replica| replica.record.clone());
-        own.chain(self.copies.iter().map(|(record, _)| record.clone()))
-            .collect()
+        own.chain(self.copies.iter().map(|(record, _)| record.clone())).collect()
     }
 
     fn put(&mut self, at: usize, request: &Request, tick: u64) {
         let answer = self.replicas[at].put(request.id, &request.seen, self.rule, tick);
         let writes = self.replicas[at].facts.writes.iter();
-        self.minted
-            .extend(writes.map(|(dot, write)| (*dot, write.request)));
+        self.minted.extend(writes.map(|(dot, write)| (*dot, write.request)));
         self.seen.push(answer);
     }
 

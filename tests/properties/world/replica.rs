@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cartwheel::time::WallTime;
-use cartwheel::version::{
-    ConflictRule, Context, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version,
-};
+use cartwheel::version::{ConflictRule, Context, Dot, Extras, Origin, Record, RequestId, Stamp, Value, Version};
 
 use super::{Facts, Seen, Write};
 
@@ -23,12 +21,7 @@ pub struct Replica {
 impl Replica {
     /// Opens a store that holds this record: lost, restored or as it was, under a new origin.
     pub fn open(origin: Origin, record: Record, facts: Facts) -> Self {
-        Self {
-            record,
-            facts,
-            origin,
-            counter: 0,
-        }
+        Self { record, facts, origin, counter: 0 }
     }
 
     /// Record and facts as they are now.
@@ -38,10 +31,7 @@ impl Replica {
 
     /// Answers a read.
     pub fn get(&self) -> Seen {
-        Seen {
-            context: self.record.context(),
-            dots: self.facts.seen(),
-        }
+        Seen { context: self.record.context(), dots: self.facts.seen() }
     }
 
     /// Coordinates a put; `tick` decides how many dots other keys took meanwhile, and how the
@@ -55,21 +45,12 @@ impl Replica {
         if self.record.dedup_ids().contains(request) {
             return seen.clone();
         }
-        let value = Value::Live {
-            bytes: Bytes::from(format!("{request:?}")),
-            attributes: None,
-        };
+        let value = Value::Live { bytes: Bytes::from(format!("{request:?}")), attributes: None };
         self.write(request, seen, value, rule, tick)
     }
 
     /// Coordinates a delete.
-    pub fn delete(
-        &mut self,
-        request: RequestId,
-        seen: &Seen,
-        rule: ConflictRule,
-        tick: u64,
-    ) -> Seen {
+    pub fn delete(&mut self, request: RequestId, seen: &Seen, rule: ConflictRule, tick: u64) -> Seen {
         if rule == ConflictRule::Lww {
             return self.write(request, seen, Value::Tombstone, rule, tick);
         }
@@ -84,56 +65,28 @@ impl Replica {
         self.facts.learn(facts);
     }
 
-    fn write(
-        &mut self,
-        request: RequestId,
-        seen: &Seen,
-        value: Value,
-        rule: ConflictRule,
-        tick: u64,
-    ) -> Seen {
+    fn write(&mut self, request: RequestId, seen: &Seen, value: Value, rule: ConflictRule, tick: u64) -> Seen {
         let delete = value == Value::Tombstone;
         let stamp = match delete && !seen.context.is_empty() {
             true => seen.context.stamp,
             false => self.stamp(&seen.context, rule, tick),
         };
         self.counter += 1 + tick % 3;
-        let dot = Dot {
-            origin: self.origin,
-            counter: self.counter,
-        };
+        let dot = Dot { origin: self.origin, counter: self.counter };
         self.record.replace(&seen.context, request, rule);
         self.record.write(
-            Version {
-                aliases: Vec::new(),
-                extras: Extras::default(),
-                repeated: true,
-                dot,
-                request,
-                stamp,
-                value,
-            },
+            Version { aliases: Vec::new(), extras: Extras::default(), repeated: true, dot, request, stamp, value },
             rule,
         );
         let covers = seen.dots.clone();
-        self.facts.writes.insert(
-            dot,
-            Write {
-                covers,
-                stamp,
-                request,
-                delete,
-            },
-        );
+        self.facts.writes.insert(dot, Write { covers, stamp, request, delete });
         answer(seen, request, dot, stamp)
     }
 
     /// Rule 8: above every stamp that the context or the record covers.
     fn stamp(&self, context: &Context, rule: ConflictRule, tick: u64) -> Stamp {
         match rule {
-            ConflictRule::Lww => {
-                Stamp::next(WallTime(tick), context.stamp.max(self.record.stamp()))
-            }
+            ConflictRule::Lww => Stamp::next(WallTime(tick), context.stamp.max(self.record.stamp())),
             ConflictRule::Siblings | ConflictRule::Refuse => Stamp::ZERO,
         }
     }

@@ -9,23 +9,11 @@ use super::REPLICAS;
 #[derive(Clone, Debug)]
 pub enum Step {
     /// A client writes, blind or with a context it holds.
-    Put {
-        at: usize,
-        context: Option<Index>,
-        tick: u64,
-    },
+    Put { at: usize, context: Option<Index>, tick: u64 },
     /// A client repeats an earlier put, anywhere.
-    Retry {
-        at: usize,
-        request: Index,
-        tick: u64,
-    },
+    Retry { at: usize, request: Index, tick: u64 },
     /// A client deletes what a context covers.
-    Delete {
-        at: usize,
-        context: Index,
-        tick: u64,
-    },
+    Delete { at: usize, context: Index, tick: u64 },
     /// A client reads.
     Get { at: usize },
     /// One replica's record reaches another.
@@ -57,11 +45,7 @@ fn tick() -> impl Strategy<Value = u64> {
 }
 
 fn retry() -> impl Strategy<Value = Step> {
-    (place(), any::<Index>(), tick()).prop_map(|(at, request, tick)| Step::Retry {
-        at,
-        request,
-        tick,
-    })
+    (place(), any::<Index>(), tick()).prop_map(|(at, request, tick)| Step::Retry { at, request, tick })
 }
 
 fn step() -> impl Strategy<Value = Step> {

@@ -20,28 +20,17 @@ pub fn simulation(seed: u64) -> Simulation {
 }
 
 async fn alice(cluster: Cluster) -> ClientResult {
-    let policy = Bucket {
-        name: "unique".to_owned(),
-        conflict: ConflictRule::Refuse,
-        ..Bucket::default_bucket(3)
-    };
+    let policy = Bucket { name: "unique".to_owned(), conflict: ConflictRule::Refuse, ..Bucket::default_bucket(3) };
     let near = cluster.client_of([2], 0).await;
     let near = near.create_bucket(policy.clone()).await?;
-    let missed = cluster
-        .client_of([1], 0)
-        .await
-        .create_bucket(policy)
-        .await?;
+    let missed = cluster.client_of([1], 0).await.create_bucket(policy).await?;
     // The links are down by then.
     cluster.until(secs(5)).await;
     near.put("name", "alice").await?;
     // They are up again.
     cluster.until(secs(12)).await;
     match missed.put("name", "bob").await {
-        Err(Error::Refused {
-            refusal: RequestError::ContextRequired,
-            ..
-        }) => Ok(()),
+        Err(Error::Refused { refusal: RequestError::ContextRequired, .. }) => Ok(()),
         other => {
             cluster.fail(format!("a name was taken twice: {other:?}"));
             Ok(())

@@ -24,9 +24,7 @@ async fn overwrite_in_mid_stream(cluster: Cluster) -> ClientResult {
     let client = cluster.client_of([1], 4).await;
     let (client, limit) = (client.unrecorded(), 100_000.try_into()?);
     fill(client).await?;
-    client
-        .change_jobs(JobKind::Rebalance, JobChange::Throttle(limit))
-        .await?;
+    client.change_jobs(JobKind::Rebalance, JobChange::Throttle(limit)).await?;
     join(client).await?;
     until_phase(&cluster, client, Phase::Copying).await?;
     cluster.sleep(millis(500)).await;
@@ -77,10 +75,7 @@ pub fn from_an_owner_with_the_only_copy(seed: u64) -> Simulation {
             cluster.until(secs(20)).await;
             let client = cluster.client_of([1], 4).await;
             let (node, state) = (NodeId(4), MemberState::Leaving);
-            client
-                .unrecorded()
-                .change_member(MemberChange { node, state })
-                .await?;
+            client.unrecorded().change_member(MemberChange { node, state }).await?;
             client.unrecorded().force_layout().await?;
             until_phase(&cluster, client.unrecorded(), Phase::Stable).await?;
             cluster.until(secs(50)).await;
@@ -112,14 +107,7 @@ async fn join_diverged_owners(cluster: Cluster) -> ClientResult {
     cluster.sleep(secs(2)).await;
     let joiner = cluster.client_of([3], 4).await;
     for key in [1, 2].into_iter().flat_map(files_of) {
-        if joiner
-            .unrecorded()
-            .bucket("files")
-            .get(key)
-            .r(1)
-            .await?
-            .is_absent()
-        {
+        if joiner.unrecorded().bucket("files").get(key).r(1).await?.is_absent() {
             cluster.fail("the joiner lacks a write that its stream did not have");
         }
     }
@@ -136,12 +124,7 @@ fn files_of(node: u64) -> impl Iterator<Item = String> {
 async fn put_alone(cluster: &Cluster, node: u64) -> ClientResult {
     let client = cluster.client_of([node], 4).await;
     for key in files_of(node) {
-        client
-            .unrecorded()
-            .bucket("files")
-            .put(key, "new")
-            .w(1)
-            .await?;
+        client.unrecorded().bucket("files").put(key, "new").w(1).await?;
     }
     Ok(())
 }

@@ -19,11 +19,7 @@ pub fn of_a_writer_whose_disk_is_stuck(seed: u64) -> Simulation {
 
 /// Node 2 misses a write, and node 3 can't read its record when they compare.
 pub fn of_a_peer_with_a_corrupt_record(seed: u64) -> Simulation {
-    let damaged = Fault::Corrupt {
-        node: 3,
-        key: "cart".into(),
-        at: seed as usize,
-    };
+    let damaged = Fault::Corrupt { node: 3, key: "cart".into(), at: seed as usize };
     missed_by_node_2(seed)
         .named("clocks of a peer with a corrupt record")
         .client("alice", |cluster| alice(cluster, 2))
@@ -55,11 +51,7 @@ pub fn of_an_owner_that_has_missed_a_sibling(seed: u64) -> Simulation {
 /// before the fallback is back.
 pub fn of_an_owner_that_has_lost_a_record(seed: u64) -> Simulation {
     let key = of_the_first_three(5);
-    let damaged = Fault::Corrupt {
-        node: 1,
-        key: key.as_str().into(),
-        at: seed as usize,
-    };
+    let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: seed as usize };
     Simulation::from_seed(seed)
         .named("clocks of an owner that has lost a record")
         .nodes(5)
@@ -79,10 +71,9 @@ pub fn of_an_owner_that_has_lost_a_record(seed: u64) -> Simulation {
 /// A deleted key waits for the origin of node 1, which writes another key of the slice long after.
 pub fn of_an_origin_in_use(seed: u64) -> Simulation {
     let [key, deleted] = two_of_the_first_three(3);
-    Simulation::from_seed(seed)
-        .named("clocks of an origin in use")
-        .configure(forgetful)
-        .client("alice", move |cluster| async move {
+    Simulation::from_seed(seed).named("clocks of an origin in use").configure(forgetful).client(
+        "alice",
+        move |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
             let mut put = carts.put(&deleted, "eggs").await?;
             while cluster.now() < secs(20) {
@@ -91,7 +82,8 @@ pub fn of_an_origin_in_use(seed: u64) -> Simulation {
                 cluster.sleep(millis(100)).await;
             }
             written_and_found(cluster, key, secs(22)).await
-        })
+        },
+    )
 }
 
 /// Puts through node 1, and reads from all owners long after.
@@ -110,11 +102,7 @@ async fn written_and_found(cluster: Cluster, key: String, after: Duration) -> Cl
 /// waits for the origin of both writes. The fallback is away for long (REPLICATION.md, section 5).
 pub fn of_an_origin_with_a_write_on_a_fallback(seed: u64) -> Simulation {
     let [key, deleted] = two_of_the_first_three(5);
-    let damaged = Fault::Corrupt {
-        node: 1,
-        key: key.as_str().into(),
-        at: seed as usize,
-    };
+    let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: seed as usize };
     Simulation::from_seed(seed)
         .named("clocks of an origin with a write on a fallback")
         .nodes(5)
@@ -138,11 +126,7 @@ pub fn of_an_origin_with_a_write_on_a_fallback(seed: u64) -> Simulation {
 /// for a deleted key. They would discard the write when it arrives, so they must not acknowledge it.
 pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
     let [key, deleted] = two_of_the_first_three(3);
-    let damaged = Fault::Corrupt {
-        node: 1,
-        key: key.as_str().into(),
-        at: seed as usize,
-    };
+    let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: seed as usize };
     Simulation::from_seed(seed)
         .named("clocks of an origin with a write in flight")
         .configure(|config| {
@@ -166,13 +150,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
             cluster.until(secs(4)).await;
             let [key, _] = two_of_the_first_three(3);
             // It fails for the corrupt record, and repairs that.
-            let _ = cluster
-                .client_of([2], 0)
-                .await
-                .bucket()
-                .get(&key)
-                .r(3)
-                .await;
+            let _ = cluster.client_of([2], 0).await.bucket().get(&key).r(3).await;
             change_repair(&cluster, JobChange::Resume).await
         })
         .at(secs(3), Fault::Stall(links(&[1], &[2, 3])))
@@ -183,10 +161,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
 
 async fn change_repair(cluster: &Cluster, change: JobChange) -> ClientResult {
     let client = cluster.client_of([2], 0).await;
-    client
-        .unrecorded()
-        .change_jobs(JobKind::Repair, change)
-        .await?;
+    client.unrecorded().change_jobs(JobKind::Repair, change).await?;
     Ok(())
 }
 

@@ -13,15 +13,8 @@ pub fn simulation(seed: u64) -> Simulation {
     let mut simulation = Simulation::from_seed(seed).named("corruption");
     for (name, temper) in [("patient", Temper::Patient), ("hasty", Temper::Hasty)] {
         let notebook = Notebook::default();
-        simulation = simulation.client(name, move |cluster| {
-            work(
-                cluster,
-                temper,
-                Vec::new(),
-                Some(secs(0)..secs(WORK_SECS)),
-                notebook,
-            )
-        });
+        simulation = simulation
+            .client(name, move |cluster| work(cluster, temper, Vec::new(), Some(secs(0)..secs(WORK_SECS)), notebook));
     }
     simulation.faults(mix)
 }

@@ -22,20 +22,18 @@ fn with_a_node_that_stands_still(seed: u64, node: u64) -> Simulation {
 /// Ten writes need node 3: those beyond its credits are refused at once, the others wait for it,
 /// and who does not need it is served meanwhile.
 pub fn of_one_peer(seed: u64) -> Simulation {
-    with_a_node_that_stands_still(seed, 3)
-        .named("credits of one peer")
-        .client("alice", |cluster| async move {
-            let bucket = films(&cluster).await?;
-            cluster.until(secs(3)).await;
-            let puts = (0..FILMS).map(|at| put_a_film(&cluster, format!("film-{at}"), at));
-            let (answers, small) = join(join_all(puts), small(&cluster, &bucket)).await;
-            small?;
-            let refused = answers.iter().filter(|answer| is_overloaded(answer));
-            if refused.count() != 2 {
-                cluster.fail(format!("two films of ten are too many: {answers:?}"));
-            }
-            Ok(())
-        })
+    with_a_node_that_stands_still(seed, 3).named("credits of one peer").client("alice", |cluster| async move {
+        let bucket = films(&cluster).await?;
+        cluster.until(secs(3)).await;
+        let puts = (0..FILMS).map(|at| put_a_film(&cluster, format!("film-{at}"), at));
+        let (answers, small) = join(join_all(puts), small(&cluster, &bucket)).await;
+        small?;
+        let refused = answers.iter().filter(|answer| is_overloaded(answer));
+        if refused.count() != 2 {
+            cluster.fail(format!("two films of ten are too many: {answers:?}"));
+        }
+        Ok(())
+    })
 }
 
 /// A small write that does not need the node is answered before that one runs again.
@@ -51,10 +49,9 @@ async fn small(cluster: &Cluster, bucket: &Bucket) -> Result<(), Error> {
 /// Ten writes are handed on to node 2, which stands still; what node 1 coordinates for itself is
 /// sent to node 2 all the same, and waits there.
 pub fn of_each_class(seed: u64) -> Simulation {
-    with_a_node_that_stands_still(seed, 2)
-        .named("credits of each class")
-        .nodes(5)
-        .client("alice", |cluster| async move {
+    with_a_node_that_stands_still(seed, 2).named("credits of each class").nodes(5).client(
+        "alice",
+        |cluster| async move {
             let bucket = films(&cluster).await?;
             let mut forwarded = Vec::new();
             for at in 0..FILMS {
@@ -73,16 +70,13 @@ pub fn of_each_class(seed: u64) -> Simulation {
                 cluster.fail(format!("handed on requests took what others need: {error}"));
             }
             Ok(())
-        })
+        },
+    )
 }
 
 /// A bucket for long values, through node 1.
 async fn films(cluster: &Cluster) -> Result<Bucket, Error> {
-    let policy = BucketPolicy {
-        name: "films".to_owned(),
-        value_len_max: FILM_LEN,
-        ..BucketPolicy::default_bucket(3)
-    };
+    let policy = BucketPolicy { name: "films".to_owned(), value_len_max: FILM_LEN, ..BucketPolicy::default_bucket(3) };
     let client = cluster.client_of([1], 0).await;
     client.unrecorded().create_bucket(policy).await?;
     Ok(client.unrecorded().bucket("films"))
@@ -94,10 +88,7 @@ async fn key_of(bucket: &Bucket, first: u64, name: &str) -> Result<String, Error
     loop {
         let key = format!("{name}-{at}");
         let owners = bucket.locate(&key).await?.owners;
-        if owners
-            .first()
-            .is_some_and(|owner| owner.node == NodeId(first))
-        {
+        if owners.first().is_some_and(|owner| owner.node == NodeId(first)) {
             return Ok(key);
         }
         at += 1;

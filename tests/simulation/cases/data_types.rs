@@ -9,53 +9,31 @@ use futures::future::join_all;
 const BUCKET: &str = "things";
 
 async fn at(cluster: &Cluster, node: u64) -> Bucket {
-    cluster
-        .client_of([node], 4)
-        .await
-        .unrecorded()
-        .bucket(BUCKET)
+    cluster.client_of([node], 4).await.unrecorded().bucket(BUCKET)
 }
 
 async fn create(cluster: &Cluster, change: impl FnOnce(&mut BucketPolicy)) -> ClientResult {
-    let mut policy = BucketPolicy {
-        name: BUCKET.to_owned(),
-        ..BucketPolicy::default_bucket(3)
-    };
+    let mut policy = BucketPolicy { name: BUCKET.to_owned(), ..BucketPolicy::default_bucket(3) };
     change(&mut policy);
     at(cluster, 1).await.client().create_bucket(policy).await?;
     Ok(())
 }
 
-fn expect<T: PartialEq<U> + std::fmt::Debug, U: std::fmt::Debug>(
-    cluster: &Cluster,
-    found: &T,
-    expected: &U,
-) {
+fn expect<T: PartialEq<U> + std::fmt::Debug, U: std::fmt::Debug>(cluster: &Cluster, found: &T, expected: &U) {
     if found != expected {
         cluster.fail(format!("found {found:?}, expected {expected:?}"));
     }
 }
 
 async fn values(bucket: &Bucket, key: &str) -> Result<Vec<bytes::Bytes>, Error> {
-    Ok(bucket
-        .get(key)
-        .r(3)
-        .await?
-        .values
-        .into_iter()
-        .map(|value| value.bytes)
-        .collect())
+    Ok(bucket.get(key).r(3).await?.values.into_iter().map(|value| value.bytes).collect())
 }
 
 fn three_nodes(seed: u64, name: &str) -> Simulation {
-    Simulation::from_seed(seed)
-        .named(name)
-        .nodes(3)
-        .at_most(secs(200))
-        .configure(|config| {
-            config.ring.partitions = 4;
-            config.repair.interval_ms = 500;
-        })
+    Simulation::from_seed(seed).named(name).nodes(3).at_most(secs(200)).configure(|config| {
+        config.ring.partitions = 4;
+        config.repair.interval_ms = 500;
+    })
 }
 
 /// Node 3 is down while the bucket is deleted and created again, and returns with the old records and hints.
@@ -71,34 +49,12 @@ pub fn of_a_recreated_bucket(seed: u64) -> Simulation {
             things.client().delete_bucket(BUCKET).await?;
             create(&cluster, |_| ()).await?;
             cluster.until(secs(25)).await;
-            expect(
-                &cluster,
-                &things.keys().try_collect::<Vec<_>>().await?.len(),
-                &0,
-            );
-            expect(
-                &cluster,
-                &things
-                    .put("old", "tea")
-                    .context(&old.context)
-                    .await
-                    .is_err(),
-                &true,
-            );
+            expect(&cluster, &things.keys().try_collect::<Vec<_>>().await?.len(), &0);
+            expect(&cluster, &things.put("old", "tea").context(&old.context).await.is_err(), &true);
             for node in 1..=3 {
                 let client = at(&cluster, node).await.client().clone();
-                let scrubbed = client
-                    .counters()
-                    .await?
-                    .scrubbed
-                    .map(|scrubbed| scrubbed.records);
-                let hints: u64 = client
-                    .hints()
-                    .await?
-                    .owners
-                    .iter()
-                    .map(|owner| owner.hints)
-                    .sum();
+                let scrubbed = client.counters().await?.scrubbed.map(|scrubbed| scrubbed.records);
+                let hints: u64 = client.hints().await?.owners.iter().map(|owner| owner.hints).sum();
                 expect(&cluster, &(scrubbed, hints), &(Some(0), 0));
             }
             Ok(())
@@ -121,11 +77,7 @@ pub fn of_a_put_that_arrives_after_a_truncation(seed: u64) -> Simulation {
             two.client().truncate_bucket(BUCKET).await?;
             two.put("new", "tea").await?;
             cluster.until(secs(7)).await;
-            expect(
-                &cluster,
-                &two.keys().try_collect::<Vec<_>>().await?,
-                &["new"],
-            );
+            expect(&cluster, &two.keys().try_collect::<Vec<_>>().await?, &["new"]);
             Ok(())
         })
         .at(secs(3), Fault::Hold(link()))
@@ -139,27 +91,15 @@ pub fn of_an_expiry_beside_a_concurrent_write(seed: u64) -> Simulation {
         let things = at(&cluster, 1).await;
         things.put("both", "brief").await?;
         things.put("alone", "brief").await?;
-        at(&cluster, 2)
-            .await
-            .put("both", "lasting")
-            .no_expiry()
-            .await?;
+        at(&cluster, 2).await.put("both", "lasting").no_expiry().await?;
         expect(&cluster, &values(&things, "both").await?.len(), &2);
         cluster.sleep(millis(2100)).await;
-        expect(
-            &cluster,
-            &things.keys().try_collect::<Vec<_>>().await?,
-            &["both"],
-        );
+        expect(&cluster, &things.keys().try_collect::<Vec<_>>().await?, &["both"]);
         expect(&cluster, &values(&things, "alone").await?.len(), &0);
         cluster.sleep(secs(8)).await;
         expect(&cluster, &values(&things, "both").await?, &["lasting"]);
         let scrubbed = things.client().counters().await?.scrubbed;
-        expect(
-            &cluster,
-            &scrubbed.map(|scrubbed| scrubbed.tombstones),
-            &Some(1),
-        );
+        expect(&cluster, &scrubbed.map(|scrubbed| scrubbed.tombstones), &Some(1));
         Ok(())
     })
 }
@@ -171,46 +111,20 @@ pub fn of_an_index_across_crashes(seed: u64) -> Simulation {
         .client("alice", |cluster| async move {
             cluster.until(secs(3)).await;
             create(&cluster, |policy| policy.ordered = true).await?;
-            let (things, keys) = (
-                at(&cluster, 1).await,
-                ["a", "b/1", "b/2", "b/3/x", "c", "d/1", "e"],
-            );
+            let (things, keys) = (at(&cluster, 1).await, ["a", "b/1", "b/2", "b/3/x", "c", "d/1", "e"]);
             for key in keys {
                 things.put(key, "milk").w(3).await?;
             }
             let gone = things.put("b/0", "milk").w(3).await?;
             things.delete("b/0", &gone.context).w(3).await?;
             cluster.until(secs(12)).await;
-            expect(
-                &cluster,
-                &things
-                    .scan()
-                    .limit(2)
-                    .keys()
-                    .try_collect::<Vec<_>>()
-                    .await?,
-                &keys,
-            );
-            super::leaving::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active)
-                .await?;
+            expect(&cluster, &things.scan().limit(2).keys().try_collect::<Vec<_>>().await?, &keys);
+            super::leaving::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active).await?;
             cluster.sleep(secs(3)).await;
             let backwards = things.scan().prefix("b/").reverse().limit(1).keys();
-            expect(
-                &cluster,
-                &backwards.try_collect::<Vec<_>>().await?,
-                &["b/3/x", "b/2", "b/1"],
-            );
-            let pages: Vec<_> = things
-                .scan()
-                .delimiter("/")
-                .limit(1)
-                .pages()
-                .try_collect()
-                .await?;
-            let names: Vec<_> = pages
-                .into_iter()
-                .flat_map(|page| page.keys.into_iter().chain(page.prefixes))
-                .collect();
+            expect(&cluster, &backwards.try_collect::<Vec<_>>().await?, &["b/3/x", "b/2", "b/1"]);
+            let pages: Vec<_> = things.scan().delimiter("/").limit(1).pages().try_collect().await?;
+            let names: Vec<_> = pages.into_iter().flat_map(|page| page.keys.into_iter().chain(page.prefixes)).collect();
             expect(&cluster, &names, &["a", "b/", "c", "d/", "e"]);
             Ok(())
         })
@@ -222,38 +136,18 @@ pub fn of_racing_conditions(seed: u64) -> Simulation {
     three_nodes(seed, "racing conditional writes").client("alice", |cluster| async move {
         cluster.until(secs(3)).await;
         create(&cluster, |_| ()).await?;
-        let nodes = [
-            at(&cluster, 1).await,
-            at(&cluster, 2).await,
-            at(&cluster, 3).await,
-        ];
-        let has_lost = |error: &Error| {
-            matches!(
-                error.refusal(),
-                Some(RequestError::ConditionFailed { exists: true })
-            )
-        };
+        let nodes = [at(&cluster, 1).await, at(&cluster, 2).await, at(&cluster, 3).await];
+        let has_lost = |error: &Error| matches!(error.refusal(), Some(RequestError::ConditionFailed { exists: true }));
         let losers = |outcomes: Vec<Result<_, Error>>| {
-            outcomes
-                .iter()
-                .filter(|outcome| outcome.as_ref().is_err_and(has_lost))
-                .count()
+            outcomes.iter().filter(|outcome| outcome.as_ref().is_err_and(has_lost)).count()
         };
         for key in (0..10).map(|key: u8| key.to_string()) {
-            let raced = join_all(
-                nodes
-                    .iter()
-                    .map(|node| node.put(&key, "first").if_absent().send()),
-            )
-            .await;
+            let raced = join_all(nodes.iter().map(|node| node.put(&key, "first").if_absent().send())).await;
             expect(&cluster, &losers(raced), &2);
             let read = nodes[0].get(&key).await?;
-            let raced = join_all(nodes.iter().map(|node| {
-                node.put(&key, "second")
-                    .context(&read.context)
-                    .if_unchanged()
-                    .send()
-            }))
+            let raced = join_all(
+                nodes.iter().map(|node| node.put(&key, "second").context(&read.context).if_unchanged().send()),
+            )
             .await;
             expect(&cluster, &losers(raced), &2);
             expect(&cluster, &values(&nodes[1], &key).await?, &["second"]);
@@ -268,10 +162,7 @@ pub fn of_a_remove_beside_a_concurrent_add(seed: u64) -> Simulation {
         .client("alice", |cluster| async move {
             cluster.until(secs(3)).await;
             create(&cluster, |policy| policy.value_type = ValueType::Set).await?;
-            let (phone, laptop) = (
-                at(&cluster, 1).await.set("cart"),
-                at(&cluster, 3).await.set("cart"),
-            );
+            let (phone, laptop) = (at(&cluster, 1).await.set("cart"), at(&cluster, 3).await.set("cart"));
             for item in ["milk", "eggs"] {
                 laptop.add(item).w(3).await?;
             }
@@ -281,11 +172,7 @@ pub fn of_a_remove_beside_a_concurrent_add(seed: u64) -> Simulation {
                 phone.remove(item).await?;
             }
             cluster.until(secs(25)).await;
-            expect(
-                &cluster,
-                &values(&at(&cluster, 2).await, "cart").await?,
-                &["milk"],
-            );
+            expect(&cluster, &values(&at(&cluster, 2).await, "cart").await?, &["milk"]);
             Ok(())
         })
         .at(secs(5), Fault::partition(&[3], &[1, 2]))
@@ -300,10 +187,7 @@ pub fn of_removes_that_arrive_after_later_adds(seed: u64) -> Simulation {
         .client("alice", |cluster| async move {
             cluster.until(secs(3)).await;
             create(&cluster, |policy| policy.value_type = ValueType::Set).await?;
-            let (one, two) = (
-                at(&cluster, 1).await.set("cart"),
-                at(&cluster, 2).await.set("cart"),
-            );
+            let (one, two) = (at(&cluster, 1).await.set("cart"), at(&cluster, 2).await.set("cart"));
             let items: Vec<_> = (10..40_u64).map(|item| item.to_string()).collect();
             for item in &items {
                 one.add(item).w(3).await?;
@@ -315,9 +199,7 @@ pub fn of_removes_that_arrive_after_later_adds(seed: u64) -> Simulation {
             });
             let again = async {
                 cluster.until(millis(6_100)).await;
-                let again = items
-                    .iter()
-                    .map(async |item| two.remove(item).await.and(two.add(item).w(3).await));
+                let again = items.iter().map(async |item| two.remove(item).await.and(two.add(item).w(3).await));
                 join_all(again).await
             };
             let (_, added) = futures::join!(join_all(removes), again);
@@ -343,12 +225,7 @@ pub fn of_a_counter_that_expires_as_a_whole(seed: u64) -> Simulation {
             cluster.until(secs(6)).await;
             two.counter("visits").add(100).ttl(secs(10)).await?;
             cluster.until(secs(13)).await;
-            at(&cluster, 1)
-                .await
-                .counter("visits")
-                .add(1)
-                .ttl(secs(10))
-                .await?;
+            at(&cluster, 1).await.counter("visits").add(1).ttl(secs(10)).await?;
             expect(&cluster, &values(&two, "visits").await?, &["101"]);
             cluster.until(secs(18)).await;
             expect(&cluster, &values(&two, "visits").await?.len(), &0);
@@ -383,25 +260,14 @@ pub fn of_a_counter_across_restarts(seed: u64) -> Simulation {
             if attempted == 0 {
                 create(&cluster, |policy| policy.value_type = ValueType::Counter).await?;
             }
-            let nodes = [
-                at(&cluster, 1).await,
-                at(&cluster, 2).await,
-                at(&cluster, 3).await,
-            ];
-            let outcomes = join_all(
-                nodes
-                    .iter()
-                    .map(|node| node.counter("visits").add(1).send()),
-            )
-            .await;
+            let nodes = [at(&cluster, 1).await, at(&cluster, 2).await, at(&cluster, 3).await];
+            let outcomes = join_all(nodes.iter().map(|node| node.counter("visits").add(1).send())).await;
             attempted += 3;
             acknowledged += outcomes.iter().filter(|outcome| outcome.is_ok()).count() as i64;
         }
         let total = at(&cluster, 2).await.counter("visits").get().await?;
         if !(acknowledged..=attempted).contains(&total) || acknowledged < 18 {
-            cluster.fail(format!(
-                "the total is {total} after {acknowledged} of {attempted} increments"
-            ));
+            cluster.fail(format!("the total is {total} after {acknowledged} of {attempted} increments"));
         }
         Ok(())
     })

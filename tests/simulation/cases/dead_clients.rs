@@ -24,9 +24,8 @@ pub fn simulation(seed: u64) -> Simulation {
         .at_most(secs(40))
         .at(secs(1), Fault::StickSyncs(vec![1]))
         .at(secs(15), Fault::Unstick(vec![1]));
-    (1..=DEATHS).fold(simulation, |simulation, death| {
-        simulation.at(secs(1) + millis(200) * death, Fault::kill_client("crowd"))
-    })
+    (1..=DEATHS)
+        .fold(simulation, |simulation, death| simulation.at(secs(1) + millis(200) * death, Fault::kill_client("crowd")))
 }
 
 /// All of its connections write, and wait; the last life reads once.
@@ -45,12 +44,7 @@ async fn write(cluster: &Cluster, at: u64) {
     let bucket = cluster.client_of([1], 0).await.bucket();
     cluster.until(secs(1)).await;
     // Most are killed before they have an answer.
-    drop(
-        bucket
-            .put(format!("key-{at}"), "value")
-            .timeout(secs(60))
-            .await,
-    );
+    drop(bucket.put(format!("key-{at}"), "value").timeout(secs(60)).await);
 }
 
 async fn late(cluster: Cluster) -> ClientResult {

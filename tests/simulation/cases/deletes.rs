@@ -106,11 +106,7 @@ pub fn of_what_one_owner_forgot(seed: u64) -> Simulation {
             let deleted = quick.delete("cart", put.context).w(3).await?;
             // Node 3 is back.
             cluster.until(secs(7)).await;
-            let forgetful = cluster
-                .client_of([3], 0)
-                .await
-                .create_bucket(policy)
-                .await?;
+            let forgetful = cluster.client_of([3], 0).await.create_bucket(policy).await?;
             let get = forgetful.get("cart").context(deleted.context).r(1);
             let _ = get.timeout(secs(1)).await;
             Ok(())
@@ -149,28 +145,19 @@ pub fn that_an_owner_misses(seed: u64) -> Simulation {
 
 /// Where the last writer wins, a delete takes what its context covers and leaves what is newer.
 pub fn with_an_old_context(seed: u64) -> Simulation {
-    Simulation::from_seed(seed)
-        .configure(without_repair)
-        .named("deletes with an old context")
-        .client("alice", |cluster| async move {
-            let policy = Bucket {
-                name: "latest".to_owned(),
-                conflict: ConflictRule::Lww,
-                ..Bucket::default_bucket(3)
-            };
+    Simulation::from_seed(seed).configure(without_repair).named("deletes with an old context").client(
+        "alice",
+        |cluster| async move {
+            let policy = Bucket { name: "latest".to_owned(), conflict: ConflictRule::Lww, ..Bucket::default_bucket(3) };
             let latest = cluster.client().await.create_bucket(policy).await?;
             let old = latest.put("cart", "milk").await?;
             latest.put("cart", "eggs").await?;
             latest.delete("cart", old.context).await?;
             let left = latest.get("cart").await?;
-            if left
-                .value()
-                .ok()
-                .flatten()
-                .is_none_or(|value| value != "eggs")
-            {
+            if left.value().ok().flatten().is_none_or(|value| value != "eggs") {
                 cluster.fail(format!("the newer value is gone: {left:?}"));
             }
             Ok(())
-        })
+        },
+    )
 }

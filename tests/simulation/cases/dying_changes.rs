@@ -33,15 +33,8 @@ pub fn onto_a_node_that_is_down(seed: u64) -> Simulation {
         let client = fill(&cluster).await?;
         stage(&client, &[4], MemberState::Active).await?;
         cluster.crash(&[4]);
-        let refusal = client
-            .commit_layout()
-            .await
-            .err()
-            .ok_or("it was committed")?;
-        assert!(
-            refusal.to_string().contains("node-4 would gain partitions"),
-            "{refusal}"
-        );
+        let refusal = client.commit_layout().await.err().ok_or("it was committed")?;
+        assert!(refusal.to_string().contains("node-4 would gain partitions"), "{refusal}");
         client.force_layout().await?;
         client.cancel_layout().await?;
         serves(&cluster).await
@@ -58,21 +51,14 @@ pub fn at_random(seed: u64) -> Simulation {
         let joining = &NEW[..worst_or_up_to(3)];
         let leaving = &OLD[..worst_or_up_to(joining.len() + 1) - 1];
         let dead = &joining[..worst_or_up_to(joining.len())];
-        let phases = [
-            Phase::Announced,
-            Phase::WritingBoth,
-            Phase::Copying,
-            Phase::ReadingNew,
-        ];
+        let phases = [Phase::Announced, Phase::WritingBoth, Phase::Copying, Phase::ReadingNew];
         let phase = phases[worst_or_up_to(phases.len()) - 1];
         stage(&client, joining, MemberState::Active).await?;
         stage(&client, leaving, MemberState::Leaving).await?;
         client.commit_layout().await?;
         while client.cluster().await?.view.phase < phase {}
         cluster.crash(dead);
-        cluster
-            .sleep(millis(1_000 * (worst_or_up_to(10) as u64 - 1)))
-            .await;
+        cluster.sleep(millis(1_000 * (worst_or_up_to(10) as u64 - 1))).await;
         while !recover(&client, dead).await? {
             cluster.sleep(secs(1)).await;
         }
@@ -97,23 +83,12 @@ async fn recover(client: &Client, dead: &[u64]) -> Result<bool, Error> {
         // Node 6 is a spare unless it has joined.
         let (old, new, is_lost) = (node, NodeId(6), true);
         if !dead.contains(&6) {
-            let _ = client
-                .stage_layout(StagedChange::Replace { old, new, is_lost })
-                .await;
+            let _ = client.stage_layout(StagedChange::Replace { old, new, is_lost }).await;
         }
-        if client
-            .stage_layout(StagedChange::RemoveWithData { node })
-            .await
-            .is_err()
-        {
+        if client.stage_layout(StagedChange::RemoveWithData { node }).await.is_err() {
             return Ok(false);
         }
-        owners.extend(
-            members
-                .iter()
-                .map(|member| member.node)
-                .filter(|member| *member == node),
-        );
+        owners.extend(members.iter().map(|member| member.node).filter(|member| *member == node));
     }
     let is_done = owners.is_empty();
     if !is_done && client.commit_layout().await.is_err() {

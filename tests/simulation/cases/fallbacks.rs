@@ -82,10 +82,7 @@ pub fn of_a_slow_owner(seed: u64) -> Simulation {
             let carts = cluster.client_of([2], 0).await.bucket();
             cluster.until(secs(3)).await;
             // It is in too few places to be acknowledged.
-            let _ = carts
-                .put(of_the_first_three(4), "milk")
-                .timeout(secs(3))
-                .await;
+            let _ = carts.put(of_the_first_three(4), "milk").timeout(secs(3)).await;
             Ok(())
         })
         .at(secs(2), Fault::Hold(links(&[1], &[2])))
@@ -107,12 +104,7 @@ pub fn where_owners_are_required(seed: u64) -> Simulation {
 }
 
 async fn two_of_owners(cluster: Cluster) -> ClientResult {
-    let policy = Bucket {
-        name: "carts".to_owned(),
-        w: 3.into(),
-        pw: 2,
-        ..Bucket::default_bucket(3)
-    };
+    let policy = Bucket { name: "carts".to_owned(), w: 3.into(), pw: 2, ..Bucket::default_bucket(3) };
     let carts = cluster.client_of([1], 0).await;
     let carts = carts.create_bucket(policy).await?;
     cluster.until(secs(6)).await;

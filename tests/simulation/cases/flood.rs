@@ -16,10 +16,7 @@ const READS: u64 = 4_000;
 const PATIENCE: Duration = secs(5);
 
 pub fn simulation(seed: u64) -> Simulation {
-    Simulation::from_seed(seed)
-        .named("a flood")
-        .nodes(1)
-        .client("everybody", everybody)
+    Simulation::from_seed(seed).named("a flood").nodes(1).client("everybody", everybody)
 }
 
 async fn everybody(cluster: Cluster) -> ClientResult {
@@ -32,10 +29,7 @@ async fn everybody(cluster: Cluster) -> ClientResult {
     let begun = cluster.now();
     let reads = (0..READS).map(|at| read(&buckets[(at / 1_000) as usize], at));
     let answers = join_all(reads).await;
-    let refused = answers
-        .iter()
-        .filter(|answer| is_overloaded(answer))
-        .count();
+    let refused = answers.iter().filter(|answer| is_overloaded(answer)).count();
     let served = answers.iter().filter(|answer| answer.is_ok()).count();
     cluster.note(&format!("{served} reads served, {refused} refused"));
     if refused == 0 {

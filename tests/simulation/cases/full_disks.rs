@@ -17,11 +17,7 @@ pub fn of_one_owner_and_then_of_two(seed: u64) -> Simulation {
             cluster.until(secs(7)).await;
             for node in [1, 2] {
                 let carts = cluster.client_of([node], 0).await.bucket();
-                let refusal = carts
-                    .put("third", "bread")
-                    .await
-                    .err()
-                    .ok_or("a put was taken")?;
+                let refusal = carts.put("third", "bread").await.err().ok_or("a put was taken")?;
                 let is_typed = matches!(refusal.refusal(), Some(RequestError::DiskFull { .. }));
                 assert!(is_typed && !refusal.outcome_is_unknown(), "{refusal}");
             }
@@ -61,11 +57,8 @@ pub fn of_a_node_that_joins(seed: u64) -> Simulation {
 }
 
 fn simulation(seed: u64, name: &str) -> Simulation {
-    Simulation::from_seed(seed)
-        .named(name)
-        .step(millis(8))
-        .configure(|config| {
-            config.ring.partitions = 4;
-            config.gossip.round_ms = 100;
-        })
+    Simulation::from_seed(seed).named(name).step(millis(8)).configure(|config| {
+        config.ring.partitions = 4;
+        config.gossip.round_ms = 100;
+    })
 }

@@ -26,20 +26,11 @@ pub fn simulation(seed: u64) -> Simulation {
 }
 
 async fn alice(cluster: Cluster, keys: usize, step: usize) -> ClientResult {
-    let bucket = async |node| {
-        cluster
-            .client_of([node], 4)
-            .await
-            .unrecorded()
-            .bucket("carts")
-    };
+    let bucket = async |node| cluster.client_of([node], 4).await.unrecorded().bucket("carts");
     let (carts, all) = (bucket(1).await, Vec::from_iter(0..keys));
     cluster.until(secs(2)).await;
     // The checker does not know this bucket: it would take minutes to read so many keys one by one.
-    let policy = BucketPolicy {
-        name: "carts".to_owned(),
-        ..BucketPolicy::default_bucket(3)
-    };
+    let policy = BucketPolicy { name: "carts".to_owned(), ..BucketPolicy::default_bucket(3) };
     carts.client().create_bucket(policy).await?;
     write(&carts, &all, |_| Some("old")).await?;
     cluster.until(secs(16)).await;
@@ -56,16 +47,9 @@ async fn alice(cluster: Cluster, keys: usize, step: usize) -> ClientResult {
     Ok(())
 }
 
-async fn write(
-    carts: &Bucket,
-    numbers: &[usize],
-    value: impl Fn(usize) -> Option<&'static str>,
-) -> ClientResult {
+async fn write(carts: &Bucket, numbers: &[usize], value: impl Fn(usize) -> Option<&'static str>) -> ClientResult {
     for numbers in numbers.chunks(400) {
-        let found = carts
-            .get_batch(numbers.iter().map(usize::to_string))
-            .send()
-            .await;
+        let found = carts.get_batch(numbers.iter().map(usize::to_string)).send().await;
         let (mut puts, mut deletes) = (Vec::new(), Vec::new());
         for (number, found) in numbers.iter().zip(found) {
             let (key, context) = (number.to_string(), found?.context);
@@ -74,36 +58,18 @@ async fn write(
                 None => deletes.push(DeleteItem::new(key, context)),
             }
         }
-        let written = [
-            carts.put_batch(puts).send().await,
-            carts.delete_batch(deletes).send().await,
-        ];
-        written
-            .into_iter()
-            .flatten()
-            .try_for_each(|outcome| outcome.map(drop))?;
+        let written = [carts.put_batch(puts).send().await, carts.delete_batch(deletes).send().await];
+        written.into_iter().flatten().try_for_each(|outcome| outcome.map(drop))?;
     }
     Ok(())
 }
 
-async fn check(
-    carts: &Bucket,
-    numbers: &[usize],
-    value: impl Fn(usize) -> Option<&'static str>,
-) -> ClientResult {
+async fn check(carts: &Bucket, numbers: &[usize], value: impl Fn(usize) -> Option<&'static str>) -> ClientResult {
     for numbers in numbers.chunks(400) {
-        let found = carts
-            .get_batch(numbers.iter().map(usize::to_string))
-            .r(1)
-            .send()
-            .await;
+        let found = carts.get_batch(numbers.iter().map(usize::to_string)).r(1).send().await;
         for (number, found) in numbers.iter().zip(found) {
             let values = found?.values;
-            if !values
-                .iter()
-                .map(|own| &own.bytes[..])
-                .eq(value(*number).map(str::as_bytes))
-            {
+            if !values.iter().map(|own| &own.bytes[..]).eq(value(*number).map(str::as_bytes)) {
                 return Err(format!("key {number} has {values:?}").into());
             }
         }

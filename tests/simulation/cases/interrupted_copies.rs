@@ -33,58 +33,31 @@ pub fn simulation(seed: u64) -> Simulation {
 }
 
 async fn operator(cluster: Cluster) -> ClientResult {
-    let [old, new] = [
-        cluster.client_of([1], 4).await,
-        cluster.client_of([2], 4).await,
-    ];
+    let [old, new] = [cluster.client_of([1], 4).await, cluster.client_of([2], 4).await];
     let (old, new) = (old.unrecorded(), new.unrecorded());
     fill(old).await?;
-    old.change_jobs(
-        JobKind::Rebalance,
-        JobChange::Throttle(1_300_000.try_into()?),
-    )
-    .await?;
+    old.change_jobs(JobKind::Rebalance, JobChange::Throttle(1_300_000.try_into()?)).await?;
     cluster.until(secs(20)).await;
-    old.change_member(MemberChange {
-        node: NodeId(2),
-        state: MemberState::Active,
-    })
-    .await?;
+    old.change_member(MemberChange { node: NodeId(2), state: MemberState::Active }).await?;
     old.force_layout().await?;
     let mut copied = vec![0];
-    for time in [
-        CRASHES[0] - millis(200),
-        CRASHES[1] - millis(200),
-        CRASHES[1] + secs(7),
-    ] {
+    for time in [CRASHES[0] - millis(200), CRASHES[1] - millis(200), CRASHES[1] + secs(7)] {
         cluster.until(time).await;
         let job = new.jobs().await?.jobs.remove(JobKind::Rebalance as usize);
-        copied.push(if job.state == JobState::Idle {
-            KEYS
-        } else {
-            job.done
-        });
+        copied.push(if job.state == JobState::Idle { KEYS } else { job.done });
     }
     cluster.until(secs(90)).await;
     check(new).await?;
     // The last look is too early for a copy that has begun again to be as far as before.
     match copied.is_sorted_by(|one, next| one < next) {
         true => Ok(()),
-        false => Err(format!(
-            "the copy did not go on across the crashes: {copied:?} of {KEYS} records"
-        )
-        .into()),
+        false => Err(format!("the copy did not go on across the crashes: {copied:?} of {KEYS} records").into()),
     }
 }
 
 /// The checker does not know this bucket: it would take minutes to read so many keys one by one.
 async fn fill(client: &Client) -> ClientResult {
-    client
-        .create_bucket(BucketPolicy {
-            name: "files".to_owned(),
-            ..BucketPolicy::default_bucket(3)
-        })
-        .await?;
+    client.create_bucket(BucketPolicy { name: "files".to_owned(), ..BucketPolicy::default_bucket(3) }).await?;
     for first in (0..KEYS).step_by(50) {
         let puts = (first..first + 50).map(|key| PutItem::new(key.to_string(), VALUE.to_vec()));
         for outcome in client.bucket("files").put_batch(puts).send().await {
@@ -98,12 +71,7 @@ async fn check(client: &Client) -> ClientResult {
     for first in (0..KEYS).step_by(50) {
         let keys = (first..first + 50).map(|key| key.to_string());
         for found in client.bucket("files").get_batch(keys).r(1).send().await {
-            found?
-                .value()
-                .ok()
-                .flatten()
-                .filter(|value| value[..] == VALUE)
-                .ok_or("the new owner has lost a value")?;
+            found?.value().ok().flatten().filter(|value| value[..] == VALUE).ok_or("the new owner has lost a value")?;
         }
     }
     Ok(())

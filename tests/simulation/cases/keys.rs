@@ -23,11 +23,7 @@ pub fn of_the_first_three(nodes: u64) -> String {
 /// Keys of a bucket in so many different slices that the nodes 1, 2 and 3 own, of so many nodes. Node 4 becomes an owner
 /// of each when node 3 leaves.
 pub fn that_node_4_takes_over(nodes: u64, bucket: &Bucket, count: usize) -> Vec<String> {
-    let member = |node| LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let layout = Layout::first((1..=nodes).map(member).collect(), PARTITION_BITS);
     let ring = Ring::new(Arc::new(layout), [bucket.clone()]);
     let mut members = MemberList::default();
@@ -62,11 +58,7 @@ pub fn in_two_partitions_of_the_first_three(nodes: u64) -> [String; 2] {
 }
 
 fn two(nodes: u64, are_related: impl Fn(&SliceId, &SliceId) -> bool) -> [String; 2] {
-    let member = |node| LayoutMember {
-        node: NodeId(node),
-        client: String::new(),
-        bridge: String::new(),
-    };
+    let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let layout = Layout::first((1..=nodes).map(member).collect(), PARTITION_BITS);
     let ring = Ring::new(Arc::new(layout), [Bucket::default_bucket(3)]);
     let keys = (0..).map(|at| format!("cart-{at}"));

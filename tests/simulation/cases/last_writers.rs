@@ -2,9 +2,7 @@
 //! no more than it may be, or a node was cut off.
 
 use cartwheel_client::{Bucket, BucketPolicy, ConflictRule, Context};
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, links, millis, secs};
 
 /// By how much node 3's clock is slow; a node that is off by more stamps nothing.
 const SLOW_MS: i64 = -400;
@@ -58,11 +56,7 @@ pub fn on_both_sides_of_a_cut(seed: u64) -> Simulation {
 }
 
 fn sessions() -> BucketPolicy {
-    BucketPolicy {
-        name: "sessions".to_owned(),
-        conflict: ConflictRule::Lww,
-        ..BucketPolicy::default_bucket(3)
-    }
+    BucketPolicy { name: "sessions".to_owned(), conflict: ConflictRule::Lww, ..BucketPolicy::default_bucket(3) }
 }
 
 async fn alice(cluster: Cluster) -> ClientResult {
@@ -84,16 +78,8 @@ async fn through(cluster: &Cluster, node: u64) -> Bucket {
 async fn expect(cluster: &Cluster, key: &str, value: &str) -> ClientResult {
     for node in 1..=3 {
         let found = through(cluster, node).await.get(key).r(3).await?;
-        if found.values.len() != 1
-            || found
-                .value()
-                .ok()
-                .flatten()
-                .is_none_or(|found| found != value)
-        {
-            cluster.fail(format!(
-                "{key} through node {node} is not {value}: {found:?}"
-            ));
+        if found.values.len() != 1 || found.value().ok().flatten().is_none_or(|found| found != value) {
+            cluster.fail(format!("{key} through node {node} is not {value}: {found:?}"));
         }
     }
     Ok(())

@@ -1,9 +1,7 @@
 //! Answers that come for what an earlier life of a coordinator has asked: none may count for what
 //! a later one asks.
 
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, Mix, RecordedBucket, Simulation, links, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Mix, RecordedBucket, Simulation, links, millis, secs};
 use futures::future::join_all;
 
 /// How long clients write while actors panic.
@@ -19,10 +17,7 @@ pub fn simulation(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("late answers")
         .client("alice", alice)
-        .at(
-            millis(200),
-            Fault::SlowLinks(links(&[1], &[2, 3]), millis(300)),
-        )
+        .at(millis(200), Fault::SlowLinks(links(&[1], &[2, 3]), millis(300)))
         .faults(Mix::empty().panics(true).until(secs(WORK_SECS)))
 }
 
@@ -43,9 +38,7 @@ async fn write_and_read(first: &RecordedBucket, others: &RecordedBucket, key: St
     let Ok(seen) = others.get(&key).await else {
         return;
     };
-    let put = first
-        .put(&key, format!("round {round}"))
-        .context(&seen.context);
+    let put = first.put(&key, format!("round {round}")).context(&seen.context);
     if put.await.is_ok() {
         let _ = others.get(&key).await;
     }

@@ -7,9 +7,7 @@ use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, PeerStatus};
 use cartwheel::node::NodeId;
 use cartwheel_client::{JobChange, JobKind};
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, Simulation, change_member, links, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, change_member, links, millis, secs};
 
 use super::keys::{of_the_first_three, that_node_4_takes_over};
 
@@ -57,10 +55,7 @@ pub fn whose_old_owner_has_missed_writes(seed: u64) -> Simulation {
             config.repair.hint_round_ms = 15_000;
         })
         .client("alice", |cluster| async move {
-            let policy = Bucket {
-                name: "carts".to_owned(),
-                ..Bucket::default_bucket(1)
-            };
+            let policy = Bucket { name: "carts".to_owned(), ..Bucket::default_bucket(1) };
             let carts = cluster.client_of([2], 4).await;
             let carts = carts.create_bucket(policy).await?;
             cluster.until(secs(5)).await;
@@ -227,10 +222,7 @@ pub fn that_an_outdated_member_is_asked_to_propose(seed: u64) -> Simulation {
             let change = MemberChange { node, state };
             // In this moment node 1 can be reached, and has not heard of anything yet.
             let mut peers = Vec::new();
-            while !peers
-                .iter()
-                .any(|peer: &PeerStatus| peer.node == NodeId(1) && peer.links_up == peer.links)
-            {
+            while !peers.iter().any(|peer: &PeerStatus| peer.node == NodeId(1) && peer.links_up == peer.links) {
                 cluster.sleep(millis(10)).await;
                 peers = operator.unrecorded().status().await?.peers;
             }

@@ -11,12 +11,7 @@ use super::keys::in_two_partitions_of_the_first_three;
 pub const NODES: u64 = 5;
 
 /// Changes the state of a node through another one, and waits until the change of the layout is settled there.
-pub async fn change(
-    cluster: &Cluster,
-    through: u64,
-    node: u64,
-    state: MemberState,
-) -> ClientResult {
+pub async fn change(cluster: &Cluster, through: u64, node: u64, state: MemberState) -> ClientResult {
     let client = cluster.client_of([through], 0).await;
     let client = client.unrecorded();
     let node = NodeId(node);
@@ -59,10 +54,7 @@ pub fn beside_a_removed_and_a_wiped_owner(seed: u64) -> Simulation {
             }
         })
         // Without slow links, a change without data would end before the faults.
-        .at(
-            secs(4),
-            Fault::SlowLinks(links(&[1, 2], &[3, 4, 5]), millis(120)),
-        )
+        .at(secs(4), Fault::SlowLinks(links(&[1, 2], &[3, 4, 5]), millis(120)))
         .at(secs(6), Fault::Crash(vec![1]))
         .at(secs(6), Fault::Wipe(2))
         .at(secs(7), Fault::Restart(vec![2]))
@@ -106,18 +98,12 @@ pub fn with_two_removals_at_once(seed: u64) -> Simulation {
         .configure(|config| config.ring.partitions = 8)
         .client("operator", |cluster| async move {
             cluster.until(secs(45)).await;
-            let (one, other) = (
-                cluster.client_of([4], 0).await,
-                cluster.client_of([5], 0).await,
-            );
+            let (one, other) = (cluster.client_of([4], 0).await, cluster.client_of([5], 0).await);
             let (one, other) = (one.unrecorded(), other.unrecorded());
             let (node, state) = (NodeId(1), MemberState::Removed);
             let with_data = |node| StagedChange::RemoveWithData { node: NodeId(node) };
             other.change_member(MemberChange { node, state }).await?;
-            let replies = [
-                one.stage_layout(with_data(2)),
-                other.stage_layout(with_data(3)),
-            ];
+            let replies = [one.stage_layout(with_data(2)), other.stage_layout(with_data(3))];
             let replies = futures::future::join_all(replies).await;
             let refused: Vec<_> = replies.into_iter().filter_map(Result::err).collect();
             match &refused[..] {
@@ -178,12 +164,7 @@ pub fn with_a_damaged_slice(seed: u64) -> Simulation {
                 change(&cluster, 1, 3, MemberState::Leaving).await?;
                 cluster.until(secs(90)).await;
                 let found = cluster.client_of([1], 4).await.bucket().get(&lone).await?;
-                Ok(found
-                    .value()
-                    .ok()
-                    .flatten()
-                    .map(drop)
-                    .ok_or("the write was not handed on")?)
+                Ok(found.value().ok().flatten().map(drop).ok_or("the write was not handed on")?)
             }
         })
         .at(millis(3_950), Fault::Cut(away.clone()))

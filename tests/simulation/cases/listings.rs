@@ -44,10 +44,7 @@ pub fn of_two_buckets(seed: u64) -> Simulation {
 
 async fn carol(cluster: Cluster) -> ClientResult {
     let client = cluster.client().await;
-    let policy = Bucket {
-        name: "wishes".to_owned(),
-        ..Bucket::default_bucket(3)
-    };
+    let policy = Bucket { name: "wishes".to_owned(), ..Bucket::default_bucket(3) };
     let wishes = client.create_bucket(policy).await?;
     put_all(&client.bucket()).await?;
     for key in 0..KEYS {

@@ -39,9 +39,7 @@ pub fn that_leave_one_owner(seed: u64) -> Simulation {
             shop(&cluster, "milk").await?;
             let client = cluster.client_of([1], 0).await;
             let client = client.unrecorded();
-            client
-                .change_jobs(JobKind::Rebalance, JobChange::Pause)
-                .await?;
+            client.change_jobs(JobKind::Rebalance, JobChange::Pause).await?;
             cluster.until(secs(25)).await;
             join(client, [4, 5]).await?;
             begin_without(&cluster, client, &[2, 3]).await;
@@ -50,9 +48,7 @@ pub fn that_leave_one_owner(seed: u64) -> Simulation {
             if phase >= Phase::ReadingNew {
                 cluster.fail(format!("requests had to wait until the phase {phase}"));
             }
-            client
-                .change_jobs(JobKind::Rebalance, JobChange::Resume)
-                .await?;
+            client.change_jobs(JobKind::Rebalance, JobChange::Resume).await?;
             shop(&cluster, "bread").await?;
             // The last look compares the member lists, which change until all nodes have reported the end.
             cluster.sleep(secs(30)).await;
@@ -108,12 +104,7 @@ pub fn with_orphan_records(seed: u64) -> Simulation {
             cluster.until(secs(6)).await;
             let client = cluster.client_of([1], 4).await;
             let client = client.unrecorded();
-            client
-                .create_bucket(Bucket {
-                    name: "lost".to_owned(),
-                    ..Bucket::default_bucket(3)
-                })
-                .await?;
+            client.create_bucket(Bucket { name: "lost".to_owned(), ..Bucket::default_bucket(3) }).await?;
             for key in 0..20 {
                 client.bucket("lost").put(key.to_string(), "value").await?;
             }
@@ -150,12 +141,8 @@ pub fn that_are_cut_off_and_go_on_as_well(seed: u64) -> Simulation {
         .nodes(4)
         .joining(1)
         .configure(|config| config.ring.partitions = 8)
-        .client("operator of node 1", |cluster| {
-            stay_apart(cluster, 1, [3, 4])
-        })
-        .client("operator of node 3", |cluster| {
-            stay_apart(cluster, 3, [1, 2])
-        })
+        .client("operator of node 1", |cluster| stay_apart(cluster, 1, [3, 4]))
+        .client("operator of node 3", |cluster| stay_apart(cluster, 3, [1, 2]))
         .at(secs(10), Fault::Cut(cut.clone()))
         .at(millis(1), Fault::Crash(vec![5]))
         .at(secs(80), Fault::Mend(cut))
@@ -185,10 +172,7 @@ pub fn that_are_back_before_the_others_go_on(seed: u64) -> Simulation {
             }
             cluster.happened("a lineage that did not begin");
             cluster.until(secs(80)).await;
-            let carts = Bucket {
-                name: "carts".to_owned(),
-                ..Bucket::default_bucket(3)
-            };
+            let carts = Bucket { name: "carts".to_owned(), ..Bucket::default_bucket(3) };
             while let Err(error) = client.create_bucket(carts.clone()).await {
                 cluster.note(&error.to_string());
                 cluster.sleep(secs(1)).await;
@@ -220,9 +204,7 @@ async fn stay_apart(cluster: Cluster, own: u64, others: [u64; 2]) -> ClientResul
     cluster.until(secs(140)).await;
     let after = client.ring().await?;
     if after != before {
-        cluster.fail(format!(
-            "node {own} has turned from {before:?} to {after:?}"
-        ));
+        cluster.fail(format!("node {own} has turned from {before:?} to {after:?}"));
     }
     let peers = client.status().await?.peers;
     if let Some(peer) = peers.iter().find(|peer| others.contains(&peer.node.0)) {

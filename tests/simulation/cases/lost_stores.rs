@@ -4,9 +4,7 @@ use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
 
 /// Nodes 1 and 3 have a write. Node 3 loses its disk.
 pub fn that_are_empty(seed: u64) -> Simulation {
-    missed_by_node_2(seed)
-        .named("an empty store")
-        .at(secs(4), Fault::Wipe(3))
+    missed_by_node_2(seed).named("an empty store").at(secs(4), Fault::Wipe(3))
 }
 
 /// Nodes 1 and 3 have a write. Node 3 starts with a copy of its store from before.
@@ -43,14 +41,7 @@ pub fn that_are_older_and_corrupt(seed: u64) -> Simulation {
         })
         .at(secs(2), Fault::CopyDisk(3))
         .at(secs(5), Fault::RollBack(3))
-        .at(
-            secs(6),
-            Fault::Corrupt {
-                node: 3,
-                key: "cart".into(),
-                at: 300,
-            },
-        )
+        .at(secs(6), Fault::Corrupt { node: 3, key: "cart".into(), at: 300 })
         .at(secs(7), Fault::Restart(vec![3]))
 }
 

@@ -21,9 +21,7 @@ pub fn of_a_removed_member(seed: u64) -> Simulation {
 async fn operator(cluster: Cluster) -> ClientResult {
     cluster.until(secs(4)).await;
     let members = cluster.members(1).ok_or("node 1 does not serve")?;
-    members
-        .change_state(REMOVED, MemberState::Removed)
-        .await??;
+    members.change_state(REMOVED, MemberState::Removed).await??;
     cluster.until(secs(9)).await;
     expect(&cluster, 2, MemberState::Removed);
     expect(&cluster, 3, MemberState::Active);

@@ -4,9 +4,7 @@
 use std::time::Duration;
 
 use cartwheel::bucket::{Bucket, BucketDurability};
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, RecordedBucket, Simulation, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, RecordedBucket, Simulation, millis, secs};
 use futures::future::{join_all, try_join};
 
 /// When the power is cut, in seconds: far enough apart for the client to be connected again, whose
@@ -29,11 +27,7 @@ pub fn of_unsynced(seed: u64) -> Simulation {
 
 /// Before each cut nothing is even written.
 pub fn of_queued(seed: u64) -> Simulation {
-    simulation(
-        "power cuts of stuck disks",
-        seed,
-        Fault::Stick(vec![1, 2, 3]),
-    )
+    simulation("power cuts of stuck disks", seed, Fault::Stick(vec![1, 2, 3]))
 }
 
 /// A read shows the first attempt of a put, which the cut takes from all owners. Once the retry is acknowledged, the
@@ -42,18 +36,13 @@ pub fn of_an_attempt_that_was_read(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("a power cut between two attempts")
         .client("alice", |cluster| async move {
-            let bucket = cluster
-                .client_of(1..=3, 20)
-                .await
-                .create_bucket(quick())
-                .await?;
+            let bucket = cluster.client_of(1..=3, 20).await.create_bucket(quick()).await?;
             cluster.until(millis(4_100)).await;
             let read = async {
                 cluster.until(millis(4_300)).await;
                 bucket.get("cart").await
             };
-            let (_, seen) =
-                try_join(bucket.put("cart", "milk").timeout(secs(20)).send(), read).await?;
+            let (_, seen) = try_join(bucket.put("cart", "milk").timeout(secs(20)).send(), read).await?;
             assert_eq!(seen.values.len(), 1);
             bucket.put("cart", "eggs").context(seen.context).await?;
             Ok(())
@@ -64,10 +53,7 @@ pub fn of_an_attempt_that_was_read(seed: u64) -> Simulation {
 }
 
 fn simulation(name: &str, seed: u64, stuck: Fault) -> Simulation {
-    let mut simulation = Simulation::from_seed(seed)
-        .named(name)
-        .client("alice", alice)
-        .at_most(secs(180));
+    let mut simulation = Simulation::from_seed(seed).named(name).client("alice", alice).at_most(secs(180));
     for cut in CUTS {
         simulation = simulation
             .at(secs(cut) - STUCK, stuck.clone())
@@ -78,11 +64,7 @@ fn simulation(name: &str, seed: u64, stuck: Fault) -> Simulation {
 }
 
 fn quick() -> Bucket {
-    Bucket {
-        name: "quick".to_owned(),
-        durability: BucketDurability::Buffered,
-        ..Bucket::default_bucket(3)
-    }
+    Bucket { name: "quick".to_owned(), durability: BucketDurability::Buffered, ..Bucket::default_bucket(3) }
 }
 
 async fn alice(cluster: Cluster) -> ClientResult {
@@ -105,10 +87,6 @@ async fn write(cluster: &Cluster, bucket: &RecordedBucket, cut: u64, writer: u64
         let key = format!("cart-{cut}-{writer}-{put}");
         let synced = u8::from(cut.is_multiple_of(2));
         // Whether it is acknowledged is for the judge to weigh.
-        let _ = bucket
-            .put(key, "milk")
-            .dw(synced)
-            .timeout(millis(200))
-            .await;
+        let _ = bucket.put(key, "milk").dw(synced).timeout(millis(200)).await;
     }
 }

@@ -2,9 +2,7 @@
 
 use cartwheel::bucket::Bucket;
 use cartwheel::version::{ConflictRule, RequestId};
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, RecordedBucket, Simulation, links, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, RecordedBucket, Simulation, links, millis, secs};
 
 /// Node 1 is alone while it is put to; the others are read meanwhile.
 pub fn simulation(seed: u64) -> Simulation {
@@ -18,11 +16,7 @@ pub fn simulation(seed: u64) -> Simulation {
 }
 
 async fn bucket(cluster: &Cluster, node: u64) -> Result<RecordedBucket, cartwheel_client::Error> {
-    let policy = Bucket {
-        name: "latest".to_owned(),
-        conflict: ConflictRule::Lww,
-        ..Bucket::default_bucket(3)
-    };
+    let policy = Bucket { name: "latest".to_owned(), conflict: ConflictRule::Lww, ..Bucket::default_bucket(3) };
     let client = cluster.client_of([node], 0).await;
     client.create_bucket(policy).await
 }

@@ -46,21 +46,17 @@ pub fn of_a_value_on_a_busy_key(seed: u64) -> Simulation {
 
 /// The first attempt is read at node 1 alone, and deleted on the other side with that context.
 pub fn of_a_value_that_a_minority_has_shown(seed: u64) -> Simulation {
-    simulation(
-        seed,
-        "retries of a value that a minority has shown",
-        |cluster| async move {
-            retry(&cluster).await?;
-            let alone = cluster.client_of([1], 0).await.bucket();
-            let seen = alone.get("cart").r(1).await?.context;
-            let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
-            carts.delete("cart", seen).await?;
-            if !carts.get("cart").await?.is_absent() {
-                cluster.fail("the deleted value is shown");
-            }
-            look_again(&cluster).await
-        },
-    )
+    simulation(seed, "retries of a value that a minority has shown", |cluster| async move {
+        retry(&cluster).await?;
+        let alone = cluster.client_of([1], 0).await.bucket();
+        let seen = alone.get("cart").r(1).await?.context;
+        let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
+        carts.delete("cart", seen).await?;
+        if !carts.get("cart").await?.is_absent() {
+            cluster.fail("the deleted value is shown");
+        }
+        look_again(&cluster).await
+    })
 }
 
 /// Nobody touches the value, and both attempts are kept when node 1 is back.
@@ -80,10 +76,7 @@ pub fn of_a_forward_that_is_stalled(seed: u64) -> Simulation {
         .named("a forwarded write that arrives after its deadline")
         .client("alice", |cluster| async move {
             let key = of_the_first_three(4);
-            let (far, near) = (
-                cluster.client_of([4], 0).await,
-                cluster.client_of([3], 4).await,
-            );
+            let (far, near) = (cluster.client_of([4], 0).await, cluster.client_of([3], 4).await);
             let (far, near) = (far.bucket(), near.bucket());
             cluster.until(secs(2)).await;
             let _ = far.put(&key, "milk").timeout(millis(500)).await;
@@ -118,10 +111,7 @@ async fn retry(cluster: &Cluster) -> Result<Context, cartwheel_client::Error> {
     cluster.until(secs(2)).await;
     let carts = cluster.client_of([1], 0).await.bucket();
     let request = carts.new_request_id();
-    let put = carts
-        .put("cart", "milk")
-        .request_id(request)
-        .first_attempt();
+    let put = carts.put("cart", "milk").request_id(request).first_attempt();
     let answer = put.timeout(secs(1)).await;
     assert!(answer.is_err_and(|error| error.outcome_is_unknown()));
     let carts = cluster.client_of([other(cluster)], 0).await.bucket();

@@ -52,10 +52,7 @@ pub fn after_their_origins_were_closed(seed: u64) -> Simulation {
             for (at, change) in [(millis(2_500), Pause), (secs(6), Resume)] {
                 cluster.until(at).await;
                 let client = cluster.client_of([1], 4).await;
-                client
-                    .unrecorded()
-                    .change_jobs(JobKind::Repair, change)
-                    .await?;
+                client.unrecorded().change_jobs(JobKind::Repair, change).await?;
             }
             Ok(())
         })

@@ -13,15 +13,9 @@ const FILE_BYTES: usize = 1000;
 /// The checker does not know this bucket: it would take minutes to read so many keys one by one.
 pub async fn fill(client: &Client) -> ClientResult {
     let name = "files".to_owned();
-    client
-        .create_bucket(BucketPolicy {
-            name,
-            ..BucketPolicy::default_bucket(3)
-        })
-        .await?;
+    client.create_bucket(BucketPolicy { name, ..BucketPolicy::default_bucket(3) }).await?;
     for first in (0..FILES).step_by(50) {
-        let puts =
-            (first..first + 50).map(|key| PutItem::new(key.to_string(), vec![7; FILE_BYTES]));
+        let puts = (first..first + 50).map(|key| PutItem::new(key.to_string(), vec![7; FILE_BYTES]));
         for outcome in client.bucket("files").put_batch(puts).send().await {
             outcome?;
         }
@@ -44,30 +38,21 @@ async fn cancel_and_commit_again(cluster: Cluster) -> ClientResult {
     fill(client).await?;
     let limit = JobChange::Throttle(NonZeroU64::new(10_000).expect("not zero"));
     client.change_jobs(JobKind::Rebalance, limit).await?;
-    client
-        .change_jobs(JobKind::Repair, JobChange::Pause)
-        .await?;
+    client.change_jobs(JobKind::Repair, JobChange::Pause).await?;
     join(client).await?;
     cluster.until(secs(16)).await;
     client.cancel_layout().await?;
     cluster.until(secs(28)).await;
     let joiner = cluster.client_of([2], 0).await;
     let jobs = joiner.unrecorded().jobs().await?.jobs;
-    if jobs
-        .iter()
-        .any(|job| job.kind == JobKind::Rebalance && job.state != JobState::Idle)
-    {
+    if jobs.iter().any(|job| job.kind == JobKind::Rebalance && job.state != JobState::Idle) {
         cluster.fail("the transfer goes on after the cancel");
     }
     join(client).await?;
     cluster.until(secs(31)).await;
-    client
-        .change_jobs(JobKind::Rebalance, JobChange::Unthrottle)
-        .await?;
+    client.change_jobs(JobKind::Rebalance, JobChange::Unthrottle).await?;
     cluster.until(secs(36)).await;
-    client
-        .change_jobs(JobKind::Repair, JobChange::Resume)
-        .await?;
+    client.change_jobs(JobKind::Repair, JobChange::Resume).await?;
     cluster.until(secs(42)).await;
     for first in (0..FILES).step_by(50) {
         let keys = (first..first + 50).map(|key| key.to_string());

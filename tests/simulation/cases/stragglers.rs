@@ -20,9 +20,8 @@ pub fn simulation(seed: u64) -> Simulation {
         .client("alice", alice);
     for round in 1..=ROUNDS {
         let away = links(&[3], &[1, 2]);
-        simulation = simulation
-            .at(secs(10 * round), Fault::Cut(away.clone()))
-            .at(secs(10 * round + 3), Fault::Mend(away));
+        simulation =
+            simulation.at(secs(10 * round), Fault::Cut(away.clone())).at(secs(10 * round + 3), Fault::Mend(away));
     }
     simulation
 }
@@ -41,9 +40,7 @@ async fn alice(cluster: Cluster) -> ClientResult {
         cluster.sleep(millis(500)).await;
         let found = third.get(&key).r(1).await?;
         if found.value().ok().flatten().is_none() {
-            cluster.fail(format!(
-                "an owner still lacks {key} behind a read that asked it"
-            ));
+            cluster.fail(format!("an owner still lacks {key} behind a read that asked it"));
         }
     }
     Ok(())

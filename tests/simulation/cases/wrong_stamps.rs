@@ -65,27 +65,21 @@ pub fn of_all_clocks(seed: u64) -> Simulation {
 
 /// A put has the context of a value that was stamped while all clocks were a day ahead.
 pub fn in_a_context(seed: u64) -> Simulation {
-    let simulation = simulation(seed, "a context with a stamp from the future").client(
-        "alice",
-        |cluster| async move {
-            let sessions = sessions(&cluster, 2).await?;
-            cluster.until(secs(8)).await;
-            let old = sessions.put("cart", "old").await?;
-            cluster.until(secs(21)).await;
-            sessions.put("cart", "new").context(old.context).await?;
-            has_the_new_value(&sessions).await
-        },
-    );
+    let simulation = simulation(seed, "a context with a stamp from the future").client("alice", |cluster| async move {
+        let sessions = sessions(&cluster, 2).await?;
+        cluster.until(secs(8)).await;
+        let old = sessions.put("cart", "old").await?;
+        cluster.until(secs(21)).await;
+        sessions.put("cart", "new").context(old.context).await?;
+        has_the_new_value(&sessions).await
+    });
     with_all_clocks_ahead(simulation)
 }
 
 fn with_all_clocks_ahead(simulation: Simulation) -> Simulation {
     (1..=3).fold(simulation, |simulation, node| {
         simulation
-            .at(
-                secs(2),
-                Fault::Machine(node, MachineFault::JumpClock(DAY_MS)),
-            )
+            .at(secs(2), Fault::Machine(node, MachineFault::JumpClock(DAY_MS)))
             .at(secs(11), Fault::Machine(node, MachineFault::SetClockRight))
     })
 }
@@ -95,31 +89,15 @@ fn simulation(seed: u64, name: &str) -> Simulation {
 }
 
 async fn sessions(cluster: &Cluster, node: u64) -> Result<RecordedBucket, cartwheel_client::Error> {
-    let policy = BucketPolicy {
-        name: "sessions".to_owned(),
-        conflict: ConflictRule::Lww,
-        ..BucketPolicy::default_bucket(3)
-    };
-    cluster
-        .client_of([node], 4)
-        .await
-        .create_bucket(policy)
-        .await
+    let policy =
+        BucketPolicy { name: "sessions".to_owned(), conflict: ConflictRule::Lww, ..BucketPolicy::default_bucket(3) };
+    cluster.client_of([node], 4).await.create_bucket(policy).await
 }
 
 async fn has_the_new_value(sessions: &RecordedBucket) -> ClientResult {
     let cart = sessions.get("cart").r(3).await?;
-    if cart
-        .value()
-        .ok()
-        .flatten()
-        .is_none_or(|value| value != "new")
-    {
-        return Err(format!(
-            "the last writer has not won: {:?}",
-            cart.value().ok().flatten()
-        )
-        .into());
+    if cart.value().ok().flatten().is_none_or(|value| value != "new") {
+        return Err(format!("the last writer has not won: {:?}", cart.value().ok().flatten()).into());
     }
     Ok(())
 }

@@ -4,9 +4,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::layout::Phase;
 use cartwheel::quorum::QuorumKind;
 use cartwheel_client::Error;
-use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, RecordedBucket, Simulation, links, millis, secs,
-};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, RecordedBucket, Simulation, links, millis, secs};
 
 /// The nodes of each zone; the owners of each key are two of one and one of the other.
 const NORTH: [u64; 2] = [1, 3];
@@ -16,24 +14,16 @@ const SOUTH: [u64; 2] = [2, 4];
 pub fn that_are_cut_off(seed: u64) -> Simulation {
     two_zones(seed)
         .named("zones that are cut off")
-        .client("north", |cluster| {
-            shop(cluster, QuorumKind::Each, [NORTH, SOUTH])
-        })
-        .client("south", |cluster| {
-            shop(cluster, QuorumKind::Each, [SOUTH, NORTH])
-        })
+        .client("north", |cluster| shop(cluster, QuorumKind::Each, [NORTH, SOUTH]))
+        .client("south", |cluster| shop(cluster, QuorumKind::Each, [SOUTH, NORTH]))
 }
 
 /// All clients are in one zone, and need no other.
 pub fn that_need_no_other(seed: u64) -> Simulation {
     two_zones(seed)
         .named("zones that need no other")
-        .client("alice", |cluster| {
-            shop(cluster, QuorumKind::Local, [NORTH, NORTH])
-        })
-        .client("bob", |cluster| {
-            shop(cluster, QuorumKind::Local, [NORTH, NORTH])
-        })
+        .client("alice", |cluster| shop(cluster, QuorumKind::Local, [NORTH, NORTH]))
+        .client("bob", |cluster| shop(cluster, QuorumKind::Local, [NORTH, NORTH]))
 }
 
 fn two_zones(seed: u64) -> Simulation {
@@ -85,11 +75,6 @@ async fn carts(cluster: &Cluster, w: QuorumKind, nodes: [u64; 2]) -> Result<Reco
     }
     // The other nodes may be a round of gossip behind.
     cluster.until(secs(12)).await;
-    let policy = Bucket {
-        name: "carts".to_owned(),
-        r: QuorumKind::Local,
-        w,
-        ..Bucket::default_bucket(3)
-    };
+    let policy = Bucket { name: "carts".to_owned(), r: QuorumKind::Local, w, ..Bucket::default_bucket(3) };
     client.create_bucket(policy).await
 }

@@ -25,67 +25,42 @@ fn an_owner_that_answers_behind_the_others_is_repaired_though_nobody_waits() {
 fn an_owner_that_was_away_gets_what_it_has_missed_though_nobody_reads_it() {
     for seed in seeds() {
         cases::hints::of_a_cut_off_owner(seed).run().assert_clean();
-        cases::hints::of_killed_coordinators(seed)
-            .run()
-            .assert_clean();
-        cases::hints::of_a_writer_that_goes_on(seed)
-            .run()
-            .assert_clean();
+        cases::hints::of_killed_coordinators(seed).run().assert_clean();
+        cases::hints::of_a_writer_that_goes_on(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_delete_is_remembered_until_every_owner_has_seen_it() {
     for seed in seeds() {
-        cases::deletes::that_an_owner_misses(seed)
-            .run()
-            .assert_clean();
+        cases::deletes::that_an_owner_misses(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_peer_that_has_not_all_that_it_knows_of_makes_nobody_forget_it() {
     for seed in seeds() {
-        cases::clocks::of_a_writer_whose_disk_is_stuck(seed)
-            .run()
-            .assert_clean();
-        cases::clocks::of_a_peer_with_a_corrupt_record(seed)
-            .run()
-            .assert_clean();
-        cases::clocks::of_an_owner_that_has_lost_a_record(seed)
-            .run()
-            .assert_clean();
-        cases::clocks::of_an_owner_that_has_missed_a_sibling(seed)
-            .run()
-            .assert_clean();
+        cases::clocks::of_a_writer_whose_disk_is_stuck(seed).run().assert_clean();
+        cases::clocks::of_a_peer_with_a_corrupt_record(seed).run().assert_clean();
+        cases::clocks::of_an_owner_that_has_lost_a_record(seed).run().assert_clean();
+        cases::clocks::of_an_owner_that_has_missed_a_sibling(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn an_origin_is_closed_once_nobody_has_a_write_of_it_that_others_lack() {
     for seed in seeds() {
-        cases::clocks::of_an_origin_with_a_write_on_a_fallback(seed)
-            .run()
-            .assert_clean();
-        cases::clocks::of_an_origin_in_use(seed)
-            .run()
-            .assert_clean();
+        cases::clocks::of_an_origin_with_a_write_on_a_fallback(seed).run().assert_clean();
+        cases::clocks::of_an_origin_in_use(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_has_merged_enough_owners()
- {
+fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_has_merged_enough_owners() {
     for seed in seeds() {
-        cases::lost_stores::that_are_empty(seed)
-            .run()
-            .assert_clean();
-        cases::lost_stores::that_were_replaced(seed)
-            .run()
-            .assert_clean();
-        cases::lost_stores::that_are_older(seed)
-            .run()
-            .assert_clean();
+        cases::lost_stores::that_are_empty(seed).run().assert_clean();
+        cases::lost_stores::that_were_replaced(seed).run().assert_clean();
+        cases::lost_stores::that_are_older(seed).run().assert_clean();
     }
 }
 
@@ -93,21 +68,15 @@ fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_h
 fn fallbacks_take_writes_for_owners_that_are_down_and_hand_them_over() {
     for seed in seeds() {
         cases::fallbacks::of_all_owners(seed).run().assert_clean();
-        cases::fallbacks::that_write_again(seed)
-            .run()
-            .assert_clean();
-        cases::fallbacks::of_a_writer_that_goes_on(seed)
-            .run()
-            .assert_clean();
+        cases::fallbacks::that_write_again(seed).run().assert_clean();
+        cases::fallbacks::of_a_writer_that_goes_on(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn an_owner_and_its_fallback_are_one_place_and_a_fallback_is_no_owner() {
     cases::fallbacks::of_a_slow_owner(1).run().assert_clean();
-    cases::fallbacks::where_owners_are_required(1)
-        .run()
-        .assert_clean();
+    cases::fallbacks::where_owners_are_required(1).run().assert_clean();
 }
 
 #[test]
@@ -133,12 +102,8 @@ fn an_answer_to_an_earlier_life_of_a_coordinator_counts_for_nothing() {
 fn what_a_later_writer_has_replaced_stays_replaced_though_its_clock_is_slow() {
     for seed in seeds() {
         cases::last_writers::simulation(seed).run().assert_clean();
-        cases::last_writers::through_a_slow_clock(seed)
-            .run()
-            .assert_clean();
-        cases::last_writers::on_both_sides_of_a_cut(seed)
-            .run()
-            .assert_clean();
+        cases::last_writers::through_a_slow_clock(seed).run().assert_clean();
+        cases::last_writers::on_both_sides_of_a_cut(seed).run().assert_clean();
     }
 }
 
@@ -159,10 +124,7 @@ fn a_power_cut_of_all_takes_what_a_buffered_bucket_had_not_synced_and_no_synced_
         let report = cases::power_cuts::of_unsynced(seed).run();
         report.assert_clean();
         let history = &report.history;
-        let acknowledged = history
-            .writes
-            .iter()
-            .filter(|write| write.acknowledged_at().is_some());
+        let acknowledged = history.writes.iter().filter(|write| write.acknowledged_at().is_some());
         let gone = acknowledged.filter(|write| history.last[&write.key].is_empty());
         let gone: Vec<_> = gone.collect();
         assert!(gone.iter().all(|write| !write.synced), "{gone:?}");
@@ -249,9 +211,7 @@ fn a_retried_value_stays_replaced_when_the_node_with_the_first_attempt_is_back()
 
 #[test]
 fn a_forwarded_write_that_arrives_after_its_deadline_brings_no_value_back() {
-    cases::retries::of_a_forward_that_is_stalled(1)
-        .run()
-        .assert_clean();
+    cases::retries::of_a_forward_that_is_stalled(1).run().assert_clean();
 }
 
 #[test]
@@ -285,29 +245,21 @@ fn a_delete_with_an_old_context_leaves_what_is_newer_where_the_last_writer_wins(
 #[test]
 fn a_corrupt_record_holds_up_no_rebuild() {
     for seed in seeds() {
-        cases::lost_stores::that_are_older_and_corrupt(seed)
-            .run()
-            .assert_clean();
+        cases::lost_stores::that_are_older_and_corrupt(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
     for seed in seeds() {
-        cases::power_cuts::of_an_attempt_that_was_read(seed)
-            .run()
-            .assert_clean();
+        cases::power_cuts::of_an_attempt_that_was_read(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_rebuild_gets_the_open_writes_that_the_lost_store_has_acknowledged() {
     for seed in seeds() {
-        cases::lost_stores::that_count_for_the_first_write(seed)
-            .run()
-            .assert_clean();
-        cases::lost_stores::that_count_for_an_open_write(seed)
-            .run()
-            .assert_clean();
+        cases::lost_stores::that_count_for_the_first_write(seed).run().assert_clean();
+        cases::lost_stores::that_count_for_an_open_write(seed).run().assert_clean();
     }
 }

@@ -52,12 +52,7 @@ pub fn a_shard_attached_again_hears_only_of_its_new_life<S: Subject>(subject: S)
 pub fn a_shard_that_was_never_attached_is_written_all_the_same<S: Subject>(subject: S) {
     let mut batch = Batch::new();
     batch.put(Family::Objects, "key".into(), "value".into());
-    subject.store().submit(Submission {
-        shard: ShardId(7),
-        ticket: Ticket(1),
-        batch,
-        durability: Durability::Synced,
-    });
+    subject.store().submit(Submission { shard: ShardId(7), ticket: Ticket(1), batch, durability: Durability::Synced });
     // Batches of all shards are written in one order, so this one is behind it.
     let shard = Shard::attach(&subject, 0, 1);
     shard.commit(Batch::new(), Durability::Synced);
@@ -86,8 +81,6 @@ pub fn shards_submit_at_the_same_time<S: Subject>(subject: S) {
 /// All pairs of neighbours come up within nine.
 fn any_durability(number: u64) -> Durability {
     use Durability::{Buffered, SyncLater, Synced};
-    let cycle = [
-        Buffered, Buffered, Synced, Synced, SyncLater, SyncLater, Synced, Buffered, SyncLater,
-    ];
+    let cycle = [Buffered, Buffered, Synced, Synced, SyncLater, SyncLater, Synced, Buffered, SyncLater];
     cycle[usize::try_from(number % 9).unwrap()]
 }

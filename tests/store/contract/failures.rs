@@ -53,11 +53,7 @@ fn submit_until_one_fails<S: Subject>(shard: &Shard<S>) -> usize {
 }
 
 fn everything_fails_with<S: Subject>(subject: &S, shard: &Shard<S>, cause: &StoreError) {
-    for durability in [
-        Durability::Buffered,
-        Durability::SyncLater,
-        Durability::Synced,
-    ] {
+    for durability in [Durability::Buffered, Durability::SyncLater, Durability::Synced] {
         let ticket = shard.put(b"later", b"value", durability);
         let error = cause.clone();
         let expected = Completion::Failed { ticket, error };

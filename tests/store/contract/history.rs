@@ -32,17 +32,10 @@ pub fn any_history_reads_like_a_sorted_map<S: Subject>(subject: S) {
 fn all_is_the_same<S: Subject>(subject: &S, twin: &Twin) {
     for family in FAMILIES {
         let of_family = twin.iter().filter(|((of, _), _)| *of == family);
-        let expected: Vec<_> = of_family
-            .map(|((_, key), value)| (key.clone(), value.clone()))
-            .collect();
-        assert!(
-            !expected.is_empty(),
-            "the history never wrote to {family:?}"
-        );
+        let expected: Vec<_> = of_family.map(|((_, key), value)| (key.clone(), value.clone())).collect();
+        assert!(!expected.is_empty(), "the history never wrote to {family:?}");
         // A store may have keys of its own, its identity for one.
-        let found = subject
-            .store()
-            .scan(family, b"key ", b"key\xff", usize::MAX);
+        let found = subject.store().scan(family, b"key ", b"key\xff", usize::MAX);
         assert_eq!(found.unwrap(), expected, "seed {SEED:#x}, {family:?}");
     }
 }

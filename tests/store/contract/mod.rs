@@ -28,13 +28,8 @@ pub use writes::*;
 pub const EXTENSION: &str = "tested";
 
 /// Every family that a store under test has.
-pub const FAMILIES: [Family; 5] = [
-    Family::Objects,
-    Family::Trees,
-    Family::Hints,
-    Family::Meta,
-    Family::Extension(EXTENSION),
-];
+pub const FAMILIES: [Family; 5] =
+    [Family::Objects, Family::Trees, Family::Hints, Family::Meta, Family::Extension(EXTENSION)];
 
 /// A store under test, and what can be done to it from outside.
 pub trait Subject: Sized + Sync {

@@ -17,18 +17,10 @@ pub fn a_range_is_ordered_and_includes_from_but_not_until<S: Subject>(subject: S
 pub fn a_range_ends_at_its_entries_or_bytes<S: Subject>(subject: S) {
     let shard = with_keys(&subject, &[b"a", b"b", b"c"]);
     let entry_len = "a".len() + "value of a".len();
-    for (entries_max, bytes_max, enough) in [
-        (2, 1000, 2),
-        (10, 1, 1),
-        (10, entry_len, 1),
-        (10, entry_len + 1, 2),
-        (1, 1000, 1),
-    ] {
-        let read = shard.load_range(Range {
-            entries_max,
-            bytes_max,
-            ..range("a", "z")
-        });
+    for (entries_max, bytes_max, enough) in
+        [(2, 1000, 2), (10, 1, 1), (10, entry_len, 1), (10, entry_len + 1, 2), (1, 1000, 1)]
+    {
+        let read = shard.load_range(Range { entries_max, bytes_max, ..range("a", "z") });
         assert_eq!(read.entries.len(), enough, "{entries_max} {bytes_max}");
         assert!(!read.whole);
     }
@@ -37,16 +29,9 @@ pub fn a_range_ends_at_its_entries_or_bytes<S: Subject>(subject: S) {
 
 pub fn a_range_without_keys_is_whole<S: Subject>(subject: S) {
     let shard = with_keys(&subject, &[b"a", b"b", b"c"]);
-    let nothing = RangeRead {
-        entries: Vec::new(),
-        whole: true,
-    };
+    let nothing = RangeRead { entries: Vec::new(), whole: true };
     for (from, until) in [("b", "b"), ("c", "a"), ("d", "z"), ("", ""), ("a", "")] {
-        assert_eq!(
-            shard.load_range(range(from, until)),
-            nothing,
-            "{from:?} {until:?}"
-        );
+        assert_eq!(shard.load_range(range(from, until)), nothing, "{from:?} {until:?}");
     }
 }
 
@@ -60,11 +45,7 @@ pub fn ranges_one_after_the_other_give_every_key_once<S: Subject>(subject: S) {
     let (mut found, mut next) = (Vec::new(), range("", "\u{7f}"));
     loop {
         let (entries_max, bytes_max) = (4, 900);
-        let read = shard.load_range(Range {
-            entries_max,
-            bytes_max,
-            ..next.clone()
-        });
+        let read = shard.load_range(Range { entries_max, bytes_max, ..next.clone() });
         found.extend(keys(&read));
         let Some(last) = found.last().filter(|_| !read.whole) else {
             break;

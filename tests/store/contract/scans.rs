@@ -22,18 +22,9 @@ pub fn a_scan_ends_at_its_limit<S: Subject>(subject: S) {
 
 pub fn a_scan_of_a_range_without_keys_is_empty<S: Subject>(subject: S) {
     with_keys(&subject, &[b"a", b"b", b"c"]);
-    let ranges: [(&[u8], &[u8]); 5] = [
-        (b"b", b"b"),
-        (b"c", b"a"),
-        (b"d", b"z"),
-        (b"", b""),
-        (b"a", b""),
-    ];
+    let ranges: [(&[u8], &[u8]); 5] = [(b"b", b"b"), (b"c", b"a"), (b"d", b"z"), (b"", b""), (b"a", b"")];
     for (from, until) in ranges {
-        assert!(
-            scan(&subject, from, until, 10).is_empty(),
-            "{from:?} {until:?}"
-        );
+        assert!(scan(&subject, from, until, 10).is_empty(), "{from:?} {until:?}");
     }
 }
 

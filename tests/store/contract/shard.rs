@@ -7,8 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
-    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, ReadPriority,
-    Submission, Ticket,
+    Batch, Completion, CompletionSink, Durability, Family, Peek, Range, RangeRead, ReadPriority, Submission, Ticket,
 };
 
 use super::Subject;
@@ -47,23 +46,13 @@ impl<'a, S: Subject> Shard<'a, S> {
         let sink = Arc::clone(&heard) as Arc<dyn CompletionSink>;
         subject.store().attach(id, sink);
         let tickets = Cell::new(first_ticket);
-        Self {
-            subject,
-            id,
-            heard,
-            tickets,
-        }
+        Self { subject, id, heard, tickets }
     }
 
     /// Submits without waiting.
     pub fn submit(&self, batch: Batch, durability: Durability) -> Ticket {
         let (shard, ticket) = (self.id, self.next_ticket());
-        self.subject.store().submit(Submission {
-            shard,
-            ticket,
-            batch,
-            durability,
-        });
+        self.subject.store().submit(Submission { shard, ticket, batch, durability });
         ticket
     }
 
@@ -129,9 +118,7 @@ impl<'a, S: Subject> Shard<'a, S> {
     /// Asks the disk for a range without waiting.
     pub fn start_load_range(&self, range: Range) -> Ticket {
         let ticket = self.next_ticket();
-        self.subject
-            .store()
-            .load_range(self.id, ticket, range, ReadPriority::Foreground);
+        self.subject.store().load_range(self.id, ticket, range, ReadPriority::Foreground);
         ticket
     }
 

@@ -11,11 +11,7 @@ use super::{FAMILIES, Shard, Subject, key};
 
 pub fn what_is_committed_is_readable<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
-    for durability in [
-        Durability::Buffered,
-        Durability::SyncLater,
-        Durability::Synced,
-    ] {
+    for durability in [Durability::Buffered, Durability::SyncLater, Durability::Synced] {
         let key = format!("{durability:?}");
         shard.commit(put(Family::Objects, &key, "value"), durability);
         let read = shard.read(Family::Objects, key.as_bytes());
@@ -54,10 +50,7 @@ pub fn the_last_write_of_a_key_within_a_batch_wins<S: Subject>(subject: S) {
 
 pub fn an_overwritten_value_is_gone<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
-    shard.commit(
-        put(Family::Objects, "key", "a long first value"),
-        Durability::Synced,
-    );
+    shard.commit(put(Family::Objects, "key", "a long first value"), Durability::Synced);
     shard.commit(put(Family::Objects, "key", "second"), Durability::Buffered);
     assert_eq!(shard.read(Family::Objects, b"key").unwrap(), "second");
     assert_eq!(shard.load(Family::Objects, b"key").unwrap(), "second");
@@ -81,11 +74,7 @@ pub fn an_empty_value_is_a_value<S: Subject>(subject: S) {
 
 pub fn an_empty_batch_is_committed<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
-    for durability in [
-        Durability::Buffered,
-        Durability::SyncLater,
-        Durability::Synced,
-    ] {
+    for durability in [Durability::Buffered, Durability::SyncLater, Durability::Synced] {
         shard.commit(Batch::new(), durability);
     }
 }
@@ -130,14 +119,8 @@ fn one_number(number: u64) -> Batch {
 }
 
 fn all_keys_have_one_number<S: Subject>(subject: &S) {
-    let seen = subject
-        .store()
-        .scan(Family::Objects, b"", b"\xff", usize::MAX);
-    let mut numbers: Vec<_> = seen
-        .unwrap()
-        .into_iter()
-        .map(|(_, number)| number)
-        .collect();
+    let seen = subject.store().scan(Family::Objects, b"", b"\xff", usize::MAX);
+    let mut numbers: Vec<_> = seen.unwrap().into_iter().map(|(_, number)| number).collect();
     let count = numbers.len();
     assert!([0, KEYS_OF_A_BATCH].contains(&count), "{count} keys");
     numbers.dedup();
@@ -146,11 +129,7 @@ fn all_keys_have_one_number<S: Subject>(subject: &S) {
 
 fn put(family: Family, key: &str, value: &str) -> Batch {
     let mut batch = Batch::new();
-    batch.put(
-        family,
-        Bytes::from(key.to_owned()),
-        Bytes::from(value.to_owned()),
-    );
+    batch.put(family, Bytes::from(key.to_owned()), Bytes::from(value.to_owned()));
     batch
 }
 

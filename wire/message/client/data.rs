@@ -35,22 +35,12 @@ pub struct QuorumOptions {
 impl QuorumOptions {
     /// These options for a read: the consistency levels of writes are cleared.
     pub fn for_read(self) -> Self {
-        Self {
-            w: QuorumKind::default(),
-            pw: 0,
-            dw: 0,
-            ..self
-        }
+        Self { w: QuorumKind::default(), pw: 0, dw: 0, ..self }
     }
 
     /// These options for a write: the consistency levels of reads are cleared.
     pub fn for_write(self) -> Self {
-        Self {
-            r: QuorumKind::default(),
-            pr: 0,
-            notfound_ok: false,
-            ..self
-        }
+        Self { r: QuorumKind::default(), pr: 0, notfound_ok: false, ..self }
     }
 }
 
@@ -218,19 +208,7 @@ pub struct Outcomes<T> {
     pub items: Vec<Result<T, RequestError>>,
 }
 
-extensible!(
-    QuorumOptions,
-    Get,
-    Sibling,
-    Got,
-    Put,
-    PutDone,
-    Delete,
-    Deleted,
-    GetBatch,
-    PutBatch,
-    DeleteBatch
-);
+extensible!(QuorumOptions, Get, Sibling, Got, Put, PutDone, Delete, Deleted, GetBatch, PutBatch, DeleteBatch);
 
 /// A batch of any kind whose items are counted, and not decoded.
 #[derive(Debug, Deserialize)]

@@ -1,10 +1,9 @@
 //! Possible errors of each kind of request.
 
 use super::{
-    BackupEnd, BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange,
-    LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch,
-    RecordMerge, RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite,
-    Tombstone, UserChange,
+    BackupEnd, BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit,
+    LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RecordMerge, RequestError, RestoreBegin,
+    RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -27,35 +26,23 @@ impl RequestError {
             // A node of another version may not know the request's kind, or may not decode its body.
             Self::UnknownKind { .. } | Self::Malformed { .. } | Self::Other { .. } => true,
             Self::Unauthenticated { .. } | Self::Forbidden { .. } => true,
-            Self::HelloExpected
-            | Self::WrongCluster { .. }
-            | Self::UnsupportedVersion { .. }
-            | Self::TlsRequired => kind == Hello::KIND,
-            Self::Overloaded { .. } => !matches!(kind, PutBatch::KIND | DeleteBatch::KIND),
-            Self::TimedOut { .. } | Self::Restarted { .. } => {
-                kind != Hello::KIND && !is_of_batches(kind)
+            Self::HelloExpected | Self::WrongCluster { .. } | Self::UnsupportedVersion { .. } | Self::TlsRequired => {
+                kind == Hello::KIND
             }
+            Self::Overloaded { .. } => !matches!(kind, PutBatch::KIND | DeleteBatch::KIND),
+            Self::TimedOut { .. } | Self::Restarted { .. } => kind != Hello::KIND && !is_of_batches(kind),
             Self::BatchTooLong { .. } => is_of_batches(kind),
             Self::UnknownBucket { .. } => {
-                names_a_key(kind)
-                    || lists(kind)
-                    || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
+                names_a_key(kind) || lists(kind) || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
             }
             Self::KeyLength { .. } => names_a_key(kind),
-            Self::Restoring { .. } => {
-                writes(kind) || lists(kind) || matches!(kind, Get::KIND | BucketChange::KIND)
+            Self::Restoring { .. } => writes(kind) || lists(kind) || matches!(kind, Get::KIND | BucketChange::KIND),
+            Self::BadQuorum { .. } | Self::BadContext(_) | Self::WrongType { .. } | Self::TimeUnverified => {
+                kind == Get::KIND || writes(kind)
             }
-            Self::BadQuorum { .. }
-            | Self::BadContext(_)
-            | Self::WrongType { .. }
-            | Self::TimeUnverified => kind == Get::KIND || writes(kind),
-            Self::QuorumUnreachable { .. } => {
-                writes(kind) || kind == Get::KIND || changes_metadata(kind)
-            }
+            Self::QuorumUnreachable { .. } => writes(kind) || kind == Get::KIND || changes_metadata(kind),
             Self::OwnersDown { .. } => names_a_key(kind) || lists(kind),
-            Self::RecordTooLarge { .. }
-            | Self::NotCaughtUp { .. }
-            | Self::NoOwnerReplied { .. } => kind == Get::KIND,
+            Self::RecordTooLarge { .. } | Self::NotCaughtUp { .. } | Self::NoOwnerReplied { .. } => kind == Get::KIND,
             Self::ContextRequired
             | Self::ConditionFailed { .. }
             | Self::ClockOff { .. }
@@ -99,10 +86,7 @@ impl RequestError {
 
 fn is_of_merges(error: &RequestError) -> bool {
     use RequestError::{KeyLength, NotServing, NotStored, UnknownBucket};
-    matches!(
-        error,
-        UnknownBucket { .. } | KeyLength { .. } | NotServing { .. } | NotStored { .. }
-    )
+    matches!(error, UnknownBucket { .. } | KeyLength { .. } | NotServing { .. } | NotStored { .. })
 }
 
 fn writes(kind: Kind) -> bool {
@@ -114,10 +98,7 @@ fn lists(kind: Kind) -> bool {
 }
 
 fn names_a_key(kind: Kind) -> bool {
-    matches!(
-        kind,
-        Get::KIND | Put::KIND | Delete::KIND | Locate::KIND | Tombstone::KIND
-    )
+    matches!(kind, Get::KIND | Put::KIND | Delete::KIND | Locate::KIND | Tombstone::KIND)
 }
 
 fn is_of_batches(kind: Kind) -> bool {
@@ -129,17 +110,11 @@ fn is_of_slices(kind: Kind) -> bool {
 }
 
 fn stages(kind: Kind) -> bool {
-    matches!(
-        kind,
-        MemberChange::KIND | LayoutPlan::KIND | LayoutStage::KIND
-    )
+    matches!(kind, MemberChange::KIND | LayoutPlan::KIND | LayoutStage::KIND)
 }
 
 fn changes_metadata(kind: Kind) -> bool {
-    matches!(
-        kind,
-        BucketCreate::KIND | BucketChange::KIND | JobsChange::KIND | UserChange::KIND
-    )
+    matches!(kind, BucketCreate::KIND | BucketChange::KIND | JobsChange::KIND | UserChange::KIND)
 }
 
 fn is_voted_on(kind: Kind) -> bool {

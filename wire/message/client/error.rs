@@ -54,13 +54,8 @@ pub enum RequestError {
         found: String,
     },
     /// The sender of a `Hello` and the node have no protocol version in common.
-    #[error(
-        "protocol versions {offered} were offered, but the node supports {supported}: upgrade the older side"
-    )]
-    UnsupportedVersion {
-        offered: VersionRange,
-        supported: VersionRange,
-    },
+    #[error("protocol versions {offered} were offered, but the node supports {supported}: upgrade the older side")]
+    UnsupportedVersion { offered: VersionRange, supported: VersionRange },
     /// No bucket has that name.
     #[error("there is no bucket named {name:?}")]
     UnknownBucket { name: String },
@@ -146,9 +141,7 @@ pub enum RequestError {
     #[error("all {limit} client connections of the node are in use: try another node")]
     TooManyConnections { limit: u64 },
     /// The disk is full on the coordinator, or on so many owners that the put can't get its quorum.
-    #[error(
-        "the disk of {node} is full: {free_bytes} bytes are free, and puts stop below {reserve_bytes}"
-    )]
+    #[error("the disk of {node} is full: {free_bytes} bytes are free, and puts stop below {reserve_bytes}")]
     DiskFull {
         /// A node whose disk is full.
         node: NodeId,
@@ -213,17 +206,13 @@ pub enum RequestError {
         owners: u8,
     },
     /// Only fallbacks have replied to a read, and no fallback has the key. The key may exist on the owners.
-    #[error(
-        "none of the key's {owners} owners has replied, and no fallback has the key: it may exist"
-    )]
+    #[error("none of the key's {owners} owners has replied, and no fallback has the key: it may exist")]
     NoOwnerReplied {
         /// The number of the key's owners.
         owners: u8,
     },
     /// Too few of the requested owners can reply.
-    #[error(
-        "quorum unreachable: {required} required, {acknowledged} acknowledged, {failed} failed"
-    )]
+    #[error("quorum unreachable: {required} required, {acknowledged} acknowledged, {failed} failed")]
     QuorumUnreachable {
         /// Acknowledgements needed.
         required: u8,
@@ -233,9 +222,7 @@ pub enum RequestError {
         failed: u8,
     },
     /// A last-writer-wins write has lost to a stored value with a later stamp. That value may be from an earlier write.
-    #[error(
-        "a stored value has a later stamp: send the write again with the context of this error"
-    )]
+    #[error("a stored value has a later stamp: send the write again with the context of this error")]
     Outranked {
         /// A context for resending the write, so that the write wins over every version that its quorum had.
         context: Bytes,
@@ -253,9 +240,7 @@ pub enum RequestError {
         waited_ms: u32,
     },
     /// No quorum of owners has seen all the writes that the request's context covers.
-    #[error(
-        "the {asked} owners that replied have not seen everything that the context covers: try again"
-    )]
+    #[error("the {asked} owners that replied have not seen everything that the context covers: try again")]
     NotCaughtUp {
         /// Owners that replied.
         asked: u8,
@@ -309,10 +294,7 @@ pub enum RequestError {
     ConditionFailed { exists: bool },
     /// The operation does not fit the type of the bucket.
     #[error("a bucket of type {value_type} has no operation {operation}")]
-    WrongType {
-        value_type: ValueType,
-        operation: String,
-    },
+    WrongType { value_type: ValueType, operation: String },
     /// The counter would leave the range of a signed 64-bit number.
     #[error("adding {delta} to {total} would overflow the counter")]
     CounterOverflow {
@@ -324,19 +306,12 @@ pub enum RequestError {
     #[error(
         "the set would have {elements} elements (limit {elements_max}) and {bytes} bytes (limit {bytes_max}): remove some"
     )]
-    SetFull {
-        elements: u64,
-        elements_max: u64,
-        bytes: u64,
-        bytes_max: u64,
-    },
+    SetFull { elements: u64, elements_max: u64, bytes: u64, bytes_max: u64 },
     /// An earlier attempt of an increment may have been applied, so the increment is not applied again.
     #[error("the increment may or may not have been applied, and a retry could count it twice")]
     IncrementInDoubt,
     /// Only an ordered bucket lists keys by prefix or range.
-    #[error(
-        "the bucket {name:?} is not ordered: create a bucket with `ordered` to list by prefix or range"
-    )]
+    #[error("the bucket {name:?} is not ordered: create a bucket with `ordered` to list by prefix or range")]
     NotOrdered { name: String },
     /// The request depends on the time, and no majority of the members has agreed on the time since the node's start.
     #[error(
@@ -349,14 +324,10 @@ pub enum RequestError {
     )]
     Restoring { backup: String },
     /// The reply of another node does not decode. The request is not at fault, and may have been applied.
-    #[error(
-        "a node has sent a reply that does not decode ({cause}): check that all nodes run the same version"
-    )]
+    #[error("a node has sent a reply that does not decode ({cause}): check that all nodes run the same version")]
     BadReply { cause: String },
     /// With TLS, the certificate of a decommissioned node opens no link.
-    #[error(
-        "{node} has left the cluster: to bring it back, run `cartwheel cluster join {node}` and start it"
-    )]
+    #[error("{node} has left the cluster: to bring it back, run `cartwheel cluster join {node}` and start it")]
     Decommissioned { node: NodeId },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
@@ -378,33 +349,22 @@ impl RequestError {
 
     /// `Overloaded` with the default wait before a retry.
     pub fn overloaded() -> Self {
-        Self::Overloaded {
-            retry_after_ms: RETRY_AFTER_MS,
-        }
+        Self::Overloaded { retry_after_ms: RETRY_AFTER_MS }
     }
 
     /// `DiskFull` for a node with this disk.
     pub fn disk_full(node: NodeId, disk: DiskUsage) -> Self {
-        Self::DiskFull {
-            node,
-            free_bytes: disk.free_bytes,
-            reserve_bytes: disk.reserve_bytes,
-        }
+        Self::DiskFull { node, free_bytes: disk.free_bytes, reserve_bytes: disk.reserve_bytes }
     }
 
     /// `TimedOut` for a request that needs a single reply.
     pub fn no_reply_within(wait: Duration) -> Self {
-        Self::TimedOut {
-            required: 1,
-            acknowledged: 0,
-            waited_ms: u32::try_from(wait.as_millis()).unwrap_or(u32::MAX),
-        }
+        Self::TimedOut { required: 1, acknowledged: 0, waited_ms: u32::try_from(wait.as_millis()).unwrap_or(u32::MAX) }
     }
 
     /// The bytes of the values that the error carries. Few errors carry values, but those errors are large.
     pub fn values_len(&self) -> usize {
-        let (Self::TooManySiblings { values, .. } | Self::RecordTooLarge { values, .. }) = self
-        else {
+        let (Self::TooManySiblings { values, .. } | Self::RecordTooLarge { values, .. }) = self else {
             return 0;
         };
         values.iter().map(|sibling| sibling.value.len()).sum()

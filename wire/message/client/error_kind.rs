@@ -27,9 +27,7 @@ pub enum ErrorKind {
 impl RequestError {
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Overloaded { .. } | Self::NotCaughtUp { .. } | Self::Restoring { .. } => {
-                ErrorKind::Retry
-            }
+            Self::Overloaded { .. } | Self::NotCaughtUp { .. } | Self::Restoring { .. } => ErrorKind::Retry,
             Self::TooManyConnections { .. }
             | Self::DiskFull { .. }
             | Self::ClockOff { .. }
@@ -94,10 +92,7 @@ impl RequestError {
             // `Outranked` needs a new stamp. After `CallLost`, the request would crash the extension on any node.
             ErrorKind::OutcomeUnknown => !matches!(
                 self,
-                Self::IncrementInDoubt
-                    | Self::Outranked { .. }
-                    | Self::CallLost { .. }
-                    | Self::LayoutUndecided { .. }
+                Self::IncrementInDoubt | Self::Outranked { .. } | Self::CallLost { .. } | Self::LayoutUndecided { .. }
             ),
             ErrorKind::FixRequest | ErrorKind::Conflict | ErrorKind::NotAllowed => false,
         }

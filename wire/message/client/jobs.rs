@@ -28,15 +28,8 @@ pub enum JobKind {
 }
 
 impl JobKind {
-    pub const ALL: [Self; 7] = [
-        Self::Rebuild,
-        Self::Hints,
-        Self::Rebalance,
-        Self::Cleanup,
-        Self::Repair,
-        Self::Gc,
-        Self::Scrub,
-    ];
+    pub const ALL: [Self; 7] =
+        [Self::Rebuild, Self::Hints, Self::Rebalance, Self::Cleanup, Self::Repair, Self::Gc, Self::Scrub];
 
     pub fn name(self) -> &'static str {
         match self {

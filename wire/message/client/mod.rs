@@ -20,22 +20,18 @@ mod status;
 mod tombstone;
 mod users;
 
-pub use backup::{
-    BackupEnd, ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin,
-    RestoreEnd,
-};
+pub use backup::{BackupEnd, ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd};
 pub use bucket::{
-    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes,
-    BucketUpdate,
+    BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
 };
 pub use cluster::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory,
-    LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage,
+    MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 pub use counters::{Counters, CountersDescription};
 pub use data::{
-    Condition, CountedBatch, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put,
-    PutBatch, PutDone, QuorumOptions, Sibling, Update,
+    Condition, CountedBatch, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put, PutBatch, PutDone,
+    QuorumOptions, Sibling, Update,
 };
 pub use error::RequestError;
 pub use error_kind::ErrorKind;
@@ -48,12 +44,10 @@ pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use reply::ClientReply;
 pub use slices::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
 pub use status::{
-    ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, MemberStatus,
-    PeerStatus, RebuildStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription,
-    Survey, TlsStatus,
+    ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, MemberStatus, PeerStatus,
+    RebuildStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription, Survey, TlsStatus,
 };
 pub use tombstone::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use users::{
-    ALL_BUCKETS, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit,
-    UserList,
+    ALL_BUCKETS, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit, UserList,
 };

@@ -69,9 +69,7 @@ impl RepairDescription {
     #[must_use]
     pub fn with_unreadable(mut self, partitions: &BTreeSet<u16>) -> Self {
         for slice in &mut self.slices {
-            slice
-                .complete_ms
-                .take_if(|_| partitions.contains(&slice.partition));
+            slice.complete_ms.take_if(|_| partitions.contains(&slice.partition));
         }
         self.unreadable = partitions.iter().copied().collect();
         self

@@ -210,8 +210,7 @@ pub struct Located {
 impl StatusDescription {
     /// Whether the node refuses some reads because its store is rebuilding.
     pub fn lacks_slices(&self) -> bool {
-        self.rebuild
-            .is_some_and(|rebuild| rebuild.missing_slices > 0)
+        self.rebuild.is_some_and(|rebuild| rebuild.missing_slices > 0)
     }
 }
 

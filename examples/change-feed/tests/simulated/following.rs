@@ -58,14 +58,11 @@ impl Run {
         let run = Self::default();
         let writer = run.clone();
         let mut simulation =
-            simulation(seed, "keep = 1000").client("writer", |cluster| async move {
-                writer.write(cluster).await
-            });
+            simulation(seed, "keep = 1000").client("writer", |cluster| async move { writer.write(cluster).await });
         for (node, followed) in (1..).zip(run.followed.clone()) {
             let (name, is_over) = (format!("follower of {node}"), Rc::clone(&run.is_over));
-            simulation = simulation.client(name, move |cluster| async move {
-                follow_node(cluster, node, &followed, &is_over).await
-            });
+            simulation = simulation
+                .client(name, move |cluster| async move { follow_node(cluster, node, &followed, &is_over).await });
         }
         // The clients hold the observations, so they must not be killed.
         let mix = mix.weight(FaultKind::KillClient, 0);
@@ -88,11 +85,7 @@ impl Run {
             }
             for (key, asked) in std::mem::take(&mut open) {
                 match bucket.get(&key).r(3).timeout(millis(200)).await {
-                    Ok(_) => self.written.borrow_mut().push(Written {
-                        key,
-                        asked,
-                        everywhere: cluster.now(),
-                    }),
+                    Ok(_) => self.written.borrow_mut().push(Written { key, asked, everywhere: cluster.now() }),
                     Err(_) => open.push((key, asked)),
                 }
             }
@@ -112,9 +105,7 @@ impl Run {
                 if followed.keys.contains(&write.key) {
                     continue;
                 }
-                let meets = |missed: &(Duration, Duration)| {
-                    missed.0 <= write.everywhere && write.asked <= missed.1
-                };
+                let meets = |missed: &(Duration, Duration)| missed.0 <= write.everywhere && write.asked <= missed.1;
                 let Written { key, asked, .. } = write;
                 assert!(
                     followed.missed.iter().any(meets),
@@ -129,12 +120,7 @@ impl Run {
 }
 
 /// Follows a node at random intervals until all writes are done.
-async fn follow_node(
-    cluster: Cluster,
-    node: u64,
-    followed: &RefCell<Followed>,
-    is_over: &Cell<bool>,
-) -> ClientResult {
+async fn follow_node(cluster: Cluster, node: u64, followed: &RefCell<Followed>, is_over: &Cell<bool>) -> ClientResult {
     let client = cluster.client().await;
     let (mut dice, mut cursor, mut complete_at) = (cluster.dice(), None, Duration::ZERO);
     loop {
@@ -160,10 +146,7 @@ fn no_change_is_missing_without_a_mark(mix: impl Fn() -> Mix, unseen_percent_max
         written += 3 * run.written.borrow().len();
         unseen += run.unseen(seed);
     }
-    assert!(
-        unseen * 100 <= written * unseen_percent_max,
-        "{unseen} of {written} were missed with a mark"
-    );
+    assert!(unseen * 100 <= written * unseen_percent_max, "{unseen} of {written} were missed with a mark");
 }
 
 #[test]

@@ -16,11 +16,7 @@ fn simulation(seed: u64, settings: &str) -> Simulation {
 
 /// Repeats the request until there is a reply: the node may be down or cut off.
 async fn ask(client: &Client, node: u64, cursor: Option<Cursor>) -> Changes {
-    let since = ChangesSince {
-        node: NodeId(node),
-        cursor,
-        limit: 7,
-    };
+    let since = ChangesSince { node: NodeId(node), cursor, limit: 7 };
     loop {
         match client.ask(&since).await {
             Ok(changes) => return changes,
@@ -188,11 +184,7 @@ fn a_failed_write_of_the_feed_invalidates_all_cursors() {
         let client = cluster.client().await;
         let cursor = from_the_oldest(client.unrecorded(), 1, None).await;
         cluster.until(secs(2)).await;
-        client
-            .bucket()
-            .put("not written down", "value")
-            .w(3)
-            .await?;
+        client.bucket().put("not written down", "value").w(3).await?;
         cluster.sleep(secs(1)).await;
         let cursor = from_the_oldest(client.unrecorded(), 1, Some(cursor)).await;
         let written = write(&cluster, 0..5).await;

@@ -7,10 +7,7 @@ use super::value::lost;
 use crate::node::NodeId;
 
 /// A ballot older than every ballot in the model.
-const OLDEST: Ballot = Ballot {
-    round: 0,
-    proposer: NodeId(0),
-};
+const OLDEST: Ballot = Ballot { round: 0, proposer: NodeId(0) };
 
 /// The marker for a node that has learned two different chosen values.
 const DISAGREED: char = '!';
@@ -97,22 +94,12 @@ impl Cluster {
     }
 
     /// The same cluster with other values: for each proposer, its first value and its value for a retry.
-    pub fn proposing(
-        values: [[char; 2]; 2],
-        nodes: [u64; 2],
-        retries: [u8; 2],
-        losses: u8,
-    ) -> Self {
+    pub fn proposing(values: [[char; 2]; 2], nodes: [u64; 2], retries: [u8; 2], losses: u8) -> Self {
         let proposer = |at: usize| {
             let (round, proposer) = (1, NodeId(nodes[at]));
             Proposer::begin(values[at], Ballot { round, proposer }, retries[at])
         };
-        Self {
-            proposers: [proposer(0), proposer(1)],
-            voters: Default::default(),
-            accepts: Vec::new(),
-            losses,
-        }
+        Self { proposers: [proposer(0), proposer(1)], voters: Default::default(), accepts: Vec::new(), losses }
     }
 
     pub fn events(&self) -> Vec<Event> {
@@ -230,10 +217,7 @@ impl Cluster {
         has_voted.then(|| {
             let mut next = self.clone();
             next.losses -= 1;
-            next.voters[voter] = Voter {
-                has_lost: true,
-                ..Voter::default()
-            };
+            next.voters[voter] = Voter { has_lost: true, ..Voter::default() };
             let proposers = next.proposers.iter_mut();
             for proposer in proposers.filter(|proposer| proposer.place() == voter) {
                 proposer.end();
@@ -257,13 +241,7 @@ impl Cluster {
         let own = &mut self.proposers[proposer];
         if let ProposalStep::Send(Request::Accept(ballot, value), _) = own.proposal.step() {
             own.is_preparing = false;
-            self.accepts.push(Accept {
-                ballot,
-                value,
-                proposer,
-                accepted_by: [false; 3],
-                is_followed: false,
-            });
+            self.accepts.push(Accept { ballot, value, proposer, accepted_by: [false; 3], is_followed: false });
             self.accepts.sort();
         }
     }
@@ -285,9 +263,7 @@ impl Cluster {
         let mut accepts = self.accepts.iter();
         let begun = accepts.rfind(|accept| accept.is_followed && lost(accept.value).is_some());
         let mut accepts = self.accepts.iter();
-        begun.is_some_and(|begun| {
-            accepts.any(|accept| accept.ballot > begun.ballot && accept.accepted_by == [true; 3])
-        })
+        begun.is_some_and(|begun| accepts.any(|accept| accept.ballot > begun.ballot && accept.accepted_by == [true; 3]))
     }
 
     fn is_chosen_once(&self, followed: Option<char>) -> bool {
@@ -301,8 +277,7 @@ impl Cluster {
         let ordinary = ordinary.filter(|accept| lost(accept.value).is_none());
         let mut chosen = ordinary.filter(has_majority);
         let first = chosen.next().map(|accept| accept.value);
-        chosen.all(|accept| Some(accept.value) == first)
-            && (followed.is_none() || followed == first)
+        chosen.all(|accept| Some(accept.value) == first) && (followed.is_none() || followed == first)
     }
 }
 
@@ -314,18 +289,8 @@ impl Proposer {
         };
         ballot.round = ballot.round.max(voters.first_round());
         let mut proposal = Proposal::begin(ballot.proposer, ballot.round, voters, own);
-        assert!(matches!(
-            proposal.step(),
-            ProposalStep::Send(Request::Prepare(_), _)
-        ));
-        Self {
-            own,
-            next,
-            ballot,
-            retries,
-            proposal,
-            is_preparing: true,
-        }
+        assert!(matches!(proposal.step(), ProposalStep::Send(Request::Prepare(_), _)));
+        Self { own, next, ballot, retries, proposal, is_preparing: true }
     }
 
     /// The index of the proposer's node among the voters.
@@ -364,11 +329,7 @@ impl Voter {
         self.follows.is_none() && (remembers || ballot.is_of_all())
     }
 
-    fn promise(
-        &self,
-        ballot: Ballot,
-        mistake: Option<Mistake>,
-    ) -> Option<(Vote<char>, Promise<char>)> {
+    fn promise(&self, ballot: Ballot, mistake: Option<Mistake>) -> Option<(Vote<char>, Promise<char>)> {
         if !self.takes_part(ballot, mistake) {
             return None;
         }

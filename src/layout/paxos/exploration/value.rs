@@ -5,8 +5,7 @@ use super::super::Value;
 /// Capital letters begin a lineage: `A` without the first voter, `C` and `D` without the last.
 impl Value for char {
     fn must_adopt(&self, accepted: &Self) -> bool {
-        self == accepted
-            || self.replaces(accepted) && (lost(*self) != lost(*accepted) || lost(*self).is_none())
+        self == accepted || self.replaces(accepted) && (lost(*self) != lost(*accepted) || lost(*self).is_none())
     }
 
     fn replaces(&self, accepted: &Self) -> bool {

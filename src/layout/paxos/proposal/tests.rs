@@ -101,11 +101,7 @@ fn the_newest_accepted_value_replaces_the_own_one() {
 fn an_outpaced_proposal_names_the_next_round() {
     let mut proposal = preparing();
     proposal.on_promise(NodeId(1), preempted(ballot(7, 3)));
-    assert_eq!(
-        proposal.step(),
-        ProposalStep::Wait,
-        "the others are a majority"
-    );
+    assert_eq!(proposal.step(), ProposalStep::Wait, "the others are a majority");
     proposal.on_promise(NodeId(2), preempted(ballot(4, 2)));
     assert_eq!(proposal.step(), ProposalStep::Preempted { round: 8 });
 }
@@ -159,10 +155,7 @@ fn late_replies_to_an_earlier_attempt_change_nothing() {
     let (mut first, mut second) = (preparing(), accepting());
     let (old_first, old_second) = (first.clone(), second.clone());
     let (old, accepted) = (ballot(1, 1), Vec::new());
-    let promise = Promise {
-        ballot: old,
-        accepted,
-    };
+    let promise = Promise { ballot: old, accepted };
     for proposal in [&mut first, &mut second] {
         proposal.on_promise(NodeId(3), Ok(promise.clone()));
         proposal.on_promise(NodeId(3), preempted(ballot(1, 2)));
@@ -190,10 +183,7 @@ fn the_refusal_of_a_duplicate_does_not_undo_a_promise() {
     proposal.on_promise(NodeId(1), promise(None));
     proposal.on_promise(NodeId(1), preempted(ballot(2, 1)));
     proposal.on_promise(NodeId(2), promise(None));
-    assert!(matches!(
-        proposal.step(),
-        ProposalStep::Send(Request::Accept(..), _)
-    ));
+    assert!(matches!(proposal.step(), ProposalStep::Send(Request::Accept(..), _)));
 }
 
 fn forgetful() -> Result<Promise<char>, Refused> {
@@ -204,11 +194,7 @@ fn forgetful() -> Result<Promise<char>, Refused> {
 fn all_have_to_agree_once_a_majority_may_have_lost_its_votes() {
     let mut proposal = preparing();
     proposal.on_promise(NodeId(2), forgetful());
-    assert_eq!(
-        proposal.step(),
-        ProposalStep::Wait,
-        "the others are a majority"
-    );
+    assert_eq!(proposal.step(), ProposalStep::Wait, "the others are a majority");
     proposal.on_promise(NodeId(3), forgetful());
     let round = Ballot::FIRST_ROUND_OF_ALL;
     assert_eq!(proposal.step(), ProposalStep::Preempted { round });
@@ -227,10 +213,7 @@ fn all_have_to_agree_once_a_majority_may_have_lost_its_votes() {
     without.on_silence(NodeId(3), &Request::Prepare(ballot));
     assert!(matches!(without.step(), ProposalStep::Missing(missing) if missing.required == 3));
     proposal.on_promise(NodeId(3), promise());
-    assert!(matches!(
-        proposal.step(),
-        ProposalStep::Send(Request::Accept(..), _)
-    ));
+    assert!(matches!(proposal.step(), ProposalStep::Send(Request::Accept(..), _)));
 }
 
 #[test]
@@ -250,8 +233,5 @@ fn a_lost_voter_holds_up_no_majority_that_remains() {
     assert_eq!(proposal.step(), ProposalStep::Wait);
     let mut proposal = begin(&[2, 3], round);
     assert!(matches!(proposal.step(), ProposalStep::Send(..)));
-    assert!(
-        matches!(proposal.step(), ProposalStep::Missing(_)),
-        "one of three"
-    );
+    assert!(matches!(proposal.step(), ProposalStep::Missing(_)), "one of three");
 }

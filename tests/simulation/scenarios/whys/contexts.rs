@@ -29,22 +29,15 @@ fn a_shopping_cart_of_two_devices_keeps_what_either_put_in() {
         phone.put("cart", "milk").await?;
         let (seen, also_seen) = join(phone.get("cart").send(), laptop.get("cart").send()).await;
         let eggs = phone.put("cart", "milk, eggs").context(seen?.context);
-        let bread = laptop
-            .put("cart", "milk, bread")
-            .context(also_seen?.context);
+        let bread = laptop.put("cart", "milk, bread").context(also_seen?.context);
         let (eggs, bread) = join(eggs.send(), bread.send()).await;
         eggs?;
         bread?;
         let cart = laptop.get("cart").await?;
         assert_eq!(values(&cart), set(&["milk, bread", "milk, eggs"]));
-        let all = laptop
-            .put("cart", "milk, bread, eggs")
-            .context(cart.context);
+        let all = laptop.put("cart", "milk, bread, eggs").context(cart.context);
         all.await?;
-        assert_eq!(
-            values(&phone.get("cart").await?),
-            set(&["milk, bread, eggs"])
-        );
+        assert_eq!(values(&phone.get("cart").await?), set(&["milk, bread, eggs"]));
         Ok(())
     });
     report.run().assert_clean();

@@ -96,11 +96,7 @@ fn an_owner_that_was_away_has_a_deletion_that_it_missed_without_any_read() {
 #[test]
 fn an_origin_is_not_closed_while_a_fallback_that_is_away_holds_what_it_minted() {
     let key = of_the_first_three(5);
-    let damaged = Fault::Corrupt {
-        node: 1,
-        key: key.as_str().into(),
-        at: 0,
-    };
+    let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: 0 };
     let report = Simulation::from_seed(11)
         .nodes(5)
         .client("alice", |cluster| async move {
@@ -124,15 +120,11 @@ fn an_origin_is_not_closed_while_a_fallback_that_is_away_holds_what_it_minted() 
 #[test]
 fn a_write_that_arrives_after_its_origin_was_closed_is_not_acknowledged() {
     for seed in seeds() {
-        clocks::of_an_origin_with_a_write_in_flight(seed)
-            .run()
-            .assert_clean();
+        clocks::of_an_origin_with_a_write_in_flight(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_backup_brings_no_forgotten_delete_back_and_a_later_put_is_kept() {
-    clocks::of_a_backup_from_before_a_forgotten_delete(1)
-        .run()
-        .assert_clean();
+    clocks::of_a_backup_from_before_a_forgotten_delete(1).run().assert_clean();
 }

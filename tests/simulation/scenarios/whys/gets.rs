@@ -72,11 +72,7 @@ fn a_read_with_a_context_asks_on_until_it_has_what_the_context_has_seen() {
 #[test]
 fn a_damaged_record_is_no_answer_and_is_repaired() {
     for seed in seeds() {
-        let damaged = Fault::Corrupt {
-            node: 1,
-            key: "cart".into(),
-            at: 77 * usize::try_from(seed).unwrap(),
-        };
+        let damaged = Fault::Corrupt { node: 1, key: "cart".into(), at: 77 * usize::try_from(seed).unwrap() };
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
                 let bucket = cluster.client_of([1], 4).await.bucket();

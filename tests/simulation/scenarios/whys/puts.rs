@@ -31,10 +31,7 @@ fn a_hundred_blind_puts_are_as_many_siblings_and_one_more_is_refused_with_all_of
             put?;
         }
         let refused = bucket.put("cart", "one more").await.unwrap_err();
-        let too_many = matches!(
-            refused.refusal(),
-            Some(RequestError::TooManySiblings { .. })
-        );
+        let too_many = matches!(refused.refusal(), Some(RequestError::TooManySiblings { .. }));
         assert!(too_many, "{refused}");
         let cart = bucket.get("cart").await?;
         assert_eq!(cart.values.len(), 100);
