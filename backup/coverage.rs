@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_is_exposed_if_w_unavailable_nodes_can_hold_it() {
+    fn a_backup_may_miss_a_write_if_w_unavailable_nodes_can_hold_it() {
         let exposed = |w: u8, strict, down: &[u64]| {
             let bucket = Bucket { w: w.into(), strict, ..Bucket::default_bucket(3) };
             let down: Vec<_> = down.iter().copied().map(NodeId).collect();

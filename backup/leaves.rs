@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_span_short_gaps_only() {
+    fn merkle_leaf_ranges_are_coalesced_across_short_gaps_only() {
         let leaves = Leaves::from_iter([0, 1, 4, 1023]);
         assert_eq!(leaves.runs(1), [0..2, 4..5, 1023..1024]);
         assert_eq!(leaves.runs(2), [0..5, 1023..1024]);

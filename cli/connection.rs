@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_wait_bears_failures_for_a_minute_and_no_longer() {
+    async fn a_wait_tolerates_failures_for_one_minute() {
         assert_eq!(wait_for_failing(2).await, (true, 2 * LOOK_AGAIN));
         assert_eq!(wait_for_failing(u32::MAX).await, (false, PATIENCE));
     }

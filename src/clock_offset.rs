@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_is_that_of_the_majority_whose_clocks_agree() {
+    fn cluster_time_follows_the_majority_whose_clocks_agree() {
         assert_eq!(verified(&peers(&[], 0)), Some(0));
         assert_eq!(verified(&peers(&[700, 710], 0)), Some(705));
         assert_eq!(verified(&peers(&[-700, -710], 0)), Some(-705));
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_loses_the_majority_goes_on_from_its_verified_time() {
+    fn a_node_without_a_clock_majority_keeps_its_verified_cluster_time() {
         for (before, ahead, expected) in [([0, -HOURS], -HOURS, 0), ([HOURS, HOURS], HOURS, HOURS)] {
             let mut offsets = peers(&before, 0);
             assert!(!round(&mut offsets, 3, &[(ahead, Some(ahead))], 0));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_over_the_offset_limit_stamps_nothing() {
+    fn a_clock_over_the_offset_limit_fails_the_check_with_clock_off() {
         let check = |ahead: &[i64]| peers(ahead, 0).check(at_ms(2000), WallTime(NOON + 1000));
         assert_eq!(check(&[500, 500]), Ok(()));
         let off = Err(RequestError::ClockOff { offset_ms: 501, limit_ms: 500 });
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_of_the_local_clock_shows_at_once_and_moves_no_time() {
+    fn a_local_clock_jump_changes_the_offset_but_not_cluster_time() {
         let (offsets, jumped) = (peers(&[0, 0], 0), WallTime(NOON + 1000 + 60_000));
         assert_eq!(offsets.offset_ms(at_ms(2000), jumped), -60_000);
         assert_eq!(offsets.cluster_time(at_ms(2000), jumped), WallTime(NOON + 1000));

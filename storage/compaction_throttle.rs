@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backlog_shortens_the_rests_and_urgency_ends_the_yields() {
+    fn a_backlog_eases_the_compaction_throttle_and_urgency_lifts_it() {
         let modes = |is_reclaiming, is_ingesting| {
             let throttle = CompactionThrottle::default();
             throttle.set_reclaiming(is_reclaiming);
@@ -167,13 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn a_rest_is_a_multiple_of_the_work_up_to_a_limit() {
+    fn a_compaction_throttle_sleep_is_a_multiple_of_the_work_up_to_a_limit() {
         assert_eq!(rest_after(Duration::from_millis(2), 7).as_millis(), 14);
         assert_eq!(rest_after(Duration::MAX, 7), REST_MAX);
     }
 
     #[test]
-    fn the_filter_rests_after_a_step_and_keeps_the_record() {
+    fn the_compaction_filter_sleeps_after_a_step_and_keeps_the_record() {
         let (throttle, began) = (CompactionThrottle::default(), Instant::now());
         throttle.set_reclaiming(true);
         let mut step = Step {

@@ -70,7 +70,7 @@ not a mount at all
     }
 
     #[test]
-    fn proc_is_on_proc() {
+    fn the_file_system_of_proc_is_detected() {
         assert_eq!(file_system_of(Path::new("/proc/self")), "proc");
     }
 }

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_records_of_any_kind_are_passed() {
+    fn intact_wal_records_of_any_type_pass_the_check() {
         let mut log = [record(1, b"one"), record(200, b"of a later version")].concat();
         log.resize(BLOCK_LEN, 0);
         log.extend(record(1, b"in the next block"));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_of_an_unusual_kind_is_found() {
+    fn a_corrupt_wal_record_of_an_unknown_type_is_found() {
         let mut log = record(1, b"one");
         log.resize(BLOCK_LEN, 0);
         log.extend(record(1, b"in the next block"));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_records_of_a_log_get_a_usual_kind_and_nothing_is_cut() {
+    fn corrupt_wal_records_get_a_known_type_and_the_log_is_not_truncated() {
         let folder = tempfile::TempDir::new().unwrap();
         let log = folder.path().join("000001.log");
         let mut damaged = record(200, b"of a later version");

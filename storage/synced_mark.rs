@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_damaged_mark_counts_as_none() {
+    fn a_corrupt_synced_mark_is_ignored() {
         let whole = encode(0x0102_0304_0506_0708);
         assert_eq!(decode(whole), Some(0x0102_0304_0506_0708));
         for at in 0..LEN {

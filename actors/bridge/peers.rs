@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_extension_can_t_send_messages_of_nodes() {
+    async fn an_extension_cannot_send_internal_node_messages() {
         let mut router = Router::default();
         router.route(|_: ClockQuery| async { Ok(ClockReading { wall_ms: 7, verified_ms: None }) });
         let own = NodeId(1);

@@ -157,7 +157,7 @@ mod tests {
 
     /// A coordinator that got `Overloaded` instead would not repair the corrupt copy.
     #[test]
-    fn a_full_peer_gets_the_cause_of_a_failure() {
+    fn a_peer_over_its_credits_still_gets_a_corrupt_error_instead_of_overloaded() {
         let (mut peer, _) = full();
         let corrupt = RecordReply::Failed(ReplicaError::Corrupt);
         peer.got(ID, corrupt.clone());

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_connections_above_their_share_are_full_and_only_over_the_budget() {
+    fn backpressure_hits_only_connections_above_their_share_of_an_exceeded_budget() {
         const SHARE: usize = 100;
         let all = Arc::new(ByteBudget::new(1000, SHARE));
         let (slow, other, quick) = (Part::of(&all), Part::of(&all), Part::of(&all));

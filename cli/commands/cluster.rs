@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_leaves_says_whether_it_may_be_stopped() {
+    fn a_decommissioning_node_shows_whether_it_may_be_stopped() {
         let mut leaving = progress::tests::member(1, true);
         assert_eq!(state(&leaving), "active");
         leaving.state = MemberState::Leaving;
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_staged_setting_is_not_shown_as_a_fact() {
+    fn a_staged_setting_is_shown_separately_from_the_committed_one() {
         let mut member = progress::tests::member(1, true);
         member.staged_zone = Some("rack-2".to_owned());
         member.staged_capacity = Some(2);

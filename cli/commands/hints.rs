@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_report_names_the_wait_and_the_overflow() {
+    fn the_hints_report_shows_the_eta_and_the_quota_overflow() {
         let owner = HintsForOwner {
             owner: NodeId(3),
             hints: 600,
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_still_counts_says_so() {
+    fn the_hints_report_says_when_a_node_is_still_counting() {
         assert_eq!(as_text(&[member(Some(10), vec![])]), "no hints");
         let text = as_text(&[member(None, vec![])]);
         assert!(text.ends_with("1: the hints are still being counted"), "{text}");

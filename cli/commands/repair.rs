@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_report_names_ages_errors_and_pauses() {
+    fn the_repair_report_shows_ages_errors_and_pauses() {
         let peer = |peer, complete_ms, error: Option<&str>| PeerRepair {
             peer: NodeId(peer),
             complete_ms,

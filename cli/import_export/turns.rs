@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_turn_waits_for_earlier_turns_of_its_own_key_only() {
+    fn an_import_write_waits_only_for_earlier_writes_of_the_same_key() {
         let mut turns = Turns::default();
         let [x, y] = ["x", "y"].map(Bytes::from);
         let mut first = turns.take(&x);

@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_usage_error_of_a_node_is_told_from_other_failures() {
+    fn a_usage_error_of_a_node_is_distinguished_from_other_failures() {
         for (code, usage) in [(2, true), (3, false)] {
             let ended = ProcessError::Ended {
                 node: "node-1".to_owned(),

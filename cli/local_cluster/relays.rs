@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_are_cut_off_reach_each_other() {
+    fn nodes_on_the_same_side_of_a_network_partition_reach_each_other() {
         let cuts = parse("4,5,1>2").unwrap();
         assert!(cuts.spare((4, 5)) && cuts.spare((2, 1)));
         assert!(!cuts.spare((4, 1)) && !cuts.spare((1, 4)) && !cuts.spare((1, 2)));

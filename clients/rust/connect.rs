@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn each_address_of_a_name_is_an_endpoint_unless_they_are_of_one_machine() {
+    fn each_dns_address_is_an_endpoint_unless_all_are_of_one_machine() {
         let endpoints = |addresses: [&str; 2]| by_address("db:7400", addresses.map(|own| own.parse().unwrap()).into());
         assert_eq!(endpoints(["127.0.0.1:7400", "[::1]:7400"]), ["db:7400"]);
         let two = endpoints(["10.0.0.2:7400", "10.0.0.1:7400"]);

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tag_is_recognised_behind_a_proxy_that_compresses() {
+    fn an_etag_is_recognised_behind_a_proxy_that_compresses() {
         for tag in [r#""AQ+/""#, r#"W/"AQ+/""#, r#""AQ+/-gzip""#, r#" W/"AQ+/-zstd""#] {
             assert_eq!(original_tag(tag), Some("AQ+/"));
         }

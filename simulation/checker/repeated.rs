@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_that_is_refused_says_nothing_of_the_one_before() {
+    fn a_refused_retry_leaves_the_outcome_of_the_earlier_attempt_unknown() {
         let unknown = put(1, 1, Outcome::Unknown);
         let mut history = history(vec![unknown, put(1, 3, Outcome::Refused)]);
         history.reads = vec![milk(2), milk(4)];
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_is_kept_from_the_first_acknowledgement_of_any_attempt() {
+    fn a_write_counts_as_acknowledged_from_the_first_ack_of_any_attempt() {
         let attempts = vec![put(1, 1, Outcome::Acknowledged), put(1, 3, Outcome::Unknown)];
         let history = history(attempts);
         let writes = writes(&history);

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_extension_may_delete_is_missed_before_its_time_and_not_after() {
+    fn a_value_may_be_missing_only_once_an_extension_may_have_deleted_it() {
         let early = found(vec![read(6, &[], &[])], &["milk"]);
         assert!(matches!(early[0], Violation::Missed { .. }), "{early:?}");
         let lost = found(vec![read(6, &[], &["milk"])], &[]);
@@ -122,19 +122,19 @@ mod tests {
     }
 
     #[test]
-    fn what_an_extension_has_deleted_does_not_come_back() {
+    fn a_value_deleted_by_an_extension_must_not_be_resurrected() {
         let back = found(vec![read(7, &[], &[]), read(8, &[], &["milk"])], &["milk"]);
         assert!(matches!(back[..], [Violation::CameBack { .. }]), "{back:?}");
     }
 
     #[test]
-    fn what_no_client_has_put_is_not_judged() {
+    fn values_that_no_client_has_put_are_not_checked() {
         let reads =
             [read(2, &[], &["milk", "eggs", "eggs"]), read(3, &["eggs"], &["milk"]), read(4, &[], &["milk", "eggs"])];
         assert_eq!(found(reads.to_vec(), &["milk", "eggs"]), []);
     }
     #[test]
-    fn an_extension_may_put_again_what_a_client_has_replaced() {
+    fn an_extension_may_put_a_value_again_that_a_client_has_replaced() {
         let mut bread = put(2, "bread");
         bread.covers.insert("eggs".to_owned());
         assert_eq!(found_of(vec![bread], vec![], &["bread", "eggs"]), []);

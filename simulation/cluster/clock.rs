@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(clock.read(at(15)), WallTime(15_000));
     }
     #[test]
-    fn a_drift_is_there_within_its_first_second() {
+    fn clock_drift_applies_within_its_first_second() {
         let at = Duration::from_millis;
         let clock = WallClock::default();
         clock.drift(at(10_000), 200);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn another_drift_and_a_jump_keep_what_the_first_drift_has_built_up() {
+    fn a_new_drift_and_a_jump_keep_the_accumulated_clock_skew() {
         let at = Duration::from_millis;
         let clock = WallClock::default();
         clock.drift(at(10_000), 100);

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn halves_reach_themselves_alone() {
+    fn a_partition_into_halves_lets_nodes_reach_only_their_own_half() {
         for seed in 0..50 {
             let sets = reached(&halves(&mut Dice::new(seed, "test"), 5), 5);
             let mut sizes: Vec<_> = sets.iter().map(BTreeSet::len).collect();
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_ring_each_reaches_a_majority_and_no_two_the_same() {
+    fn a_ring_partition_gives_each_node_a_different_majority() {
         for nodes in [4, 5, 6, 7] {
             let sets = reached(&majority_ring(&mut Dice::new(nodes, "test"), nodes), nodes);
             let majority = sets.iter().all(|set| set.len() as u64 > nodes / 2);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_bridge_one_reaches_all_and_the_others_do_not() {
+    fn a_bridge_partition_lets_exactly_one_node_reach_all_others() {
         for nodes in [3, 5] {
             let sets = reached(&bridge(&mut Dice::new(1, "test"), nodes), nodes);
             let all = sets.iter().filter(|set| set.len() as u64 == nodes).count();

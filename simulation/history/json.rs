@@ -191,7 +191,7 @@ mod tests {
     use crate::Simulation;
 
     #[test]
-    fn a_line_of_the_history_tells_request_and_contexts() {
+    fn a_history_json_line_has_the_request_id_and_the_contexts() {
         let report = Simulation::from_seed(8)
             .client("alice", |cluster| async move {
                 let cart = cluster.client().await.bucket();

@@ -122,13 +122,13 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_runs_refuses_at_once() {
+    fn connecting_to_a_closed_port_of_a_running_host_is_refused_at_once() {
         let at = refused_at(|_, _| {}, |_, _| {});
         assert!(at.is_some_and(|at| at <= 2 * LATENCY_MAX), "{at:?}");
     }
 
     #[test]
-    fn connecting_over_a_cut_waits_until_it_is_tried_again() {
+    fn connecting_across_a_network_partition_waits_for_the_syn_retransmit() {
         let cut: Change = |sim, wires| wires.links.note(sim, "client", "node", LinkFault::Cut);
         let mend: Change = |sim, wires| wires.links.note(sim, "client", "node", LinkFault::Mend);
         assert_eq!(refused_at(cut, |_, _| {}), None);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_of_the_answers_keeps_a_client_from_connecting_too() {
+    fn a_one_way_partition_of_the_replies_also_blocks_connecting() {
         let cut: Change = |sim, wires| {
             wires.links.note(sim, "node", "client", LinkFault::CutOneWay);
         };
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_power_leaves_a_client_waiting() {
+    fn connecting_to_a_powered_off_host_hangs() {
         let crash: Change = |sim, wires| {
             wires.outages().begin("node", Outage::Power);
             sim.crash("node");

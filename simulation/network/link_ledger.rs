@@ -205,14 +205,14 @@ mod tests {
     }
 
     #[test]
-    fn a_release_does_not_end_a_cut() {
+    fn releasing_held_messages_does_not_heal_a_partition() {
         use LinkFault::{Cut, Hold, Mend, Release};
         let told = told(&[Cut, Hold, Release, Mend]);
         assert_eq!(told, [both(Command::Lose), vec![], vec![], both(Command::Open)]);
     }
 
     #[test]
-    fn what_is_held_outlasts_a_cut() {
+    fn held_messages_survive_a_partition() {
         use LinkFault::{Cut, Hold, Mend, Release};
         let hold = vec![forth(Command::Hold)];
         let release = both(Command::Release);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_goes_on_where_a_cut_ends() {
+    fn messages_are_still_held_after_an_overlapping_partition_heals() {
         use LinkFault::{Cut, Hold, Mend, Release};
         let told = told(&[Cut, Hold, Mend, Release]);
         let hold = vec![forth(Command::Hold)];
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_ends_by_itself() {
+    fn overlapping_link_faults_must_each_be_ended_separately() {
         use LinkFault::{Cut, Hold, Mend, Release};
         let cuts = told(&[Cut, Cut, Mend, Mend]);
         assert_eq!(cuts, [both(Command::Lose), vec![], vec![], both(Command::Open)]);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_of_one_direction_lasts_through_a_hold_of_both() {
+    fn a_one_way_partition_outlasts_a_hold_of_both_directions() {
         use LinkFault::{CutOneWay, Hold, MendOneWay, Release};
         let told = told(&[CutOneWay, Hold, Release, MendOneWay]);
         let lose = forth(Command::Lose);
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_direction_that_was_cut_twice_outlasts_the_cut_of_both() {
+    fn a_one_way_partition_outlasts_an_overlapping_two_way_partition() {
         use LinkFault::{Cut, CutOneWay, Mend, MendOneWay};
         let told = told(&[CutOneWay, Cut, Mend, MendOneWay]);
         let open = [vec![back(Command::Open)], vec![forth(Command::Open)]];
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn healing_ends_all_faults_and_is_over_at_once() {
+    fn healing_ends_all_link_faults_and_is_idempotent() {
         let mut ledger = LinkLedger::default();
         ledger.note("b", "a", LinkFault::CutOneWay);
         ledger.note("b", "a", LinkFault::Hold);

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_arrives_before_the_mend_though_a_hold_ends_meanwhile() {
+    fn no_message_arrives_until_both_a_partition_and_a_hold_have_ended() {
         use LinkFault::{Cut, Hold, Mend, Release};
         let only_at_the_ends = [true, false, false, false, true];
         assert_eq!(arrives(&[Cut, Hold, Release, Mend]), only_at_the_ends);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn one_direction_stays_cut_when_both_are_released() {
+    fn a_one_way_partition_still_blocks_messages_after_a_hold_is_released() {
         use LinkFault::{CutOneWay, Hold, MendOneWay, Release};
         let only_at_the_ends = [true, false, false, false, true];
         let faults = [CutOneWay, Hold, Release, MendOneWay];

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_connection_is_replaced_before_an_idle_one_and_a_busy_one_last() {
+    fn eviction_takes_silent_connections_first_then_idle_then_busy_ones() {
         use Activity::{Busy, Idle, Silent};
         let other = address(2);
         assert_eq!(replaced(&[Busy, Idle(at(1)), Silent], other), Some(2));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_with_the_most_connections_replaces_no_busy_one() {
+    fn the_address_with_the_most_connections_evicts_no_busy_connection() {
         use Activity::{Busy, Idle};
         assert_eq!(replaced(&[Busy, Idle(at(1))], address(1)), Some(1));
         assert_eq!(replaced(&[Busy, Busy], address(1)), None);
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn removing_a_replaced_connection_has_no_effect() {
+    fn removing_an_evicted_connection_has_no_effect() {
         let cells = [Activity::Silent; 2].map(Cell::new);
         let mut table = connections(1);
         let first = table.admit(address(1), &cells[0], at(0)).unwrap();

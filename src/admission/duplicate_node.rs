@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_another_incarnation_at_the_address_is_probed() {
+    fn a_second_incarnation_of_a_node_triggers_a_duplicate_node_probe() {
         let (one, two) = (IncarnationId(1), IncarnationId(2));
         assert_eq!(admission(one, None), Admission::Admit);
         assert_eq!(admission(one, Some(one)), Admission::Admit);

@@ -92,7 +92,7 @@ mod tests {
     const NEEDS: FileNeeds = FileNeeds { connections_max: 4096, members: 3, shards: 2 };
 
     #[test]
-    fn shares_add_up_to_the_limit_and_none_is_empty() {
+    fn file_descriptor_shares_add_up_to_the_limit_and_none_is_empty() {
         for limit in 0..100_000 {
             match NEEDS.divide(limit) {
                 Ok(budget) => {
@@ -109,14 +109,14 @@ mod tests {
     }
 
     #[test]
-    fn a_usual_limit_leaves_clients_the_larger_part() {
+    fn a_limit_of_1024_files_leaves_over_400_for_connections() {
         let budget = NEEDS.divide(1024).unwrap();
         assert!(budget.connections > 400, "{budget:?}");
         assert_eq!(budget.store_files_max(), Some(256));
     }
 
     #[test]
-    fn a_store_that_could_not_open_all_tables_of_a_transfer_of_500_gigabytes_has_a_limit() {
+    fn open_tables_are_capped_if_a_500_gb_transfer_could_exceed_the_file_limit() {
         let budget = NEEDS.divide(500 * 1024 / 8).unwrap();
         assert!(budget.store_files_max().is_some(), "{budget:?}");
     }

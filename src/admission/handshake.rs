@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_itself_and_removed_nodes_without_data_are_refused() {
+    fn a_handshake_from_the_own_id_or_a_force_removed_non_owner_is_refused() {
         let own = 7_u128.to_be_bytes();
         let check = |peer| check(&hello(Some(&own), node(peer)), ListenerKind::Bridge);
         for (peer, said) in [(1, "is its own id"), (9, "was force-removed")] {
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_declared_lost_is_told_so() {
+    fn the_handshake_tells_a_force_removed_member_that_it_was_removed() {
         let state = LayoutState {
             epoch: Epoch { lineage: Lineage::default().without(&[NodeId(2)], 7), ..Epoch::first(Vec::new(), 3) },
             phase: Phase::Announced,
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_node_gets_both_lists_of_members() {
+    fn a_handshake_with_other_founding_members_is_refused_with_both_lists() {
         let own = 7_u128.to_be_bytes();
         let mut others = settings();
         others.members.push(NodeId(3));

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_per_minute_counts_everything_since_the_last() {
+    fn refused_and_evicted_connections_are_summed_up_in_one_log_line_per_minute() {
         let mut notices = Notices::default();
         let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
         let summary = |closed, refused| Some(Summary { closed, refused });

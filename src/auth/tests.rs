@@ -23,7 +23,7 @@ fn first() -> Epoch {
 }
 
 #[test]
-fn the_last_admin_stays() {
+fn the_last_admin_cannot_be_deleted_or_demoted() {
     let revoke = UserEdit::Revoke { bucket: "*".to_owned() };
     let demote = UserEdit::Grant(Grant { bucket: "*".to_owned(), role: Role::Write });
     for change in [UserEdit::Delete, revoke, demote] {
@@ -34,7 +34,7 @@ fn the_last_admin_stays() {
 }
 
 #[test]
-fn a_login_ends_with_a_new_password_and_does_not_return_with_the_name() {
+fn a_login_is_invalid_after_a_password_change_or_a_recreation_of_the_user() {
     let added = changed(&first(), "ada", add(None, "carts", Role::Read)).unwrap();
     let ada = added.metadata.users.of_certificate("ada").unwrap();
     let get = |epoch: &Epoch| epoch.metadata.users.authorize(&ada, Get::KIND, Some("carts"));
@@ -49,7 +49,7 @@ fn a_login_ends_with_a_new_password_and_does_not_return_with_the_name() {
 }
 
 #[test]
-fn mistakes_are_refused() {
+fn invalid_user_changes_are_refused_with_their_cause() {
     let revoke = UserEdit::Revoke { bucket: "carts".to_owned() };
     for (name, change, cause) in [
         ("node-2", add(None, "*", Role::Read), "name of a node"),
@@ -68,7 +68,7 @@ fn mistakes_are_refused() {
 }
 
 #[test]
-fn only_one_spelling_names_a_node() {
+fn only_the_canonical_node_name_parses_to_a_node_id() {
     assert_eq!(node_of("node-3"), Some(crate::node::NodeId(3)));
     assert_eq!(["node-03", "node-+3", "Node-3", "node-"].map(node_of), [None; 4]);
 }
@@ -81,7 +81,7 @@ fn the_audit_log_has_no_password_and_one_line_for_a_command() {
 }
 
 #[test]
-fn a_backup_brings_no_password_hash_that_costs_far_more_than_a_login() {
+fn a_restore_refuses_password_hashes_with_excessive_argon2_costs() {
     let is_imported = |parameters: &str| {
         let password = Some(PasswordHash(format!("$argon2id$v=19${parameters}$c2FsdA$aGFzaA")));
         let user = crate::message::client::ExportedUser { name: "ada".to_owned(), password, grants: Vec::new() };

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn deliveries_yield_to_slow_requests_and_come_back() {
+    fn handoff_concurrency_halves_on_slow_client_requests_and_recovers() {
         let mut throttle = ConcurrencyLimit::default();
         assert_eq!(after(&mut throttle, 100, 1000, 20), HANDOFFS_MAX, "one in 50");
         assert_eq!(after(&mut throttle, 1, 1000, 21), HANDOFFS_MAX / 2);
@@ -136,13 +136,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_clients_delivers_as_fast_as_it_can() {
+    fn handoff_concurrency_reaches_its_maximum_without_client_load() {
         let mut throttle = ConcurrencyLimit::default();
         assert_eq!(after(&mut throttle, 100, 0, 0), HANDOFFS_MAX);
     }
 
     #[test]
-    fn an_owner_that_takes_too_few_records_gets_fewer_at_once() {
+    fn handoff_concurrency_halves_when_too_few_records_are_delivered() {
         let mut throttle = ConcurrencyLimit::default();
         after(&mut throttle, 100, 0, 0);
         throttle.observe(pulled(75), throttle.seen);

@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_planned_rebalance_gets_the_longest_delay() {
+    fn only_a_planned_rebalance_gets_the_longest_throttle_delay() {
         let factors = |only_moves, configured| {
             [Rebalance, Rebuild, Cleanup, Repair].map(|kind| delay_factor(kind, only_moves, configured))
         };

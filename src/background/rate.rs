@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rate_is_that_of_the_last_seconds() {
+    fn the_rate_is_averaged_over_a_sliding_window() {
         let mut rate = Rate::default();
         assert_eq!(rate.per_second(at(0)), 0);
         for tenth in 0..600 {

@@ -196,29 +196,29 @@ mod tests {
     }
 
     #[test]
-    fn beside_clients_the_records_of_a_step_take_as_long_as_a_write() {
+    fn under_client_load_the_throttle_sizes_a_step_by_the_write_latency() {
         let (size, delay) = settled(500, 1000);
         assert!((23..=31).contains(&size), "{size}");
         assert!(delay > Duration::ZERO);
     }
 
     #[test]
-    fn a_distant_peer_gets_full_steps() {
+    fn the_throttle_keeps_full_steps_for_a_high_latency_peer() {
         assert_eq!(settled(50_000, 1000), (HANDOFFS_MAX, DELAY_MAX));
     }
 
     #[test]
-    fn a_health_check_slows_nothing_down() {
+    fn health_check_traffic_does_not_trigger_the_throttle() {
         assert_eq!(settled(500, 2), (HANDOFFS_MAX, Duration::ZERO));
     }
 
     #[test]
-    fn probes_that_cost_nothing_starve_no_copy() {
+    fn zero_latency_probes_do_not_make_the_throttle_starve_a_transfer() {
         assert!(settled(0, 1000).0 >= 15);
     }
 
     #[test]
-    fn slow_requests_lengthen_the_delay_also_of_the_steps_that_see_none() {
+    fn the_throttle_stays_at_its_longest_delay_between_frequent_slow_requests() {
         let step = StepReport { delay_factor: 3, ..StepReport::default() };
         let delays = |requests_per_slow_one: u64| {
             let mut throttle = Throttle::default();
@@ -247,12 +247,12 @@ mod tests {
     }
 
     #[test]
-    fn a_job_starts_at_its_floor_and_speeds_up_to_half_of_the_time_beside_fast_requests() {
+    fn the_throttle_starts_slow_and_rises_to_half_duty_while_requests_are_fast() {
         assert_eq!(delays(10, &[0; 14]), [20, 16, 12, 10, 8, 6, 5, 4, 3, 2, 2, 2, 2, 2]);
     }
 
     #[test]
-    fn slow_requests_double_the_delay_until_the_job_is_at_its_floor() {
+    fn slow_requests_double_the_throttle_delay_up_to_its_maximum() {
         let slow = [&[0; 20][..], &[3; 6], &[0]].concat();
         assert_eq!(delays(10, &slow)[19..], [2, 4, 8, 16, 20, 20, 20, 16]);
         assert_eq!(delays(0, &slow), [0; 27]);

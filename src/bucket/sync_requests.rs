@@ -59,7 +59,7 @@ mod tests {
     const PEER: NodeId = NodeId(2);
 
     #[test]
-    fn one_request_is_in_flight_per_peer() {
+    fn one_bucket_sync_is_in_flight_per_peer() {
         let mut requests = SyncRequests::default();
         assert!(requests.begin(PEER));
         assert!(requests.begin(NodeId(3)), "peers don't wait for each other");
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trigger_during_a_request_causes_one_more() {
+    fn a_trigger_during_a_bucket_sync_causes_one_more_sync() {
         let mut requests = SyncRequests::default();
         requests.begin(PEER);
         requests.begin(PEER);
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_to_a_silent_peer_repeat_until_it_replies() {
+    fn a_failed_bucket_sync_is_retried_until_the_peer_replies() {
         let mut requests = SyncRequests::default();
         requests.begin(PEER);
         assert!(requests.end(PEER, SyncOutcome::Failed));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_down_gets_a_request_when_its_link_is_up() {
+    fn a_bucket_sync_with_an_unreachable_peer_waits_for_its_link() {
         let mut requests = SyncRequests::default();
         requests.begin(PEER);
         assert!(!requests.end(PEER, SyncOutcome::Unreachable));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_up_during_an_unreachable_request_causes_another() {
+    fn a_link_up_during_an_unreachable_bucket_sync_causes_a_retry() {
         let mut requests = SyncRequests::default();
         requests.begin(PEER);
         requests.begin(PEER);

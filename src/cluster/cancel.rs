@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_votes_once_on_a_change_and_not_after_reads_have_turned() {
+    fn a_node_votes_once_on_cancelling_a_change_and_not_after_reads_have_switched() {
         let vote = |epoch, cancels| ChangeVote { epoch, cancels };
         let view = |phase| View { epoch: 2, phase };
         let copying = view(Phase::Copying);

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_left_counts_until_it_has_handed_everything_on() {
+    fn a_decommissioned_node_is_tracked_until_it_is_drained() {
         let first = Layout::first((1..=4).map(member).collect(), 0);
         let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
         let leaving = |drained_epoch| list(MemberState::Leaving, drained_epoch);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_ends_once_most_members_know_that_it_is_drained() {
+    fn a_decommissioned_node_exits_once_a_majority_knows_that_it_is_drained() {
         let first = Layout::first((1..=4).map(member).collect(), 0);
         let first = Ring::new(Arc::new(first), [Bucket::default_bucket(3)]);
         let [full, drained] = [1, 2].map(|drained_epoch| list(MemberState::Leaving, drained_epoch));

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minority_goes_on_without_the_others() {
+    fn a_minority_can_force_remove_the_majority() {
         for (members, lost) in [(2, &[2][..]), (4, &[1, 2]), (5, &[1, 4, 5])] {
             let next = plan(members, lost).unwrap();
             assert_eq!(next.members.len(), members as usize - lost.len());
@@ -186,14 +186,14 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_says_how_many_partitions_have_no_copy_left() {
+    fn a_force_remove_plan_counts_the_partitions_that_lose_all_replicas() {
         let lost = |nodes| ring(5).describe_plan(&plan(5, nodes).unwrap()).lost;
         assert_eq!(lost(&[1, 4, 5]), 1, "of eight");
         assert_eq!(lost(&[2, 4, 5]), 0);
     }
 
     #[test]
-    fn a_majority_needs_no_new_lineage() {
+    fn a_new_lineage_is_refused_while_a_majority_survives() {
         let (left, members) = (3, 5);
         let error = SurvivorsError::MajorityLeft { left, members };
         assert_eq!(plan(5, &[4, 5]), Err(error));
@@ -204,7 +204,7 @@ mod tests {
 
     /// Else the operator is told to remove the named one, which then needs a majority that is not there.
     #[test]
-    fn other_members_that_are_down_have_to_be_named_too() {
+    fn commit_without_must_name_the_other_down_members_too() {
         let plan = |lost: &[u64], down: &[u64]| {
             let [lost, down] = [lost, down].map(|nodes| {
                 let nodes = nodes.iter().copied().map(NodeId);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_were_removed_are_not_left() {
+    fn force_removed_members_do_not_count_as_survivors() {
         let mut list = list(5);
         list.merge(membership::Member::new(NodeId(5), MemberState::Removed));
         let lost = [3, 4].map(NodeId);
@@ -240,7 +240,7 @@ mod tests {
     /// The lost members may have agreed on an ordinary one. And a commit without lost members that has failed must not
     /// end these members days later, with the next bucket.
     #[test]
-    fn neither_ordinary_layouts_nor_those_that_begin_a_lineage_adopt_the_other_kind() {
+    fn ordinary_and_new_lineage_proposals_never_adopt_each_other() {
         let [one, other] = [[3, 4], [2, 4]].map(|lost| plan(4, &lost).unwrap());
         let ordinary = Epoch { number: 2, ..Epoch::first(Vec::new(), 3) };
         assert!(!one.must_adopt(&ordinary) && !ordinary.must_adopt(&one));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_are_left_follow_no_layout_of_the_lost_ones() {
+    fn survivors_reject_layouts_of_force_removed_nodes() {
         let first = ring(4);
         let state = |epoch| LayoutState { epoch, phase: Phase::Stable, former: None };
         let [one, other] = [[3, 4], [1, 2]].map(|lost| state(plan(4, &lost).unwrap()));

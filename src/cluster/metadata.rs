@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_has_one_bucket() {
+    fn creating_a_bucket_is_idempotent_and_other_settings_are_refused() {
         let ring = created(&ring(3), carts(3));
         let known = Bucket::clone(ring.bucket("carts").unwrap());
         assert_ne!(known.id, BucketId(0), "that of the default bucket");
@@ -234,14 +234,14 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_needs_no_more_members_than_there_are() {
+    fn a_bucket_with_n_above_the_member_count_is_refused() {
         let refused = ring(4).with_bucket(carts(5), &mut Always(0));
         assert!(matches!(refused, Err(RequestError::BadBucket { .. })));
         assert!(ring(5).with_bucket(carts(5), &mut Always(0)).is_ok());
     }
 
     #[test]
-    fn layouts_follow_each_other_and_move_nothing() {
+    fn creating_a_bucket_advances_the_revision_but_not_the_epoch_or_phase() {
         let first = ring(3);
         let second = created(&first, carts(3));
         let (before, after) = (first.layout.state(), second.layout.state());
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(after.view(), before.view());
     }
     #[test]
-    fn a_majority_of_the_members_before_and_after_an_open_change_has_to_know_a_bucket() {
+    fn a_bucket_created_during_a_rebalance_needs_old_and_new_majorities() {
         let (former, epoch) = (ring(3), ring(5));
         let state = |ring: &Ring| ring.layout.state().clone();
         let open = LayoutState { phase: Phase::Copying, former: Some(state(&former).epoch), ..state(&epoch) };

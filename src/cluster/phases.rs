@@ -267,13 +267,13 @@ mod tests {
     }
 
     #[test]
-    fn nothing_follows_a_layout_before_its_new_owners_have_saved_it() {
+    fn a_layout_stays_announced_until_its_new_owners_have_saved_it() {
         assert_eq!(next(Phase::Announced, &[1, 2, 3], 0), None);
         assert_eq!(next(Phase::Announced, &[4], 0), Some(Phase::WritingBoth));
     }
 
     #[test]
-    fn nodes_that_are_up_write_to_both_before_the_new_owners_copy() {
+    fn copying_starts_only_after_all_live_nodes_write_to_old_and_new_owners() {
         let phase = Phase::WritingBoth;
         assert_eq!(next(phase, &[1, 2, 4], 0), None);
         let mut reports = reports(phase, &[1, 2, 4], 0);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_turn_to_the_new_owners_once_most_old_members_have_seen_them_copy() {
+    fn reads_switch_to_new_owners_once_an_old_majority_confirms_the_transfers() {
         let ring = ring(Phase::Copying);
         assert!(!ring.may_confirm(NodeId(1), &reports(Phase::Copying, &[1, 2, 3, 4], 1)));
         let mut reports = reports(Phase::Copying, &[1, 2, 3, 4], 2);
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_goes_on_without_lost_new_owners_only_while_the_others_are_a_quorum() {
+    fn a_rebalance_skips_force_removed_new_owners_only_if_a_quorum_remains() {
         let (ring, mut reports) = (ring(Phase::Copying), reports(Phase::Copying, &[1, 2, 3], 2));
         reports.lost.insert(NodeId(4));
         assert!(ring.may_confirm(NodeId(1), &reports));
@@ -306,7 +306,7 @@ mod tests {
 
     /// An operator might remove a node that is named in vain.
     #[test]
-    fn a_node_that_is_down_is_awaited_only_where_the_change_needs_it() {
+    fn a_rebalance_waits_for_a_down_node_only_in_phases_that_need_it() {
         let awaited = |phase, reached: &[u64]| {
             let mut reports = reports(phase, reached, 1);
             reports.away.insert(NodeId(3));
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn old_owners_are_left_once_too_few_count_for_a_read() {
+    fn closing_ends_once_the_lagging_old_owners_cannot_form_a_read_quorum() {
         assert_eq!(next(Phase::Closing, &[1, 4], 2), None, "2 and 3 may reply");
         assert_eq!(next(Phase::Closing, &[1, 2], 2), Some(Phase::Stable));
         assert_eq!(next(Phase::Stable, &[1, 2, 3, 4], 2), None);
@@ -326,7 +326,7 @@ mod tests {
 
     /// Else one bucket that counts by zone makes each change wait for all that are down.
     #[test]
-    fn without_zones_a_local_majority_is_one_of_all() {
+    fn without_zones_a_local_quorum_bucket_needs_only_a_majority_for_closing() {
         let phase = Phase::Closing;
         let r = QuorumKind::Local;
         let bucket = Bucket { r, w: r, ..Bucket::default_bucket(3) };
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn the_only_owner_has_to_hear_of_those_that_join_it() {
+    fn closing_waits_for_the_sole_old_owner() {
         let phase = Phase::Closing;
         let next = |nodes| ring_of(phase, 1, [1, 2, 3]).next_phase(&reports(phase, nodes, 2));
         assert_eq!(next(&[2, 3]), None, "it alone counts for a read");
@@ -348,7 +348,7 @@ mod tests {
 
     /// Reads ask the only one that is left, and no other. So it has to refuse them before its data may be old.
     #[test]
-    fn the_last_owner_that_is_left_has_to_hear_of_the_new_ones() {
+    fn closing_waits_for_the_last_surviving_old_owner() {
         let phase = Phase::Closing;
         let mut state = ring(phase).layout.state().clone();
         state.epoch.members.drain(..2);
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_another_lineage_take_no_part() {
+    fn progress_reports_from_another_lineage_advance_no_phase() {
         let reached = reports(Phase::Announced, &[4], 0);
         let other = Lineage::default().without(&[NodeId(9)], 7);
         let ring = ring(Phase::Announced);
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn no_phase_waits_for_a_node_that_is_lost() {
+    fn no_rebalance_phase_waits_for_a_force_removed_node() {
         let open = [
             (Phase::Announced, 4, &[][..]),
             (Phase::WritingBoth, 1, &[2, 3, 4]),

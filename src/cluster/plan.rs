@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_shows_what_each_member_owns_though_fewer_are_left() {
+    fn a_plan_shows_the_shares_even_with_fewer_than_n_members_left() {
         use MemberState::{Active, Removed};
         let ring = ring_of(3);
         let next = ring.successor(&list(&[Active, Removed, Removed]), Lineage::default());
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_counts_the_lost_partitions_of_the_bucket_with_the_fewest_owners() {
+    fn a_plan_counts_lost_partitions_by_the_smallest_replication_factor() {
         use MemberState::{Active, Removed};
         let (mut ring, list) = (ring(), list(&[Removed, Active, Active, Active]));
         let lost = |ring: &Ring| ring.describe_plan(&ring.plan(&list).unwrap()).lost;
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_change_moves_as_much_as_its_plan_has_said() {
+    fn a_rebalance_moves_as_many_replicas_as_its_plan_predicted() {
         use MemberState::{Active, Leaving};
         let mut ring = ring();
         // Another n has slices of its own, which move with the same partitions.
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_members_of_the_epoch_before_decide_on_the_next() {
+    fn a_proposed_epoch_must_directly_follow_a_stable_epoch() {
         let check = |ring: &Ring, number| {
             let members = Vec::new();
             ring.check_next(&Epoch {
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_cluster_may_stay_so_and_loses_no_copies() {
+    fn a_cluster_smaller_than_n_is_valid_but_refuses_a_decommission() {
         use MemberState::{Active, Leaving};
         let plan = |states: &[MemberState]| ring_of(2).plan(&list(states));
         assert_eq!(plan(&[Active; 2]), Err(PlanError::Same { epoch: 1 }));

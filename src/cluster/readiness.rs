@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_gets_partitions_only_if_all_reach_it_and_they_fit_above_its_watermark() {
+    fn a_node_gains_partitions_only_if_it_is_reachable_and_has_disk_space() {
         let (node, peer) = (NodeId(2), NodeId(1));
         assert_eq!(check(60, |_| {}), Ok(()));
         let (needed_mb, free_mb) = (50, 49);

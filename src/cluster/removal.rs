@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn no_node_is_removed_that_a_bucket_needs() {
+    fn force_remove_is_refused_if_fewer_than_n_members_would_remain() {
         let check = |states: &[MemberState]| check(states, 3, DataLoss::Accepted);
         assert_eq!(check(&[Active; 4]), Ok(()));
         assert_eq!(check(&[Leaving, Active, Active, Active]), Ok(()));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_owner_of_a_partition_is_removed_only_if_its_loss_is_accepted() {
+    fn force_remove_of_the_last_replica_requires_accepting_data_loss() {
         let mut states = [Active; 8];
         assert_eq!(check(&states, 1, REFUSED), last_copy(2, 1));
         states[1] = Removed;
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_founder_that_has_never_started_has_no_last_copy() {
+    fn force_remove_of_a_founding_member_that_never_started_loses_no_data() {
         let (ring, list) = cluster(&[Active; 4], 3);
         let rebuilding = &[2, 3, 4].map(NodeId);
         let loss = DataLoss::Refused { rebuilding };

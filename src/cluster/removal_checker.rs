@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_member_that_is_ready_checks_removals() {
+    fn the_first_ready_member_validates_a_force_remove() {
         let (first, all) = (NodeId(1), |_| true);
         assert_eq!(checker(|_| {}, all), 1);
         assert_eq!(checker(|_| {}, |node| node != first), 2);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn the_local_node_checks_if_only_the_removed_one_is_connected() {
+    fn the_local_node_validates_a_force_remove_if_only_the_target_is_connected() {
         let is_removed = |node| node == NodeId(4);
         assert_eq!(checker(|_| {}, is_removed), 3);
         let lose_local = |reports: &mut Reports| reports.lost.extend([NodeId(3)]);

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_backup_and_a_bucket_with_another_id_are_refused() {
+    fn a_running_restore_refuses_another_backup_and_a_conflicting_bucket_id() {
         let new = new_cluster();
         let ring = after(&new, new.with_restore(&begin("one", 7)).unwrap());
         let refusal = |backup, id| ring.with_restore(&begin(backup, id)).unwrap_err();

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_change_admits_new_metadata_but_no_next_epoch() {
+    fn a_voter_accepts_new_metadata_but_no_new_epoch_during_a_rebalance() {
         let state: LayoutState = first().state().clone();
         let open = Layout::new(state.next(next(&state.epoch)));
         let (epoch, store) = (&open.state().epoch, complete());
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_may_have_lost_its_vote_votes_only_when_all_do() {
+    fn a_store_that_may_have_lost_its_paxos_vote_votes_only_in_unanimous_rounds() {
         let (layout, mut rebuilt) = (first(), complete());
         rebuilt.lost_vote_after = 1;
         let of_all = Ballot { round: Ballot::FIRST_ROUND_OF_ALL, ..BALLOT };

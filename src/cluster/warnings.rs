@@ -43,14 +43,14 @@ mod tests {
     }
 
     #[test]
-    fn too_few_zones_are_named_unless_nobody_has_one() {
+    fn a_plan_warns_of_too_few_zones_unless_no_node_has_a_zone() {
         assert_eq!(of([(1, ""); 3]), []);
         assert_eq!(of([(1, "a"), (1, "b"), (1, "c")]), []);
         assert_eq!(of([(1, "a"), (1, "a"), (1, "")]), [PlanWarning::FewZones { zones: 2 }]);
     }
 
     #[test]
-    fn a_node_with_more_than_its_capacity_is_named() {
+    fn a_plan_warns_of_a_node_that_owns_more_than_its_fair_share() {
         let (node, partitions, fair) = (NodeId(1), 100, 60);
         assert_eq!(of([(1, ""), (2, ""), (2, "")]), [PlanWarning::Unbalanced { node, partitions, fair }]);
     }

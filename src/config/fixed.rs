@@ -34,7 +34,7 @@ mod tests {
     }
 
     #[test]
-    fn each_conflict_names_both_values() {
+    fn a_fixed_setting_mismatch_reports_both_values() {
         assert_eq!(refused(&settings(&[1, 2, 3], ID, 128, "localhost")), "ring.partitions = 256, not 128");
         assert_eq!(
             refused(&settings(&[1, 3, 10], ID, 256, "localhost")),

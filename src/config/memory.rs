@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_that_a_machine_can_t_keep_is_refused_with_both_figures() {
+    fn a_memory_budget_too_small_or_too_large_is_refused_with_both_figures() {
         let refused = |budget: MemoryBudget, present| budget.divide(present).unwrap_err().to_string();
         assert_eq!(
             refused(MemoryBudget::Percent(5), 256 * MIB),

@@ -111,7 +111,7 @@ fn a_missing_setting_without_a_default_is_an_error() {
 }
 
 #[test]
-fn an_unknown_setting_is_named_beside_the_known_ones() {
+fn an_unknown_setting_is_reported_with_the_known_settings() {
     let setting = refusal("coordination.read_fan_out", "all");
     assert_eq!(
         setting,
@@ -223,7 +223,7 @@ fn a_node_that_is_no_founding_member_needs_addresses_of_its_own() {
 }
 
 #[test]
-fn a_founding_member_may_have_moved() {
+fn a_founding_member_may_change_its_address() {
     let moved = with(&[("node.bridge", "127.0.0.1:9000".into())]).unwrap();
     assert_eq!(moved.bridge_address(), "127.0.0.1:9000");
     assert_eq!(moved.client_address(), "127.0.0.1:7400");
@@ -260,7 +260,7 @@ fn a_minimum_over_its_maximum_is_refused() {
 }
 
 #[test]
-fn text_of_the_environment_gets_the_type_of_its_setting() {
+fn environment_values_are_parsed_as_the_type_of_their_setting() {
     let digits = "00000000000000000000000000000012";
     assert_eq!(setting_from_text("cluster.id", digits).unwrap(), digits.into());
     assert_eq!(setting_from_text("node.id", "3").unwrap(), 3.into());
@@ -275,13 +275,13 @@ fn text_of_the_environment_gets_the_type_of_its_setting() {
 }
 
 #[test]
-fn the_default_budget_is_that_of_the_file() {
+fn the_default_memory_budget_matches_the_default_config_file() {
     let config = Config::from_toml(LOCAL[0]).unwrap();
     assert_eq!(config.memory.budget, MemoryBudget::default());
 }
 
 #[test]
-fn an_address_for_others_names_a_machine() {
+fn a_wildcard_address_cannot_be_advertised() {
     for (key, address) in [("node.client", "0.0.0.0:7400"), ("node.bridge", "[::]:7401")] {
         let loaded = with(&[(key, address.into()), ("listen.insecure", true.into())]);
         assert!(matches!(loaded, Err(ConfigError::Unspecified { .. })), "{address}");
@@ -298,7 +298,7 @@ fn a_node_may_have_several_seeds_of_which_each_is_checked() {
 }
 
 #[test]
-fn any_node_may_have_the_addresses_with_which_a_founder_began() {
+fn any_node_may_reuse_the_original_addresses_of_a_founding_member() {
     for id in [1, 4] {
         let config = with(&[
             ("node.id", id.into()),

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_number_of_other_owners_that_hold_everything_acknowledged() {
+    fn repair_of_a_corrupt_record_needs_enough_owners_to_overlap_every_write_quorum() {
         let enough_of_five = [enough(5, 3, 4), enough(5, 2, 4)];
         assert_eq!([enough(3, 2, 2), enough(3, 3, 2)], [2, 1]);
         assert_eq!(enough_of_five, [3, 4]);

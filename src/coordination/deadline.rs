@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_forwarded_write_is_taken_until_half_a_second_after_its_deadline() {
+    fn a_forwarded_write_is_accepted_until_half_a_second_after_its_deadline() {
         let remaining = Duration::from_secs(2);
         assert_eq!(check_forwarded_write(0, remaining), Ok(()));
         assert_eq!(check_forwarded_write(2500, remaining), Ok(()));
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_has_time_to_travel_and_a_short_request_keeps_nine_tenths_of_its_time() {
+    fn the_deadline_reserves_at_most_a_tenth_of_the_time_for_the_reply() {
         let millis = Duration::from_millis;
         for (remaining, expected) in [(0, 0), (10, 9), (50, 45), (500, 490), (60_000, 59_990)] {
             assert_eq!(time_to_answer(millis(remaining)), millis(expected));

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_estimate_settles_where_one_sample_in_twenty_is_above() {
+    fn the_latency_estimate_converges_to_the_95th_percentile() {
         let mut p95 = ObservedP95::starting_at(Duration::from_millis(50));
         for at in 0..40_000_u64 {
             p95.observe(Duration::from_micros(at * 7919 % 1000));

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_peer_gets_what_needs_it_and_one_probe_after_a_while() {
+    fn a_silent_peer_gets_only_required_requests_and_an_occasional_probe() {
         let mut peers = peers();
         let take = |peers: &mut Peers, millis, needs_silent| peers.take_replica(PEER, 1, at(millis), needs_silent);
         peers.detector.tick(at(100), |_| 0.0);

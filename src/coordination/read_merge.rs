@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_and_nothing_at_all_agree() {
+    fn matching_digests_or_all_absent_replies_need_no_read_repair() {
         let mut same = merge_of(vec![RecordReply::Record(record(1)), RecordReply::Same]);
         assert_eq!(same.update(ConflictRule::Siblings), Verdict::Agreed);
         let mut none = merge_of(vec![RecordReply::Absent, RecordReply::Absent]);
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_that_lacks_something_is_stale() {
+    fn read_repair_targets_every_owner_that_lacks_a_version() {
         let mut merge =
             merge_of(vec![RecordReply::Absent, RecordReply::Record(record(1)), RecordReply::Record(record(2))]);
         assert_eq!(merge.update(ConflictRule::Siblings), Verdict::Differ);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_reply_with_news_changes_the_merge() {
+    fn a_late_reply_with_a_new_version_changes_the_merged_record() {
         let mut merge = merge_of(vec![RecordReply::Record(record(1))]);
         assert_eq!(merge.update(ConflictRule::Siblings), Verdict::Agreed);
         let first = merge.encoded();
@@ -244,7 +244,7 @@ mod tests {
 
     /// Another owner may reply before the one whose digest is compared.
     #[test]
-    fn the_same_means_the_record_that_was_compared() {
+    fn a_digest_match_with_a_stale_reply_needs_read_repair_too() {
         let mut merge = merge_of(vec![RecordReply::Absent]);
         assert!(merge.take(1, RecordReply::Record(record(1))));
         assert!(merge.take(2, RecordReply::Same));
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_that_was_sent_the_merge_is_stale_again_when_the_merge_changes() {
+    fn read_repair_is_repeated_when_a_late_reply_changes_the_merged_record() {
         let absent = RecordReply::Absent;
         let mut merge = merge_of(vec![absent, RecordReply::Record(record(1))]);
         merge.update(ConflictRule::Siblings);

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_names_one_operation_for_ever() {
+    fn an_operation_id_is_not_reused_with_its_slot() {
         let mut slab = Slab::new(ShardId(1), 7);
         let first = slab.insert_with(|_| "first");
         assert_eq!(slab.remove(first), Some("first"));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_of_an_earlier_start_names_nothing() {
+    fn an_operation_id_from_before_a_restart_matches_nothing() {
         let old = Slab::new(ShardId(1), 7).insert_with(|_| "old");
         let mut slab = Slab::new(ShardId(1), 8);
         slab.insert_with(|_| "new");

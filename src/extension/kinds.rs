@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn two_messages_with_one_kind_are_named_with_it() {
+    fn a_message_kind_collision_reports_both_messages() {
         let (one, two) = (declared(0x8000, "feed::Since", Reach::Nodes), declared(0x8000, "expiry::Due", Reach::Nodes));
         let collision = Kinds::check([one, two], []).unwrap_err();
         assert_eq!(

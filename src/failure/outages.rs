@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_doubles_with_each_outage_up_to_a_bound_and_is_forgiven() {
+    fn flap_damping_doubles_with_each_outage_up_to_a_bound_and_decays() {
         let mut outages = Outages::default();
         let waits = [(); 9].map(|()| {
             outages.count(at(100));

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn one_outage_that_all_shards_notice_has_one_line_and_its_end_another() {
+    fn an_outage_seen_by_all_shards_is_logged_once_at_its_start_and_its_end() {
         let mut overview = Overview::default();
         let up = |since| health(PeerState::Up, Cause::Replies, since);
         let down = |since| health(PeerState::Down, Cause::LinkDown, since);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_goes_up_and_down_has_no_further_line_until_it_has_settled() {
+    fn a_flapping_peer_is_not_logged_again_until_it_is_stable() {
         let mut overview = Overview::default();
         let wait = std::time::Duration::from_secs(1);
         let unsettled = Cause::Unsettled { wait };

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_key_gives_back_its_parts() {
+    fn a_clock_key_round_trips() {
         let (partition, n) = (PartitionId(u16::MAX), u8::MAX);
         for key in [ClockKey::Slice(SliceId { partition, n }), ClockKey::Own(ShardId(258), 772, Origin(u64::MAX - 1))] {
             let stored = key.to_bytes();

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn an_origin_is_closed_after_three_rounds_in_which_nobody_uses_it() {
+    fn an_origin_is_closed_after_three_gc_rounds_without_use() {
         let mut closing = OriginClosing::default();
         assert_eq!(rounds(&mut closing, 7, &exchanged(1, 2), true), Some(3));
         for in_use in [1, 2] {
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn all_begins_again_when_this_node_may_have_lost_a_record() {
+    fn closing_an_origin_restarts_when_the_node_may_have_lost_a_record() {
         let (mut closing, slices) = (OriginClosing::default(), SliceClocks::from([(SLICE, Arc::default())]));
         let awaited = BTreeSet::from([Origin(7)]);
         for own in 1..20 {

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delete_may_go_after_the_life_of_a_write_and_two_exchanges_with_each_peer() {
+    fn tombstone_gc_waits_for_the_maximum_write_age_and_two_exchanges_per_peer() {
         let mut node = Node::new();
         assert_eq!(node.exchange(2, exchanged(7)), None, "3 has not reported");
         // The floor of the second exchange, six until it has aged, two to ask, and two more.
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_away_holds_everything_up() {
+    fn an_unreachable_owner_blocks_tombstone_gc() {
         let mut node = Node::new();
         node.exchange(3, exchanged(7));
         let alone = (0..40).find_map(|_| node.exchange(2, exchanged(9)));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slice_waits_while_a_fallback_has_records_or_an_exchange_is_not_complete() {
+    fn tombstone_gc_waits_for_fallback_records_and_incomplete_exchanges() {
         let stands_in = Exchanged { stands_in: BTreeSet::from([SLICE]), ..exchanged(7) };
         let partial = Exchanged { complete: SliceClocks::new(), ..exchanged(7) };
         for held_up in [stands_in, partial] {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tombstone_names_each_step_that_it_waits_for() {
+    fn tombstone_gc_reports_each_step_that_a_tombstone_waits_for() {
         let (mut node, mut history) = (Node::new(), History::new());
         let dot = Dot { origin: Origin(1), counter: 7 };
         history.insert(dot);

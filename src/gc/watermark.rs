@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_is_what_every_owner_has_processed() {
+    fn the_floor_is_the_minimum_of_the_slice_clocks_of_all_owners() {
         let own = clocks(&[(1, 9), (2, 4)]);
         let mut reported =
             BTreeMap::from([(NodeId(2), clocks(&[(1, 7), (2, 5), (3, 1)])), (NodeId(3), clocks(&[(1, 8), (2, 9)]))]);

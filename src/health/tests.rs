@@ -142,7 +142,7 @@ fn a_cluster_whose_nodes_all_reply_is_healthy_also_with_fewer_than_n() {
 }
 
 #[test]
-fn a_node_that_does_not_reply_is_down_once_whatever_gossip_and_peers_say() {
+fn an_unresponsive_node_is_reported_down_only_once() {
     let mut world = World::of(3).without(&[3]);
     world.cut(1, 3);
     world.cut(2, 3);
@@ -164,7 +164,7 @@ fn keys_are_unavailable_without_a_quorum_or_without_any_owner() {
 }
 
 #[test]
-fn a_node_that_has_left_is_not_missed() {
+fn a_decommissioned_node_does_not_degrade_health() {
     let mut world = World::of(3);
     world.cluster.members.push(ClusterMember { state: MemberState::Leaving, has_data: false, ..member(4) });
     world.cut(1, 4);
@@ -172,7 +172,7 @@ fn a_node_that_has_left_is_not_missed() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_is_named_once_unless_it_has_just_started() {
+fn a_partitioned_node_is_reported_once_unless_it_has_just_started() {
     let mut world = World::of(3);
     for (from, to) in [(1, 3), (2, 3), (3, 1), (3, 2)] {
         world.cut(from, to);
@@ -183,7 +183,7 @@ fn a_node_that_is_cut_off_is_named_once_unless_it_has_just_started() {
 }
 
 #[test]
-fn a_change_that_waits_for_an_absent_node_is_one_cause() {
+fn a_rebalance_blocked_by_a_down_node_is_reported_as_one_cause() {
     let mut world = World::of(4).without(&[4]);
     world.cluster.waits_for = vec![NodeId(3), NodeId(4)];
     assert_eq!(world.messages(), ["the change to epoch 2 waits for node-4, which is down"]);
@@ -194,7 +194,7 @@ fn a_change_that_waits_for_an_absent_node_is_one_cause() {
 }
 
 #[test]
-fn an_owner_that_is_being_rebuilt_counts_for_no_read() {
+fn a_rebuilding_owner_does_not_count_towards_read_availability() {
     let mut world = World::of(3);
     world.statuses[0].rebuild = Some(RebuildStatus { missing_slices: 1, slices: 1 });
     assert_eq!(world.health().causes, [Cause::Rebuilding { node: NodeId(1) }]);
@@ -202,7 +202,7 @@ fn an_owner_that_is_being_rebuilt_counts_for_no_read() {
 }
 
 #[test]
-fn a_new_store_serves_reads_but_allows_no_stop_until_it_is_known_to_be_complete() {
+fn an_unconfirmed_rebuild_serves_reads_but_makes_a_stop_unsafe() {
     let mut world = World::of(3);
     world.statuses[0].rebuild = Some(RebuildStatus { missing_slices: 0, slices: 1 });
     assert_eq!(world.health().causes, [Cause::Rebuilding { node: NodeId(1) }]);
@@ -213,7 +213,7 @@ fn a_new_store_serves_reads_but_allows_no_stop_until_it_is_known_to_be_complete(
 }
 
 #[test]
-fn a_paused_job_degrades() {
+fn a_paused_job_degrades_health() {
     let mut world = World::of(3);
     world.cluster.paused_jobs.push(JobKind::Gc);
     assert_eq!(world.health().verdict, Verdict::Degraded);
@@ -221,7 +221,7 @@ fn a_paused_job_degrades() {
 }
 
 #[test]
-fn low_disks_degrade_and_full_ones_count_for_no_write() {
+fn low_disks_degrade_health_and_full_disks_make_writes_unavailable() {
     let mut world = World::of(3);
     for (free_mib, verdict) in [(150, Verdict::Degraded), (90, Verdict::Unavailable)] {
         world.statuses[0].disk = Some(disk(free_mib));
@@ -232,7 +232,7 @@ fn low_disks_degrade_and_full_ones_count_for_no_write() {
 }
 
 #[test]
-fn a_wrong_clock_and_a_failed_extension_are_named_with_their_nodes() {
+fn health_reports_clock_skew_and_failed_extensions_with_their_nodes() {
     let mut world = World::of(3);
     let clock = |offset_ms| ClockStatus { offset_ms, is_ahead: true, limit_ms: 500 };
     world.statuses[0].clock = Some(clock(500));
@@ -250,7 +250,7 @@ fn a_wrong_clock_and_a_failed_extension_are_named_with_their_nodes() {
 }
 
 #[test]
-fn a_stop_is_safe_while_owners_alone_keep_every_quorum() {
+fn stopping_a_node_is_safe_only_if_every_strict_quorum_survives() {
     assert!(World::of(3).stop(1).is_safe);
     // Nodes 1 and 4 of six share no partition; fallbacks don't help nodes 2 and 3.
     let one_down = World::of(6).without(&[1]);
@@ -267,7 +267,7 @@ fn a_stop_is_safe_while_owners_alone_keep_every_quorum() {
 }
 
 #[test]
-fn a_stop_waits_for_a_rebuild_and_for_a_layout_change() {
+fn stopping_a_node_is_unsafe_for_a_rebuild_source_and_during_a_rebalance() {
     let mut world = World::of(5);
     world.bucket = Bucket::default_bucket(5);
     world.statuses[1].rebuild = Some(RebuildStatus { missing_slices: 1, slices: 5 });
@@ -278,7 +278,7 @@ fn a_stop_waits_for_a_rebuild_and_for_a_layout_change() {
 }
 
 #[test]
-fn an_expired_certificate_degrades_and_allows_no_stop_of_any_node() {
+fn an_expired_certificate_degrades_health_and_makes_every_stop_unsafe() {
     let mut world = World::of(3);
     world.statuses[1].tls = Some(crate::message::client::TlsStatus { has_expired: true, has_bad_files: false });
     assert_eq!(world.health().causes, [Cause::CertificateExpired { node: NodeId(2) }]);

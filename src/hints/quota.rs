@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hints_are_bounded_for_each_owner_and_in_all() {
+    fn the_hint_quota_applies_per_owner_and_per_node() {
         let bounds = HintBounds { of_owner: 60, in_all: 200 };
         let mut quota = HintQuota::new(bounds, &HintCounts::default(), 2);
         assert!(quota.take(NodeId(1), 20));

@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_survey_adds_up_its_ranges_by_owner() {
+    fn a_hint_scan_counts_hints_and_dirty_slices_per_owner() {
         let mut scan = HintScan::default();
         let first = RangeRead { entries: vec![hint(1, 1, 30), hint(1, 2, 20)], whole: false };
         assert_eq!(scan.count(&first), None);

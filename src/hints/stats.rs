@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn deliveries_count_until_the_next_survey_has_seen_them() {
+    fn delivered_hints_are_subtracted_from_the_backlog_until_the_next_scan() {
         let mut stats = HintStats::default();
         stats.counted(counts(1000), at(1));
         stats.delivered(OWNER, 400, at(2));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_an_outage_of_months_are_counted() {
+    fn hint_byte_estimates_do_not_overflow_for_a_terabyte_backlog() {
         let (terabyte, hints) = (1 << 40, 1 << 34);
         assert_eq!(share(terabyte, hints, hints), terabyte);
         assert_eq!(share(terabyte, hints / 4, hints), terabyte / 4);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn without_hints_there_is_neither_an_age_nor_a_wait() {
+    fn without_hints_there_is_no_oldest_age_and_the_eta_is_zero() {
         let mut stats = HintStats::default();
         let nothing = stats.describe(NodeId(1), at(0), WallTime(0));
         assert_eq!((nothing.counted_ms, nothing.owners.len()), (None, 0));

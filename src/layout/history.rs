@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_names_what_it_has_changed() {
+    fn the_layout_history_records_the_member_changes_of_a_commit() {
         let (former, next) = (epoch(1, &[1, 2], 1), epoch(2, &[2, 3], 4));
         let next = next.committed(&former, 7, (NodeId(2), WallTime(9)));
         let [record] = &next.history[..] else {
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_history_is_bounded() {
+    fn the_layout_history_is_bounded() {
         let first = epoch(1, &[1], 1);
         let last = (2..200).fold(first, |former, number| {
             let by = (NodeId(1), WallTime(0));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_commit_names_capacities_and_zones() {
+    fn the_first_commit_records_capacity_and_zone_changes() {
         let first = Epoch { candidates: Vec::new(), ..epoch(1, &[1, 2], 1) };
         let mut next = epoch(2, &[1, 2], 1);
         let (capacity, zone) = (3, "rack-2".to_owned());

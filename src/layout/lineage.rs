@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn halves_that_went_on_without_each_other_never_follow_each_other() {
+    fn split_brain_lineages_never_continue_each_other() {
         let first = Lineage::default();
         let (one, other) = (NodeId(1), NodeId(2));
         let without_one = first.without(&[one], 7);

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_no_member_any_more_has_a_place() {
+    fn a_former_member_that_holds_a_key_is_listed_after_its_owners() {
         let placement = Placement::settled((&list(&[1, 2, 3, 4]), 3));
         assert_eq!(placement.clone().held_by(NodeId(2)), placement);
         let held = placement.held_by(NodeId(9));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slice_whose_owners_change_their_order_stays() {
+    fn reordering_the_owners_of_a_slice_moves_no_data() {
         let placement = Placement::moving((&list(&[1, 2, 3, 4]), 2), (&list(&[2, 1, 4, 3]), 2));
         assert_eq!(placement, Placement::settled((&list(&[1, 2, 3, 4]), 2)));
         let few = Placement::moving((&list(&[1, 2]), 3), (&list(&[2, 1, 3]), 3));

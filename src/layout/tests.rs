@@ -92,7 +92,7 @@ fn reads_move_to_the_new_owners_while_writes_go_to_all() {
 }
 
 #[test]
-fn the_members_of_both_epochs_belong_to_an_open_change() {
+fn a_layout_has_the_members_of_both_epochs_during_a_rebalance() {
     let nodes = |layout: Layout| -> Vec<u64> {
         let members = layout.members().iter();
         members.map(|member| member.node.0).collect()
@@ -103,7 +103,7 @@ fn the_members_of_both_epochs_belong_to_an_open_change() {
 }
 
 #[test]
-fn owners_that_are_lost_are_not_asked_and_count_for_no_quorum() {
+fn force_removed_owners_are_left_out_of_reads_and_writes() {
     let placement = |phase| change_with(phase, Vec::new()).placement(PartitionId(0), 3);
     for (phase, readers, owners) in [
         (Phase::Announced, &[2, 3][..], &[2, 3, 4][..]),
@@ -123,7 +123,7 @@ fn owners_that_are_lost_are_not_asked_and_count_for_no_quorum() {
 }
 
 #[test]
-fn a_partition_whose_owners_are_all_lost_belongs_to_the_new_ones_at_once() {
+fn new_owners_take_over_at_once_if_all_old_owners_are_force_removed() {
     let placement = change_with(Phase::Announced, Vec::new()).placement(PartitionId(0), 1);
     assert_eq!(placement.owners(), [NodeId(4)]);
 }

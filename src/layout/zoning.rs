@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_owners_are_sorted_by_zone_and_that_of_the_node_comes_first() {
+    fn owners_are_grouped_into_the_local_zone_and_the_other_zones() {
         let members = [(1, "south"), (5, "north"), (1, "north"), (2, "south")];
         let members = members.into_iter().chain([(3, "south"), (4, "west")]);
         let members: Vec<_> = members.map(candidate).collect();
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_leaves_when_zones_come_is_in_none() {
+    fn a_node_decommissioned_as_zones_are_introduced_is_in_no_zone() {
         let members = [(1, "south"), (2, "north")].map(candidate);
         let zoning = Zoning::new(members.iter());
         let (owners, places) = ([1, 2, 3].map(NodeId), [&[0][..], &[1]].map(places));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_in_one_zone_is_as_small_as_the_zones_of_both_epochs_make_it() {
+    fn the_smallest_local_quorum_considers_the_zones_of_both_epochs() {
         let (one, two) = ([(1, ""), (2, ""), (3, "")], [(1, ""), (2, ""), (3, "south")]);
         let least = |epochs: [[(u64, &str); 3]; 2]| {
             let candidates = epochs.as_flattened().iter().copied().map(candidate);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn without_zones_all_owners_are_in_one() {
+    fn without_zones_all_owners_count_as_local() {
         for members in [vec![], [(1, ""), (2, ""), (3, "")].map(candidate).to_vec()] {
             let zones = Zoning::new(members.iter()).zones(&[1, 2, 3].map(NodeId), NodeId(9));
             let expected = Zones { own: Places::first(3), ..Zones::default() };

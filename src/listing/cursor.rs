@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_behind_a_key_of_another_bucket_does_not_hold_that_key() {
+    fn a_cursor_does_not_leak_a_key_of_another_bucket() {
         let slice = SliceId { partition: PartitionId(2), n: 3 };
         let [short, long, next] = [(7, &b"a"[..]), (7, b"a longer key"), (8, b"a")]
             .map(|(hash, key)| StoredKey::new(slice, KeyHash(hash), BucketId(9), key).as_bytes().clone());

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_says_how_far_it_is_complete() {
+    fn a_listing_reply_reports_the_last_key_that_it_covers() {
         let keys = [key(5, 1), key(5, 2), key(5, 3)];
         let whole = excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!((whole.keys.len(), whole.through), (3, Bytes::new()));

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_founder_that_knows_of_a_cluster_returns_to_it() {
+    fn a_wiped_founding_member_rejoins_its_cluster_instead_of_founding_one() {
         let mut all = [wiped(); 3];
         all[0].has_seed = true;
         all[1].knows_others = true;
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_several_founders_needs_no_permission() {
+    fn one_of_several_founding_members_starts_without_the_bootstrap_flag() {
         let facts = StartFacts::default();
         assert_eq!(facts.start_as(Bootstrap::No), Ok(StartAs::Member));
         assert_eq!(facts.start_as(Bootstrap::Asked), Err(BootstrapError::NotAlone));

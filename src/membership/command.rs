@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_removed_once_it_is_down_and_for_good() {
+    fn force_remove_requires_a_down_node_and_is_permanent() {
         use MemberState::{Active, Leaving, Removed};
         let node = NodeId(4);
         let presence = |is_up| if is_up { Presence::Up } else { Presence::Down };
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_just_heard_of_is_not_given_up() {
+    fn force_remove_is_refused_for_a_node_with_a_recent_heartbeat() {
         let (node, lasts, left) = (NodeId(4), Duration::from_secs(6), Duration::from_millis(200));
         let refused = check_force_removal(node, Presence::Silent(Silence { lasts, left }));
         let (silent_s, left_s) = (6, 1);

@@ -78,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_live_members_tries_a_silent_one_and_a_seed() {
+    fn without_live_members_gossip_contacts_a_silent_member_and_a_seed() {
         let seed = Contact::Seed("seed:7401".to_owned());
         assert_eq!(contacts(0, 1, 1), [Contact::Member(NodeId(0)), seed.clone()]);
         assert_eq!(contacts(0, 0, 1), [seed]);
     }
 
     #[test]
-    fn silent_members_and_seeds_are_tried_now_and_then() {
+    fn gossip_occasionally_contacts_silent_members_and_seeds() {
         let contacts = contacts(9, 1, 1000);
         let count = |contact| contacts.iter().filter(|own| **own == contact).count();
         let live: usize = (0..9).map(|node| count(Contact::Member(NodeId(node)))).sum();

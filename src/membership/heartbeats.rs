@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn phi_grows_by_one_with_each_further_digit_of_certainty() {
+    fn phi_is_the_negative_log10_of_the_probability_of_the_silence() {
         let phi = |secs| heard().phi(SECOND * secs, SECOND);
         assert!(phi(100).abs() < 0.01);
         // The chance of such a silence is 1 in e^2.3, which is 1 in 10.
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silence_says_how_long_it_may_still_last() {
+    fn a_silence_reports_the_time_left_until_the_phi_threshold() {
         let silence = |phi, secs| heard().silence_until(phi, SECOND * secs, SECOND);
         let Silence { lasts, left } = silence(8.0, 106).unwrap();
         assert_eq!((lasts.as_secs(), left.as_secs()), (6, 12));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_not_heard_by_a_beat_that_others_remember() {
+    fn a_stale_gossiped_heartbeat_does_not_mark_a_member_alive() {
         let mut heard = Heartbeats::new(beat(1, 500));
         assert!(heard.phi(SECOND, SECOND).is_infinite());
         heard.hear(beat(1, 500), SECOND, OUTAGE);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_run_counts_from_zero_and_is_heard() {
+    fn heartbeats_of_a_new_incarnation_supersede_those_of_the_old_one() {
         let mut heard = heard();
         heard.hear(beat(2, 0), SECOND * 105, OUTAGE);
         assert_eq!(heard.newest(), beat(2, 0));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_does_not_hide_the_next_one() {
+    fn a_long_outage_does_not_desensitize_the_phi_detector() {
         let mut heard = heard();
         heard.hear(beat(1, 101), SECOND * 1000, OUTAGE);
         assert!(heard.phi(SECOND * 1023, SECOND) > 9.0);

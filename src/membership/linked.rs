@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_links_to_all_that_have_data_or_may_get_some() {
+    fn a_node_links_to_every_peer_except_force_removed_non_owners() {
         use MemberState::{Active, Joining, Leaving, Removed};
         let mut members = MemberList::default();
         for member in [

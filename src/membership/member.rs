@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_comes_after_every_earlier_one_that_it_meets() {
+    fn a_new_incarnation_supersedes_any_earlier_one_that_it_learns_of() {
         let [former, own] = [9, 2].map(|id| Life::first(IncarnationId(id)));
         let later = own.after(former);
         assert!(later > former);

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_counts_no_longer_than_it_takes_to_notice_it() {
+    fn a_local_pause_adds_only_a_bounded_time_to_the_silence_of_peers() {
         let at = |secs: u64| Moment::from_micros(secs * 1_000_000);
         let mut awake = Wakefulness::new(Duration::from_secs(3), at(10));
         awake.wake(at(11));

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leaf_key_gives_back_its_parts() {
+    fn a_merkle_leaf_key_round_trips() {
         let (partition, leaf) = (PartitionId(u16::MAX), LEAVES - 1);
         let slice = SliceId { partition, n: 7 };
         let key = LeafKey { slice, leaf };

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leaves_are_at_the_end_of_every_path() {
+    fn descending_a_merkle_tree_reaches_every_leaf_in_order() {
         let partition = PartitionId(3);
         let slice = SliceId { partition, n: 2 };
         let nodes = nodes(slice);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_the_keys_of_its_leaves() {
+    fn the_key_range_of_a_merkle_node_covers_exactly_its_leaves() {
         for bits in [0, 1, 8, 16] {
             for hash in [0, 1, u64::MAX / 3, u64::MAX / 2 + 1, u64::MAX] {
                 let hash = KeyHash(hash);

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_are_unknown_where_records_are_damaged() {
+    fn a_recount_marks_merkle_leaves_with_corrupt_records_as_unknown() {
         let (whole, corrupt) = (Record::new().encode(), Bytes::from_static(b"no record"));
         assert_eq!(written(vec![Ok(whole.clone())]), Ok((1, 0)));
         assert_eq!(written(vec![Ok(corrupt)]), Ok((0, 1)));

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_changes_does_not_matter() {
+    fn a_merkle_sum_is_independent_of_the_order_of_changes() {
         let (mut one, mut other) = (Sum::default(), Sum::default());
         (1..=3).for_each(|number| one.add(fingerprint(number)));
         [3, 9, 1].iter().for_each(|number| other.add(fingerprint(*number)));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_digest_counts_anew_for_each_key() {
+    fn equal_digests_of_different_keys_have_different_fingerprints() {
         let digest = Digest([7; 16]);
         let (one, other) = (KeyHash(1), KeyHash(2));
         assert_ne!(Fingerprint::of(one, digest), Fingerprint::of(other, digest));

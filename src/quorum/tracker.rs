@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_of_three_are_enough() {
+    fn two_acks_of_three_meet_the_quorum_despite_one_failure() {
         let mut tracker = Tracker::new(Places::first(3), 2);
         tracker.acknowledge(0);
         assert_eq!(tracker.progress(), Progress::Pending);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_counts_once_and_one_outside_the_owners_not_at_all() {
+    fn duplicate_acks_and_acks_of_non_owners_do_not_count_for_the_quorum() {
         let mut tracker = Tracker::new(Places::first(3), 2);
         for place in [0, 0, 3] {
             tracker.acknowledge(place);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_owners_needs_both_quorums() {
+    fn a_rebalance_needs_a_quorum_of_both_the_old_and_the_new_owners() {
         let places = |all: [usize; 3]| {
             let mut places = Places::default();
             all.into_iter().for_each(|place| places.insert(place));
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_failures_are_unreachable_until_a_fallback_is_asked() {
+    fn a_fallback_makes_an_unreachable_quorum_reachable_again() {
         let mut tracker = Tracker::new(Places::first(3), 2);
         tracker.fail(0);
         tracker.fail(1);
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_and_its_fallback_are_one_place() {
+    fn an_owner_and_its_fallback_count_once_for_a_sloppy_quorum() {
         let mut tracker = Tracker::new(Places::first(3), 2);
         tracker.await_fallback(1);
         tracker.acknowledge_by_fallback(1);
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fallback_does_not_count_where_owners_are_required() {
+    fn a_fallback_does_not_count_for_a_strict_quorum() {
         let mut tracker = Tracker::new(Places::first(3), 2).of_owners(2);
         tracker.acknowledge(0);
         tracker.fail(1);

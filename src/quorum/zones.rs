@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_needs_majorities_of_the_zones_that_have_owners() {
+    fn local_and_each_quorums_need_majorities_of_the_zones_that_have_owners() {
         let zones =
             Zones { own: places(&[0, 3]), others: vec![places(&[1, 2]), places(&[4])], lost: Places::default() };
         let all = Places::first(3);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn owners_without_a_zone_are_needed_for_a_majority_of_all_alone() {
+    fn each_quorum_counts_owners_without_a_zone_only_for_the_overall_majority() {
         let zones = Zones { own: places(&[0]), others: vec![places(&[1])], lost: Places::default() };
         let each = zones.majorities(QuorumKind::Each, Places::first(3));
         let all = of(2, &[0, 1, 2]);
@@ -112,7 +112,7 @@ mod tests {
 
     /// Else two of three that are left may lack what the third has acknowledged with two lost ones.
     #[test]
-    fn the_owners_that_are_left_meet_the_majorities_that_had_lost_ones() {
+    fn zone_quorums_of_survivors_overlap_those_that_included_force_removed_owners() {
         let zones = Zones {
             own: places(&[0, 1, 2, 5, 6]),
             others: vec![places(&[3, 7]), places(&[8])],

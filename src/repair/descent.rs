@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn only_leaves_that_differ_are_found() {
+    fn a_merkle_descent_finds_only_the_leaves_that_differ() {
         let leaf = |partition, leaf| TreeNode::leaf(root(partition).slice, leaf);
         assert_eq!(found(&[]), (vec![], 0));
         assert_eq!(found(&[leaf(3, 700)]), (vec![leaf(3, 700)], 20));
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slice_whose_tree_is_unknown_is_compared_at_once() {
+    fn a_slice_with_an_unknown_merkle_tree_is_compared_by_its_records() {
         let four = usize::from(CHILDREN);
         for (here, there) in [(None, Some(1)), (Some(1), None)] {
             let mut descent = Descent::new(&[root(3)], &[here], &[there]);
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_in_memory_stay_few_if_everything_differs() {
+    fn a_merkle_descent_uses_bounded_memory_if_everything_differs() {
         let roots: Vec<_> = (0..256).map(root).collect();
         let mut descent = Descent::new(&roots, &[Some(1); 256], &[Some(2); 256]);
         let mut most = 0;
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_owner_needs_the_sums_of_no_leaf() {
+    fn a_merkle_descent_of_an_empty_replica_fetches_no_leaf_sums() {
         let mut descent = Descent::new(&[root(3)], &[Some(Sum::EMPTY)], &[Some(1)]);
         let (mut compared, mut leaves) = (0, 0);
         loop {
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn leaves_give_way_to_a_parent_of_which_half_differs() {
+    fn merkle_leaves_are_pulled_as_their_parent_if_half_of_them_differ() {
         let slice = root(3).slice;
         let leaf = |index| TreeNode::leaf(slice, index);
         let parent = |leaf: TreeNode| leaf.parent().unwrap();
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_fail_together_are_tried_one_by_one() {
+    fn a_failed_pull_of_several_merkle_nodes_is_retried_leaf_by_leaf() {
         let mut descent = Descent::default();
         let leaf = |index| TreeNode::leaf(root(3).slice, index);
         let parent = leaf(0).parent().unwrap();
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn any_number_of_bad_leaves_is_passed_but_not_a_peer_that_stays_silent() {
+    fn an_exchange_skips_unreadable_leaves_but_aborts_after_repeated_timeouts() {
         let (mut descent, leaf) = (Descent::default(), [TreeNode::leaf(root(3).slice, 9)]);
         assert!((0..1000).all(|_| descent.ended(&leaf, Ended::Failed)));
         assert!((1..TIMEOUTS_MAX).all(|_| descent.ended(&leaf, Ended::TimedOut)));

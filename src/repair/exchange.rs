@@ -223,7 +223,7 @@ mod tests {
     use crate::version::Digest;
 
     #[test]
-    fn sums_of_a_peer_that_has_reopened_void_the_exchange() {
+    fn an_exchange_is_aborted_if_the_peer_reopens_its_store() {
         let roots = TreeRootsRead::new(Default::default(), 7, vec![], vec![], vec![]);
         let mut exchange = Exchange::new(roots, vec![], vec![]);
         let mut compare =
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slice_that_the_peer_still_copies_is_not_read_and_proves_nothing() {
+    fn anti_entropy_defers_a_slice_that_is_still_being_transferred_to_the_peer() {
         let slice = |partition| SliceId { partition: PartitionId(partition), n: 3 };
         let with = |(partition, records)| {
             let mut sum = Sum::default();

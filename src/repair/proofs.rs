@@ -45,7 +45,7 @@ mod tests {
     use crate::key::PartitionId;
 
     #[test]
-    fn a_slice_is_proven_by_the_oldest_of_the_last_complete_exchanges() {
+    fn convergence_of_a_slice_dates_from_the_least_recently_repaired_peer() {
         let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
         let slice = SliceId { partition: PartitionId(1), n: 3 };
         let age = |proofs: &Proofs| proofs.of(slice, &[NodeId(2), NodeId(3)], at(10)).complete_ms;

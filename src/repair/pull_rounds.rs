@@ -62,7 +62,7 @@ mod tests {
     use crate::store::SliceId;
 
     #[test]
-    fn only_what_is_open_is_pulled_again_and_with_more_detail() {
+    fn only_unresolved_leaves_are_pulled_again_and_in_more_detail() {
         let (partition, n) = (PartitionId(3), 3);
         let leaf = |index| TreeNode::leaf(SliceId { partition, n }, index);
         let open = |unclear: &[u16], held_back: &[u16]| Doubtful {

@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pull_returns_the_records_that_the_sender_lacks_and_no_others() {
+    fn a_pull_returns_only_the_records_that_the_requester_lacks() {
         let all = records();
         assert_eq!(pulled(&all, &all), Records::new());
         assert_eq!(pulled(&all, &Records::new()), all);
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pull_names_the_keys_that_the_peer_has_processed_and_forgotten() {
+    fn a_pull_detects_the_keys_that_the_peer_has_purged() {
         let keys = records().into_keys().step_by(100);
         let to: Records = keys.zip((1..).map(live)).collect();
         let mut from = to.clone();
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_records_stay_where_they_are() {
+    fn anti_entropy_does_not_propagate_corrupt_records() {
         let mut all = records();
         let first = all.keys().next().unwrap().clone();
         all.insert(first.clone(), Bytes::from_static(b"not a record"));
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_the_peer_could_not_read_was_not_forgotten() {
+    fn a_corrupt_record_on_the_peer_is_not_mistaken_for_a_purged_key() {
         let key = records().into_keys().next().unwrap();
         let to = Records::from([(key.clone(), live(1))]);
         let mut clock = SliceClock::default();
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_show_a_key_that_the_peer_has_forgotten() {
+    fn set_sums_identify_a_single_key_that_the_peer_has_purged() {
         let keys = records().into_keys().take(20);
         let to: Records = keys.zip((1..).map(live)).collect();
         let purged: Vec<_> = to.keys().take(2).cloned().collect();

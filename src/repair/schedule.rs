@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn every_peer_has_its_turn() {
+    fn anti_entropy_visits_the_peers_round_robin() {
         let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [2, 3, 9].map(NodeId));
         let turns: Vec<_> = (0..4).filter_map(|_| schedule.next_peer()).collect();
         assert_eq!(turns, [2, 3, 9, 2].map(NodeId));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_peer_gets_its_turn_and_the_others_keep_what_they_had() {
+    fn a_peer_change_updates_the_repair_schedule_and_keeps_existing_stats() {
         let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [2, 3].map(NodeId));
         for peer in [2, 3] {
             schedule.ended(NodeId(peer), at(5), Ok(ExchangeStats::default()));
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn one_exchange_with_each_peer_can_begin_at_once() {
+    fn a_requested_repair_starts_one_exchange_per_peer_without_delay() {
         let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [2, 3].map(NodeId));
         assert_eq!(schedule.wait(), ROUND);
         schedule.hurry();
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_does_not_prove_anything() {
+    fn a_failed_or_partial_exchange_does_not_count_as_a_complete_repair() {
         let mut schedule = RepairSchedule::new(NodeId(1), ROUND, [NodeId(2)]);
         let found = |failed| ExchangeStats {
             as_of: WallTime(7),
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_named_twice_keeps_its_figures() {
+    fn a_peer_listed_twice_keeps_its_repair_stats() {
         let mut schedule = RepairSchedule::new(NodeId(1), Duration::ZERO, [NodeId(2)]);
         let found = ExchangeStats { records: 5, ..ExchangeStats::default() };
         schedule.ended(NodeId(2), at(1), Ok(found));

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scrub_finds_corrupt_records_and_those_at_or_below_the_clock_of_their_slice() {
+    fn a_scrub_finds_corrupt_records_and_tombstones_at_or_below_the_gc_watermark() {
         let (keys, clock) = ([key(1, b"a"), key(1, b"b"), key(1, b"c"), key(2, b"d")], deleted(5).0);
         let records = [deleted(5).1, deleted(6).1, Bytes::from_static(b"?"), deleted(5).1];
         let entries = keys.iter().map(|key| key.as_bytes().clone()).zip(records);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_partition_that_can_not_be_read_is_left_out() {
+    fn a_scrub_skips_only_the_unreadable_partition() {
         let (mut scrub, gc_watermark) = (Scrub::default(), SliceClocks::new());
         let [first, second] = [0, 1].map(|partition| key(partition, b"").as_bytes().clone());
         assert_eq!(scrub.failed(), None);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pass_after_one_from_a_partition_begins_with_the_first_key() {
+    fn a_scrub_started_at_a_partition_wraps_around_to_the_first_key() {
         let mut scrub = Scrub::from_partition(7);
         assert!(scrub.range(false).from.starts_with(&[0, 7]));
         let rest = RangeRead { entries: Vec::new(), whole: true };
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_short_only_under_client_load() {
+    fn scrub_ranges_are_short_only_under_client_load() {
         let bytes = [false, true].map(|load| Scrub::default().range(load).bytes_max);
         assert_eq!(bytes, [RANGE_BYTES_MAX, SHORT_RANGE_BYTES]);
     }

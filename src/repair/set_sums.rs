@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sums_beyond_the_prime_are_taken() {
+    fn set_sums_above_the_prime_modulus_do_not_overflow() {
         let wrong = SetSums { sum: u64::MAX, squares: u64::MAX };
         let _any = wrong.difference(SetSums::of([7]));
         let _any = SetSums::of([u64::MAX, PRIME]).difference(wrong);

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn records_used_once_replace_none_and_those_used_twice_do() {
+    fn a_full_cache_admits_a_record_only_on_its_second_use() {
         let mut cache = RecordCache::new(20_000, 7);
         let hash = |at: u64| at.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let once = Bytes::from_static(b"once");
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_never_gets_the_record_of_another_with_its_hash() {
+    fn a_cache_hash_collision_never_returns_the_record_of_another_key() {
         let mut cache = RecordCache::new(20_000, 7);
         cache.add(cache.hash(&key(0)), &key(1), &Bytes::from_static(b"other"));
         assert_eq!(cache.get(&key(0)), None);

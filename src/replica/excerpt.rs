@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn an_excerpt_covers_its_values_and_no_other_live_value() {
+    fn the_context_of_a_sibling_excerpt_covers_only_the_siblings_shown() {
         let record = record();
         for (bytes_max, shown) in [(0, 1), (10, 1), (19, 1), (20, 2), (30, 3), (49, 4), (50, 5)] {
             let excerpt = Excerpt::of(&record, bytes_max);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_excerpt_of_all_is_the_context_of_the_record() {
+    fn an_excerpt_of_all_siblings_has_the_context_of_the_record() {
         let record = record();
         assert_eq!(Excerpt::of(&record, 50).context, record.context());
         let empty = Excerpt::of(&Record::new(), 0);
@@ -130,7 +130,7 @@ mod tests {
 
     /// No origin mints it, but a faulty peer could send it.
     #[test]
-    fn a_dot_before_the_first_is_covered_by_no_excerpt_that_omits_it() {
+    fn an_excerpt_does_not_cover_an_omitted_sibling_with_counter_zero() {
         let mut record = record();
         let mut obsolete = History::new();
         obsolete.cover(Origin(9), 3);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn resolving_excerpt_after_excerpt_ends() {
+    fn resolving_siblings_excerpt_by_excerpt_terminates() {
         let mut record = record();
         let mut rounds = 0;
         while record.siblings() > 0 {

@@ -59,7 +59,7 @@ mod tests {
     use crate::version::Origin;
 
     #[test]
-    fn the_oldest_request_is_forgotten_first() {
+    fn the_retry_dedup_cache_evicts_the_oldest_request_first() {
         let slice = SliceId { partition: PartitionId(0), n: 3 };
         let key = StoredKey::new(slice, KeyHash(0), BucketId(0), b"cart");
         let mut finished = FinishedRequests::seeded(7);

@@ -173,7 +173,7 @@ mod tests {
     const RULES: [ConflictRule; 2] = [ConflictRule::Siblings, ConflictRule::Lww];
 
     #[test]
-    fn a_write_that_was_processed_and_is_gone_does_not_come_back() {
+    fn a_merge_does_not_resurrect_a_purged_write_that_the_slice_clock_covers() {
         for rule in RULES {
             let (old, new) = (value(5), value(6));
             assert_eq!(merged(None, &old, (5, None), rule), None);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_the_peer_has_processed_and_lacks_is_dropped() {
+    fn a_merge_drops_a_value_that_the_peer_has_processed_and_purged() {
         for rule in RULES {
             let (old, nothing) = (value(5), Record::new());
             let kept = merged(Some(&old), &nothing, (9, Some(4)), rule).unwrap();
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tombstone_is_stored_unless_all_that_it_covers_was_processed() {
+    fn a_merge_stores_a_tombstone_unless_the_slice_clock_covers_it() {
         let tombstone = deleted(value(5), 6);
         let rule = ConflictRule::Siblings;
         assert_eq!(merged(None, &tombstone, (6, None), rule), None);
@@ -206,14 +206,14 @@ mod tests {
     }
 
     #[test]
-    fn a_fallback_drops_nothing() {
+    fn a_fallback_has_no_slice_clock_and_drops_no_version_in_a_merge() {
         let old = value(5).encode();
         let merged = merge(ConflictRule::Siblings, None, &old, &Processed(None), None, |_, _| {});
         assert_eq!(merged.unwrap().0, Some(old));
     }
 
     #[test]
-    fn a_write_of_a_closed_origin_takes_effect_as_a_whole_or_not_at_all() {
+    fn a_write_of_a_closed_origin_is_merged_entirely_or_not_at_all() {
         let closed = u64::MAX;
         for rule in RULES {
             // The history of the update covers the older dot of its origin.

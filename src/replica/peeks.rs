@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn peeks_become_rare_while_most_fail_and_return_when_they_succeed() {
+    fn memory_peeks_back_off_while_most_miss_and_resume_when_they_hit() {
         let peeks = &mut Peeks::default();
         assert_eq!(made(peeks, 3), 10_000);
         assert!(made(peeks, 20) < 500);

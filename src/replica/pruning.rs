@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_takes_the_counters_that_every_owner_had_processed_before() {
+    fn a_write_prunes_version_vector_entries_that_every_owner_has_processed() {
         let (mut pruning, before) = (Pruning::default(), written());
         let after = write(&before, 99);
         let all = left(&mut pruning, &before, &after, ORIGINS - 1);
@@ -153,7 +153,7 @@ mod tests {
 
     /// Else it would keep all its counters for ever.
     #[test]
-    fn a_key_that_is_always_written_loses_what_it_had_replaced_at_some_earlier_time() {
+    fn the_version_vector_of_a_hot_key_is_pruned_although_the_floor_lags() {
         let (mut pruning, mut before) = (Pruning::default(), written());
         for next in ORIGINS + 1..ORIGINS + 10 {
             let after = write(&before, next);
@@ -166,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn a_record_with_few_counters_keeps_them() {
+    fn a_short_version_vector_is_not_pruned() {
         let (mut pruning, before) = (Pruning::default(), write(&Record::new(), 1));
         let after = write(&before, 2);
         assert_eq!(left(&mut pruning, &before, &after, u64::MAX), after);
     }
 
     #[test]
-    fn keys_that_nobody_writes_make_room_once_they_are_at_the_floor() {
+    fn idle_keys_leave_the_pruning_table_once_the_floor_covers_them() {
         let (mut pruning, before) = (Pruning::default(), written());
         let mut touch = |number: usize, floor: u64| {
             let partition = PartitionId(0);

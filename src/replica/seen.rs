@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_known_until_about_as_many_others_came() {
+    fn the_recent_key_filter_expires_a_key_after_many_other_keys() {
         let mut seen = Seen::default();
         let hash = |key: u64| key.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         assert!(!seen.again(hash(1), 1000));

@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delete_mints_a_dot_that_its_reply_covers() {
+    fn a_delete_gets_a_dot_that_the_context_of_its_reply_covers() {
         let value = beside_siblings(Record::new(), &put(1, 0, Context::default()), dot(1));
         let deleted = beside_siblings(value.record, &delete(2, value.context), dot(2));
         assert_eq!(deleted.dot, Some(dot(2)));
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn the_context_of_a_late_retry_takes_a_delete_along_with_its_dot() {
+    fn a_late_retry_returns_a_context_that_covers_a_delete_and_the_deleted_value() {
         let blind = |request| put(request, 0, Context::default());
         let bread = beside_siblings(Record::new(), &blind(1), dot(1));
         let milk = beside_siblings(bread.record, &blind(2), dot(2));

@@ -65,7 +65,7 @@ mod tests {
     use crate::store::{HintKey, StoredKey};
 
     #[test]
-    fn a_mark_gives_back_its_parts_and_is_no_hint() {
+    fn a_dirty_slice_key_round_trips_and_does_not_parse_as_a_hint() {
         let (owner, partition) = (NodeId(u64::MAX), PartitionId(513));
         let slice = SliceId { partition, n: 3 };
         let mark = DirtySlice { owner, slice };

@@ -86,14 +86,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_key_gives_back_its_parts() {
+    fn a_hint_key_round_trips() {
         assert_eq!(HintKey::parse(&hint(7).to_bytes()), Ok(hint(7)));
         let short = Bytes::from_static(b"\x01owner id and");
         assert_eq!(HintKey::parse(&short), Err(StoredKeyError { len: 4 }));
     }
 
     #[test]
-    fn a_hint_tells_when_it_was_recorded() {
+    fn a_hint_stores_its_creation_time() {
         assert_eq!(hint_recorded(&hint_value(WallTime(7))), Some(WallTime(7)));
         assert_eq!(hint_recorded(b"yesterday!"), None);
     }

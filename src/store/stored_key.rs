@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_key_gives_back_its_parts() {
+    fn a_stored_key_round_trips() {
         let key = StoredKey::new(slice(513, 3), KeyHash(9), BucketId(7), b"cart");
         let key = StoredKey::parse(key.as_bytes().clone()).unwrap();
         assert_eq!(key.slice(), slice(513, 3));

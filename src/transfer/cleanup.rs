@@ -35,13 +35,13 @@ mod tests {
     }
 
     #[test]
-    fn only_an_empty_pass_proves_a_node_drained() {
+    fn cleanup_reports_a_node_as_drained_only_after_an_empty_pass() {
         let passes = [pass(2, 1), pass(1, 1), pass(0, 0)];
         assert_eq!(passes.map(|pass| Cleanup::default().passed(VIEW, pass)), [0, 0, 2]);
     }
 
     #[test]
-    fn a_fallback_keeps_its_records_after_one_complete_pass() {
+    fn cleanup_leaves_fallback_records_alone_after_one_complete_pass() {
         let mut cleanup = Cleanup::default();
         assert!(!cleanup.is_due(View { phase: Phase::Closing, ..VIEW }, true, false));
         cleanup.passed(VIEW, pass(2, 1));

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_is_new_until_its_mark_is_saved() {
+    fn a_rebuild_ends_only_when_the_store_state_is_saved() {
         let mut store = merged();
         assert!(store.complete(&ring()) && store.is_rebuilding());
         store.end();
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn exchanges_from_before_a_loss_was_found_complete_nothing() {
+    fn exchanges_from_before_a_detected_data_loss_do_not_complete_a_rebuild() {
         let mut store = merged();
         find_loss(&mut store);
         assert!(!store.complete(&ring()));
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_that_is_found_while_the_mark_is_saved_keeps_the_store_new() {
+    fn data_loss_detected_while_the_store_state_is_saved_continues_the_rebuild() {
         let mut store = merged();
         assert!(store.complete(&ring()));
         find_loss(&mut store);

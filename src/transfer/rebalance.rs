@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_owner_needs_the_records_of_enough_old_ones() {
+    fn a_new_owner_must_copy_from_enough_old_owners_to_overlap_every_write_quorum() {
         let whole = || exchanged(Phase::Copying, RebuildState::Complete, true);
         assert_eq!(missing(&[]), 1);
         assert_eq!(missing(&[(1, whole())]), 1, "2 and 3 may have a write");
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_may_still_count_for_earlier_writes_is_asked_again() {
+    fn a_transfer_from_a_peer_in_an_earlier_phase_or_in_a_rebuild_does_not_count() {
         let early = exchanged(Phase::WritingBoth, RebuildState::Complete, true);
         let new = exchanged(Phase::Copying, RebuildState::Partial, true);
         let whole = exchanged(Phase::Copying, RebuildState::Complete, true);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn each_old_owner_is_asked_once() {
+    fn a_rebalance_tries_every_old_owner_once_even_after_a_quorum() {
         let (mut rebalance, ring, list) = (Rebalance::default(), ring(), MemberList::default());
         for peer in [1, 3].map(NodeId) {
             let whole = exchanged(Phase::Copying, RebuildState::Complete, true);
@@ -213,13 +213,13 @@ mod tests {
     }
 
     #[test]
-    fn an_old_owner_takes_nothing_over() {
+    fn an_old_owner_needs_no_transfer() {
         let (rebalance, list) = (Rebalance::default(), MemberList::default());
         assert_eq!(rebalance.missing(&ring(), &list, NodeId(2)), 0);
     }
 
     #[test]
-    fn a_lost_owner_has_no_records_to_wait_for_and_proves_nothing() {
+    fn a_rebalance_neither_waits_for_nor_counts_a_force_removed_owner() {
         let whole = || exchanged(Phase::Copying, RebuildState::Complete, true);
         assert_eq!(missing_without(&[1], &[(2, whole())]), 1, "3 may have a write");
         assert_eq!(missing_without(&[1, 3], &[(2, whole())]), 0);

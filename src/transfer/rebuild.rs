@@ -147,7 +147,7 @@ mod tests {
 
     /// Else no new owner could copy from it, and the change would never end.
     #[test]
-    fn a_store_does_not_wait_for_owners_that_are_lost_for_good() {
+    fn a_rebuild_does_not_wait_for_force_removed_owners() {
         let mut rebuild = rebuild(&[(2, RebuildState::Complete)], &[]);
         rebuild.begin();
         let lost = BTreeSet::from([NodeId(2)]);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_store_needs_the_records_of_so_many_owners_that_one_has_each_write() {
+    fn a_rebuild_must_copy_from_enough_owners_to_overlap_every_write_quorum() {
         let (old, new) = (RebuildState::Complete, RebuildState::Partial);
         let (missing, complete) = (SliceState::Missing, SliceState::Complete);
         assert_eq!(state(3, 2, &[], &[]), missing, "it knows of nobody");
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_cluster_replies_before_all_its_nodes_have_started() {
+    fn a_new_cluster_serves_reads_before_all_its_nodes_have_started() {
         let (old, new) = (RebuildState::Complete, RebuildState::Partial);
         assert_eq!(state(3, 2, &[(2, new)], &[]), SliceState::Missing);
         assert_eq!(state(3, 2, &[(2, new)], &[2]), SliceState::First);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_has_lost_data_is_in_no_new_cluster() {
+    fn a_rebuild_after_data_loss_does_not_assume_a_new_cluster() {
         let heard = [(2, RebuildState::Partial)];
         let mut rebuild = rebuild(&heard, &[]);
         rebuild.begin();
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_only_owner_has_nobody_to_ask_and_a_fallback_needs_nobody() {
+    fn a_sole_owner_and_a_fallback_need_no_rebuild() {
         assert_eq!(state(1, 1, &[], &[]), SliceState::Complete);
         let fallback = state_of(&Rebuild::new(NodeId(1)), &OWNERS[1..], 2);
         assert_eq!(fallback, SliceState::Complete);
@@ -204,7 +204,7 @@ mod tests {
 
     /// Else its repair would wait for this store, and this store for the repair.
     #[test]
-    fn a_corrupt_record_holds_nothing_up_once_all_others_are_merged() {
+    fn a_corrupt_record_does_not_block_a_rebuild_once_all_owners_are_merged() {
         let mut rebuild = rebuild(&[(2, RebuildState::Complete), (3, RebuildState::Complete)], &[3]);
         rebuild.merged(SLICE, NodeId(2), false);
         assert_eq!(state_of(&rebuild, &OWNERS[..3], 2), SliceState::Complete);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exchange_counts_only_with_the_queued_records_of_the_peer() {
+    fn a_rebuild_counts_an_exchange_only_if_it_includes_the_queued_records() {
         let mut rebuild = rebuild(&[(2, RebuildState::Complete)], &[]);
         for (includes_queued, state) in [(false, SliceState::Missing), (true, SliceState::Complete)] {
             let exchanged = Exchanged { readable: [SLICE].into(), includes_queued, ..Exchanged::default() };
@@ -223,7 +223,7 @@ mod tests {
 
     /// A write may be on 1, 2 and 5, of which the first two have lost their disks.
     #[test]
-    fn a_peer_that_was_merged_while_it_was_new_has_to_be_merged_again() {
+    fn a_rebuild_copies_again_from_a_peer_that_was_itself_rebuilding() {
         let old = RebuildState::Complete;
         let mut rebuild = rebuild(&[(2, old), (3, old), (4, old)], &[3, 4]);
         for (state, expected) in [(RebuildState::Partial, SliceState::Missing), (old, SliceState::Complete)] {

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_goes_on_is_complete() {
+    fn reconnects_and_restarts_trigger_no_rebuild() {
         let (mut store_state, age) = grown(StoreState::default(), 1, 5);
         assert!(!store_state.check(age), "a new connection");
         let mut restarted = started(store_state, 2);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_copy_is_found_however_long_it_runs() {
+    fn a_store_restored_from_an_old_snapshot_is_detected_however_long_it_runs() {
         let (copy, _) = grown(StoreState::default(), 1, 5);
         let (older, same_start) = grown(StoreState::default(), 1, 9);
         let (_, later_start) = grown(older, 2, 1);
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_store_learns_that_its_node_had_another() {
+    fn a_wiped_store_learns_of_its_data_loss_from_a_peer() {
         let (_, remembered) = grown(StoreState::default(), 1, 5);
         let mut new = StoreState::default().started(StoreId(2), IncarnationId(2));
         assert!(new.check(remembered) && new.has_lost);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_of_a_replaced_store_is_rebuilt_once() {
+    fn an_old_snapshot_of_a_replaced_store_is_rebuilt_once() {
         let (mut copy, age) = grown(StoreState::default(), 1, 5);
         let store = StoreId(2);
         let successor = StoreAge { store, ..age };
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_store_that_was_alone_learns_that_it_is_not_complete() {
+    fn a_wiped_store_that_started_alone_rebuilds_once_a_peer_reports_its_old_age() {
         let (_, remembered) = grown(StoreState::default(), 1, 5);
         let mut alone = StoreState::default().started(StoreId(2), IncarnationId(2));
         alone.is_complete = true;
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_request_does_not_set_the_age_of_a_peer_back() {
+    fn a_late_request_does_not_roll_back_the_known_store_age_of_a_peer() {
         let (mut store_state, peer) = (StoreState::default(), NodeId(2));
         let (_, early) = grown(StoreState::default(), 1, 5);
         let (store, later) = grown(StoreState::default(), 1, 9);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_survives_storing() {
+    fn the_store_state_round_trips_with_the_store_ages_of_peers() {
         let (mut store_state, age) = grown(StoreState::default(), 1, 5);
         assert!(store_state.hear(NodeId(2), age));
         assert!(!store_state.hear(NodeId(2), age));

@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn slices_come_from_all_owners_in_turn_and_from_the_own_zone_first() {
+    fn transfers_rotate_over_the_source_owners_and_prefer_the_local_zone() {
         assert_eq!(first_sources(|_| true), [1, 2, 3, 1]);
         assert_eq!(first_sources(|source| source.0 > 1), [2, 3, 2, 3]);
     }

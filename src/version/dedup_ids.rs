@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_ghost_is_dropped_and_counted() {
+    fn the_oldest_dedup_id_is_evicted_and_counted() {
         let max = DEDUP_IDS_MAX as u64;
         let mut full = dedup_ids(0..max);
         assert_eq!(full.insert(id(0)), 0, "it is there already");
@@ -225,14 +225,14 @@ mod tests {
     }
 
     #[test]
-    fn joining_keeps_the_newest() {
+    fn joining_dedup_ids_keeps_the_newest() {
         let mut one = dedup_ids([1, 2, 3, 4]);
         assert_eq!(one.join(&dedup_ids([3, 5, 6, 7, 8, 9])), 1);
         assert_eq!(one, dedup_ids(2..=9));
     }
 
     #[test]
-    fn joining_an_older_set_drops_none_of_the_newest() {
+    fn joining_older_dedup_ids_evicts_none_of_the_newest() {
         let mut record = dedup_ids(2..10);
         assert_eq!(record.join_older(&dedup_ids(0..8)), 2);
         assert_eq!(record, dedup_ids(2..10));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_survive_encoding() {
+    fn dedup_ids_survive_encoding() {
         let some = dedup_ids([3, 1, 2]);
         assert_eq!(DedupIds::from_bytes(&some.to_bytes()), Some(some));
         assert_eq!(DedupIds::from_bytes(&[0; 9]), None);
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pinned_id_outlasts_later_writes_until_its_attempts_have_ended() {
+    fn a_pinned_dedup_id_is_not_evicted_until_it_is_unpinned() {
         let origin = crate::version::Origin(1);
         let (mut retried, dot) = (dedup_ids([0]), Dot { origin, counter: 5 });
         retried.pin(id(0), dot);

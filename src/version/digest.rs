@@ -62,7 +62,7 @@ mod tests {
 
     /// A separator byte would not do: an origin may begin with any byte.
     #[test]
-    fn a_counter_is_not_taken_for_a_dot() {
+    fn the_digest_distinguishes_a_version_vector_entry_from_a_dot() {
         let last = Dot { origin: Origin(u64::MAX), counter: u64::MAX };
         let (mut counters, mut dots) = (History::new(), History::new());
         counters.cover(last.origin, last.counter);

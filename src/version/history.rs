@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbouring_dots_fold_into_the_counter() {
+    fn contiguous_dots_are_compacted_into_the_version_vector() {
         let mut history = History::new();
         for counter in [3, 2, 5, 1] {
             history.insert(dot(counter));
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn covering_less_changes_nothing() {
+    fn a_version_vector_entry_never_decreases() {
         let mut history = History::new();
         history.cover(A, 7);
         history.cover(A, 3);

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn each_write_succeeds_the_one_before_and_no_later_one() {
+    fn the_merge_fast_path_recognizes_a_direct_successor_but_no_older_record() {
         let mut record = after(&Record::new(), 1, 1);
         for counter in 2..20 {
             let next = after(&record, counter % 3, counter);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sibling_succeeds_nothing() {
+    fn the_merge_fast_path_does_not_apply_to_siblings() {
         let first = after(&Record::new(), 1, 1);
         let (one, other) = (after(&first, 2, 1), after(&first, 3, 1));
         assert_eq!(succeeds(&one, &other), None);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_record_has_a_value_few_counters_and_no_ghost() {
+    fn a_plain_record_has_one_value_a_short_version_vector_and_no_dedup_id() {
         let is_plain = |record: &Record| Record::is_plain(&record.encode());
         let mut record = after(&Record::new(), 1, 1);
         assert!(is_plain(&record));

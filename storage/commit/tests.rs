@@ -232,7 +232,7 @@ fn a_round_is_bounded_in_bytes() {
 
 /// The sync happens without any waiting batch, before the store is closed.
 #[test]
-fn a_marked_batch_is_synced_soon_without_a_waiting_batch() {
+fn a_sync_later_batch_is_synced_soon_without_a_waiting_batch() {
     let bench = Bench::new(0);
     bench.queue(&[(0, SyncLater)]);
     let (events, commands) = (bench.journal.events.clone(), bench.commands);
@@ -248,7 +248,7 @@ fn a_marked_batch_is_synced_soon_without_a_waiting_batch() {
 }
 
 #[test]
-fn a_marked_batch_is_synced_with_the_next_synced_batch() {
+fn a_sync_later_batch_is_synced_with_the_next_synced_batch() {
     let bench = Bench::new(0);
     bench.queue(&[(0, SyncLater), (1, Synced)]);
     let expected = ["write 1 2", "shard 0: 1", "sync", "shard 1: 2"];

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_keeps_the_beginning_of_the_tail() {
+    fn a_crash_keeps_a_prefix_of_the_unsynced_writes() {
         let mut disk = Disk::default();
         disk.write(put(b"1"));
         disk.sync();

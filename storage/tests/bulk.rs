@@ -80,7 +80,7 @@ fn sizes_of(path: &Path, extension: &str) -> impl Iterator<Item = u64> {
 }
 
 #[test]
-fn a_table_bypasses_the_log_also_around_an_unflushed_record_and_survives_a_kill() {
+fn an_ingested_table_bypasses_the_wal_and_survives_a_kill() {
     let directory = TempDir::new().unwrap();
     let store = Rocks::at(directory.path());
     write_between(&store, 3);
@@ -95,7 +95,7 @@ fn a_table_bypasses_the_log_also_around_an_unflushed_record_and_survives_a_kill(
 }
 
 #[test]
-fn a_crash_between_a_table_and_its_leaves_makes_the_store_recount_the_partition() {
+fn a_crash_during_ingestion_recounts_the_merkle_leaves_of_the_partition() {
     let directory = TempDir::new().unwrap();
     ingest(&Rocks::at(directory.path()), table(3));
     assert_eq!(entries(&Rocks::at(directory.path()), Family::Trees), []);
@@ -122,7 +122,7 @@ fn the_space_of_a_dropped_slice_returns_also_after_a_restart() {
 }
 
 #[test]
-fn tables_beside_writes_are_compacted_together_and_only_after_the_last_one() {
+fn tables_ingested_between_writes_are_compacted_together_after_the_last_one() {
     let directory = TempDir::new().unwrap();
     let store = Rocks::at(directory.path());
     for n in 0..TABLES_BESIDE_WRITES {

@@ -30,7 +30,7 @@ enum Outcome {
 }
 
 #[test]
-fn no_flipped_bit_changes_a_value_or_hides_one_in_silence() {
+fn no_flipped_bit_silently_changes_or_hides_a_value() {
     let original = written();
     let files = files(original.path());
     let mut outcomes = BTreeMap::new();

@@ -19,14 +19,14 @@ const VALUE_LEN: usize = 100_000;
 const KEPT: u64 = 10;
 
 #[test]
-fn whole_logs_are_all_replayed() {
+fn intact_wal_files_are_all_replayed() {
     let (directory, _) = written(Durability::Buffered);
     assert_eq!(open(&directory).unwrap(), WRITES);
 }
 
 /// A clock behind the gap would claim the records in it, and other owners would take them for deleted.
 #[test]
-fn no_write_behind_a_gap_is_replayed() {
+fn no_write_after_a_wal_gap_is_replayed() {
     let directory = with_gap(Durability::Buffered);
     for _ in 0..2 {
         assert_eq!(open(&directory).unwrap(), KEPT);
@@ -49,7 +49,7 @@ fn a_missing_log_between_others_is_refused() {
 
 /// RocksDB passes over zeros in silence if the next block begins with a write.
 #[test]
-fn no_write_behind_a_block_of_zeros_is_replayed() {
+fn no_write_after_a_zeroed_wal_block_is_replayed() {
     const BLOCK_LEN: usize = 32 * 1024;
     let (own, copy) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let rocks = Rocks::at(own.path());

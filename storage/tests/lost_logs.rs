@@ -22,7 +22,7 @@ const PARTITION_BITS: u8 = 8;
 const FILLERS: [(Family, usize); 2] = [(Family::Trees, 9 << 20), (Family::Meta, 2 << 20)];
 
 #[test]
-fn a_store_without_logs_is_refused_and_whole_once_they_are_back() {
+fn a_store_without_its_wal_is_refused_and_opens_once_the_wal_is_back() {
     let directory = with_a_record_only_in_the_log();
     let logs = files(directory.path(), "log");
     let moved = |log: &Path| log.with_extension("moved");
@@ -57,7 +57,7 @@ fn emptied_logs_are_noticed_without_the_synced_mark() {
 
 /// A leaf would hide the lost record from the rebuild, and a clock would make other owners remove it.
 #[test]
-fn neither_leaves_nor_clocks_speak_of_records_that_were_lost_with_the_logs() {
+fn merkle_leaves_and_slice_clocks_do_not_cover_records_lost_with_the_wal() {
     let directory = with_a_record_only_in_the_log();
     for log in files(directory.path(), "log") {
         fs::remove_file(log).unwrap();

@@ -47,7 +47,7 @@ fn emptied() -> TempDir {
 }
 
 #[test]
-fn a_compaction_that_meets_a_damaged_table_leaves_its_mark() {
+fn a_compaction_that_fails_on_a_corrupt_table_leaves_its_marker_file() {
     let directory = emptied();
     let files = fs::read_dir(directory.path()).unwrap().flatten();
     let table = files.max_by_key(|file| file.metadata().unwrap().len()).unwrap().path();

@@ -65,7 +65,7 @@ fn call(beginning: &str, end: &str) -> Option<Call> {
 }
 
 #[test]
-fn a_call_counts_when_it_has_returned() {
+fn the_strace_parser_orders_system_calls_by_their_return() {
     let trace = "\
 11 write(9</s/000004.log>, \"\"..., 51) = 51
 11 fdatasync(9</s/000004.log> <unfinished ...>

@@ -70,7 +70,7 @@ fn check(calls: &[Call]) -> Result<usize, Violation> {
 }
 
 #[test]
-fn the_check_distinguishes_the_violations() {
+fn the_sync_order_check_distinguishes_the_violations() {
     let call = |name: &str, file: &str, answer: &str| Call {
         name: name.to_owned(),
         file: format!("/store/{file}"),

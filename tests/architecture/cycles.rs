@@ -20,7 +20,7 @@ const ARROWS_MAX: usize = 45;
 const PACKAGES: [&str; 8] = ["wire", "src", "actors", "storage", "clients/rust", "cli", "http", "simulation"];
 
 #[test]
-fn no_more_than_four_files_use_each_other_in_a_circle() {
+fn no_dependency_cycle_has_more_than_four_files() {
     for package in PACKAGES {
         let arrows = arrows(package);
         let ends = |(from, to): &(PathBuf, PathBuf)| (from.clone(), to.clone());
@@ -33,7 +33,7 @@ fn no_more_than_four_files_use_each_other_in_a_circle() {
 }
 
 #[test]
-fn few_folders_of_the_shell_use_each_other() {
+fn the_folders_of_the_actors_crate_have_few_dependencies_on_each_other() {
     let folder = |path: &Path| path.iter().next().map(PathBuf::from);
     let arrows = arrows("actors").into_iter();
     let arrows = arrows.map(|(from, to)| (folder(&from), folder(&to)));

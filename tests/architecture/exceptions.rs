@@ -17,7 +17,7 @@ const EXCEPTIONS: [(&str, &str); 4] = [
 const HELD: [&str; 4] = ["disallowed_macros", "disallowed_methods", "disallowed_types", "too_many_lines"];
 
 #[test]
-fn only_the_listed_files_lift_a_ban() {
+fn only_the_listed_files_allow_a_call_that_clippy_bans() {
     let listed: BTreeSet<_> = EXCEPTIONS.iter().map(|(path, _)| (*path).to_owned()).collect();
     let lifting: BTreeSet<_> = workspace::sources()
         .into_iter()
@@ -45,7 +45,7 @@ fn names_a_held_lint(attribute: &str) -> bool {
 }
 
 #[test]
-fn a_lifted_ban_is_found_in_every_spelling() {
+fn an_allowed_clippy_ban_is_detected_in_every_spelling() {
     let lint = format!("clippy::{}", HELD[1]);
     for attribute in ["allow({})", "expect(\n    dead_code,\n    {},\n)", "cfg_attr(test, allow({}))"] {
         let attribute = attribute.replace("{}", &lint);

@@ -10,7 +10,7 @@ struct Shown {
 }
 
 #[test]
-fn the_code_of_the_page_is_what_is_compiled_and_tested() {
+fn the_code_in_extending_md_matches_the_examples() {
     let shown = shown(&workspace::read("docs/EXTENDING.md"));
     let files: Vec<_> = shown.iter().map(|shown| shown.file.as_str()).collect();
     assert_eq!(
@@ -48,7 +48,7 @@ fn shown(page: &str) -> Vec<Shown> {
 }
 
 #[test]
-fn a_block_is_found_with_the_file_that_it_shows() {
+fn a_code_block_is_parsed_with_its_file_name() {
     let found = shown("words\n\n`a.rs`:\n\n```rust\nfn a() {}\n```\n");
     let found: Vec<_> = found.into_iter().map(|shown| (shown.file, shown.code)).collect();
     assert_eq!(found, [("a.rs".to_owned(), "fn a() {}\n".to_owned())]);

@@ -33,7 +33,7 @@ fn core_shell_and_simulation_never_see_rocksdb() {
 }
 
 #[test]
-fn the_tree_shows_rocksdb_where_it_is() {
+fn cargo_tree_detects_a_dependency_on_rocksdb() {
     let seen = tree(WITH_ROCKSDB);
     for name in FORBIDDEN {
         assert!(seen.contains(name), "{name} is not in the tree of {WITH_ROCKSDB}");

@@ -11,7 +11,7 @@ fn the_rust_program_of_the_readme_is_the_example() {
 }
 
 #[test]
-fn the_first_scenario_stands_in_contributing_as_it_is_run() {
+fn contributing_md_shows_the_first_scenario_verbatim() {
     let scenario = workspace::read(SCENARIO);
     let shown = format!("```rust\n{scenario}```\n");
     let document = workspace::read("CONTRIBUTING.md");

@@ -45,7 +45,7 @@ fn an_oversized_frame_is_refused_by_its_length_and_the_connection_closed() {
 }
 
 #[test]
-fn what_was_asked_before_a_bad_frame_is_answered_before_the_end() {
+fn requests_before_a_bad_frame_are_answered_before_the_connection_closes() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::greeted(&cluster).await;
         raw.assert_alive().await;
@@ -57,7 +57,7 @@ fn what_was_asked_before_a_bad_frame_is_answered_before_the_end() {
 }
 
 #[test]
-fn a_client_s_answer_ends_its_connection_behind_the_answers_to_its_questions() {
+fn a_reply_frame_from_a_client_closes_its_connection_after_pending_replies() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::greeted(&cluster).await;
         let mut bytes = encoded(Flags::REQUEST, Get::KIND, 7, encode(&get(b"key")));
@@ -77,7 +77,7 @@ fn a_client_s_answer_ends_its_connection_behind_the_answers_to_its_questions() {
 }
 
 #[test]
-fn a_bad_frame_close_behind_the_greeting_is_refused_behind_the_welcome() {
+fn a_bad_frame_right_after_hello_is_refused_after_the_welcome() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::connect(&cluster.nodes[0].client_address).await;
         let mut bytes = encoded(Flags::REQUEST, Hello::KIND, 1, encode(&hello(None)));
@@ -92,7 +92,7 @@ fn a_bad_frame_close_behind_the_greeting_is_refused_behind_the_welcome() {
 }
 
 #[test]
-fn an_unknown_kind_and_a_nodes_kind_are_refused_and_the_connection_lives() {
+fn unknown_and_internode_message_kinds_are_refused_without_a_disconnect() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::greeted(&cluster).await;
         for kind in [30, 64, 80, 0x8000] {
@@ -104,7 +104,7 @@ fn an_unknown_kind_and_a_nodes_kind_are_refused_and_the_connection_lives() {
 }
 
 #[test]
-fn lying_and_deep_bodies_are_malformed_and_the_connection_lives() {
+fn false_lengths_and_deep_nesting_are_malformed_without_a_disconnect() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::greeted(&cluster).await;
         let mut deep = vec![0x91; 100_000];
@@ -148,7 +148,7 @@ fn keys_and_values_over_the_limit_are_refused_with_the_numbers() {
 }
 
 #[test]
-fn a_half_sent_frame_holds_up_nobody_else() {
+fn a_half_sent_frame_blocks_no_other_client() {
     with_nodes(3, |cluster| async move {
         let mut half = Raw::greeted(&cluster).await;
         let mut frame = BytesMut::new();
@@ -162,7 +162,7 @@ fn a_half_sent_frame_holds_up_nobody_else() {
 }
 
 #[test]
-fn who_does_not_greet_or_means_another_cluster_is_cut_off() {
+fn a_client_without_hello_or_for_another_cluster_is_disconnected() {
     with_nodes(3, |cluster| async move {
         let address = cluster.nodes[0].client_address.clone();
         let mut silent = Raw::connect(&address).await;
@@ -178,7 +178,7 @@ fn who_does_not_greet_or_means_another_cluster_is_cut_off() {
 }
 
 #[test]
-fn a_first_frame_of_full_size_is_refused_by_its_length_at_both_doors() {
+fn an_oversized_hello_is_refused_on_the_client_port_and_the_bridge() {
     with_nodes(3, |cluster| async move {
         let node = &cluster.nodes[0];
         for address in [&node.client_address, &node.bridge_address] {
@@ -194,7 +194,7 @@ fn a_first_frame_of_full_size_is_refused_by_its_length_at_both_doors() {
 }
 
 #[test]
-fn a_large_request_may_follow_the_greeting_at_once() {
+fn a_large_request_may_be_pipelined_after_hello() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::connect(&cluster.nodes[0].client_address).await;
         let large = put(Bytes::from_static(b"key"), Bytes::from(vec![7; 1 << 20]));
@@ -209,7 +209,7 @@ fn a_large_request_may_follow_the_greeting_at_once() {
 }
 
 #[test]
-fn a_node_with_another_number_of_partitions_is_cut_off_at_the_bridge() {
+fn a_node_with_another_partition_count_is_disconnected_at_the_bridge() {
     with_nodes(3, |cluster| async move {
         let mut settings = cluster.settings();
         settings.partitions = 128;
@@ -237,7 +237,7 @@ fn a_node_with_another_number_of_partitions_is_cut_off_at_the_bridge() {
 }
 
 #[test]
-fn a_node_of_another_cluster_s_settings_is_cut_off() {
+fn a_node_with_other_cluster_settings_is_disconnected() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::connect(&cluster.nodes[0].bridge_address).await;
         let mut settings = cluster.settings();
@@ -265,7 +265,7 @@ fn a_node_of_another_cluster_s_settings_is_cut_off() {
 }
 
 #[test]
-fn a_member_that_asks_more_at_once_than_its_credits_is_refused_the_rest() {
+fn requests_of_a_peer_beyond_its_credits_are_refused_as_overloaded() {
     with_nodes(3, |cluster| async move {
         let mut raw = Raw::of_member(&cluster, 0, 2).await;
         let (credits, asked) = (BACKGROUND_CREDITS as usize, 4 * BACKGROUND_CREDITS as usize);

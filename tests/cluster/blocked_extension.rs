@@ -31,7 +31,7 @@ async fn all_is_well(cluster: &Cluster, client: &Client) {
 }
 
 #[test]
-fn a_node_goes_on_while_an_extension_blocks_and_its_end_waits_for_nobody() {
+fn a_blocked_extension_delays_neither_requests_nor_shutdown() {
     let (extension, watched) = harmful();
     let clock = &MonotonicClock::new();
     let stopped = with_threads(&[extension], |cluster| async move {
@@ -52,7 +52,7 @@ fn a_node_goes_on_while_an_extension_blocks_and_its_end_waits_for_nobody() {
 }
 
 #[test]
-fn an_extension_that_stops_its_own_thread_is_said_to_have_ended() {
+fn an_extension_that_stops_its_own_thread_is_reported_as_ended() {
     let (extension, _) = harmful();
     with_threads(&[extension], |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -65,7 +65,7 @@ fn an_extension_that_stops_its_own_thread_is_said_to_have_ended() {
 }
 
 #[test]
-fn an_extension_that_blocks_is_asked_for_its_state_once_however_many_want_to_know() {
+fn concurrent_status_requests_ask_a_blocked_extension_only_once() {
     let (extension, watched) = harmful();
     with_threads(&[extension], |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -111,7 +111,7 @@ fn a_node_starts_although_an_extension_blocks_before_it_has_begun() {
 }
 
 #[test]
-fn what_nobody_waits_for_any_more_is_not_put_to_an_extension_that_was_blocked() {
+fn timed_out_calls_are_not_delivered_to_an_extension_that_was_blocked() {
     let (extension, watched) = harmful();
     with_threads(&[extension], |cluster| async move {
         let client = once(&cluster, 0).await;

@@ -62,7 +62,7 @@ async fn is_full(client: &Client) -> bool {
 }
 
 #[test]
-fn questions_that_nobody_waits_for_keep_their_places_until_their_handlers_have_ended() {
+fn abandoned_extension_calls_count_against_the_limit_until_they_finish() {
     let (extension, watched) = harmful();
     with_extensions(1, &[extension], SETTINGS, |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -79,7 +79,7 @@ fn questions_that_nobody_waits_for_keep_their_places_until_their_handlers_have_e
 }
 
 #[test]
-fn questions_are_bounded_by_their_bytes_too() {
+fn extension_calls_are_also_limited_by_bytes() {
     let (extension, watched) = harmful();
     with_extensions(1, &[extension], SETTINGS, |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -97,7 +97,7 @@ fn questions_are_bounded_by_their_bytes_too() {
 }
 
 #[test]
-fn an_extension_that_does_not_answer_a_member_leaves_the_members_own_questions_alone() {
+fn unanswered_extension_calls_do_not_use_up_the_other_credits_of_a_peer() {
     let (extension, watched) = harmful();
     with_extensions(3, &[extension], "", |cluster| async move {
         let mut raw = Raw::of_member(&cluster, 0, 2).await;

@@ -58,7 +58,7 @@ fn a_new_client_replaces_the_connection_that_was_idle_the_longest() {
 }
 
 #[test]
-fn connections_that_say_nothing_keep_nobody_out() {
+fn silent_connections_do_not_lock_out_other_clients() {
     with_extensions(1, &[], SETTINGS, |cluster| async move {
         let mut polite = greeted(&cluster, GREEDY).await.unwrap();
         let mut silents = Vec::new();

@@ -141,7 +141,7 @@ fn greet(name: &str) -> Greet {
 }
 
 #[test]
-fn a_message_is_answered_by_the_own_node_by_others_and_to_clients() {
+fn an_extension_serves_its_own_node_other_nodes_and_clients() {
     let extensions = [greeter(Reach::Everyone), crier()];
     with_extensions(3, &extensions, SETTINGS, |cluster| async move {
         let client = cluster.client(&[1]).await;
@@ -184,7 +184,7 @@ fn a_message_for_nodes_is_unknown_to_clients_and_one_for_clients_to_nodes() {
 }
 
 #[test]
-fn an_actor_that_panics_starts_again_and_its_asker_hears_of_it() {
+fn an_extension_restarts_after_a_panic_and_its_caller_gets_an_error() {
     let extensions = [greeter(Reach::Everyone)];
     with_extensions(1, &extensions, SETTINGS, |cluster| async move {
         let client = cluster.client(&[0]).await;
@@ -203,7 +203,7 @@ fn an_actor_that_panics_starts_again_and_its_asker_hears_of_it() {
 }
 
 #[test]
-fn a_node_refuses_to_start_with_extensions_that_do_not_go_together() {
+fn a_node_refuses_to_start_with_conflicting_extensions() {
     let refused = |extensions: &[Extension], settings: &str| refusal(extensions, settings).to_string();
     let twice = refused(&[greeter(Reach::Nodes), greeter(Reach::Nodes)], SETTINGS);
     assert_eq!(twice, "two extensions have the name \"greeter\"");
@@ -216,7 +216,7 @@ fn a_node_refuses_to_start_with_extensions_that_do_not_go_together() {
 }
 
 #[test]
-fn a_node_refuses_to_start_with_settings_of_no_extension_or_such_that_it_does_not_take() {
+fn a_node_refuses_to_start_with_unknown_or_invalid_extension_settings() {
     let unknown = refusal(&[], SETTINGS).to_string();
     assert_eq!(unknown, "unknown setting \"[extensions.greeter]\"; known settings: none");
     let greeter = [greeter(Reach::Nodes)];
@@ -244,7 +244,7 @@ fn the_status_of_a_node_has_the_state_of_each_extension() {
 }
 
 #[test]
-fn an_extension_that_fails_over_its_state_spoils_nothing_but_its_own_line_of_the_status() {
+fn a_panic_in_the_state_of_an_extension_does_not_fail_the_node_status() {
     let settings = "[extensions.greeter]\ngreeting = \"silence\"\n";
     with_extensions(1, &[greeter(Reach::Nodes)], settings, |cluster| async move {
         let status = cluster.client(&[0]).await.status().await.unwrap();
@@ -390,7 +390,7 @@ fn an_extension_reads_writes_deletes_and_lists_as_a_client_does() {
 }
 
 #[test]
-fn an_extension_gets_the_errors_of_a_client_and_no_more_room_than_its_own() {
+fn an_extension_gets_client_errors_and_is_overloaded_beyond_its_request_limit() {
     with_extensions(1, &[keeper()], "", |cluster| async move {
         let client = cluster.client(&[0]).await;
         let errors = client.ask(&Keep::Many(EXTENSION_REQUESTS_MAX + 3));
@@ -402,7 +402,7 @@ fn an_extension_gets_the_errors_of_a_client_and_no_more_room_than_its_own() {
 }
 
 #[test]
-fn an_extension_does_not_ask_what_nodes_ask_each_other() {
+fn an_extension_cannot_send_internode_requests() {
     with_extensions(1, &[keeper()], "", |cluster| async move {
         let client = cluster.client(&[0]).await;
         let refused = client.ask(&Keep::Meddle).await.unwrap();
@@ -412,7 +412,7 @@ fn an_extension_does_not_ask_what_nodes_ask_each_other() {
 }
 
 #[test]
-fn what_an_extension_no_longer_waits_for_keeps_its_room_until_it_is_over() {
+fn abandoned_requests_of_an_extension_count_against_its_limit_until_they_finish() {
     with_extensions(1, &[keeper()], "", |cluster| async move {
         let client = cluster.client(&[0]).await;
         let full = EXTENSION_REQUESTS_MAX;

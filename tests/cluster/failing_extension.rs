@@ -85,7 +85,7 @@ fn an_extension_that_panics_too_often_ends_and_its_node_goes_on() {
 }
 
 #[test]
-fn an_extension_that_can_not_be_made_is_made_again_after_a_delay_or_ends() {
+fn a_panicking_extension_factory_is_retried_with_backoff_up_to_the_limit() {
     for panics in [2, 3] {
         let (extension, watched) = harmful();
         *watched.births.lock().unwrap() = vec![Harm::Panic; panics];
@@ -104,7 +104,7 @@ fn an_extension_that_can_not_be_made_is_made_again_after_a_delay_or_ends() {
 }
 
 #[test]
-fn a_question_that_an_extension_fails_over_is_put_to_no_other_node() {
+fn a_call_that_panics_an_extension_is_not_retried_on_another_node() {
     let (extension, watched) = harmful();
     with_extensions(3, &[extension], "", |cluster| async move {
         let client = cluster.client(&[0, 1, 2]).await;
@@ -144,7 +144,7 @@ fn an_observer_gets_nothing_during_its_backoff() {
 }
 
 #[test]
-fn an_extension_whose_panic_carries_another_one_begins_again() {
+fn an_extension_restarts_after_a_nested_panic() {
     let (extension, _) = harmful();
     with_extensions(1, &[extension], TWICE, |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -174,7 +174,7 @@ fn an_extension_that_panics_when_it_stops_and_when_it_is_dropped_ends_alone() {
 }
 
 #[test]
-fn what_an_earlier_life_has_not_answered_ends_with_it() {
+fn pending_calls_are_lost_when_an_extension_restarts() {
     let (extension, watched) = harmful();
     with_extensions(1, &[extension], "", |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -193,7 +193,7 @@ fn what_an_earlier_life_has_not_answered_ends_with_it() {
 }
 
 #[test]
-fn a_state_that_an_earlier_life_never_showed_is_asked_of_the_next_one() {
+fn an_unanswered_state_request_is_repeated_after_an_extension_restarts() {
     let (extension, watched) = harmful();
     with_extensions(1, &[extension], "", |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -211,7 +211,7 @@ fn a_state_that_an_earlier_life_never_showed_is_asked_of_the_next_one() {
 }
 
 #[test]
-fn a_question_that_waited_for_the_next_life_and_panics_there_counts_there() {
+fn a_queued_call_that_panics_after_a_restart_counts_as_a_new_failure() {
     let (extension, watched) = harmful();
     with_extensions(1, &[extension], TWICE, |cluster| async move {
         let client = once(&cluster, 0).await;
@@ -230,7 +230,7 @@ fn a_question_that_waited_for_the_next_life_and_panics_there_counts_there() {
 }
 
 #[test]
-fn what_ends_with_a_life_counts_as_no_failure_of_the_next_one() {
+fn calls_lost_in_an_extension_restart_count_as_no_further_failure() {
     let (extension, watched) = harmful();
     let never = "[supervision]\nextension_restarts_max = 0\n";
     with_extensions(1, &[extension], never, |cluster| async move {

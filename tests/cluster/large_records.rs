@@ -83,7 +83,7 @@ fn a_merged_record_of_forty_mebibytes_moves_and_is_read_whole() {
 }
 
 #[test]
-fn a_record_over_the_longest_answer_is_resolved_piece_by_piece() {
+fn siblings_over_the_reply_limit_are_resolved_in_batches() {
     with_nodes(3, |cluster| async move {
         plant(&cluster, 0, &merged(50));
         let bucket = cluster.client(&[1]).await.bucket("default");
@@ -104,7 +104,7 @@ fn a_record_over_the_longest_answer_is_resolved_piece_by_piece() {
 }
 
 #[test]
-fn a_put_to_such_a_record_is_refused_with_the_siblings_that_fit() {
+fn a_put_to_an_oversized_record_is_refused_with_the_siblings_that_fit() {
     with_nodes(3, |cluster| async move {
         plant(&cluster, 0, &merged(50));
         let bucket = cluster.client(&[0]).await.bucket("default");

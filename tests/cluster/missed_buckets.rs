@@ -62,7 +62,7 @@ async fn assert_that_the_third_learns(cluster: &Cluster) {
 }
 
 #[test]
-fn once_its_own_link_to_a_peer_is_up_again() {
+fn a_node_learns_a_missed_bucket_when_it_reconnects_to_a_peer() {
     with_nodes(3, |cluster| async move {
         missed_by_the_third(&cluster, 3).await;
         let third = cluster.client(&[2]).await.bucket("default");
@@ -77,7 +77,7 @@ fn once_its_own_link_to_a_peer_is_up_again() {
 }
 
 #[test]
-fn once_a_peers_link_to_it_is_up_again() {
+fn a_node_learns_a_missed_bucket_when_a_peer_reconnects() {
     with_nodes(3, |cluster| async move {
         missed_by_the_third(&cluster, 3).await;
         let _link = Raw::of_member(&cluster, 2, 1).await;
@@ -86,7 +86,7 @@ fn once_a_peers_link_to_it_is_up_again() {
 }
 
 #[test]
-fn once_it_is_sent_a_record_of_the_bucket() {
+fn a_node_learns_a_missed_bucket_from_a_replica_write() {
     with_nodes(3, |cluster| async move {
         missed_by_the_third(&cluster, 3).await;
         let first = cluster.client(&[0]).await.bucket("carts");
@@ -96,7 +96,7 @@ fn once_it_is_sent_a_record_of_the_bucket() {
 }
 
 #[test]
-fn once_it_is_asked_for_a_record_of_the_bucket() {
+fn a_node_learns_a_missed_bucket_from_a_replica_read() {
     with_nodes(3, |cluster| async move {
         missed_by_the_third(&cluster, 3).await;
         let first = cluster.client(&[0]).await.bucket("carts");
@@ -107,7 +107,7 @@ fn once_it_is_asked_for_a_record_of_the_bucket() {
 }
 
 #[test]
-fn once_it_is_forwarded_a_request_for_the_bucket() {
+fn a_node_learns_a_missed_bucket_from_a_forwarded_request() {
     with_nodes(3, |cluster| async move {
         // With one owner a key, those that the third owns are forwarded to it.
         missed_by_the_third(&cluster, 1).await;
@@ -121,7 +121,7 @@ fn once_it_is_forwarded_a_request_for_the_bucket() {
 }
 
 #[test]
-fn once_it_is_asked_for_keys_of_the_bucket() {
+fn a_node_learns_a_missed_bucket_from_a_listing() {
     with_nodes(3, |cluster| async move {
         missed_by_the_third(&cluster, 3).await;
         let first = cluster.client(&[0]).await.bucket("carts");
@@ -131,7 +131,7 @@ fn once_it_is_asked_for_keys_of_the_bucket() {
 }
 
 #[test]
-fn before_it_refuses_a_request() {
+fn a_node_learns_a_missed_bucket_instead_of_refusing_a_client() {
     with_nodes(3, |cluster| async move {
         missed_by_the_third(&cluster, 3).await;
         let third = cluster.client(&[2]).await.bucket("carts");

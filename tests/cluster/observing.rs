@@ -83,7 +83,7 @@ impl Shared {
 const PLENTY: usize = 1_000_000;
 
 #[test]
-fn every_owner_hears_of_a_write_wherever_it_came_in_and_of_a_delete() {
+fn observers_on_every_owner_are_notified_of_puts_and_deletes() {
     let (extension, shared) = watcher(100, PLENTY);
     with_extensions(3, &[extension], "", |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
@@ -108,7 +108,7 @@ fn every_owner_hears_of_a_write_wherever_it_came_in_and_of_a_delete() {
 }
 
 #[test]
-fn a_key_that_is_written_without_a_pause_is_heard_of_all_the_same() {
+fn an_observer_is_notified_of_a_continuously_written_key() {
     let (extension, shared) = watcher(10_000, PLENTY);
     with_extensions(1, &[extension], "", |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
@@ -124,7 +124,7 @@ fn a_key_that_is_written_without_a_pause_is_heard_of_all_the_same() {
 }
 
 #[test]
-fn an_observer_that_falls_behind_hears_how_much_it_has_missed_and_nobody_waits_for_it() {
+fn a_slow_observer_gets_the_count_of_dropped_notices_and_blocks_no_write() {
     let (extension, shared) = watcher(5, 0);
     with_extensions(1, &[extension], "", |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
@@ -155,7 +155,7 @@ fn an_observer_that_falls_behind_hears_how_much_it_has_missed_and_nobody_waits_f
 }
 
 #[test]
-fn whoever_loses_notices_in_a_panic_hears_of_a_gap() {
+fn an_observer_is_notified_of_a_gap_after_its_panic() {
     let (extension, shared) = watcher(100, PLENTY);
     with_extensions(1, &[extension], "", |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
@@ -171,7 +171,7 @@ fn whoever_loses_notices_in_a_panic_hears_of_a_gap() {
 }
 
 #[test]
-fn a_replica_that_is_restarted_leaves_a_gap() {
+fn an_observer_is_notified_of_a_gap_after_a_replica_restart() {
     let (extension, shared) = watcher(100, PLENTY);
     with_extensions(1, &[extension], "", |cluster| async move {
         shared.wait(1, 1).await;

@@ -10,7 +10,7 @@ const SOON: Duration = Duration::from_secs(30);
 
 /// Else what it acknowledges counts for the node that lives, which has none of it.
 #[test]
-fn a_second_live_opening_of_a_node_gives_up_and_names_both_addresses() {
+fn a_duplicate_node_exits_and_names_both_addresses() {
     with_nodes(3, |cluster| async move {
         let (_second, said) = cluster.open_again(0).await;
         let first = || said.lock().unwrap().first().cloned();
@@ -27,7 +27,7 @@ fn a_second_live_opening_of_a_node_gives_up_and_names_both_addresses() {
 }
 
 #[test]
-fn a_second_live_opening_reaches_no_quorum_and_the_first_is_not_disturbed() {
+fn a_duplicate_node_reaches_no_quorum_and_does_not_disturb_the_original() {
     with_nodes(3, |cluster| async move {
         let (second, _) = cluster.open_again(0).await;
         let through = Client::builder().endpoints([&second.client_address]);

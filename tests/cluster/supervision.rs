@@ -18,7 +18,7 @@ fn drawn() -> Vec<&'static str> {
 }
 
 #[test]
-fn a_replica_that_panics_starts_again_with_all_that_was_acknowledged() {
+fn a_replica_restarts_after_a_panic_with_every_acknowledged_write() {
     with_nodes(3, |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
         for at in 0..50 {
@@ -37,7 +37,7 @@ fn a_replica_that_panics_starts_again_with_all_that_was_acknowledged() {
 }
 
 #[test]
-fn whichever_actor_panics_the_node_goes_on() {
+fn a_node_survives_a_panic_of_any_actor() {
     with_nodes(3, |cluster| async move {
         let client = cluster.client(&[0]).await;
         for (turn, name) in drawn().into_iter().enumerate() {
@@ -73,7 +73,7 @@ async fn listed(bucket: &Bucket) -> usize {
 }
 
 #[test]
-fn a_restarted_actor_goes_on_with_its_counters() {
+fn a_restarted_actor_keeps_its_counters() {
     with_nodes(3, |cluster| async move {
         let client = cluster.client(&[0]).await;
         let bucket = client.bucket("default");

@@ -7,7 +7,7 @@ use futures::TryStreamExt;
 use crate::cluster::with_nodes;
 
 #[test]
-fn what_one_node_took_another_serves() {
+fn a_write_through_one_node_is_read_through_another() {
     with_nodes(3, |cluster| async move {
         let writer = cluster.client(&[0]).await.bucket("default");
         let reader = cluster.client(&[2]).await.bucket("default");
@@ -50,7 +50,7 @@ fn concurrent_writers_leave_siblings_and_a_context_resolves_them() {
 }
 
 #[test]
-fn a_writer_that_hands_back_its_contexts_never_sees_a_sibling() {
+fn a_writer_that_passes_back_its_contexts_creates_no_sibling() {
     with_nodes(3, |cluster| async move {
         let client = cluster.client(&[0, 1, 2]).await.bucket("default");
         let mut context = Context::default();
@@ -144,7 +144,7 @@ fn a_bucket_is_created_on_all_members_and_its_keys_are_listed() {
 }
 
 #[test]
-fn keys_of_large_values_are_listed_a_part_of_a_range_at_a_time() {
+fn a_listing_returns_all_keys_when_large_values_need_several_range_reads() {
     with_nodes(1, |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
         // Two of one partition are as much as one range reads.
@@ -163,7 +163,7 @@ fn keys_of_large_values_are_listed_a_part_of_a_range_at_a_time() {
 }
 
 #[test]
-fn two_who_create_one_bucket_at_once_get_the_same_one() {
+fn concurrent_creations_of_one_bucket_return_the_same_bucket() {
     with_nodes(3, |cluster| async move {
         let policy = |r: u8| {
             let mut policy = cartwheel::bucket::Bucket::default_bucket(3);

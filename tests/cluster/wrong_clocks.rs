@@ -13,7 +13,7 @@ async fn create_lww_bucket(cluster: &Cluster) {
 }
 
 #[test]
-fn a_node_whose_clock_is_off_refuses_last_writer_wins_writes_and_serves_all_else() {
+fn a_node_with_clock_skew_refuses_only_last_writer_wins_writes() {
     with_clocks(&[10_000, 0, 0], |cluster| async move {
         create_lww_bucket(&cluster).await;
         let wrong = cluster.client(&[0]).await;
@@ -33,7 +33,7 @@ fn a_node_whose_clock_is_off_refuses_last_writer_wins_writes_and_serves_all_else
 }
 
 #[test]
-fn a_clock_within_the_limit_stamps() {
+fn a_node_with_tolerable_clock_skew_accepts_last_writer_wins_writes() {
     with_clocks(&[300, 0, 0], |cluster| async move {
         create_lww_bucket(&cluster).await;
         let bucket = cluster.client(&[0]).await.bucket("sessions");

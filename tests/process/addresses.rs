@@ -25,7 +25,7 @@ async fn a_signal_ends_the_wait_for_a_seed() {
 }
 
 #[tokio::test]
-async fn check_config_takes_the_file_of_a_node_that_will_join() {
+async fn check_config_accepts_the_file_of_a_joining_node() {
     let mut cluster = Cluster::planned();
     cluster.plan_node_without_members();
     let config = cluster.config(4).display().to_string();

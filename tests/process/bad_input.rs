@@ -23,7 +23,7 @@ async fn a_port_in_use_is_named() {
 }
 
 #[tokio::test]
-async fn a_data_directory_of_another_node_or_cluster_or_one_that_is_open_is_refused() {
+async fn a_foreign_or_already_open_data_directory_is_refused() {
     let mut cluster = Cluster::start().await;
     let first = cluster.data_dir(1);
     let first = first.to_str().unwrap();
@@ -39,7 +39,7 @@ async fn a_data_directory_of_another_node_or_cluster_or_one_that_is_open_is_refu
 
 /// The peers refuse it: what it would acknowledge, the node that lives would not have.
 #[tokio::test]
-async fn a_node_that_lives_already_is_not_opened_again_with_an_empty_or_a_copied_directory() {
+async fn a_duplicate_node_with_an_empty_or_a_copied_directory_is_refused() {
     let cluster = Cluster::start().await;
     let elsewhere = directory();
     let port = ports::block(1);
@@ -79,7 +79,7 @@ async fn a_directory_with_other_files_is_left_alone() {
 }
 
 #[tokio::test]
-async fn a_setting_that_breaks_its_rule_is_refused_before_anything_is_opened() {
+async fn an_invalid_setting_is_refused_before_the_store_is_opened() {
     let cluster = Cluster::planned();
     for (setting, what) in [
         ("node.nam=x", "--set: unknown setting \"node.nam\""),
@@ -97,7 +97,7 @@ async fn a_setting_that_breaks_its_rule_is_refused_before_anything_is_opened() {
 }
 
 #[tokio::test]
-async fn check_config_says_what_serve_would() {
+async fn check_config_reports_the_same_errors_as_serve() {
     let cluster = Cluster::planned();
     let config = cluster.config(1);
     let words = ["check-config", config.to_str().unwrap()];

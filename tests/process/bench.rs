@@ -8,7 +8,7 @@ use crate::command::run;
 const SMALL: [&str; 8] = ["--seconds", "1", "--keys", "200", "--connections", "4", "--depth", "2"];
 
 #[tokio::test]
-async fn every_workload_runs_without_errors_and_says_what_it_cost() {
+async fn every_bench_workload_runs_without_errors_and_reports_its_figures() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let bench = async |words: &[&str]| {

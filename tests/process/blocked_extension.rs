@@ -104,7 +104,7 @@ async fn terminate(node: &mut Child) {
 }
 
 #[tokio::test]
-async fn a_node_whose_extension_blocks_serves_ends_when_it_is_told_to_and_keeps_its_data() {
+async fn a_node_with_a_blocked_extension_serves_shuts_down_and_keeps_its_data() {
     let (data, port) = (directory(), ports::block(1));
     let config = data.path().join("node.toml").display().to_string();
     let (id, records) = (format!("{port:032x}"), data.path().join("data"));

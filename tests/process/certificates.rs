@@ -54,7 +54,7 @@ async fn a_key_is_written_through_no_symbolic_link() {
 }
 
 #[tokio::test]
-async fn a_ca_that_can_not_sign_is_refused_with_the_repair() {
+async fn a_ca_that_cannot_sign_is_refused_with_advice() {
     let home = directory();
     let home = home.path();
     fs::create_dir(home.join("ca")).unwrap();

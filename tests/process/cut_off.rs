@@ -16,7 +16,7 @@ const BETWEEN: usize = 300;
 const HEALING_WAIT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn both_sides_of_a_cut_take_writes_and_both_values_are_there_after_it() {
+async fn both_sides_of_a_network_partition_accept_writes_that_become_siblings() {
     let place = directory();
     let data = place.path().join("cluster");
     let dev = Dev::start_with(&data, ports::block(5), &["--nodes", "5", "--cuttable"]).await;
@@ -40,7 +40,7 @@ async fn both_sides_of_a_cut_take_writes_and_both_values_are_there_after_it() {
 
 /// Node 1 hears from node 2, which hears nothing from it.
 #[tokio::test]
-async fn writes_are_found_everywhere_after_a_cut_of_one_way() {
+async fn writes_reach_every_node_after_a_one_way_network_partition() {
     let place = directory();
     let data = place.path().join("cluster");
     let dev = Dev::start_with(&data, ports::block(3), &["--cuttable"]).await;

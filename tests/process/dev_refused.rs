@@ -55,7 +55,7 @@ async fn a_second_dev_on_the_same_data_is_refused_and_changes_nothing_of_the_fir
 }
 
 #[tokio::test]
-async fn data_of_another_number_of_nodes_is_refused_once_it_is_free() {
+async fn dev_refuses_the_data_of_a_cluster_with_another_node_count() {
     let data = directory();
     let port = ports::block(5);
     let first = Dev::start(data.path(), port).await;
@@ -83,7 +83,7 @@ async fn a_port_in_use_is_named_before_anything_is_started() {
 }
 
 #[tokio::test]
-async fn a_setting_that_no_node_could_start_with_is_wrong_usage() {
+async fn an_invalid_setting_for_dev_is_a_usage_error() {
     let place = directory();
     let data = place.path().join("new");
     for (setting, what) in [

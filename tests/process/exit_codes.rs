@@ -37,7 +37,7 @@ const CASES: &[(i32, &str, &str)] = &[
 ];
 
 #[tokio::test]
-async fn commands_end_with_the_code_that_says_how() {
+async fn each_kind_of_failure_has_its_exit_code() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let on = ["--endpoint", &endpoints];
@@ -102,7 +102,7 @@ async fn the_port_for_nodes(endpoint: &str) {
 }
 
 #[tokio::test]
-async fn too_few_owners_is_code_3_with_how_many_are_up() {
+async fn too_few_owners_up_is_exit_code_3_with_their_count() {
     let mut cluster = Cluster::start().await;
     cluster.kill(2).await;
     cluster.kill(3).await;
@@ -130,7 +130,7 @@ async fn too_few_owners_is_code_3_with_how_many_are_up() {
 
 /// They are connected and say nothing, so that the request is sent and its outcome open.
 #[tokio::test]
-async fn owners_that_say_nothing_are_code_4_and_only_a_write_may_have_been_done() {
+async fn a_timeout_is_exit_code_4_and_only_a_write_has_an_unknown_outcome() {
     let cluster = Cluster::start().await;
     let endpoint = cluster.endpoint(1);
     let on = ["--endpoint", &endpoint, "--timeout", "500"];
@@ -174,7 +174,7 @@ async fn large_values(endpoints: &str) {
 }
 
 #[tokio::test]
-async fn nobody_there_is_code_4_with_what_to_do() {
+async fn an_unreachable_endpoint_is_exit_code_4_with_advice() {
     let endpoint = format!("127.0.0.1:{}", ports::block(1));
     let words = ["get", "default", "a", "--timeout", "2000", "--endpoint", &endpoint];
     let error = run(&words).await.failed(4);
@@ -185,7 +185,7 @@ async fn nobody_there_is_code_4_with_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_variable_that_is_empty_names_no_endpoints() {
+async fn an_empty_endpoints_variable_counts_as_unset() {
     // Both are refused before any node is asked.
     for (endpoints, what) in [("", "too few for 50 workers"), ("x", "is not host:port")] {
         let mut bench = program();

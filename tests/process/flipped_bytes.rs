@@ -51,7 +51,7 @@ enum Outcome {
 }
 
 #[tokio::test]
-async fn no_bit_that_a_disk_flips_reaches_a_client_or_another_node() {
+async fn disk_corruption_reaches_no_client_and_no_other_node() {
     let given = |name, default| std::env::var(name).map_or(default, |given| given.parse().unwrap());
     let from = given("CARTWHEEL_FLIPS_FROM", 0);
     let until = from + given("CARTWHEEL_FLIPS", 3);

@@ -22,7 +22,7 @@ async fn passed_on(bucket: &Bucket) -> usize {
 }
 
 #[tokio::test]
-async fn requests_go_to_the_owners_of_their_keys_and_survive_the_only_endpoint_that_was_given() {
+async fn a_client_routes_to_owners_and_survives_the_loss_of_its_only_endpoint() {
     let place = directory();
     let data = place.path().join("cluster");
     let dev = Dev::start_with(&data, ports::block(5), &["--nodes", "5"]).await;

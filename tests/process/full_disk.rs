@@ -33,7 +33,7 @@ exec "$@"
 "#;
 
 #[tokio::test]
-async fn a_full_disk_stops_puts_alone_and_its_node_recovers_by_itself() {
+async fn a_full_disk_stops_only_puts_and_the_node_recovers_by_itself() {
     if !can_mount().await {
         let line = "SKIPPED a_full_disk_stops_puts_alone: no mount namespace for a small disk\n";
         return io::stderr().write_all(line.as_bytes()).unwrap();

@@ -15,7 +15,7 @@ fn context_of(reply: &Reply) -> String {
 }
 
 #[tokio::test]
-async fn values_siblings_and_retries() {
+async fn the_http_api_serves_values_and_siblings_and_deduplicates_retries() {
     let cluster = Cluster::start().await;
     let address = address_of(&cluster.endpoint(1));
     let http = async |line: &str, headers: &[&str], body: &str| {

@@ -19,7 +19,7 @@ async fn request(cluster: &Cluster, method: &str, path: &str, header: &str, body
 }
 
 #[tokio::test]
-async fn conditions_hold_behind_compression() {
+async fn conditional_requests_work_behind_a_compressing_proxy() {
     let cluster = start(1, 4).await;
     let status = async |method, header: &str| request(&cluster, method, CART, header, "").await.status;
     assert_eq!((status("PUT", "If-Match: *").await, status("PUT", "").await), (412, 204));

@@ -72,7 +72,7 @@ async fn a_frame_of_one_byte_keeps_no_read_buffer_alive() {
 }
 
 #[tokio::test]
-async fn a_long_command_and_its_error_are_cut_in_the_audit_log() {
+async fn a_long_command_and_its_error_are_truncated_in_the_audit_log() {
     let mut cluster = Cluster::start().await;
     let address = address_of(&cluster.endpoint(1));
     let (json, body) = (["Content-Type: application/json"], format!(r#"{{"name":"{}"}}"#, "x".repeat(60_000)));

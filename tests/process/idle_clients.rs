@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const WRITES: usize = 40;
 
 #[tokio::test]
-async fn idle_clients_leave_the_store_its_files() {
+async fn idle_clients_cannot_exhaust_the_file_descriptors_of_the_store() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
     let mut cluster = Cluster::planned();

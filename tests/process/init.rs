@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, directory};
 use crate::command::{Ended, program, run};
 
 #[tokio::test]
-async fn nodes_start_with_the_files_of_init_which_never_replaces_one() {
+async fn cluster_init_writes_working_configurations_and_overwrites_no_file() {
     let mut cluster = Cluster::planned();
     let (dir, members) = (cluster.data.path().display().to_string(), cluster.endpoints());
     let init = async |members: &str| run(&["cluster", "init", "--dir", &dir, members]).await;

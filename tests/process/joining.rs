@@ -92,7 +92,7 @@ async fn operate(cluster: &Cluster, words: &[&str]) -> String {
 }
 
 #[tokio::test]
-async fn a_new_node_takes_the_place_of_an_old_one_while_clients_write() {
+async fn a_join_and_a_decommission_replace_a_node_while_clients_write() {
     let mut cluster = Cluster::start().await;
     let (stop, stopped) = watch::channel(false);
     let writer = tokio::spawn(write(cluster.client().await.bucket("default"), stopped));

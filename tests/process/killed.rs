@@ -37,7 +37,7 @@ async fn every_acknowledged_write_is_found_after_one_node_was_killed_and_started
 
 /// Nobody reads the keys before the others are gone.
 #[tokio::test]
-async fn a_node_that_was_down_has_what_it_has_missed_soon_after_its_return() {
+async fn hinted_handoff_delivers_missed_writes_soon_after_a_restart() {
     let mut cluster = Cluster::start().await;
     cluster.kill(2).await;
     let writing = Writing::start(&cluster.client_of(1).await, 2);
@@ -72,7 +72,7 @@ async fn missed_records_arrive(holders: &[Client], count: u64) {
 
 /// The others can't help it out: they are gone.
 #[tokio::test]
-async fn a_node_that_was_killed_still_has_all_that_it_acknowledged() {
+async fn a_killed_node_keeps_every_write_that_it_acknowledged() {
     let mut cluster = Cluster::start().await;
     marked(&cluster).await;
     let writing = Writing::start(&cluster.client().await, 3);

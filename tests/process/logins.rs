@@ -27,7 +27,7 @@ async fn a_repeated_wrong_password_delays_no_other_login_of_its_user() {
 }
 
 #[tokio::test]
-async fn unknown_names_wait_for_each_other_no_more_than_users_do() {
+async fn logins_of_unknown_users_are_throttled_like_those_of_known_users() {
     let secure = Secure::start().await;
     let names = ["ada", "bob", "cy", "dee"].map(|name| (name, PASSWORD));
     assert_eq!(statuses(&secure, names).await, [401; 4]);

@@ -17,14 +17,14 @@ const WRITES: usize = 300;
 const REBUILD: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn no_read_misses_a_write_since_a_node_has_lost_its_disk() {
+async fn no_read_misses_a_write_after_a_node_has_lost_its_disk() {
     let cluster = Cluster::start().await;
     marked(&cluster).await;
     no_read_misses_a_write(cluster, |data| fs::remove_dir_all(data).unwrap()).await;
 }
 
 #[tokio::test]
-async fn no_read_misses_a_write_since_a_node_was_restored_from_an_old_copy() {
+async fn no_read_misses_a_write_after_a_node_was_restored_from_an_old_copy() {
     let mut cluster = Cluster::start().await;
     marked(&cluster).await;
     cluster.kill(3).await;

@@ -22,7 +22,7 @@ pub async fn run_once_down(words: &[&str]) -> Ended {
 }
 
 #[tokio::test]
-async fn the_last_node_is_left_without_those_that_were_lost() {
+async fn the_last_survivor_serves_after_force_removing_the_majority() {
     let place = directory();
     let data = place.path().join("cluster");
     let port = ports::block(3);
@@ -63,7 +63,7 @@ async fn the_last_node_is_left_without_those_that_were_lost() {
 }
 
 #[tokio::test]
-async fn a_node_with_last_copies_is_removed_only_by_a_flag_that_names_the_loss() {
+async fn force_removing_the_last_replicas_needs_a_flag_that_accepts_the_loss() {
     let place = directory();
     let (data, port) = (place.path().join("cluster"), ports::block(4));
     let quick = ["--nodes", "4", "--set", "gossip.round_ms=100"];

@@ -128,7 +128,7 @@ fn client() -> PeerKind {
 }
 
 #[tokio::test]
-async fn no_message_and_no_route_has_a_hole() {
+async fn every_message_and_every_http_route_checks_permissions() {
     let secure = with_users().await;
     check_messages(&secure).await;
     check_routes(&secure).await;

@@ -21,7 +21,11 @@ fn assert_caught(bug: &str, test: &str, failure: &str) {
 #[test]
 #[ignore = "run by `make planted`"]
 fn a_skipped_role_check_is_caught() {
-    assert_caught("let-readers-write", "permissions::no_message_and_no_route_has_a_hole", "Put by reader");
+    assert_caught(
+        "let-readers-write",
+        "permissions::every_message_and_every_http_route_checks_permissions",
+        "Put by reader",
+    );
 }
 
 #[test]
@@ -36,7 +40,7 @@ fn an_unchecked_name_in_the_certificate_of_a_peer_is_caught() {
 
 #[test]
 #[ignore = "run by `make planted`"]
-fn an_unchecked_origin_is_caught() {
+fn an_unchecked_http_origin_is_caught() {
     assert_caught(
         "serve-any-origin",
         "http_api::errors_are_problem_documents_and_the_last_writer_wins",

@@ -6,7 +6,7 @@ use crate::dev::{Dev, interrupt, is_alive, wait_until_gone};
 use crate::ports;
 
 #[tokio::test]
-async fn three_nodes_take_keep_and_give_back_a_value_and_stop_when_asked() {
+async fn dev_runs_three_nodes_that_store_a_value_and_stop_on_interrupt() {
     let data = directory();
     let port = ports::block(3);
     let dev = Dev::start(data.path(), port).await;

@@ -6,7 +6,7 @@ use crate::dev::{Dev, interrupt, wait_until_gone};
 use crate::ports;
 
 #[tokio::test]
-async fn a_cluster_of_one_node_grows_and_starts_again_with_all() {
+async fn a_one_node_dev_cluster_grows_and_restarts_with_its_added_nodes() {
     let place = directory();
     let data = place.path().join("cluster");
     let port = ports::block(5);

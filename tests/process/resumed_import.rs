@@ -30,7 +30,7 @@ fn line(number: u64) -> String {
 }
 
 #[tokio::test]
-async fn json_lines_go_on_behind_the_last_line_that_is_done() {
+async fn a_json_lines_import_resumes_after_the_last_finished_line() {
     let cluster = Cluster::start().await;
     let place = directory();
     let journal = place.path().join("journal");
@@ -73,7 +73,7 @@ async fn json_lines_go_on_behind_the_last_line_that_is_done() {
 }
 
 #[tokio::test]
-async fn a_tree_goes_on_behind_the_last_file_that_is_done() {
+async fn a_directory_import_resumes_after_the_last_finished_file() {
     let cluster = Cluster::start().await;
     let place = directory();
     let (tree, journal) = (place.path().join("tree"), place.path().join("journal"));
@@ -119,7 +119,7 @@ fn write_tree(tree: &Path) -> u64 {
 }
 
 #[tokio::test]
-async fn what_failed_is_tried_again_and_another_journal_is_wrong_usage() {
+async fn a_resumed_import_retries_failed_items_and_refuses_a_foreign_journal() {
     let cluster = Cluster::start().await;
     let place = directory();
     let path = |name: &str| place.path().join(name).to_str().unwrap().to_owned();

@@ -55,7 +55,7 @@ async fn diverge(cluster: &mut Cluster) -> Client {
 }
 
 #[tokio::test]
-async fn a_salvage_puts_once_what_the_cluster_has_never_seen() {
+async fn a_salvage_writes_each_value_that_the_cluster_lacks_once() {
     let mut cluster = Cluster::start().await;
     let (config, endpoint) = (cluster.config(3).display().to_string(), cluster.endpoint(2));
     let salvage =

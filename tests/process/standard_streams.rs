@@ -9,7 +9,7 @@ fn assert_closed(ended: Ended, stream: &str, case: &str) {
 }
 
 #[tokio::test]
-async fn what_a_closed_stream_would_hold_is_missed_and_what_is_discarded_is_not() {
+async fn a_closed_standard_stream_is_an_error_and_dev_null_is_not() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let on = ["--endpoint", &endpoints];

@@ -23,7 +23,7 @@ async fn until_explained(endpoint: &str, is_so: impl Fn(&str) -> bool) {
 }
 
 #[tokio::test]
-async fn a_tombstone_names_the_owner_that_is_away_and_goes_when_that_is_back() {
+async fn tombstone_gc_names_the_down_owner_and_purges_after_its_return() {
     let mut cluster = Cluster::planned();
     (1..=3).for_each(|node| cluster.start_node_with(node, &FORGETFUL));
     cluster.all_serve().await;

@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, directory};
 use crate::command::{run, run_with_input};
 
 #[tokio::test]
-async fn a_tree_comes_out_as_it_went_in_but_for_what_is_too_large() {
+async fn import_and_export_round_trip_a_directory_except_oversized_files() {
     let cluster = Cluster::start().await;
     let place = directory();
     let tree = place.path().join("tree");
@@ -46,7 +46,7 @@ async fn only_missing_keeps_newer_values(endpoints: &str) {
 }
 
 #[tokio::test]
-async fn json_lines_carry_siblings_and_bytes_that_are_no_text() {
+async fn json_lines_carry_siblings_and_binary_data() {
     let cluster = Cluster::start().await;
     let place = directory();
     let endpoints = cluster.endpoints();
@@ -73,7 +73,7 @@ async fn json_lines_carry_siblings_and_bytes_that_are_no_text() {
 }
 
 #[tokio::test]
-async fn the_last_of_a_key_that_comes_again_wins_however_many_are_under_way() {
+async fn the_last_line_of_a_repeated_key_wins_in_a_concurrent_import() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let on = ["--endpoint", &endpoints];

@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, directory};
 use crate::command::{program, redirected, run, run_with_input};
 
 #[tokio::test]
-async fn an_export_whose_reader_goes_away_or_whose_output_is_full_has_failed() {
+async fn an_export_fails_on_a_closed_pipe_or_a_full_disk() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let on = ["--endpoint", &endpoints];
@@ -47,7 +47,7 @@ async fn an_export_whose_reader_goes_away_or_whose_output_is_full_has_failed() {
 }
 
 #[tokio::test]
-async fn a_stream_that_can_hold_no_import_or_export_is_wrong_usage() {
+async fn an_unsuitable_stream_for_import_or_export_is_a_usage_error() {
     for (words, redirection, what) in [
         (&["import", "default", "-"][..], "<&-", "standard input is closed"),
         (&["export", "default", "-", "--format", "tree"], "", "not a directory tree"),
@@ -60,7 +60,7 @@ async fn a_stream_that_can_hold_no_import_or_export_is_wrong_usage() {
 }
 
 #[tokio::test]
-async fn links_are_not_followed_and_files_before_the_mark_are_said_to_be_left_out() {
+async fn an_import_skips_symbolic_links_and_reports_files_before_its_resume_point() {
     let cluster = Cluster::start().await;
     let place = directory();
     let (tree, journal) = (place.path().join("tree"), place.path().join("journal"));

@@ -30,7 +30,7 @@ async fn code_unread(mut command: Command, words: &[&str], input: &Path) -> Opti
 }
 
 #[tokio::test]
-async fn an_export_stops_after_so_many_failures_and_its_code_needs_no_reader() {
+async fn an_export_stops_at_its_failure_limit_and_exit_codes_survive_a_closed_pipe() {
     let cluster = Cluster::start().await;
     let place = directory();
     let endpoints = cluster.endpoints();
@@ -58,7 +58,7 @@ async fn an_export_stops_after_so_many_failures_and_its_code_needs_no_reader() {
 }
 
 #[tokio::test]
-async fn a_place_that_does_not_fit_is_named_and_nothing_is_made() {
+async fn an_unsuitable_import_or_export_path_is_named_and_nothing_is_created() {
     let cluster = Cluster::start().await;
     let place = directory();
     let endpoints = cluster.endpoints();
@@ -78,7 +78,7 @@ async fn a_place_that_does_not_fit_is_named_and_nothing_is_made() {
 }
 
 #[tokio::test]
-async fn a_prefix_comes_before_the_keys_of_json_lines_too() {
+async fn an_import_prefix_also_applies_to_the_keys_of_json_lines() {
     let cluster = Cluster::start().await;
     let endpoints = cluster.endpoints();
     let words = ["import", "default", "-", "--prefix", "p/", "--endpoint", &endpoints];
@@ -88,7 +88,7 @@ async fn a_prefix_comes_before_the_keys_of_json_lines_too() {
 }
 
 #[tokio::test]
-async fn an_export_that_fails_or_is_killed_leaves_no_cut_value() {
+async fn a_failed_or_killed_export_leaves_no_truncated_value() {
     let cluster = Cluster::start().await;
     let place = directory();
     let endpoints = cluster.endpoints();

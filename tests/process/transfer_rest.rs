@@ -23,7 +23,7 @@ async fn put_all(client: &Client) {
 }
 
 #[tokio::test]
-async fn an_export_is_imported_with_all_that_the_bucket_held() {
+async fn export_and_import_round_trip_siblings_attributes_and_binary_keys() {
     let cluster = Cluster::start().await;
     put_all(&cluster.client().await).await;
     let place = directory();

@@ -77,7 +77,7 @@ fn replaceable(known: &[Known], newcomer: u8) -> Vec<usize> {
 
 proptest! {
     #[test]
-    fn a_full_table_replaces_the_longest_idle_of_the_most_crowded_address(steps in steps()) {
+    fn a_full_connection_table_evicts_the_longest_idle_of_the_busiest_address(steps in steps()) {
         let mut table = Connections::new(ConnectionLimits {
             connections_max: CONNECTIONS_MAX,
             idle_timeout: Duration::MAX,

@@ -193,7 +193,7 @@ proptest! {
     /// What a node gains, it has to copy. A free place may be in a partition that the node owns already: then another
     /// one takes it, and hands on a place of its own.
     #[test]
-    fn equal_nodes_copy_little_but_what_they_gain(mut cluster in cluster(), changes in changes(1, 1)) {
+    fn a_rebalance_of_equal_nodes_moves_at_most_twice_the_gained_partitions(mut cluster in cluster(), changes in changes(1, 1)) {
         for (id, change) in changes.iter().enumerate() {
             if cluster.apply(change, id as u64) {
                 let lists = cluster.claim();
@@ -210,7 +210,7 @@ proptest! {
     }
 
     #[test]
-    fn a_layout_depends_on_no_order_of_candidates_and_stays_until_they_change(
+    fn a_claim_ignores_the_order_of_nodes_and_is_stable_until_they_change(
         mut cluster in cluster(), changes in changes(9, 4), shift in any::<Index>(),
     ) {
         for (id, change) in changes.iter().enumerate() {
@@ -228,7 +228,7 @@ proptest! {
 
     /// Whatever an operator or another node says.
     #[test]
-    fn any_demand_has_a_layout_or_an_error(
+    fn any_claim_input_gives_a_layout_or_an_error(
         partitions in 0_usize..=20,
         depth in 0_usize..=16,
         candidates in prop::collection::vec(any_candidate(), 0..12),

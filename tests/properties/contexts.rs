@@ -62,7 +62,7 @@ impl Place {
 
 proptest! {
     #[test]
-    fn a_context_opens_at_its_place_and_nowhere_else(
+    fn a_context_is_valid_only_for_its_own_cluster_and_key(
         context in context(), home in place(), which: Index,
     ) {
         let sealed = home.seal(&context);
@@ -85,7 +85,7 @@ proptest! {
     }
 
     #[test]
-    fn a_context_with_more_behind_it_is_refused(
+    fn a_context_with_trailing_bytes_is_refused(
         context in context(), home in place(), rest in prop::collection::vec(any::<u8>(), 1..9),
     ) {
         let sealed = [home.seal(&context), rest].concat();
@@ -112,7 +112,7 @@ proptest! {
 
     /// Entries of one context under the seal of another.
     #[test]
-    fn a_seal_does_not_fit_other_entries(one in context(), other in context(), home in place()) {
+    fn the_signature_of_one_context_is_invalid_for_another(one in context(), other in context(), home in place()) {
         let (one_sealed, other_sealed) = (home.seal(&one), home.seal(&other));
         let forged = [&one_sealed[..BODY_AT], &other_sealed[BODY_AT..]].concat();
         prop_assert_eq!(home.open(&forged).is_ok(), one == other);
@@ -120,7 +120,7 @@ proptest! {
 
     /// The end of a key can't be taken for the beginning of the entries.
     #[test]
-    fn key_and_entries_are_kept_apart(context in context(), home in place(), shift in 1_usize..4) {
+    fn the_context_signature_separates_the_key_from_the_entries(context in context(), home in place(), shift in 1_usize..4) {
         let sealed = home.seal(&context);
         let (moved, left) = sealed[BODY_AT..].split_at(shift);
         let longer = Place { key: [&home.key, moved].concat(), ..home };
@@ -135,7 +135,7 @@ fn home() -> Place {
 }
 
 #[test]
-fn a_context_over_the_limit_is_refused_with_its_length_before_its_seal_is_read() {
+fn an_oversized_context_is_refused_before_its_signature_is_checked() {
     let mut context = Context::default();
     for number in 0..10_000 {
         context.history.insert(Dot { origin: Origin(u64::MAX - number), counter: 9 });

@@ -18,26 +18,26 @@ fn judge(rule: ConflictRule, weather: &Weather, steps: &[Step]) -> Result<(), Te
 
 proptest! {
     #[test]
-    fn nothing_acknowledged_or_shown_is_ever_missed(weather in weather(), steps in calm_run()) {
+    fn no_read_misses_an_acknowledged_or_previously_read_value(weather in weather(), steps in calm_run()) {
         judge(ConflictRule::Siblings, &weather, &steps)?;
     }
 
     #[test]
-    fn nothing_acknowledged_or_shown_is_ever_missed_despite_faults(
+    fn no_read_misses_an_acknowledged_or_previously_read_value_despite_faults(
         weather in weather(), steps in stormy_run(),
     ) {
         judge(ConflictRule::Siblings, &weather, &steps)?;
     }
 
     #[test]
-    fn no_blind_put_is_taken_over_a_value_where_conflicts_are_refused(
+    fn no_blind_put_overwrites_a_value_in_a_bucket_that_refuses_conflicts(
         weather in weather(), steps in stormy_run(),
     ) {
         judge(ConflictRule::Refuse, &weather, &steps)?;
     }
 
     #[test]
-    fn one_last_writer_is_left_despite_faults(weather in weather(), steps in stormy_run()) {
+    fn last_writer_wins_converges_to_one_value_despite_faults(weather in weather(), steps in stormy_run()) {
         judge(ConflictRule::Lww, &weather, &steps)?;
     }
 }

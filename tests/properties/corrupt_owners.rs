@@ -61,7 +61,7 @@ fn a_put_does_not_bring_a_corrupt_owner_back_into_the_quorum() {
 
 /// Whichever answers last, the read of all owners fails, and the next finds all of them whole.
 #[test]
-fn a_read_of_all_owners_that_one_corrupt_record_fails_repairs_it() {
+fn a_read_that_fails_on_a_corrupt_record_starts_its_read_repair() {
     for corrupt_first in [true, false] {
         let (mut cluster, [a, b, c]) = damaged();
         cluster.get_from_all(b);
@@ -86,7 +86,7 @@ fn a_read_of_all_owners_that_one_corrupt_record_fails_repairs_it() {
 
 /// What C alone could tell of is missing: B's answer may lack what A has acknowledged.
 #[test]
-fn too_few_others_repair_nothing() {
+fn a_corrupt_record_is_not_repaired_from_too_few_owners() {
     let (mut cluster, [a, b, c]) = damaged();
     cluster.step(&Step::Link { one: b, other: c, up: false });
     cluster.step(&GET(b));
@@ -119,7 +119,7 @@ fn a_coordinator_with_a_corrupt_record_refuses_and_is_repaired() {
 
 /// What B said before A's record was found corrupt may lack what A has acknowledged since.
 #[test]
-fn a_repair_asks_again_those_who_answered_before_the_corrupt_owner() {
+fn read_repair_rereads_owners_that_replied_before_corruption_was_found() {
     let (mut cluster, [a, b, c]) = damaged();
     cluster.get_from_all(b);
     cluster.step(&SYNC(b));
@@ -143,7 +143,7 @@ fn a_repair_asks_again_those_who_answered_before_the_corrupt_owner() {
 
 /// A has kept value 0, and its record is repaired before any other owner gets the value: then A counts for it no more.
 #[test]
-fn a_write_does_not_count_a_copy_that_was_lost_meanwhile() {
+fn a_write_quorum_does_not_count_a_replica_that_was_corrupted_meanwhile() {
     let (mut cluster, [a, b, c]) = cluster();
     cluster.step(&PUT(a));
     cluster.step(&SYNC(a));
@@ -164,7 +164,7 @@ fn a_write_does_not_count_a_copy_that_was_lost_meanwhile() {
 /// A has minted value 0 and kept it, its frames are on their way, and its record is corrupt: what
 /// repairs it does not know of that dot, and A's next dot must not claim it (rule 1).
 #[test]
-fn an_owner_that_was_repaired_claims_no_dot_of_what_it_has_lost() {
+fn a_repaired_owner_does_not_cover_the_dots_that_it_lost() {
     let (mut cluster, [a, b, c]) = cluster();
     cluster.step(&PUT(a));
     cluster.step(&SYNC(a));

@@ -31,7 +31,7 @@ fn origins_after_reads(world: &mut World, key: &StoredKey, reads: usize) -> u64 
 /// Each origin stays in every record that is written meanwhile: a client that polls a corrupt
 /// key would make the contexts of others longer than they may be.
 #[test]
-fn a_corrupt_record_costs_one_origin_however_often_it_is_read() {
+fn a_corrupt_record_causes_one_new_origin_however_often_it_is_read() {
     let mut world = World::new();
     world.spoil(&key(b"milk"));
     world.spoil(&key(b"eggs"));
@@ -43,7 +43,7 @@ fn a_corrupt_record_costs_one_origin_however_often_it_is_read() {
 /// A, B and C own a key. v is acknowledged on A and C, A's record is corrupt, and B, which lacks v,
 /// sends a blind u to A: did A take it, a strict read of A and B would agree on u and miss v.
 #[test]
-fn a_corrupt_record_takes_no_put_in_its_place_and_no_part_in_quorums_until_it_is_repaired() {
+fn a_corrupt_record_refuses_puts_and_reads_until_it_is_repaired() {
     let mut world = World::new();
     let milk = key(b"milk");
     world.spoil(&milk);
@@ -71,7 +71,7 @@ fn a_put_replaces_the_corrupt_record_of_a_fallback_and_leaves_a_hint() {
 }
 
 #[test]
-fn a_corrupt_record_goes_once_all_owners_have_what_is_left_of_it() {
+fn a_fallback_drops_a_corrupt_record_after_handoff_to_all_owners() {
     let (mut world, milk, owner) = (World::new(), key(b"milk"), NodeId(3));
     let put = Action::Merge(record(1).encode());
     world.stand_in(owner, &milk, put);
@@ -87,7 +87,7 @@ fn a_corrupt_record_goes_once_all_owners_have_what_is_left_of_it() {
 }
 
 #[test]
-fn a_record_that_was_replaced_and_is_corrupt_again_costs_another_origin() {
+fn a_record_that_is_corrupted_again_after_repair_causes_another_origin() {
     let mut world = World::new();
     let milk = key(b"milk");
     for _ in 0..3 {
@@ -101,7 +101,7 @@ fn a_record_that_was_replaced_and_is_corrupt_again_costs_another_origin() {
 /// What waited for the same load takes its turn: a put before the repair is refused, and one after
 /// it joins what the repair has queued.
 #[test]
-fn of_what_waits_for_a_record_that_cant_be_read_only_a_repair_brings_it_back() {
+fn requests_queued_on_an_unreadable_record_fail_until_a_repair() {
     let mut world = World::new();
     let milk = key(b"milk");
     let put = || Action::Merge(Record::new().encode());
@@ -114,7 +114,7 @@ fn of_what_waits_for_a_record_that_cant_be_read_only_a_repair_brings_it_back() {
 
 /// It is fine on the disk, and only what is certain to cover it may replace it.
 #[test]
-fn a_refused_put_leaves_a_record_that_cant_be_read_as_it_is() {
+fn a_refused_put_leaves_an_unreadable_record_unchanged() {
     let mut world = World::new();
     let milk = key(b"milk");
     let record = record(1).encode();
@@ -131,7 +131,7 @@ fn a_refused_put_leaves_a_record_that_cant_be_read_as_it_is() {
 }
 
 #[test]
-fn a_corrupt_record_leaves_its_tree_as_soon_as_it_is_found() {
+fn a_corrupt_record_invalidates_its_merkle_tree_hash_at_once() {
     let (mut world, key) = (World::new(), key(b"cart"));
     world.spoil(&key);
     world.execute(&key, Action::Rewrite);

@@ -55,7 +55,7 @@ fn a_request_counts_for_its_kind_unless_another_node_has_forwarded_it() {
 }
 
 #[test]
-fn a_read_counts_its_siblings_and_the_records_that_it_repairs() {
+fn a_read_counts_its_siblings_and_its_read_repairs() {
     let ring = ring(3, ConflictRule::Siblings);
     let (owners, view) = (owners(&ring), ring.layout().view());
     let mut coordinator = coordinator(owners[0], &ring);
@@ -75,7 +75,7 @@ fn a_read_counts_its_siblings_and_the_records_that_it_repairs() {
 }
 
 #[test]
-fn refusals_for_want_of_room_count_by_class() {
+fn overload_refusals_are_counted_by_class() {
     let ring = ring(5, ConflictRule::Siblings);
     let owners = owners(&ring);
     let stranger = (1..=5).map(NodeId).find(|node| !owners.contains(node));

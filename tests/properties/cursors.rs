@@ -60,12 +60,12 @@ fn is_refused(bucket: &str, cursor: Bytes) -> bool {
 
 proptest! {
     #[test]
-    fn bytes_that_no_listing_answered_are_no_cursor(bytes: Vec<u8>) {
+    fn arbitrary_bytes_are_refused_as_a_cursor(bytes: Vec<u8>) {
         prop_assert_eq!(is_refused("default", bytes.clone().into()), !bytes.is_empty());
     }
 
     #[test]
-    fn a_listing_goes_on_from_its_own_cursor_and_from_no_other(
+    fn a_listing_accepts_its_own_cursor_and_not_that_of_another_bucket(
         key in prop::collection::vec(any::<u8>(), 1..40),
     ) {
         let cursor = cursor(&key);

@@ -30,7 +30,7 @@ fn with_body(body: &[u8]) -> Bytes {
 
 proptest! {
     #[test]
-    fn a_record_comes_back_as_it_was(record in records::record()) {
+    fn a_record_round_trips_through_its_encoding(record in records::record()) {
         let bytes = record.encode();
         prop_assert_eq!(Record::decode(&bytes), Ok(record.clone()));
         prop_assert_eq!(Record::digest_of(&bytes), Ok(record.digest()));
@@ -68,7 +68,7 @@ proptest! {
     }
 
     #[test]
-    fn damage_is_noticed_by_the_checksum(
+    fn the_checksum_detects_corruption(
         record in records::record(), damages in prop::collection::vec(damage(), 1..4),
     ) {
         let bytes = record.encode();
@@ -78,7 +78,7 @@ proptest! {
 
     /// A faulty peer's record is refused, or is a record like any other from then on.
     #[test]
-    fn damage_behind_a_right_checksum_gives_a_sound_record_or_none(
+    fn corruption_with_a_valid_checksum_decodes_to_a_valid_record_or_an_error(
         record in records::record(), damages in prop::collection::vec(damage(), 1..4),
     ) {
         let body = damaged(&record.encode()[BODY_AT..], &damages);
@@ -91,7 +91,7 @@ proptest! {
     }
 
     #[test]
-    fn what_follows_a_record_is_not_overlooked(
+    fn a_record_with_trailing_bytes_is_refused(
         record in records::record(), rest in prop::collection::vec(any::<u8>(), 1..9),
     ) {
         let bytes = record.encode();
@@ -157,7 +157,7 @@ fn an_unknown_tag_is_refused_with_its_number() {
 
 /// Every place where a length is read, lying about four billion elements.
 #[test]
-fn lying_lengths_are_refused_without_the_memory_they_ask_for() {
+fn false_lengths_in_a_record_are_refused_without_a_large_allocation() {
     use by_hand::{ARRAY_OF_2_32, BIN_OF_2_32, EMPTY, STR_OF_2_32, record, version};
     let metadata = [&[0x92, 0xa0], ARRAY_OF_2_32].concat();
     let content_type = [&[0x92], STR_OF_2_32].concat();
@@ -181,7 +181,7 @@ fn lying_lengths_are_refused_without_the_memory_they_ask_for() {
 }
 
 #[test]
-fn deep_nesting_is_refused_before_the_stack_ends() {
+fn deep_nesting_is_refused_without_a_stack_overflow() {
     use by_hand::{EMPTY, NEST, record, version};
     let deep = vec![NEST; 1_000_000];
     let bodies = [

@@ -80,7 +80,7 @@ fn a_fallback_that_dropped_its_record_draws_a_fresh_origin_and_loses_nothing() {
 }
 
 #[test]
-fn without_a_fresh_origin_its_next_dot_would_claim_what_it_forgot() {
+fn without_a_fresh_origin_a_fallback_would_supersede_a_handed_off_write() {
     assert_eq!(values(&after_the_hand_over(D)), [b"v2"], "v1 is lost");
 }
 
@@ -93,14 +93,14 @@ fn twins_of_a_directory(origin: Origin, origin_of_the_copy: Origin) -> Record {
 }
 
 #[test]
-fn two_openings_of_one_directory_never_mint_the_same_dot() {
+fn two_processes_from_one_data_directory_never_issue_the_same_dot() {
     assert_eq!(values(&twins_of_a_directory(A, B)), [b"v1", b"v2"]);
     assert_eq!(values(&twins_of_a_directory(A, A)), [b"v1"], "v2 is lost");
 }
 
 /// Rule 2. v1 and v2 are put blind at A; then v2's client replaces what it has seen.
 #[test]
-fn the_answer_to_a_blind_put_covers_its_own_dot_alone() {
+fn the_context_of_a_blind_put_covers_only_its_own_dot() {
     let mut record = Record::new();
     put(&mut record, &blind(), dot(A, 5), "v1");
     let seen = put(&mut record, &blind(), dot(A, 9), "v2");
@@ -109,7 +109,7 @@ fn the_answer_to_a_blind_put_covers_its_own_dot_alone() {
 }
 
 #[test]
-fn an_answer_that_covered_the_whole_record_would_destroy_what_its_client_never_saw() {
+fn a_put_context_that_covered_the_whole_record_would_lose_unseen_siblings() {
     let mut record = Record::new();
     put(&mut record, &blind(), dot(A, 5), "v1");
     put(&mut record, &blind(), dot(A, 9), "v2");
@@ -120,7 +120,7 @@ fn an_answer_that_covered_the_whole_record_would_destroy_what_its_client_never_s
 
 /// Rule 2. One forged context would swallow every later put of an origin.
 #[test]
-fn a_context_from_the_future_would_swallow_later_puts_so_it_must_be_refused() {
+fn a_forged_context_with_future_dots_would_supersede_later_puts() {
     let mut replica = Record::new();
     let mut forged = History::new();
     forged.cover(A, 1 << 63);
@@ -133,7 +133,7 @@ fn a_context_from_the_future_would_swallow_later_puts_so_it_must_be_refused() {
 
 /// Rule 3. Two blind puts in a row: the second must see the first, though it is not written yet.
 #[test]
-fn a_put_that_reads_the_overlay_keeps_the_put_before_it() {
+fn a_put_that_sees_queued_writes_keeps_the_previous_put_as_a_sibling() {
     let store = Record::new();
     let mut overlay = store.clone();
     put(&mut overlay, &blind(), dot(A, 5), "v1");
@@ -144,7 +144,7 @@ fn a_put_that_reads_the_overlay_keeps_the_put_before_it() {
 }
 
 #[test]
-fn a_put_that_reads_the_store_alone_would_overwrite_the_put_before_it_everywhere() {
+fn a_put_that_ignored_queued_writes_would_lose_the_previous_put() {
     let store = Record::new();
     let (mut first, mut second) = (store.clone(), store);
     put(&mut first, &blind(), dot(A, 5), "v1");
@@ -156,7 +156,7 @@ fn a_put_that_reads_the_store_alone_would_overwrite_the_put_before_it_everywhere
 
 /// Rule 3. D stands in for A, and A gets the frame too: they are one place, and W = 2 is not met.
 #[test]
-fn an_owner_and_its_stand_in_are_one_acknowledgement() {
+fn an_owner_and_its_fallback_are_one_acknowledgement() {
     let mut tracker = Tracker::new(Places::first(3), 2);
     tracker.fail(0);
     tracker.acknowledge(0);
@@ -186,14 +186,14 @@ fn two_orders(stamp_of_c: Stamp) -> Record {
 }
 
 #[test]
-fn stamps_that_extend_causality_leave_the_last_writer_in_every_order() {
+fn causal_stamps_pick_the_last_writer_in_every_merge_order() {
     let extends = Stamp::next(WallTime(0), Stamp(120));
     let left: Vec<Dot> = two_orders(extends).dots().collect();
     assert_eq!(left, [dot(C, 2)]);
 }
 
 #[test]
-fn a_stamp_that_follows_the_clock_alone_would_lose_to_what_its_write_has_replaced() {
+fn a_wall_clock_stamp_alone_would_lose_to_the_value_that_it_superseded() {
     let behind_what_it_covers = Stamp(110);
     let left: Vec<Dot> = two_orders(behind_what_it_covers).dots().collect();
     assert_eq!(left, [dot(B, 3)], "the replaced value is back");
@@ -223,7 +223,7 @@ fn read_of_a_and_b(found_at_a: &[&Record]) -> Record {
 }
 
 #[test]
-fn a_corrupt_record_that_is_repaired_from_all_it_may_have_acknowledged_misses_nothing() {
+fn a_corrupt_record_repaired_from_the_other_owners_misses_no_write() {
     let (mut c, b_before) = (Record::new(), Record::new());
     put(&mut c, &blind(), dot(C, 1), "v");
     let repair = merged(&[&b_before, &c], ConflictRule::Siblings);
@@ -231,13 +231,13 @@ fn a_corrupt_record_that_is_repaired_from_all_it_may_have_acknowledged_misses_no
 }
 
 #[test]
-fn a_put_in_place_of_a_corrupt_record_would_make_a_quorum_that_misses_what_was_acknowledged() {
+fn a_put_over_a_corrupt_record_would_let_a_quorum_miss_a_write() {
     assert_eq!(values(&read_of_a_and_b(&[])), [b"u"], "v is missed");
 }
 
 /// Rule 5. A frame that was stuck behind its link's credits arrives after the delete of its value.
 #[test]
-fn a_late_frame_does_not_revive_what_a_delete_covered() {
+fn a_delayed_replica_write_does_not_resurrect_a_deleted_value() {
     let mut coordinator = Record::new();
     put(&mut coordinator, &blind(), dot(A, 1), "v");
     let late = coordinator.clone();

@@ -89,7 +89,7 @@ fn got(origin: u64) -> ReplicaReply {
 /// One owner is silent, so the fallback gets the record; then both owners fail, and the repair looks for
 /// others to send it to. Were the fallback among them, one of its two puts would never be counted back.
 #[test]
-fn a_fallback_gets_the_record_of_a_repair_once_and_gives_its_credit_back() {
+fn read_repair_writes_to_a_fallback_once_and_releases_the_credit() {
     let ring = ring(4, ConflictRule::Siblings);
     let owners = owners(&ring);
     let [local, second, third] = owners[..] else { panic!("{owners:?}") };

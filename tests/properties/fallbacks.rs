@@ -39,7 +39,7 @@ fn read_until_credits_are_spent(machine: &mut Coordinator<()>) {
 
 /// A fallback would say that the key does not exist.
 #[test]
-fn busy_owners_have_no_fallbacks() {
+fn overloaded_owners_are_not_replaced_by_fallbacks() {
     let ring = ring(5, ConflictRule::Siblings);
     let mut machine = coordinator(owners(&ring)[0], &ring);
     read_until_credits_are_spent(&mut machine);
@@ -91,7 +91,7 @@ fn asked(effects: &[Effect<()>]) -> Vec<NodeId> {
 
 /// A disk that stalls looks the same, and a refusal helps nobody.
 #[test]
-fn silent_owners_get_requests_that_no_others_can_answer() {
+fn unresponsive_owners_are_asked_when_no_other_node_can_reply() {
     for key_request in [get(), put()] {
         let (mut machine, owners, now) = with_silent_owners(&[1, 2]);
         let (_, effects) = begin(&mut machine, key_request, now);
@@ -100,7 +100,7 @@ fn silent_owners_get_requests_that_no_others_can_answer() {
 }
 
 #[test]
-fn a_silent_owner_gets_a_request_once_the_others_have_failed() {
+fn an_unresponsive_owner_is_asked_once_the_others_have_failed() {
     for key_request in [get(), put()] {
         let (mut machine, owners, now) = with_silent_owners(&[1]);
         let (_, mut effects) = begin(&mut machine, key_request, now);
@@ -112,7 +112,7 @@ fn a_silent_owner_gets_a_request_once_the_others_have_failed() {
 }
 
 #[test]
-fn a_read_writes_back_to_a_silent_owner_once_the_others_have_failed() {
+fn read_repair_writes_to_an_unresponsive_owner_once_the_others_have_failed() {
     let (mut machine, owners, now) = with_silent_owners(&[1]);
     let (id, mut effects) = begin(&mut machine, get(), now);
     effects.clear();
@@ -139,7 +139,7 @@ fn forwarded(key_request: KeyRequest) -> ClientRequest<()> {
 
 /// Only the link between the sender and the owners is down.
 #[test]
-fn a_fallback_asks_owners_that_it_reaches_and_not_itself() {
+fn a_coordinating_fallback_reads_from_reachable_owners_instead_of_itself() {
     let ring = ring(5, ConflictRule::Siblings);
     let mut machine = coordinator(outsider(&ring), &ring);
     let effects = start(&mut machine, forwarded(get()), START);
@@ -193,7 +193,7 @@ fn puts_of_a_drain(counter: u64, epoch: u64) -> usize {
 }
 
 #[test]
-fn a_former_owner_sends_only_what_a_current_one_may_lack() {
+fn cleanup_hands_off_only_records_that_a_current_owner_may_lack() {
     let epoch = ring(5, ConflictRule::Siblings).layout().view().epoch;
     assert_eq!(puts_of_a_drain(1, epoch), 0, "all have processed the write");
     assert_eq!(puts_of_a_drain(0, epoch), 3, "one has not");

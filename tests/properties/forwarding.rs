@@ -118,7 +118,7 @@ impl Outsider {
 
 proptest! {
     #[test]
-    fn a_write_that_an_owner_may_have_kept_is_never_called_unwritten(
+    fn a_forwarded_write_that_may_be_stored_has_an_unknown_outcome(
         fates in prop::collection::vec(fate(), 3),
     ) {
         let Some(Err(error)) = Outsider::new().run(put(), &fates) else {
@@ -139,7 +139,7 @@ proptest! {
 }
 
 #[test]
-fn a_refusal_after_a_silent_owner_leaves_the_outcome_of_a_write_open() {
+fn a_refusal_after_a_lost_forward_leaves_the_write_outcome_unknown() {
     let overloaded = RequestError::Overloaded { retry_after_ms: 50 };
     let fates = [Fate::LinkDown, Fate::Answered(overloaded.clone())];
     let answer = Outsider::new().run(put(), &fates);
@@ -150,7 +150,7 @@ fn a_refusal_after_a_silent_owner_leaves_the_outcome_of_a_write_open() {
 }
 
 #[test]
-fn spent_credits_after_a_silent_owner_leave_the_outcome_of_a_write_open() {
+fn exhausted_credits_after_a_lost_forward_leave_the_write_outcome_unknown() {
     let mut outsider = Outsider::new();
     outsider.spend_all_but_the_first();
     let answer = outsider.run(put(), &[Fate::LinkDown]);
@@ -159,7 +159,7 @@ fn spent_credits_after_a_silent_owner_leave_the_outcome_of_a_write_open() {
 }
 
 #[test]
-fn an_owner_with_a_wrong_clock_leaves_a_write_to_the_next() {
+fn a_write_is_forwarded_to_the_next_owner_after_a_clock_skew_error() {
     let off = || Fate::Answered(clock_off());
     let answer = Outsider::new().run(put(), &[off(), Fate::Done]);
     assert_eq!(answer, Some(Ok(ClientReply::Encoded(Bytes::new()))));
@@ -185,7 +185,7 @@ fn a_forward_counts_its_bytes_until_it_is_answered() {
 }
 
 #[test]
-fn a_refusal_after_an_owner_that_does_not_serve_is_the_refusal() {
+fn a_refusal_after_a_not_serving_owner_reaches_the_client_unchanged() {
     let node = NodeId(2);
     let cause = String::new();
     let idle = Fate::Answered(RequestError::NotServing { node, cause });
@@ -196,7 +196,7 @@ fn a_refusal_after_an_owner_that_does_not_serve_is_the_refusal() {
 
 /// One owner may be cut off from the others, and not from here.
 #[test]
-fn an_owner_that_is_cut_off_leaves_the_request_to_the_next() {
+fn a_request_is_forwarded_to_the_next_owner_if_the_first_is_partitioned() {
     let alone = || Fate::Answered(owners_down(1));
     let answer = Outsider::new().run(put(), &[alone(), Fate::Done]);
     assert!(matches!(answer, Some(Ok(_))), "{answer:?}");
@@ -205,7 +205,7 @@ fn an_owner_that_is_cut_off_leaves_the_request_to_the_next() {
 }
 
 #[test]
-fn a_request_that_no_owner_could_be_handed_was_not_written() {
+fn a_write_that_no_owner_serves_is_refused_or_goes_to_a_fallback() {
     let node = NodeId(2);
     let idle = || Fate::Answered(RequestError::NotServing { node, cause: String::new() });
     let nobody = RequestError::OwnersDown { required: 1, up: 0, owners: 3 };

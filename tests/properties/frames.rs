@@ -39,7 +39,7 @@ fn drain(buffer: &mut BytesMut, frames: &mut Vec<Frame>) -> Result<usize, FrameE
 
 proptest! {
     #[test]
-    fn however_a_stream_is_cut_the_same_frames_come_out(
+    fn a_stream_parses_to_the_same_frames_however_it_is_split(
         frames in prop::collection::vec(frame(), 0..6),
         cuts in prop::collection::vec(any::<Index>(), 0..12),
     ) {
@@ -58,7 +58,7 @@ proptest! {
 
     /// A reader that waits for what is wanted is never woken too early, and never waits for ever.
     #[test]
-    fn what_is_wanted_is_more_than_there_is_and_no_more_than_the_frame(
+    fn an_incomplete_frame_asks_for_more_bytes_but_not_beyond_its_end(
         frame in frame(), len: Index,
     ) {
         let whole = stream(std::slice::from_ref(&frame));
@@ -96,7 +96,7 @@ proptest! {
 
     /// From the header alone: nobody waits for the body of what will be refused.
     #[test]
-    fn a_header_that_is_wrong_is_refused_with_what_came(frame in frame(), wrong in 1_u8..) {
+    fn an_invalid_header_is_refused_with_the_invalid_value(frame in frame(), wrong in 1_u8..) {
         let header = BytesMut::from(&stream(&[frame])[..HEADER_LEN]);
         let with = |at: usize, byte: u8| {
             let mut header = header.clone();
@@ -122,7 +122,7 @@ proptest! {
     }
 
     #[test]
-    fn a_frame_of_exactly_the_limit_is_taken(kind: u16) {
+    fn a_frame_of_exactly_the_limit_is_accepted(kind: u16) {
         let body = Bytes::from(vec![7; LIMIT as usize + LENGTH_LEN - HEADER_LEN]);
         let frame = Frame { kind: Kind(kind), flags: Flags::REPLY, call: 1, remaining_ms: 0, body };
         let parsed = Frame::parse(&mut stream(std::slice::from_ref(&frame)), LIMIT);

@@ -200,7 +200,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn what_an_owner_holds_back_changes_nothing(steps in steps()) {
+    fn anti_entropy_gives_the_same_values_when_it_omits_processed_writes(steps in steps()) {
         let [mut sparing, mut twin] = [true, false].map(Owners::new);
         for step in &steps {
             sparing.step(step);
@@ -218,7 +218,7 @@ proptest! {
 
 /// An owner was away while the values of all keys were replaced.
 #[test]
-fn nobody_gets_the_old_records_of_an_owner_that_was_away() {
+fn anti_entropy_sends_no_superseded_records_from_a_stale_owner() {
     let mut owners = Owners::new(true);
     for is_old in [true, false] {
         (0..KEYS).for_each(|key| owners.write(0, key, false, false));
@@ -236,7 +236,7 @@ fn nobody_gets_the_old_records_of_an_owner_that_was_away() {
 }
 
 #[test]
-fn one_record_that_differs_is_found_without_fingerprints() {
+fn anti_entropy_finds_a_single_differing_record_without_fingerprints() {
     let mut owners = Owners::new(true);
     (0..KEYS).for_each(|key| owners.write(0, key, false, false));
     [1, 0].into_iter().for_each(|to| owners.exchange(to));

@@ -21,7 +21,7 @@ const NOW: Moment = Moment::from_micros(0);
 
 /// A newer record may have been missed as well, and its hint is the same entry.
 #[test]
-fn a_hint_goes_only_with_the_record_that_was_delivered() {
+fn a_hint_is_removed_only_if_the_delivered_record_is_still_current() {
     let (mut world, milk, owner) = (World::new(), key(b"milk"), NodeId(3));
     let delivered = record(1).encode();
     let hints = Action::RecordHints(vec![owner, NodeId(4)]);
@@ -46,7 +46,7 @@ fn delivery(owner: NodeId, record: Bytes) -> Delivery {
 
 /// Only owners compare their records, so nothing but a hint brings a fallback's record to its owner.
 #[test]
-fn over_the_bound_an_owner_marks_slices_and_a_fallback_stands_in_for_nobody() {
+fn over_the_hint_quota_an_owner_marks_dirty_slices_and_a_fallback_refuses() {
     let (mut world, milk, owner) = (World::new(), key(b"milk"), NodeId(3));
     let bounds = HintBounds { of_owner: 0, in_all: 0 };
     let none = HintQuota::new(bounds, &HintCounts::default(), 1);

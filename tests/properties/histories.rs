@@ -95,7 +95,7 @@ proptest! {
 
     /// Two random histories are seldom equal, so the order is changed on purpose.
     #[test]
-    fn the_order_of_steps_leaves_no_trace(
+    fn a_history_does_not_depend_on_the_order_of_its_updates(
         (steps, shuffled) in steps().prop_flat_map(|s| (Just(s.clone()), Just(s).prop_shuffle())),
     ) {
         prop_assert_eq!(run(&steps).0, run(&shuffled).0);
@@ -121,7 +121,7 @@ proptest! {
 }
 
 #[test]
-fn a_history_reaches_the_end_of_the_numbers() {
+fn a_history_handles_the_maximum_counter() {
     let origin = Origin(1);
     let last = Dot { origin, counter: u64::MAX };
     let mut history = History::new();

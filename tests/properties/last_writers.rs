@@ -10,7 +10,7 @@ const RULE: ConflictRule = ConflictRule::Lww;
 
 proptest! {
     #[test]
-    fn the_greatest_known_stamp_and_dot_is_what_a_replica_keeps(steps in steps_with_retries()) {
+    fn a_replica_keeps_the_version_with_the_greatest_stamp_and_dot(steps in steps_with_retries()) {
         let mut world = World::new(RULE);
         for step in &steps {
             world.step(step);
@@ -25,7 +25,7 @@ proptest! {
     /// However slow the clock of its coordinator: it exceeds what the record there has seen too. Only
     /// a delete loses to what is newer than its context.
     #[test]
-    fn a_write_wins_where_it_is_taken(steps in steps_with_retries()) {
+    fn a_put_wins_on_its_coordinator_however_slow_the_clock(steps in steps_with_retries()) {
         let mut world = World::new(RULE);
         for step in &steps {
             let before = world.all_facts().writes;
@@ -56,7 +56,7 @@ proptest! {
     }
 
     #[test]
-    fn replicas_that_have_exchanged_keep_one_and_the_same_value(steps in steps_with_retries()) {
+    fn replicas_converge_to_the_same_last_writer_after_anti_entropy(steps in steps_with_retries()) {
         let mut world = World::after(RULE, &steps);
         let winner = world.all_facts().winner();
         world.exchange();

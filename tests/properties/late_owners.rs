@@ -28,7 +28,7 @@ fn read_with_a_late_owner() -> (Cluster, [usize; 3]) {
 }
 
 #[test]
-fn what_a_late_owner_brings_is_not_shown_before_it_is_kept() {
+fn a_sibling_from_a_late_reply_is_not_returned_before_its_read_repair() {
     let (mut cluster, [a, b, _]) = read_with_a_late_owner();
     let fate = cluster.fate(2);
     assert_eq!(fate, &Fate::Done([1].into()));
@@ -41,7 +41,7 @@ fn what_a_late_owner_brings_is_not_shown_before_it_is_kept() {
 }
 
 #[test]
-fn what_a_late_owner_brings_is_kept_everywhere_in_the_end() {
+fn a_sibling_from_a_late_reply_eventually_reaches_every_owner() {
     let (mut cluster, _) = read_with_a_late_owner();
     assert_eq!(cluster.heal_and_judge(), Vec::<String>::new());
     let all = Fate::Done([0, 1].into());
@@ -50,7 +50,7 @@ fn what_a_late_owner_brings_is_kept_everywhere_in_the_end() {
 
 /// Nobody waits for it, and no read needs it: the owners only agree sooner.
 #[test]
-fn what_a_late_owner_lacks_is_sent_to_it_behind_the_answer() {
+fn read_repair_updates_a_late_stale_owner_after_the_client_reply() {
     let weather = Weather { fanout: ReadFanout::All, cold: false, stuck: Vec::new() };
     let mut cluster = Cluster::new(ConflictRule::Siblings, &weather);
     let [a, b, c, _] = cluster.by_preference()[..] else { panic!("four nodes") };

@@ -23,7 +23,7 @@ fn peak() -> u64 {
 }
 
 #[test]
-fn memory_that_is_asked_for_is_seen() {
+fn the_memory_probe_detects_a_large_allocation() {
     let grown = growth(|| drop(std::hint::black_box(Vec::<u8>::with_capacity(1 << 29))));
     assert!(grown > SMALL || !cfg!(target_os = "linux"), "{grown}");
 }

@@ -32,7 +32,7 @@ proptest! {
 
     /// There a twin is a loser like any other.
     #[test]
-    fn where_the_last_writer_wins_retries_break_no_law(
+    fn last_writer_wins_merging_is_associative_with_retries(
         steps in steps_with_retries(), picks: [Index; 3],
     ) {
         let records = World::after(ConflictRule::Lww, &steps).records();

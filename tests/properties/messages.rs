@@ -20,7 +20,7 @@ fn damages() -> impl Strategy<Value = Vec<Damage>> {
 }
 
 #[test]
-fn every_message_comes_back_as_it_was() {
+fn every_message_round_trips_through_its_encoding() {
     for example in examples::all() {
         let Example { kind, part, label, bytes, .. } = &example;
         assert_eq!((example.is_the_same)(bytes), Ok(true), "{kind} {part:?}: {label}");
@@ -50,7 +50,7 @@ fn deep_nesting_is_refused_in_every_message() {
 
 /// In every place of every message: four billion elements, pairs, bytes or characters.
 #[test]
-fn lying_lengths_do_not_get_the_memory_they_ask_for() {
+fn false_lengths_in_a_message_cause_no_large_allocation() {
     for example in examples::all() {
         let grown = memory::growth(|| {
             for at in 0..example.bytes.len() {
@@ -67,7 +67,7 @@ fn lying_lengths_do_not_get_the_memory_they_ask_for() {
 }
 
 #[test]
-fn the_words_of_a_refusal_do_not_repeat_what_came() {
+fn a_decoding_error_does_not_echo_a_large_input() {
     let megabytes = "x".repeat(4 << 20);
     let body = [&[0xdb, 0, 0x40, 0, 0], megabytes.as_bytes()].concat();
     for example in examples::all() {
@@ -78,7 +78,7 @@ fn the_words_of_a_refusal_do_not_repeat_what_came() {
 
 proptest! {
     #[test]
-    fn what_follows_a_message_is_not_overlooked(
+    fn a_message_with_trailing_bytes_is_refused(
         index: Index, rest in prop::collection::vec(any::<u8>(), 1..9),
     ) {
         let example = example(&index);
@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_message_is_refused_or_is_a_sound_one(index: Index, damages in damages()) {
+    fn a_corrupted_message_is_refused_or_decodes_to_a_valid_one(index: Index, damages in damages()) {
         let example = example(&index);
         let body = damaged(&example.bytes, &damages);
         if let Ok(recoded) = (example.recode)(example.kind, &body) {

@@ -93,7 +93,7 @@ fn is_shown(effects: &[Effect<()>]) -> bool {
 }
 
 #[test]
-fn a_strict_read_shows_only_what_a_quorum_of_the_new_owners_has_too() {
+fn a_strict_read_in_a_rebalance_waits_for_read_repair_of_the_new_owners() {
     let mut coordinator = coordinator(ring(Phase::Copying, true));
     let mut effects = agree(&mut coordinator);
     let [Effect::Put(NodeId(4), put)] = &effects[..] else {
@@ -104,7 +104,7 @@ fn a_strict_read_shows_only_what_a_quorum_of_the_new_owners_has_too() {
 }
 
 #[test]
-fn a_strict_read_that_leaves_out_the_new_owners_counts_no_owner_that_was_copied() {
+fn a_strict_read_under_an_older_phase_counts_no_owner_that_was_transferred() {
     assert!(!is_shown(&agree(&mut coordinator(ring(Phase::Announced, true)))));
 }
 
@@ -116,7 +116,7 @@ fn a_sloppy_read_waits_for_no_new_owner() {
 }
 
 #[test]
-fn the_write_back_goes_to_each_new_owner_that_could_complete_it() {
+fn read_repair_goes_to_each_new_owner_that_could_complete_the_quorum() {
     let mut coordinator = coordinator(ring(Phase::Copying, true));
     let id = read_locally(&mut coordinator);
     coordinator.on_peer_up(NodeId(2));

@@ -48,7 +48,7 @@ fn read_behind(has_processed: bool) -> (Coordinator<()>, OperationId, Vec<Effect
 
 /// All owners have forgotten the record of the deleted key.
 #[test]
-fn a_read_is_answered_if_its_owner_has_processed_what_the_client_has_seen() {
+fn a_read_is_answered_if_the_slice_clock_covers_the_client_context() {
     let (mut coordinator, id, mut effects) = read_behind(true);
     let last = effects.pop();
     let Some(Effect::Execute(again)) = last else { panic!("it reads its record again: {last:?}") };
@@ -61,7 +61,7 @@ fn a_read_is_answered_if_its_owner_has_processed_what_the_client_has_seen() {
 }
 
 #[test]
-fn a_read_that_waits_for_silent_owners_to_catch_up_says_so_at_its_deadline() {
+fn a_read_ahead_of_unresponsive_owners_fails_with_not_caught_up() {
     let (mut coordinator, _, mut effects) = read_behind(false);
     effects.clear();
     coordinator.sweep(request(crate::coordinators::get()).deadline, &mut effects);
@@ -86,7 +86,7 @@ fn a_read_is_answered_as_soon_as_one_owner_has_caught_up() {
 
 /// They may hold what owners have missed while they were away, though enough owners reply now.
 #[test]
-fn a_read_that_is_behind_asks_fallbacks_if_the_last_owner_is_down() {
+fn a_read_behind_its_context_asks_fallbacks_if_the_last_owner_is_down() {
     let ring = ring(5, ConflictRule::Siblings);
     let (owners, view) = (owners(&ring), ring.layout().view());
     let mut coordinator = coordinator_with(ReadFanout::Quorum, owners[0], &ring);

@@ -81,7 +81,7 @@ impl World {
 }
 
 #[test]
-fn a_record_is_told_of_when_it_is_committed_and_before_the_answers() {
+fn observers_are_notified_at_commit_and_before_the_replies() {
     let mut world = World::new(true);
     let (one, other) = (key(b"one"), key(b"other"));
     let first = world.burst(&one, &["a"]);
@@ -92,7 +92,7 @@ fn a_record_is_told_of_when_it_is_committed_and_before_the_answers() {
 }
 
 #[test]
-fn a_key_that_is_written_again_before_its_batch_is_committed_is_told_of_each_time() {
+fn observers_are_notified_of_each_batch_that_writes_a_hot_key() {
     let mut world = World::new(true);
     let hot = key(b"hot");
     let mut last = world.burst(&hot, &["first"]);
@@ -104,7 +104,7 @@ fn a_key_that_is_written_again_before_its_batch_is_committed_is_told_of_each_tim
 }
 
 #[test]
-fn nothing_is_told_where_nobody_observes() {
+fn no_notice_is_sent_without_an_observer() {
     let mut world = World::new(false);
     let ticket = world.burst(&key(b"one"), &["a"]);
     assert_eq!(world.committed(ticket).0, Vec::<usize>::new());

@@ -24,7 +24,7 @@ fn refusal(key_request: KeyRequest, down: &[NodeId]) -> Option<RequestError> {
 }
 
 #[test]
-fn a_request_for_which_too_few_owners_are_up_is_refused_with_how_many_are() {
+fn a_request_with_too_few_owners_up_is_refused_with_their_count() {
     let others = owners(&ring(3, ConflictRule::Siblings)).split_off(1);
     for key_request in [get, put] {
         let expected = RequestError::OwnersDown { required: 2, up: 1, owners: 3 };

@@ -36,7 +36,7 @@ fn refused_for(key_request: KeyRequest, options: QuorumOptions) -> Option<String
 }
 
 #[test]
-fn a_number_over_n_is_refused_only_where_it_applies() {
+fn a_quorum_over_n_is_refused_only_if_the_request_uses_it() {
     let one = |set: fn(&mut QuorumOptions)| {
         let mut options = QuorumOptions::default();
         set(&mut options);
@@ -60,7 +60,7 @@ fn a_number_over_n_is_refused_only_where_it_applies() {
 
 /// A read repairs to the bucket's w owners before it answers, whatever w its options name.
 #[test]
-fn the_w_of_a_get_does_not_change_its_repair() {
+fn the_w_of_a_get_does_not_change_its_read_repair() {
     let ring = ring(3, ConflictRule::Siblings);
     let [own, other, _] = owners(&ring)[..] else {
         panic!("three owners");

@@ -121,7 +121,7 @@ proptest! {
 
     /// The numbers of an error are those of one owner set, and of the one that lacks most.
     #[test]
-    fn the_tally_is_that_of_the_owner_set_that_lacks_most(
+    fn a_joint_quorum_reports_the_owner_set_with_the_most_missing_replies(
         owners in owner_set(), joint in prop::option::of(owner_set()), replies in replies(),
     ) {
         let mut tracker = tracker(&owners, joint.as_ref());
@@ -140,7 +140,7 @@ proptest! {
 
     /// Two quorums of one owner set always share a place, whichever replied.
     #[test]
-    fn two_majorities_share_a_place(n in 1_u8..=15, one: u16, other: u16) {
+    fn two_majority_quorums_always_intersect(n in 1_u8..=15, one: u16, other: u16) {
         let all = Places::first(n);
         let drawn = |mask: u16| places(all.iter().filter(|place| mask >> place & 1 == 1));
         let meets = |drawn: Places| {
@@ -157,7 +157,7 @@ proptest! {
 
 /// No owners, or more required than there are: no panic, and an end.
 #[test]
-fn a_quorum_over_its_owners_is_all_of_them() {
+fn a_quorum_larger_than_the_owner_set_needs_all_owners() {
     let progress = |n, required, acknowledged| {
         let mut tracker = Tracker::new(Places::first(n), required);
         (0..acknowledged).for_each(|place| tracker.acknowledge(place));

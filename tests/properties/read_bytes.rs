@@ -34,7 +34,7 @@ fn record(len: usize) -> Bytes {
 }
 
 #[test]
-fn reads_of_a_large_record_wait_up_to_so_many_bytes_and_the_rest_is_refused() {
+fn reads_of_a_large_record_queue_up_to_a_byte_limit_and_are_then_refused() {
     let mut world = World::new();
     let record = full_record();
     world.execute(&key(b"milk"), Action::Merge(record.clone()));
@@ -54,7 +54,7 @@ fn reads_of_a_large_record_wait_up_to_so_many_bytes_and_the_rest_is_refused() {
 }
 
 #[test]
-fn a_small_record_waits_for_one_large_one_and_not_for_all_that_were_asked_for_before() {
+fn a_small_read_waits_for_one_large_read_and_not_for_the_whole_queue() {
     let mut world = World::new();
     let (large, small) = (full_record(), record(1));
     world.execute(&key(b"large"), Action::Merge(large.clone()));
@@ -74,7 +74,7 @@ fn a_small_record_waits_for_one_large_one_and_not_for_all_that_were_asked_for_be
 
 /// The queue of the disk's readers has room for that, so that no shard ever waits for it.
 #[test]
-fn a_shard_waits_for_so_many_records_of_the_disk_and_refuses_the_rest() {
+fn a_shard_refuses_disk_reads_beyond_its_limit() {
     let keys = (0..LOADS_MAX + 3).map(|at| key(&at.to_be_bytes()));
     let keys: Vec<_> = keys.collect();
     let (loads, refused) = World::new().cold_reads(&keys);
@@ -85,7 +85,7 @@ fn a_shard_waits_for_so_many_records_of_the_disk_and_refuses_the_rest() {
 
 /// A coordinator with so many reads under way, each with its own replica's record.
 #[test]
-fn records_that_were_read_count_until_the_client_is_answered() {
+fn records_count_against_the_read_budget_until_the_client_is_answered() {
     let ring = ring(3, ConflictRule::Siblings);
     let own = owners(&ring)[0];
     let mut coordinator = coordinator(own, &ring);
@@ -122,7 +122,7 @@ fn records_that_were_read_count_until_the_client_is_answered() {
 
 /// To ask the other owners for whole records would bring as much.
 #[test]
-fn an_overloaded_replica_of_its_own_makes_a_coordinator_say_so() {
+fn a_coordinator_returns_overloaded_if_its_local_replica_is_overloaded() {
     let ring = ring(3, ConflictRule::Siblings);
     let mut coordinator = coordinator(owners(&ring)[0], &ring);
     let mut effects = Vec::new();

@@ -93,7 +93,7 @@ impl Owners {
 
 proptest! {
     #[test]
-    fn merging_makes_no_more_than_a_full_record_of_each_owner(
+    fn a_merged_record_is_at_most_the_size_limit_times_the_owner_count(
         steps in prop::collection::vec(step(), 1..200),
     ) {
         let mut owners = Owners::default();
@@ -120,7 +120,7 @@ fn sent(len: usize) -> Vec<Effect<()>> {
 }
 
 #[test]
-fn a_record_that_no_link_takes_is_not_sent_and_fails_the_write() {
+fn a_record_over_the_internode_limit_is_not_sent_and_fails_the_write() {
     let sent_to_two =
         |effects: &[Effect<()>]| effects.len() == 2 && effects.iter().all(|effect| matches!(effect, Effect::Put(..)));
     assert!(sent_to_two(&sent(RECORD_LEN_CEILING)));

@@ -65,7 +65,7 @@ proptest! {
 
     /// Each remainder partition adds one to n neighbours at most.
     #[test]
-    fn shares_differ_by_as_many_partitions_as_there_are_owners_at_most(
+    fn partition_counts_of_nodes_differ_by_at_most_n(
         members in members(), bits in bits(), n in 1_usize..=5,
     ) {
         let nodes: Vec<NodeId> = members.iter().map(|member| member.node).collect();
@@ -92,7 +92,7 @@ proptest! {
 
     /// The stored key, the partition, the owners and the shard are all of one hash.
     #[test]
-    fn everything_about_a_key_follows_from_its_hash(
+    fn the_partition_owners_and_shard_of_a_key_follow_from_its_hash(
         members in members(), bits in bits(), n in 1_u8..=5, key in key(), shards in 1_u16..9,
     ) {
         let layout = Arc::new(Layout::first(members, bits));

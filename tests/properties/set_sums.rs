@@ -10,7 +10,7 @@ fn difference(first: &[u64], second: &[u64]) -> Option<Difference> {
 
 proptest! {
     #[test]
-    fn one_difference_on_each_side_is_named(
+    fn set_sums_identify_one_difference_on_each_side(
         common in prop::collection::vec(any::<u64>(), 0..50),
         first in any::<Option<u64>>(),
         second in any::<Option<u64>>(),
@@ -26,7 +26,7 @@ proptest! {
     }
 
     #[test]
-    fn more_differences_name_no_fingerprint_of_either_set(
+    fn set_sums_identify_no_fingerprint_if_there_are_more_differences(
         first in prop::collection::btree_set(any::<u64>(), 2..50),
         second in prop::collection::btree_set(any::<u64>(), 0..50),
     ) {

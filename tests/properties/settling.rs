@@ -60,7 +60,7 @@ fn raise_watermark(world: &mut World) -> Arc<SliceClock> {
 }
 
 #[test]
-fn only_writes_above_the_floor_leave_ghosts() {
+fn only_writes_above_the_gc_watermark_leave_dedup_ids() {
     let mut world = World::new();
     put(&mut world, 1);
     assert_eq!(put(&mut world, 2).dedup_ids.len(), 1);
@@ -72,7 +72,7 @@ fn only_writes_above_the_floor_leave_ghosts() {
 }
 
 #[test]
-fn each_owner_judges_by_its_own_floor() {
+fn each_owner_drops_dedup_ids_by_its_own_gc_watermark() {
     let [mut coordinator, mut ahead, mut behind] = [0, 1 << 32, 2 << 32].map(World::seeded);
     put(&mut coordinator, 1);
     merge(&mut ahead, &record(&mut coordinator));
@@ -87,7 +87,7 @@ fn each_owner_judges_by_its_own_floor() {
 }
 
 #[test]
-fn the_scrub_removes_ghosts_unless_the_record_has_changed() {
+fn the_scrub_removes_dedup_ids_unless_the_record_has_changed() {
     let mut world = World::new();
     put(&mut world, 1);
     let old = raise_watermark(&mut world);
@@ -104,7 +104,7 @@ fn the_scrub_removes_ghosts_unless_the_record_has_changed() {
 }
 
 #[test]
-fn a_key_of_ten_thousand_origins_ends_with_a_short_context() {
+fn pruning_shortens_a_context_of_ten_thousand_origins() {
     let (mut world, mut seen) = (World::new(), Record::new());
     for origin in (1..=10_000).map(Origin) {
         seen.see(Dot { origin, counter: 1 });

@@ -25,7 +25,7 @@ fn agree(replica: &Replica, minted: &BTreeSet<Dot>) -> Result<(), TestCaseError>
 proptest! {
     /// Replays, old copies, rolled-back, wiped and cloned stores included.
     #[test]
-    fn the_live_values_are_those_that_no_known_write_covered(steps in steps()) {
+    fn the_siblings_are_the_values_that_no_known_write_has_superseded(steps in steps()) {
         let mut world = World::new(RULE);
         let mut minted = BTreeSet::new();
         for step in &steps {
@@ -38,7 +38,7 @@ proptest! {
     }
 
     #[test]
-    fn replicas_that_have_exchanged_are_equal_to_the_byte(steps in steps()) {
+    fn replicas_converge_to_the_same_siblings_after_anti_entropy(steps in steps()) {
         let mut world = World::after(RULE, &steps);
         let expected = world.all_facts().live();
         world.exchange();

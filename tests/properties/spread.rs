@@ -26,7 +26,7 @@ fn worst_pair(nodes: u64, lists: &[Vec<NodeId>]) -> f64 {
 }
 
 #[test]
-fn no_two_nodes_of_a_first_layout_share_far_more_partitions_than_others() {
+fn a_first_layout_spreads_shared_partitions_evenly_over_node_pairs() {
     for nodes in 4..=16 {
         let worst = worst_pair(nodes, &layout(nodes, &[]));
         assert!(worst <= 1.1, "{worst} with {nodes} nodes");
@@ -34,7 +34,7 @@ fn no_two_nodes_of_a_first_layout_share_far_more_partitions_than_others() {
 }
 
 #[test]
-fn nor_do_two_of_a_cluster_that_has_grown_one_node_at_a_time() {
+fn a_layout_grown_by_single_joins_spreads_shared_partitions_evenly() {
     let mut lists = layout(3, &[]);
     for nodes in 4..=16 {
         lists = layout(nodes, &lists);

@@ -39,14 +39,14 @@ fn compare(coordinator: &mut World, other: &mut World) -> (usize, Vec<ReplicaRep
 }
 
 #[test]
-fn an_owner_with_the_same_leaf_confirms_without_a_load() {
+fn an_equal_merkle_leaf_confirms_a_digest_read_without_a_disk_read() {
     let coordinator = &mut owner(&[(b"milk", 1), (b"eggs", 2)]);
     let other = &mut owner(&[(b"eggs", 2), (b"milk", 1)]);
     assert_eq!(compare(coordinator, other), (0, vec![SAME]));
 }
 
 #[test]
-fn an_owner_with_a_newer_record_or_none_loads() {
+fn a_digest_read_goes_to_disk_if_the_record_is_newer_or_absent() {
     let coordinator = &mut owner(&[(b"milk", 1)]);
     for mut other in [owner(&[(b"milk", 1), (b"milk", 2)]), owner(&[(b"eggs", 2)])] {
         assert_eq!(compare(coordinator, &mut other), (1, vec![]));
@@ -62,7 +62,7 @@ fn the_digest_decides_where_only_another_key_of_the_leaf_differs() {
 
 /// A leaf changes when a record is queued, and a power cut could still take that record.
 #[test]
-fn a_record_that_is_not_written_is_not_confirmed() {
+fn a_digest_read_confirms_a_queued_record_only_after_it_is_written() {
     let read = Action::Read(Some(summary_of_milk(&mut owner(&[(b"milk", 1)]))));
     let mut other = World::new();
     let replies = other.burst(&key(b"milk"), vec![merge(1), read]);
@@ -71,7 +71,7 @@ fn a_record_that_is_not_written_is_not_confirmed() {
 
 /// With the later sum, an owner that has both writes would confirm the older record.
 #[test]
-fn the_sum_is_that_of_the_moment_of_the_read() {
+fn a_read_returns_the_merkle_leaf_hash_as_of_that_read() {
     let before = summary_of_milk(&mut owner(&[(b"milk", 1)]));
     let burst = vec![merge(1), Action::ReadWithLeaf, merge(2)];
     let replies = World::new().burst(&key(b"milk"), burst);
@@ -80,7 +80,7 @@ fn the_sum_is_that_of_the_moment_of_the_read() {
 }
 
 #[test]
-fn unknown_sums_are_not_equal() {
+fn unknown_merkle_leaf_hashes_never_match() {
     let [mut coordinator, mut other] = [1, 2].map(|origin| {
         let mut world = owner(&[(b"milk", origin)]);
         world.spoil(&key(b"eggs"));

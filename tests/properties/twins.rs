@@ -30,7 +30,7 @@ proptest! {
     }
 
     #[test]
-    fn after_an_exchange_all_replicas_agree_on_the_twins_too(steps in steps_with_retries()) {
+    fn replicas_converge_on_retried_writes_after_anti_entropy(steps in steps_with_retries()) {
         let mut world = World::after(RULE, &steps);
         world.exchange();
         for replica in &world.replicas {
@@ -40,7 +40,7 @@ proptest! {
     }
 
     #[test]
-    fn attempts_that_meet_keep_all_their_dots(
+    fn merged_attempts_of_a_retried_write_keep_all_their_dots(
         steps in steps_with_retries(), picks: [Index; 2],
     ) {
         let records = World::after(RULE, &steps).records();
@@ -57,7 +57,7 @@ proptest! {
 
     /// A request's value is live, or some client that had seen any of its attempts replaced it.
     #[test]
-    fn a_retried_write_is_live_or_was_covered(steps in steps_with_retries()) {
+    fn a_retried_write_is_live_or_was_superseded(steps in steps_with_retries()) {
         let mut world = World::after(RULE, &steps);
         world.exchange();
         let replica = &world.replicas[0];
@@ -72,7 +72,7 @@ proptest! {
 
     /// Who covers one attempt covers all of them, as long as the ghosts are remembered.
     #[test]
-    fn what_is_live_was_covered_by_no_context(steps in steps_with_retries()) {
+    fn dedup_ids_keep_every_attempt_of_a_superseded_write_from_returning(steps in steps_with_retries()) {
         let mut world = World::after(RULE, &steps);
         world.exchange();
         let replaced = replaced(&world);

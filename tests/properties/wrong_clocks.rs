@@ -62,7 +62,7 @@ proptest! {
     }
 
     #[test]
-    fn a_clock_that_is_off_by_more_than_can_be_explained_is_refused(
+    fn a_clock_with_skew_beyond_the_measurement_error_is_refused(
         own in prop_oneof![-90_000_i64..-1_200, 1_201_i64..90_000],
         good in prop::collection::vec((-250_i64..=250, way(), way()), 2..4),
         after in 800_u64..5_000,
@@ -100,7 +100,7 @@ fn delete() -> KeyRequest {
 }
 
 #[test]
-fn last_writer_wins_writes_are_refused_with_the_numbers() {
+fn last_writer_wins_writes_are_refused_with_the_clock_skew_and_its_limit() {
     for key_request in [put(), delete()] {
         let effects = answers(ConflictRule::Lww, key_request);
         let off = RequestError::ClockOff { offset_ms: 10_000 - 5, limit_ms: LIMIT_MS };
@@ -131,7 +131,7 @@ fn no_last_writer_wins_write_is_stamped_before_the_other_clocks_were_asked() {
 }
 
 #[test]
-fn reads_and_other_buckets_are_not_concerned() {
+fn clock_skew_does_not_affect_reads_or_sibling_buckets() {
     let taken = [
         answers(ConflictRule::Lww, get()),
         answers(ConflictRule::Siblings, put()),

@@ -75,7 +75,7 @@ fn asked(at: NodeId, ring: &Arc<Ring>, fanout: ReadFanout, kind: QuorumKind) -> 
 }
 
 #[test]
-fn a_read_asks_the_owners_in_its_own_zone_first_and_by_zone_no_others() {
+fn a_read_prefers_its_own_zone_and_a_local_quorum_asks_no_other_zone() {
     let Zoned { ring, pair, single } = zoned();
     let ([one, other], enough) = (pair, ReadFanout::Quorum);
     let two = QuorumKind::Count(2);
@@ -125,7 +125,7 @@ fn without_two(phase: Phase) -> Arc<Ring> {
 
 /// Two lost ones and one that is left may have acknowledged a write by themselves.
 #[test]
-fn owners_that_are_lost_make_no_majority_smaller() {
+fn force_removed_owners_do_not_shrink_a_quorum() {
     let ring = without_two(Phase::Announced);
     let [at, others @ ..] = &owners(&ring)[..] else {
         panic!("three owners are left");
@@ -147,7 +147,7 @@ fn a_write_waits_for_a_majority_in_its_own_zone_or_in_each() {
 }
 
 #[test]
-fn a_forwarded_request_counts_in_the_zone_of_the_node_that_took_it() {
+fn a_forwarded_local_quorum_counts_in_the_zone_of_the_forwarding_node() {
     let Zoned { ring, pair, single } = zoned();
     let owners = owners(&ring);
     let neighbour = |of: NodeId| {

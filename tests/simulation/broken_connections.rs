@@ -43,7 +43,7 @@ fn count(report: &Report, outcome: Outcome) -> usize {
 }
 
 #[test]
-fn a_client_that_asks_again_has_every_put_acknowledged() {
+fn a_retrying_client_has_every_put_acknowledged_over_broken_connections() {
     let alice = [("alice".to_owned(), "node-1".to_owned())];
     let report = broken(4, &alice);
     assert!(count(&report, Outcome::Acknowledged) > 40);
@@ -51,7 +51,7 @@ fn a_client_that_asks_again_has_every_put_acknowledged() {
 }
 
 #[test]
-fn a_client_that_asks_once_knows_no_outcome_of_what_was_under_way() {
+fn a_broken_connection_leaves_unknown_outcomes_without_retries() {
     let alice = [("alice".to_owned(), "node-1".to_owned())];
     let report = broken(0, &alice);
     assert!(count(&report, Outcome::Acknowledged) > 40);
@@ -59,7 +59,7 @@ fn a_client_that_asks_once_knows_no_outcome_of_what_was_under_way() {
 }
 
 #[test]
-fn puts_go_on_over_links_that_break() {
+fn puts_continue_while_internode_connections_break() {
     let report = broken(0, &links(&[1], &[2, 3]));
     assert!(count(&report, Outcome::Acknowledged) > 40);
 }

@@ -14,7 +14,7 @@ fn wide(name: &str) -> Bucket {
 }
 
 #[test]
-fn a_key_of_a_bucket_of_five_owners_is_looked_at_at_all_five() {
+fn a_bucket_with_n_5_has_its_own_quorum_and_its_own_keys() {
     let report = Simulation::from_seed(11)
         .nodes(5)
         .client("alice", |cluster| async move {
@@ -46,7 +46,7 @@ fn carts(r: u8) -> Bucket {
 }
 
 #[test]
-fn a_bucket_is_created_while_a_node_is_down_which_serves_it_once_it_is_back() {
+fn a_restarted_node_serves_a_bucket_created_while_it_was_down() {
     for seed in seeds() {
         Simulation::from_seed(seed)
             .named("a bucket that a node has slept through")
@@ -70,7 +70,7 @@ fn a_bucket_is_created_while_a_node_is_down_which_serves_it_once_it_is_back() {
 
 /// A node can't say that there is no such bucket, as long as it reaches no majority that would know.
 #[test]
-fn a_node_that_is_cut_off_refuses_no_bucket_for_good() {
+fn a_partitioned_node_does_not_report_a_new_bucket_as_unknown() {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(1)
         .named("a bucket that a node is cut off from")
@@ -96,7 +96,7 @@ fn a_node_that_is_cut_off_refuses_no_bucket_for_good() {
 /// The members that accept a layout have not followed it yet: a cut in this moment leaves a majority that has never heard
 /// of the bucket.
 #[test]
-fn a_bucket_that_was_created_is_unknown_to_no_majority() {
+fn no_majority_reports_a_created_bucket_as_unknown() {
     let sides = || links(&[1, 2], &[3, 4, 5]);
     let (slow, sent) = (millis(200), links(&[1, 2], &[3, 4, 5]));
     Simulation::from_seed(1)
@@ -144,7 +144,7 @@ async fn create(cluster: Cluster, node: u64, bucket: Bucket) {
 }
 
 #[test]
-fn of_two_buckets_with_one_name_one_is_created() {
+fn concurrent_creations_of_one_bucket_name_create_one_bucket() {
     for (seed, [one, other], expected) in [(1, [2, 2], 2), (2, [2, 1], 1), (3, [1, 2], 1)] {
         let report = Simulation::from_seed(seed)
             .named("two buckets with one name")

@@ -10,21 +10,21 @@ use crate::cases::bulk_transfers;
 use crate::seeds::seeds;
 
 #[test]
-fn a_table_replaces_no_newer_write() {
+fn an_ingested_table_does_not_overwrite_newer_writes() {
     for seed in seeds() {
         bulk_transfers::beside_writes(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn exchanges_bring_the_writes_that_the_source_of_a_stream_lacks() {
+fn anti_entropy_delivers_the_writes_that_a_transfer_source_lacks() {
     for seed in seeds() {
         bulk_transfers::from_diverged_owners(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn a_slice_is_dropped_only_after_its_last_copies_are_handed_off() {
+fn cleanup_drops_a_slice_only_after_handing_off_its_last_replicas() {
     for seed in seeds() {
         bulk_transfers::from_an_owner_with_the_only_copy(seed).run().assert_clean();
     }

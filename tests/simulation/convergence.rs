@@ -3,7 +3,7 @@
 use crate::seeds::seeds;
 
 #[test]
-fn comparisons_of_full_trees_bring_each_change_and_take_nothing_else() {
+fn anti_entropy_on_full_merkle_trees_delivers_each_change_and_loses_nothing() {
     for seed in seeds() {
         crate::cases::full_trees::simulation(seed).run().assert_clean();
     }

@@ -40,7 +40,7 @@ async fn shop(cluster: &Cluster) -> ClientResult {
 }
 
 #[test]
-fn the_nodes_have_counted_each_request_of_a_client_once() {
+fn the_cluster_counts_each_client_request_once() {
     let report = Simulation::from_seed(1)
         .named("requests that are counted")
         .nodes(NODES)

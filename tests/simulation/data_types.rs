@@ -4,7 +4,7 @@ use crate::cases::data_types;
 use crate::seeds::seeds;
 
 #[test]
-fn a_bucket_that_is_created_again_is_empty_and_the_old_records_go() {
+fn a_recreated_bucket_is_empty_and_its_old_records_are_removed() {
     for seed in seeds() {
         data_types::of_a_recreated_bucket(seed).run().assert_clean();
     }
@@ -53,7 +53,7 @@ fn a_counter_loses_no_increment_when_its_versions_are_folded() {
 }
 
 #[test]
-fn a_late_attempt_of_a_remove_takes_no_later_add() {
+fn a_delayed_attempt_of_a_set_remove_does_not_remove_a_later_add() {
     for seed in seeds() {
         data_types::of_removes_that_arrive_after_later_adds(seed).run().assert_clean();
     }

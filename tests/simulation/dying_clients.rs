@@ -31,7 +31,7 @@ fn killed_in_the_middle() -> Report {
 }
 
 #[test]
-fn a_client_that_dies_begins_anew_under_another_name_and_what_it_asked_is_of_unknown_outcome() {
+fn a_killed_client_restarts_and_its_pending_write_has_an_unknown_outcome() {
     let report = killed_in_the_middle();
     report.assert_clean();
     let [first, second] = &report.history.writes[..] else { panic!("{:?}", report.history.writes) };
@@ -45,7 +45,7 @@ fn a_client_that_dies_begins_anew_under_another_name_and_what_it_asked_is_of_unk
 }
 
 #[test]
-fn what_a_life_has_left_running_dies_with_it() {
+fn the_tasks_of_a_killed_client_die_with_it() {
     let report = Simulation::from_seed(9)
         .client("alice", |cluster| async move {
             if cluster.name() == "alice" {
@@ -74,7 +74,7 @@ async fn put_for_ever(cluster: Cluster) {
 }
 
 #[test]
-fn who_is_done_stays_done_and_a_node_is_no_client() {
+fn killing_a_finished_client_does_nothing_and_naming_a_node_fails_the_run() {
     let once = |cluster: Cluster| async move {
         cluster.client().await.bucket().put("cart", "milk").await?;
         Ok(())
@@ -98,7 +98,7 @@ fn killed_by_seed(seed: u64) -> Report {
 }
 
 #[test]
-fn a_mix_kills_clients_again_and_again_and_the_run_ends() {
+fn a_run_ends_although_the_fault_mix_kills_clients_repeatedly() {
     // Not every run kills a client at a write that its next life sends again.
     const RESUMED: &str = "a write that an earlier life had begun";
     let reports = (10..20).map(killed_by_seed);
@@ -112,7 +112,7 @@ fn a_mix_kills_clients_again_and_again_and_the_run_ends() {
 
 /// Which numbers the tasks of a process have hangs on how many it has had before.
 #[test]
-fn lives_end_in_the_same_order_in_every_run_of_a_seed() {
+fn client_kills_are_deterministic_for_a_seed() {
     let first = killed_by_seed(10).trace;
     for tasks in 1..=2 {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
@@ -123,7 +123,7 @@ fn lives_end_in_the_same_order_in_every_run_of_a_seed() {
 }
 
 #[test]
-fn a_run_that_does_not_end_names_who_is_still_at_work() {
+fn a_run_that_times_out_names_its_unfinished_clients() {
     let report = Simulation::from_seed(8)
         .client("alice", |_| std::future::pending())
         .client("bob", |_| async { Ok(()) })
@@ -134,6 +134,6 @@ fn a_run_that_does_not_end_names_who_is_still_at_work() {
 }
 
 #[test]
-fn the_dead_take_the_places_of_their_connections_along() {
+fn dead_clients_free_their_connection_slots() {
     cases::dead_clients::simulation(1).run().assert_clean();
 }

@@ -66,7 +66,7 @@ async fn fail_to_the_end(cluster: &Cluster, expected: Duration) -> ClientResult 
 }
 
 #[test]
-fn it_ends_by_its_own_budget_after_growing_delays_and_its_node_continues() {
+fn an_extension_backs_off_and_ends_at_its_restart_limit_while_its_node_continues() {
     let report = Simulation::from_seed(1)
         .extension(fragile(), "")
         .client("alice", |cluster| async move {
@@ -80,7 +80,7 @@ fn it_ends_by_its_own_budget_after_growing_delays_and_its_node_continues() {
 }
 
 #[test]
-fn panics_that_the_simulator_asks_for_cost_it_nothing() {
+fn injected_panics_do_not_count_against_the_restart_limit_of_an_extension() {
     let report = Simulation::from_seed(2)
         .extension(fragile(), "")
         .configure(|config| config.supervision.extension_restarts_max = 0)
@@ -103,7 +103,7 @@ fn panics_that_the_simulator_asks_for_cost_it_nothing() {
 }
 
 #[test]
-fn settings_that_are_no_toml_are_shown_as_whoever_wrote_them_has_to_mend_them() {
+fn invalid_extension_settings_fail_with_the_toml_parse_error() {
     let panicked = catch_unwind(|| Simulation::from_seed(3).extension(fragile(), "keep = = 7"));
     let text = panicked.err().and_then(|panic| panic.downcast::<String>().ok());
     let text = text.expect("a panic with its reason");

@@ -26,7 +26,7 @@ fn of_alice(report: &Report) -> (Vec<&Write>, Vec<&Read>) {
 }
 
 #[test]
-fn a_read_of_fewer_owners_may_miss_what_was_written() {
+fn a_read_with_r_1_may_miss_an_acknowledged_write() {
     let report = apart()
         .client("alice", |cluster| async move {
             cluster.until(secs(4)).await;
@@ -43,7 +43,7 @@ fn a_read_of_fewer_owners_may_miss_what_was_written() {
 }
 
 #[test]
-fn a_put_that_asks_fewer_owners_may_be_lost() {
+fn a_put_with_w_1_may_be_lost() {
     let report = apart()
         .client("alice", |cluster| async move {
             cluster.until(secs(4)).await;
@@ -60,7 +60,7 @@ fn a_put_that_asks_fewer_owners_may_be_lost() {
 }
 
 #[test]
-fn a_delete_that_asks_fewer_owners_may_be_undone() {
+fn a_delete_with_w_1_may_be_undone() {
     let report = apart()
         .client("alice", |cluster| async move {
             let put = bucket_of(&cluster, [3]).await.put("cart", "milk").await?;

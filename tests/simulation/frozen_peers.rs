@@ -26,7 +26,7 @@ async fn client(cluster: &Cluster) -> RecordedClient {
 }
 
 #[test]
-fn a_bucket_is_exported_in_the_moment_in_which_a_node_is_frozen() {
+fn an_export_completes_while_a_node_is_frozen() {
     for (nodes, seed) in [(3, 1), (5, 2)] {
         let export = with_frozen_node(nodes, seed).named("export beside a frozen node").client("alice", export);
         export.run().assert_clean();
@@ -53,7 +53,7 @@ async fn export(cluster: Cluster) -> ClientResult {
 }
 
 #[test]
-fn a_bucket_is_created_beside_a_frozen_member() {
+fn a_bucket_is_created_while_a_member_is_frozen() {
     with_frozen_node(3, 5)
         .named("bucket beside a frozen node")
         // Nothing but the time of the request ends the wait for the node.

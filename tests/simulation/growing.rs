@@ -38,7 +38,7 @@ async fn grow_and_shrink(cluster: Cluster) -> ClientResult {
 }
 
 #[test]
-fn one_node_becomes_three_then_five_then_three() {
+fn a_cluster_grows_from_one_node_to_five_and_decommissions_to_three() {
     for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .named("a node that becomes a cluster")
@@ -58,7 +58,7 @@ fn one_node_becomes_three_then_five_then_three() {
 
 /// The bucket asks for two copies as soon as there can be two; a request that names two wants two.
 #[test]
-fn a_cluster_of_one_refuses_a_write_that_names_two_copies() {
+fn a_one_node_cluster_refuses_a_write_with_w_2() {
     let report = Simulation::from_seed(4)
         .named("a cluster of one")
         .nodes(1)
@@ -78,7 +78,7 @@ fn a_cluster_of_one_refuses_a_write_that_names_two_copies() {
 /// The founding member loses its disk after two nodes have joined it. Its configuration names nobody else, and it
 /// must not pass for an owner that has everything once it has found the others.
 #[test]
-fn a_founder_that_lost_its_disk_gets_what_it_lacks_from_those_that_joined() {
+fn a_founder_that_lost_its_disk_rebuilds_from_nodes_that_joined_later() {
     for seed in seeds() {
         let away = links(&[2], &[1, 3]);
         Simulation::from_seed(seed)
@@ -146,7 +146,7 @@ fn a_founder_that_lost_its_disk_serves_no_client_until_it_reaches_its_cluster() 
 }
 
 #[test]
-fn a_copy_goes_on_after_a_crash_of_either_end() {
+fn a_transfer_resumes_after_a_crash_of_either_end() {
     for seed in seeds() {
         crate::cases::interrupted_copies::simulation(seed).run().assert_clean();
     }

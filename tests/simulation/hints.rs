@@ -38,7 +38,7 @@ async fn fill_carts(cluster: &Cluster) -> ClientResult {
 }
 
 #[test]
-fn restarted_nodes_know_what_they_keep_until_it_is_delivered() {
+fn hints_survive_a_restart_and_are_counted_until_hinted_handoff() {
     let report = Simulation::from_seed(1)
         .named("hints that are counted")
         .client("alice", |cluster| async move {
@@ -68,7 +68,7 @@ fn restarted_nodes_know_what_they_keep_until_it_is_delivered() {
 }
 
 #[test]
-fn writes_go_on_when_there_is_no_room_for_hints() {
+fn writes_continue_and_mark_dirty_slices_when_the_hint_quota_is_full() {
     let report = Simulation::from_seed(2)
         .named("hints over the bound")
         .configure(|config| config.repair.hint_owner_bytes_max = 200)
@@ -90,7 +90,7 @@ fn writes_go_on_when_there_is_no_room_for_hints() {
 }
 
 #[test]
-fn the_dirty_slices_of_a_removed_node_go() {
+fn the_dirty_slices_of_a_force_removed_node_are_cleared() {
     Simulation::from_seed(2)
         .named("dirty slices of a removed node")
         .nodes(NODES)
@@ -121,7 +121,7 @@ fn the_dirty_slices_of_a_removed_node_go() {
 
 /// No owner would ever get the record.
 #[test]
-fn fallbacks_without_room_for_hints_refuse_a_write() {
+fn fallbacks_with_a_full_hint_quota_refuse_a_write() {
     let report = Simulation::from_seed(1)
         .named("fallbacks without room")
         .nodes(6)

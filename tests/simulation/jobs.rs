@@ -48,7 +48,7 @@ async fn operate(cluster: Cluster) -> ClientResult {
 }
 
 #[test]
-fn a_pause_survives_restarts_and_holds_for_a_joiner_and_a_limit_slows_the_rebalance() {
+fn a_job_pause_survives_restarts_and_joins_and_a_throttle_slows_the_rebalance() {
     Simulation::from_seed(1)
         .named("a paused and throttled rebalance")
         .nodes(1)
@@ -69,14 +69,14 @@ fn a_pause_survives_restarts_and_holds_for_a_joiner_and_a_limit_slows_the_rebala
 }
 
 #[test]
-fn an_exchange_that_outlives_its_layout_loses_nothing() {
+fn an_anti_entropy_exchange_across_a_layout_change_loses_nothing() {
     for seed in seeds() {
         slow_exchanges::across_a_cancel(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn a_paused_rebuild_holds_up_no_join() {
+fn a_paused_rebuild_does_not_block_a_join() {
     Simulation::from_seed(1)
         .named("a join while rebuilds are paused")
         .nodes(1)

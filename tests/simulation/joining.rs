@@ -71,7 +71,7 @@ async fn expect_known(cluster: &Cluster) -> ClientResult {
 }
 
 #[test]
-fn a_new_node_is_known_and_reached_with_its_profile() {
+fn gossip_spreads_the_address_zone_and_capacity_of_a_new_node() {
     for seed in seeds() {
         let report = simulation(seed)
             .named("a new node")
@@ -134,7 +134,7 @@ fn a_node_that_starts_later_finds_the_buckets_of_the_others() {
 }
 
 #[test]
-fn a_seed_names_the_members_that_have_moved() {
+fn a_new_node_learns_changed_member_addresses_from_its_seed() {
     let report = simulation(7)
         .named("a new node with a seed")
         .configure(|config| {
@@ -154,7 +154,7 @@ fn a_seed_names_the_members_that_have_moved() {
 }
 
 #[test]
-fn links_to_a_removed_node_end() {
+fn links_to_a_force_removed_node_are_closed() {
     let report = simulation(6)
         .named("a new node that is removed")
         .may_lose([NEW.0])
@@ -181,7 +181,7 @@ fn share(ring: &RingDescription, node: NodeId) -> usize {
 }
 
 #[test]
-fn a_new_node_gets_its_share_and_an_old_one_leaves() {
+fn a_bootstrap_and_a_decommission_rebalance_the_partitions() {
     for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .named("a new node that takes the place of an old one")

@@ -22,28 +22,28 @@ fn changing(seed: u64) -> Simulation {
 }
 
 #[test]
-fn nodes_leave_and_join_and_nothing_is_lost() {
+fn decommissions_and_joins_under_load_lose_no_write() {
     for seed in seeds() {
         changing(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn a_coordinator_that_slept_through_a_change_loses_no_write() {
+fn a_coordinator_that_missed_a_layout_change_loses_no_write() {
     for seed in seeds() {
         cases::layouts::that_a_coordinator_misses(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn writes_that_a_leaving_owner_has_missed_reach_the_new_ones() {
+fn hints_for_a_decommissioned_owner_reach_the_new_owners() {
     for seed in seeds() {
         cases::layouts::whose_old_owner_has_missed_writes(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn a_fallback_that_becomes_an_owner_claims_nothing_that_it_gave_away() {
+fn a_fallback_that_becomes_an_owner_does_not_claim_handed_off_writes() {
     for seed in seeds() {
         cases::layouts::whose_new_owner_was_a_fallback(seed).run().assert_clean();
     }
@@ -51,7 +51,7 @@ fn a_fallback_that_becomes_an_owner_claims_nothing_that_it_gave_away() {
 
 /// The disk of node 2 is replaced after node 5 has left, and was switched off.
 #[test]
-fn a_replaced_disk_catches_up_with_the_layout_though_a_former_member_is_off() {
+fn a_wiped_node_learns_the_layout_while_a_decommissioned_node_is_down() {
     Simulation::from_seed(1)
         .named("a replaced disk behind the layout")
         .nodes(5)
@@ -78,18 +78,18 @@ fn a_replaced_disk_catches_up_with_the_layout_though_a_former_member_is_off() {
 }
 
 #[test]
-fn writes_are_read_while_slow_owners_leave() {
+fn reads_see_all_writes_while_slow_owners_are_decommissioned() {
     cases::layouts::whose_old_owners_are_slow(1).run().assert_clean();
 }
 
 #[test]
-fn two_halves_agree_on_one_layout() {
+fn two_overlapping_majorities_commit_the_same_layout() {
     cases::layouts::for_which_two_halves_vote(1).run().assert_clean();
 }
 
 /// Node 3 loses its disk, and its vote with it, between the two.
 #[test]
-fn a_store_that_lost_its_vote_helps_to_no_second_layout() {
+fn a_wiped_voter_does_not_allow_two_layouts_for_one_epoch() {
     cases::layouts::for_which_two_halves_vote(1)
         .at(millis(13_100), Fault::Wipe(3))
         .at(millis(13_110), Fault::Restart(vec![3]))
@@ -121,7 +121,7 @@ fn a_node_joins_though_two_of_three_members_have_lost_their_votes() {
 
 /// The bucket has one owner a key, so that a read finds nothing if the new one has not copied it.
 #[test]
-fn a_node_that_joins_copies_buckets_that_it_has_not_heard_of() {
+fn a_bootstrap_transfers_buckets_that_the_new_node_did_not_know() {
     Simulation::from_seed(1)
         .named("a joining node and a bucket that it has not heard of")
         .nodes(4)
@@ -181,7 +181,7 @@ fn a_list_through_a_node_with_an_old_layout_leaves_out_no_key() {
 
 /// All nodes lose their power at once, after node 1 has left.
 #[test]
-fn members_stay_what_operators_have_made_them_when_all_nodes_restart() {
+fn member_states_survive_a_restart_of_all_nodes() {
     Simulation::from_seed(1)
         .named("members after a restart of all")
         .nodes(4)

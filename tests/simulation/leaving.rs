@@ -21,7 +21,7 @@ fn forgetful(seed: u64) -> Simulation {
 
 /// Node 1 has the first attempt of a write, which was then repeated and deleted.
 #[test]
-fn a_deleted_value_stays_away_though_a_node_left_while_it_was_cut_off() {
+fn decommissioning_a_partitioned_node_resurrects_no_deleted_value() {
     let away = links(&[1], &[2, 3, 4, 5]);
     forgetful(1)
         .named("a delete that a leaving node has missed")
@@ -55,7 +55,7 @@ fn a_deleted_value_stays_away_though_a_node_left_while_it_was_cut_off() {
 
 /// Node 3 has a write that it has acknowledged alone, and another one by which the others know its origin.
 #[test]
-fn a_write_survives_though_its_only_owner_left_while_it_was_cut_off() {
+fn decommissioning_a_partitioned_node_keeps_a_write_that_only_it_has() {
     let away = links(&[3], &[1, 2, 4, 5]);
     forgetful(1)
         .named("a write that a leaving node has alone")
@@ -89,7 +89,7 @@ fn a_write_survives_though_its_only_owner_left_while_it_was_cut_off() {
 /// Writes need all owners of a bucket, and reads need one: without node 5, its old slices can neither be copied nor
 /// closed.
 #[test]
-fn a_node_that_is_declared_lost_holds_up_no_change() {
+fn a_force_removed_node_does_not_block_the_rebalance() {
     forgetful(1)
         .named("a lost node")
         .may_lose([5])
@@ -111,7 +111,7 @@ fn a_node_that_is_declared_lost_holds_up_no_change() {
 
 /// The connections of a paused node stay open, so no handshake tells it.
 #[test]
-fn a_node_that_was_removed_during_a_pause_ends() {
+fn a_node_that_was_force_removed_while_paused_exits() {
     let report = Simulation::from_seed(1)
         .named("a removed node that was paused")
         .nodes(4)
@@ -135,7 +135,7 @@ fn a_node_that_was_removed_during_a_pause_ends() {
 
 /// Node 5 is down for good. The room for hints is limited, and a node with hints looks for no other records to hand on.
 #[test]
-fn hints_for_a_dead_node_that_has_left_go() {
+fn hints_for_a_dead_node_are_cleared_after_its_decommission() {
     forgetful(1)
         .named("hints for a dead node that has left")
         .client("alice", |cluster| async move {
@@ -164,7 +164,7 @@ fn hints_for_a_dead_node_that_has_left_go() {
 }
 
 #[test]
-fn a_node_that_leaves_may_be_stopped_once_it_has_handed_its_data_on() {
+fn a_decommissioned_node_reports_data_until_its_cleanup_is_done() {
     Simulation::from_seed(1)
         .named("a node that may be stopped")
         .nodes(NODES)
@@ -195,26 +195,26 @@ fn a_node_that_leaves_may_be_stopped_once_it_has_handed_its_data_on() {
 }
 
 #[test]
-fn a_change_ends_though_one_old_owner_is_removed_and_another_is_wiped() {
+fn a_rebalance_ends_though_one_old_owner_is_force_removed_and_another_wiped() {
     leaving::beside_a_removed_and_a_wiped_owner(1).run().assert_clean();
 }
 
 #[test]
-fn a_node_that_has_left_hands_on_the_slices_behind_a_damaged_one() {
+fn a_decommission_hands_off_the_slices_after_an_unreadable_one() {
     leaving::with_a_damaged_slice(1).run().assert_clean();
 }
 
 #[test]
-fn an_owner_that_is_not_rebuilt_yet_counts_as_no_copy_for_a_removal() {
+fn force_remove_does_not_count_a_rebuilding_owner_as_a_replica() {
     leaving::with_a_last_copy_beside_a_wiped_owner(1).run().assert_clean();
 }
 
 #[test]
-fn each_of_several_removals_at_once_is_checked_with_those_before() {
+fn concurrent_force_removes_are_checked_against_each_other() {
     leaving::with_two_removals_at_once(1).run().assert_clean();
 }
 
 #[test]
-fn a_removal_that_arrives_after_its_deadline_is_refused() {
+fn a_force_remove_that_arrives_after_its_deadline_is_refused() {
     leaving::with_a_removal_that_is_stalled(1).run().assert_clean();
 }

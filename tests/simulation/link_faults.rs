@@ -4,7 +4,7 @@ use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
 use tokio::time::Instant;
 
 #[test]
-fn a_hold_that_ends_during_a_cut_lets_nothing_through() {
+fn held_messages_are_not_delivered_during_a_network_partition() {
     let apart = || links(&[1], &[2, 3]);
     let report = Simulation::from_seed(1)
         .client("alice", |cluster| async move {
@@ -45,7 +45,7 @@ fn met_at_a_node_after(fault: Fault) -> [bool; 2] {
 }
 
 #[test]
-fn a_killed_process_is_refused_for_and_a_machine_without_power_answers_nothing() {
+fn a_connect_is_refused_after_a_kill_and_times_out_after_a_power_cut() {
     assert_eq!(met_at_a_node_after(Fault::Kill(vec![1])), [true, false]);
     assert_eq!(met_at_a_node_after(Fault::Crash(vec![1])), [false, true]);
 }

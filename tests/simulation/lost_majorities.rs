@@ -4,7 +4,7 @@ use crate::cases::lost_majorities;
 use crate::seeds::seeds;
 
 #[test]
-fn a_minority_goes_on_and_the_lost_ones_end_when_they_come_back() {
+fn a_minority_starts_a_new_lineage_and_force_removed_nodes_exit_on_return() {
     for seed in seeds() {
         let report = lost_majorities::that_come_back(seed).run();
         report.assert_clean();
@@ -14,7 +14,7 @@ fn a_minority_goes_on_and_the_lost_ones_end_when_they_come_back() {
 }
 
 #[test]
-fn halves_that_have_gone_on_without_each_other_stay_apart() {
+fn halves_that_force_removed_each_other_stay_separate_lineages() {
     for seed in seeds() {
         let report = lost_majorities::that_are_cut_off_and_go_on_as_well(seed).run();
         report.assert_clean();
@@ -22,7 +22,7 @@ fn halves_that_have_gone_on_without_each_other_stay_apart() {
 }
 
 #[test]
-fn lost_members_that_are_back_before_the_others_go_on_stay() {
+fn members_that_return_after_a_failed_force_remove_stay_members() {
     let mut failed = 0;
     for seed in 1..=6 {
         let report = lost_majorities::that_are_back_before_the_others_go_on(seed).run();
@@ -34,7 +34,7 @@ fn lost_members_that_are_back_before_the_others_go_on_stay() {
 }
 
 #[test]
-fn keys_of_which_one_owner_is_left_are_served_before_their_data_has_moved() {
+fn keys_with_one_surviving_owner_are_served_before_the_rebalance_ends() {
     for seed in seeds() {
         let report = lost_majorities::that_leave_one_owner(seed).run();
         report.assert_clean();
@@ -42,7 +42,7 @@ fn keys_of_which_one_owner_is_left_are_served_before_their_data_has_moved() {
 }
 
 #[test]
-fn what_fallbacks_took_for_lost_owners_is_found_before_the_data_has_moved() {
+fn fallback_writes_for_force_removed_owners_are_read_before_the_rebalance_ends() {
     for seed in seeds() {
         let report = lost_majorities::whose_fallbacks_have_newer_writes(seed).run();
         report.assert_clean();

@@ -50,7 +50,7 @@ fn a_removed_member_stays_removed_though_an_outdated_node_comes_back() {
 }
 
 #[test]
-fn two_nodes_whose_link_was_lost_for_a_minute_hear_each_other() {
+fn gossip_resumes_after_a_one_minute_network_partition() {
     let link = links(&[1], &[2]);
     let report = Simulation::from_seed(1)
         .named("two members")
@@ -73,7 +73,7 @@ fn two_nodes_whose_link_was_lost_for_a_minute_hear_each_other() {
 }
 
 #[test]
-fn a_restarted_node_is_known_in_its_new_life() {
+fn gossip_spreads_the_new_incarnation_of_a_restarted_node() {
     let report = Simulation::from_seed(2)
         .named("members of which one restarts")
         .at(secs(10), Fault::Crash(vec![3]))
@@ -98,7 +98,7 @@ fn a_restarted_node_is_known_in_its_new_life() {
 }
 
 #[test]
-fn a_paused_node_makes_up_for_no_rounds() {
+fn a_paused_node_skips_its_missed_gossip_rounds() {
     let report = Simulation::from_seed(3)
         .named("members of which one pauses")
         .at(secs(5), Fault::Machine(3, MachineFault::Pause))
@@ -119,7 +119,7 @@ fn a_paused_node_makes_up_for_no_rounds() {
 }
 
 #[test]
-fn nodes_that_all_move_twice_meet_again_and_name_their_new_addresses() {
+fn nodes_reconnect_after_all_their_addresses_change_twice() {
     for seed in 1..=3 {
         let report = cases::addresses::of_nodes_that_all_move_twice(seed).run();
         report.assert_clean();

@@ -74,7 +74,7 @@ fn time_of_copies(rebalance_delay_factor: u32) -> Duration {
 }
 
 #[test]
-fn a_move_beside_clients_takes_longer_with_longer_rests() {
+fn a_rebalance_under_client_load_slows_down_with_a_higher_delay_factor() {
     let (short, long) = (time_of_copies(0), time_of_copies(100));
     assert!(long > short * 2, "{long:?} against {short:?}");
 }
@@ -82,7 +82,7 @@ fn a_move_beside_clients_takes_longer_with_longer_rests() {
 /// The writes come after the end of their owners, so that only fallbacks have them, with hints that nobody asks for. At the
 /// end of the run the owners come back, and have to end.
 #[test]
-fn writes_on_fallbacks_reach_the_successors_of_their_owners() {
+fn hints_for_force_removed_owners_reach_the_new_owners() {
     const LOST: [u64; 3] = [1, 2, 3];
     Simulation::from_seed(1)
         .named("hints for owners that are given up")

@@ -12,12 +12,12 @@ fn holds(case: fn(u64) -> Simulation) {
 }
 
 #[test]
-fn a_directory_that_returns_after_its_origins_were_closed_erases_nothing() {
+fn an_old_data_directory_with_closed_origins_erases_no_write() {
     holds(cases::returning_stores::after_their_origins_were_closed);
 }
 
 #[test]
-fn a_directory_without_its_logs_erases_nothing() {
+fn a_store_that_lost_its_write_ahead_logs_erases_no_write() {
     holds(cases::returning_stores::without_their_logs);
 }
 
@@ -27,12 +27,12 @@ fn the_first_attempt_of_a_retried_put_stays_deleted_on_a_busy_key() {
 }
 
 #[test]
-fn a_delete_with_the_context_of_a_minority_covers_the_retry() {
+fn a_delete_with_the_context_of_a_minority_read_covers_the_retry() {
     holds(cases::retries::of_a_value_that_a_minority_has_shown);
 }
 
 #[test]
-fn a_change_onto_dead_nodes_is_cancelled() {
+fn a_rebalance_onto_dead_nodes_is_cancelled() {
     holds(cases::dying_changes::onto_dead_nodes);
 }
 
@@ -42,7 +42,7 @@ fn a_node_that_is_down_gets_partitions_only_by_force() {
 }
 
 #[test]
-fn documented_commands_restore_service_after_any_deaths_in_a_change() {
+fn documented_commands_restore_service_after_nodes_die_in_a_rebalance() {
     holds(cases::dying_changes::at_random);
 }
 
@@ -57,12 +57,12 @@ fn a_transfer_waits_for_disk_space() {
 }
 
 #[test]
-fn an_attempt_in_a_paused_node_replaces_no_later_put() {
+fn a_put_delayed_in_a_paused_node_does_not_overwrite_a_later_put() {
     holds(cases::wrong_stamps::of_a_paused_node);
 }
 
 #[test]
-fn a_lone_clock_that_is_ahead_wins_over_no_later_put() {
+fn a_put_on_a_lone_node_with_a_fast_clock_does_not_win_over_a_later_put() {
     holds(cases::wrong_stamps::of_a_lone_clock);
 }
 

@@ -71,7 +71,7 @@ async fn shop_fast(cluster: &Cluster, until: Duration) -> ClientResult {
 /// Node 3 is frozen with requests in flight, in both directions. It is down once, and so is nobody else;
 /// nothing waits for it, neither then nor when it runs again; and it gets what it has missed.
 #[test]
-fn a_node_that_is_frozen_for_a_minute_is_down_once_and_declares_nobody_down() {
+fn a_frozen_node_is_marked_down_once_and_marks_no_peer_down() {
     let thaws = WRONG_SECS + 60;
     Simulation::from_seed(1)
         .named("a minute of frost")
@@ -116,7 +116,7 @@ fn a_node_that_is_frozen_for_a_minute_is_down_once_and_declares_nobody_down() {
 }
 
 #[test]
-fn a_peer_whose_link_flaps_gets_writes_and_is_up_again_when_it_has_settled() {
+fn a_flapping_peer_gets_writes_and_is_marked_up_once_its_link_is_stable() {
     let mut simulation = Simulation::from_seed(2)
         .named("a link that flaps")
         .client("alice", |cluster| async move {

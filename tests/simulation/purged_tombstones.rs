@@ -57,13 +57,13 @@ fn run(expected: u64, faults: impl FnOnce(Simulation) -> Simulation) -> Report {
 }
 
 #[test]
-fn a_deleted_key_leaves_no_record() {
+fn tombstone_gc_purges_deleted_keys_on_every_owner() {
     let report = run(3 * CARTS, |simulation| simulation.named("forgotten deletes"));
     report.assert_clean();
 }
 
 #[test]
-fn a_delete_is_kept_while_a_node_is_away() {
+fn tombstone_gc_purges_nothing_while_a_node_is_down() {
     let report = run(0, |simulation| {
         let simulation = simulation.named("remembered deletes");
         simulation.at(secs(1), Fault::Crash(vec![4])).at(secs(32), Fault::Restart(vec![4]))
@@ -87,7 +87,7 @@ async fn delete_and_wait(cluster: Cluster, coordinators: &'static [u64]) -> Clie
 }
 
 #[test]
-fn a_delete_that_fallbacks_have_coordinated_leaves_no_record() {
+fn tombstone_gc_purges_a_delete_that_a_fallback_coordinated() {
     let report = Simulation::from_seed(1)
         .named("forgotten deletes of fallbacks")
         .nodes(5)
@@ -100,7 +100,7 @@ fn a_delete_that_fallbacks_have_coordinated_leaves_no_record() {
 }
 
 #[test]
-fn a_delete_that_its_coordinator_has_lost_leaves_no_record() {
+fn tombstone_gc_purges_a_delete_that_its_coordinator_lost_in_a_crash() {
     let report = Simulation::from_seed(1)
         .named("forgotten deletes of a coordinator without power")
         .configure(forgetful)
@@ -114,7 +114,7 @@ fn a_delete_that_its_coordinator_has_lost_leaves_no_record() {
 
 /// Nobody but its owner could say what has replaced it.
 #[test]
-fn a_record_that_was_on_its_way_for_too_long_is_delivered_again() {
+fn a_replica_write_over_the_maximum_write_age_is_delivered_again() {
     let between = links(&[1], &[3]);
     let report = Simulation::from_seed(1)
         .named("records on their way")

@@ -20,7 +20,7 @@ async fn put(cluster: &Cluster, node: u64) -> ClientResult {
 }
 
 #[test]
-fn two_sends_under_one_request_id_through_different_nodes_make_one_value() {
+fn a_retry_through_another_node_is_deduplicated_by_its_request_id() {
     let report = Simulation::from_seed(5)
         .client("alice", |cluster| async move {
             put(&cluster, 1).await?;
@@ -35,7 +35,7 @@ fn two_sends_under_one_request_id_through_different_nodes_make_one_value() {
 
 /// The first attempt is in the air when its writer gives up, and two nodes take it apart.
 #[test]
-fn attempts_that_did_not_know_of_each_other_become_one_when_they_meet() {
+fn concurrent_attempts_with_one_request_id_merge_into_one_value() {
     let report = apart();
     report.assert_clean();
     assert_eq!(report.history.dots.len(), 2);
@@ -56,7 +56,7 @@ fn apart() -> Report {
 }
 
 #[test]
-fn a_name_is_remembered_by_who_took_it_when_its_value_was_replaced() {
+fn a_retry_of_a_replaced_put_is_deduplicated() {
     let report = Simulation::from_seed(7)
         .client("alice", |cluster| async move {
             put(&cluster, 1).await?;

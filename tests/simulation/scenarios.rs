@@ -26,7 +26,7 @@ fn a_put_during_a_partition_is_acknowledged_by_the_majority() {
 
 /// Nobody restarts the node and mends the links, so the run does it before the last look.
 #[test]
-fn what_is_left_broken_is_healed_before_the_last_look() {
+fn remaining_faults_are_healed_before_the_final_audit() {
     let report = Simulation::from_seed(2)
         .nodes(5)
         .client("alice", write_and_read)
@@ -39,7 +39,7 @@ fn what_is_left_broken_is_healed_before_the_last_look() {
 }
 
 #[test]
-fn the_history_of_a_run_is_one_line_an_operation() {
+fn the_history_of_a_run_has_one_json_line_per_operation() {
     let report = Simulation::from_seed(3).client("alice", write_and_read);
     let lines = json_lines(&report.run().history);
     let mine: Vec<_> = lines.lines().filter(|line| line.contains("alice")).collect();
@@ -68,7 +68,7 @@ async fn write_and_read(cluster: Cluster) -> cartwheel_simulation::ClientResult 
 }
 
 #[test]
-fn a_client_that_goes_away_in_the_middle_of_a_request_leaves_it_unknown() {
+fn an_abandoned_request_is_recorded_with_an_unknown_outcome() {
     let report = Simulation::from_seed(4).client("alice", |cluster| async move {
         let bucket = cluster.client().await.bucket();
         // Too soon for any answer.
@@ -103,7 +103,7 @@ fn an_error_and_a_panic_of_a_client_fail_the_run() {
 }
 
 #[test]
-fn a_value_that_nobody_recorded_is_called_invented() {
+fn an_unrecorded_value_is_reported_as_invented() {
     let report = Simulation::from_seed(6).client("mallory", |cluster| async move {
         let client = cluster.client().await;
         let secret = client.unrecorded().bucket("default");
@@ -117,7 +117,7 @@ fn a_value_that_nobody_recorded_is_called_invented() {
 }
 
 #[test]
-fn a_failed_run_tells_its_seed_and_the_files_of_its_history() {
+fn a_failed_run_reports_its_seed_and_its_history_file() {
     let report = Simulation::from_seed(8).named("an empty wish").client("alice", |cluster| async move {
         cluster.client().await.bucket().put("cart", "milk").await?;
         cluster.fail("it is not what was wished for");
@@ -131,7 +131,7 @@ fn a_failed_run_tells_its_seed_and_the_files_of_its_history() {
 }
 
 #[test]
-fn a_fault_of_a_node_that_is_not_there_fails_the_run() {
+fn a_fault_on_an_unknown_node_fails_the_run() {
     let report = Simulation::from_seed(9).at(secs(1), Fault::Crash(vec![4])).run();
     assert_eq!(report.failures, ["Crash([4]): no node-4 here"]);
 }

@@ -19,14 +19,14 @@ fn acknowledged(case: fn(u64) -> Simulation) -> [u64; 2] {
 }
 
 #[test]
-fn what_each_zone_has_acknowledged_is_read_in_every_zone() {
+fn an_each_quorum_write_needs_every_zone_and_is_read_in_every_zone() {
     let [together, apart] = acknowledged(zones::that_are_cut_off);
     assert!(together > 500, "{together} writes");
     assert_eq!(apart, 0, "one zone can't have it");
 }
 
 #[test]
-fn a_zone_goes_on_alone_with_what_it_has_acknowledged() {
+fn a_local_quorum_keeps_accepting_writes_while_the_zones_are_partitioned() {
     let [together, apart] = acknowledged(zones::that_need_no_other);
     assert!(together > 500, "{together} writes");
     assert!(apart > 100, "{apart} writes");

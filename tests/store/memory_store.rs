@@ -102,7 +102,7 @@ mod cold {
 }
 
 #[test]
-fn a_power_cut_loses_an_end_of_what_was_not_synced() {
+fn a_power_cut_loses_a_suffix_of_the_unsynced_writes() {
     for keep in 0..=5 {
         let subject = Manual::new();
         let shard = Shard::attach(&subject, 0, 1);
@@ -123,7 +123,7 @@ fn a_power_cut_loses_an_end_of_what_was_not_synced() {
 }
 
 #[test]
-fn a_crash_tells_nobody_of_what_was_under_way() {
+fn a_crash_completes_no_pending_operation() {
     let subject = Manual::new();
     let shard = Shard::attach(&subject, 0, 1);
     shard.put(b"written", b"value", Durability::Synced);
@@ -136,7 +136,7 @@ fn a_crash_tells_nobody_of_what_was_under_way() {
 }
 
 #[test]
-fn a_batch_that_waits_for_a_sync_holds_back_its_shard_alone() {
+fn a_batch_that_waits_for_a_sync_blocks_only_its_own_shard() {
     let subject = Manual::new();
     let first = Shard::attach(&subject, 0, 1);
     let second = Shard::attach(&subject, 1, 1);
@@ -164,7 +164,7 @@ fn a_failed_sync_is_never_tried_again() {
 }
 
 #[test]
-fn a_failed_write_fails_none_that_was_written_before_it() {
+fn a_failed_write_does_not_fail_earlier_writes() {
     let subject = Manual::new();
     let shard = Shard::attach(&subject, 0, 1);
     put_numbers(&shard, 0..2, Durability::Buffered);
@@ -177,7 +177,7 @@ fn a_failed_write_fails_none_that_was_written_before_it() {
 }
 
 #[test]
-fn a_failed_read_fails_alone() {
+fn a_failed_read_does_not_fail_other_operations() {
     let subject = Immediate::new();
     let shard = Shard::attach(&subject, 0, 1);
     put_numbers(&shard, 0..1, Durability::Synced);
@@ -192,7 +192,7 @@ fn a_failed_read_fails_alone() {
 }
 
 #[test]
-fn a_range_waits_for_its_reader_and_its_failure_is_the_ranges_alone() {
+fn a_range_read_is_queued_and_its_failure_affects_no_other_operation() {
     let subject = Manual::new();
     let shard = Shard::attach(&subject, 0, 1);
     put_numbers(&shard, 0..3, Durability::Synced);
@@ -210,7 +210,7 @@ fn a_range_waits_for_its_reader_and_its_failure_is_the_ranges_alone() {
 }
 
 #[test]
-fn a_corrupt_value_is_read_as_it_lies_there() {
+fn a_corrupt_value_is_returned_unchecked() {
     let subject = Immediate::new();
     let shard = Shard::attach(&subject, 0, 1);
     shard.put(b"key", b"value", Durability::Synced);
@@ -219,7 +219,7 @@ fn a_corrupt_value_is_read_as_it_lies_there() {
 }
 
 #[test]
-fn a_cold_store_has_to_load_and_a_warmed_one_has_not() {
+fn a_peek_misses_in_a_cold_store_and_hits_in_a_warm_one() {
     let subject = Immediate::new();
     let shard = Shard::attach(&subject, 0, 1);
     put_numbers(&shard, 0..1, Durability::Synced);
@@ -232,7 +232,7 @@ fn a_cold_store_has_to_load_and_a_warmed_one_has_not() {
 }
 
 #[test]
-fn a_store_that_was_wiped_is_a_new_one() {
+fn a_wiped_store_gets_a_new_identity() {
     let store = MemoryStore::new(MemoryMode::Immediate);
     assert_eq!(store.open(identity(1)), Ok(identity(1)));
     assert_eq!(store.open(identity(2)), Ok(identity(1)), "it stays what it is");
@@ -241,7 +241,7 @@ fn a_store_that_was_wiped_is_a_new_one() {
 }
 
 #[test]
-fn a_clone_and_a_rollback_say_they_are_the_store_they_were() {
+fn a_cloned_or_rolled_back_store_keeps_its_identity() {
     let (original, clone) = (Immediate::new(), Immediate::new());
     original.0.open(identity(1)).unwrap();
     let image = original.0.snapshot();
@@ -269,7 +269,7 @@ fn another_node_does_not_open_the_store() {
 }
 
 #[test]
-fn an_opening_that_was_told_to_fail_fails_once() {
+fn an_injected_open_failure_happens_once() {
     let store = MemoryStore::new(MemoryMode::Immediate);
     store.fail_next(StoreOperation::Open);
     assert!(matches!(store.open(identity(1)), Err(MemoryOpenError::Failed(_))));
@@ -277,7 +277,7 @@ fn an_opening_that_was_told_to_fail_fails_once() {
 }
 
 #[test]
-fn opening_again_ends_a_failure() {
+fn reopening_a_store_clears_its_failure() {
     let subject = Immediate::new();
     subject.0.open(identity(1)).unwrap();
     subject.0.fail_next(StoreOperation::Write);

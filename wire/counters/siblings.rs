@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_read_is_in_the_first_bucket_whose_bound_it_meets() {
+    fn each_read_is_counted_in_the_first_matching_bucket_of_the_sibling_histogram() {
         let mut counters = SiblingCounters::default();
         for values in [0, 1, 1, 2, 3, 4, 64, 65, 1000] {
             counters.count(values);

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_median_of_the_others_leaves_one_out() {
+    fn the_median_peer_latency_excludes_the_peer_being_judged() {
         let median = |all: &[u32], own| Latencies::new(all.to_vec()).median_without(own);
         assert_eq!(median(&[7], 7), None);
         assert_eq!(median(&[7, 3], 7), Some(3));
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_becomes_slower_later_than_it_stays_so() {
+    fn the_slow_peer_threshold_has_hysteresis() {
         let all = Latencies::new(vec![1_000, 1_000, 3_000, 5_000]);
         let exceeds = |own, was_slower| all.exceeded_by(own, was_slower).is_some();
         assert!(exceeds(5_000, false));

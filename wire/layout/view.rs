@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_to_the_old_owners_alone_counts_until_the_new_ones_copy() {
+    fn a_write_to_only_the_old_owners_counts_for_w_until_copying_starts() {
         for old in [view(1, Phase::Stable), view(2, Phase::Announced)] {
             assert!(old.counts_for_writes(view(2, Phase::WritingBoth)));
             assert!(!old.counts_for_writes(view(2, Phase::Copying)));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_of_the_old_owners_counts_until_writes_may_pass_them_by() {
+    fn a_read_from_the_old_owners_counts_for_r_until_the_closing_phase() {
         for old in [view(1, Phase::Stable), view(2, Phase::Copying)] {
             assert!(old.counts_for_reads(view(2, Phase::ReadingNew)));
             assert!(!old.counts_for_reads(view(2, Phase::Closing)));

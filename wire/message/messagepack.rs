@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cause_does_not_repeat_megabytes() {
+    fn a_decode_error_does_not_echo_megabytes_of_input() {
         #[derive(Debug, Serialize, Deserialize)]
         enum Choice {
             One,

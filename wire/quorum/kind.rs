@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_takes_one_byte_as_before() {
+    fn a_numeric_consistency_level_is_encoded_in_one_byte() {
         assert_eq!(&encode(&QuorumKind::Count(2))[..], [2]);
         assert_eq!(size_of::<QuorumKind>(), 2);
         assert!(decode::<QuorumKind>(Kind(0), &encode(&"most")).is_err());
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_resolves_names_by_the_owners_of_its_bucket() {
+    fn quorum_and_all_resolve_by_the_number_of_owners() {
         let (r, w) = (QuorumKind::Quorum, QuorumKind::All);
         let options = crate::message::client::QuorumOptions { r, w, ..Default::default() };
         let quorum = |owners| crate::bucket::Bucket::default_bucket(5).quorum(&options, owners).unwrap();

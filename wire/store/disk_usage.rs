@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn transfers_stop_before_puts_and_puts_before_repairs() {
+    fn disk_pressure_stops_transfers_first_then_puts_then_repairs() {
         let at = |free_bytes| DiskUsage { data_bytes: 0, free_bytes, reserve_bytes: 100 };
         let levels = [200, 199, 100, 99, 50, 49].map(|free| at(free).pressure());
         use DiskPressure::{Exhausted, Full, Low, Normal};

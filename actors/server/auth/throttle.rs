@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_address_with_too_many_names_is_refused_and_other_addresses_are_not() {
+    async fn the_login_throttle_refuses_only_an_address_that_tries_too_many_user_names() {
         let throttle = Throttle::default();
         let [flooder, other] = [1, 2].map(|host| IpAddr::from([10, 0, 0, host]).into());
         let mut turns = Vec::new();

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lower_of_client_load_and_rate_limit_sets_the_pace() {
+    fn the_rebalance_estimate_uses_the_stricter_of_throttle_and_rate_limit() {
         let pace = |answered, slow, limit| Pace::new(Some(ClientLoad { answered, slow }), limit);
         assert_eq!(pace(2, 2, None), Pace::Idle);
         assert_eq!(pace(100, 1, Some(IDLE_RATE)), Pace::Loaded);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn an_estimate_has_the_phases_the_slow_start_and_parts_of_seconds() {
+    fn the_rebalance_estimate_includes_phase_overhead_and_slow_start() {
         assert_eq!(Pace::Idle.time_for(190_000_000).as_millis(), 2900);
         assert_eq!(Pace::Loaded.time_for(100_000_000).as_secs(), 8);
         assert_eq!(Pace::Loaded.time_for(0), PHASES);

@@ -126,7 +126,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_change_names_the_nodes_that_it_waits_for() {
+    fn rebalance_progress_lists_the_nodes_that_it_waits_for() {
         let mut cluster = cluster(&[]);
         cluster.view.phase = Phase::Copying;
         cluster.waits_for = vec![NodeId(2), NodeId(3)];
@@ -138,14 +138,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_node_that_has_left_is_waited_for_while_it_is_up_and_named_while_it_is_down() {
+    fn a_decommissioned_node_is_awaited_while_up_and_reported_while_down() {
         assert!(!has_ended(&cluster(&[1]), END));
         assert!(has_ended(&cluster(&[2]), END));
         assert!(progress(&cluster(&[2])).contains("node-2 is down and may have data"));
     }
 
     #[test]
-    fn a_leave_that_is_only_staged_is_not_waited_for() {
+    fn a_decommission_that_is_only_staged_is_not_waited_for() {
         let mut cluster = cluster(&[]);
         cluster.members[0].state = MemberState::Leaving;
         assert!(has_ended(&cluster, END));

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_started_again_with_its_settings() {
+    fn the_restart_command_of_a_node_includes_its_settings() {
         let setting = |text: &str| text.parse::<Setting>().unwrap();
         let settings = ["gossip.round_ms=100", "node.zone=it's here"].map(setting);
         assert_eq!(

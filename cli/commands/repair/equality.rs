@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_needs_each_owner_and_is_as_old_as_the_oldest() {
+    fn convergence_needs_a_report_from_every_owner_and_has_the_age_of_the_oldest() {
         assert_eq!(equal_ms(&[Some(5), Some(9)], true), Some(9));
         assert_eq!(equal_ms(&[Some(5), Some(9)], false), None);
         assert_eq!(equal_ms(&[Some(5), None], true), None);

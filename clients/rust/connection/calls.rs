@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_gets_a_tenth_less_time_but_never_zero() {
+    fn the_deadline_sent_to_the_node_is_a_tenth_shorter_but_never_zero() {
         assert_eq!(remaining_ms(Duration::from_millis(500)), 450);
         assert_eq!(remaining_ms(Duration::from_secs(60)), 59_900);
         assert_eq!(remaining_ms(Duration::ZERO), 1);

@@ -35,7 +35,7 @@ fn order(health: &Health, now: Moment) -> Vec<usize> {
 }
 
 #[test]
-fn pauses_double_up_to_a_bound_with_jitter() {
+fn endpoint_backoff_doubles_up_to_a_bound_with_jitter() {
     let mut health = Health::new(1);
     let mut time = at(0);
     let pauses = [(); 11].map(|()| {
@@ -61,7 +61,7 @@ fn requests_in_flight_during_a_failure_count_as_one() {
 }
 
 #[test]
-fn a_failed_endpoint_gets_one_try_after_its_pause_and_is_up_after_a_good_reply() {
+fn a_failed_endpoint_gets_one_probe_after_its_backoff_and_recovers_on_success() {
     let mut health = Health::new(2);
     refuse(&mut health, 0, at(100));
     assert_eq!(order(&health, at(101)), [1, 0]);
@@ -77,7 +77,7 @@ fn a_failed_endpoint_gets_one_try_after_its_pause_and_is_up_after_a_good_reply()
 }
 
 #[test]
-fn with_all_endpoints_down_the_one_whose_pause_ends_first_comes_first() {
+fn with_all_endpoints_down_the_one_whose_backoff_ends_first_is_tried_first() {
     let mut health = Health::new(3);
     for (endpoint, cost) in [(0, 300), (1, 100), (2, 200)] {
         health.failed(endpoint, at(0), millis(cost), at(1), &mut Middle);
@@ -87,7 +87,7 @@ fn with_all_endpoints_down_the_one_whose_pause_ends_first_comes_first() {
 }
 
 #[test]
-fn an_endpoint_that_flaps_is_put_back_for_longer_until_it_was_steady() {
+fn a_flapping_endpoint_backs_off_longer_until_it_has_been_stable() {
     let mut health = Health::new(1);
     let mut pause_after = |time: u64| {
         refuse(&mut health, 0, at(time));
@@ -112,7 +112,7 @@ fn read_by_turns(latencies: [u64; 3]) -> (Health, u64) {
 }
 
 #[test]
-fn an_endpoint_that_is_slower_than_the_others_comes_after_them_until_it_is_fast_again() {
+fn a_slow_endpoint_is_demoted_until_it_is_fast_again() {
     let (mut health, now) = read_by_turns([2, 50, 3]);
     assert_eq!(order(&health, at(now)), [0, 2, 1]);
     refuse(&mut health, 0, at(now));
@@ -140,7 +140,7 @@ fn endpoints_that_are_equally_slow_stay_up() {
 
 /// A sync to disk takes longer than a read.
 #[test]
-fn reads_are_not_compared_with_writes() {
+fn read_latencies_are_not_compared_with_write_latencies() {
     let mut health = Health::new(2);
     for sent in (0..300).step_by(10) {
         read(&mut health, 0, sent, 1);

@@ -93,7 +93,7 @@ async fn expect_only(zone: &str, client: &Client) -> turmoil::Result {
 }
 
 #[test]
-fn a_client_asks_the_nodes_of_its_zone_as_long_as_one_replies() {
+fn a_client_prefers_its_local_zone_and_fails_over_to_another() {
     let mut sim = turmoil::Builder::new().rng_seed(1).simulation_duration(Duration::from_secs(60)).build();
     for zone in ZONES {
         sim.host(zone, move || node_of(zone));

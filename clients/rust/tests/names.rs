@@ -25,7 +25,7 @@ impl Connect for Names {
 }
 
 #[tokio::test]
-async fn a_frozen_address_of_a_name_stops_no_request_and_a_new_address_is_found() {
+async fn a_frozen_dns_address_blocks_no_request_and_a_new_address_is_discovered() {
     let (frozen, first, later) = (Node::listen().await, Node::listen().await, Node::listen().await);
     let names = Names(Arc::new(Mutex::new(vec![frozen.endpoint(), first.endpoint()])));
     let builder =
@@ -41,7 +41,7 @@ async fn a_frozen_address_of_a_name_stops_no_request_and_a_new_address_is_found(
 }
 
 #[tokio::test]
-async fn a_write_that_a_draining_node_has_not_answered_is_not_in_doubt() {
+async fn a_write_unanswered_by_a_draining_node_has_a_known_outcome() {
     let node = Node::listen().await;
     let (client, mut session) = node.connect(node.builder().retries(0)).await;
     let drain = async {

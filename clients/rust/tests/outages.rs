@@ -81,7 +81,7 @@ async fn failed_read(bucket: &Bucket) -> (Error, Duration) {
 }
 
 #[test]
-fn requests_go_to_the_healthy_one_of_three_endpoints_and_an_outage_of_all_is_told_at_once() {
+fn requests_prefer_the_healthy_endpoint_and_fail_fast_when_all_are_down() {
     let (fast, slow) = (Node::new(Duration::ZERO), Node::new(Duration::from_millis(100)));
     let mut builder = turmoil::Builder::new();
     let latency_max = Duration::from_millis(2);

@@ -28,7 +28,7 @@ async fn a_write_with_a_stale_stamp_gets_a_later_stamp() {
 }
 
 #[tokio::test]
-async fn a_write_in_doubt_gets_no_later_stamp() {
+async fn a_write_with_an_unknown_outcome_is_not_restamped() {
     let node = Node::listen().await.with_time(TIME_MS);
     let (client, mut session) = node.connect(node.builder()).await;
     let write = client.bucket("default").put("key", "value").send();
@@ -46,7 +46,7 @@ async fn a_write_in_doubt_gets_no_later_stamp() {
 }
 
 #[tokio::test]
-async fn an_item_in_doubt_gets_no_later_stamp() {
+async fn a_batch_item_with_an_unknown_outcome_is_not_restamped() {
     let node = Node::listen().await.with_time(TIME_MS);
     let (client, mut session) = node.connect(node.builder()).await;
     let items = [PutItem::new("key", "value")];

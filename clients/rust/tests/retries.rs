@@ -255,7 +255,7 @@ async fn a_refused_retry_reports_the_unknown_outcome_of_an_earlier_attempt() {
 }
 
 #[tokio::test]
-async fn a_write_has_no_more_time_than_nodes_remember_it() {
+async fn the_deadline_of_a_write_attempt_is_capped_at_one_minute() {
     let node = Node::listen().await;
     let builder = node.builder().timeout(Duration::from_secs(600)).retries(0);
     let (client, mut session) = node.connect(builder).await;

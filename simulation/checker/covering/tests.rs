@@ -94,7 +94,7 @@ fn a_retried_value_that_was_deleted_after_its_acknowledgement_stays_deleted() {
 }
 
 #[test]
-fn a_retried_value_is_no_sibling_of_what_replaced_it() {
+fn a_retried_value_must_not_be_a_sibling_of_its_replacement() {
     let mut history = retried(2);
     let eggs = write(2, 5, Some("eggs"), Outcome::Acknowledged);
     history.writes.push(over_milk(eggs, 3));
@@ -103,7 +103,7 @@ fn a_retried_value_is_no_sibling_of_what_replaced_it() {
 }
 
 #[test]
-fn an_attempt_that_was_in_flight_as_its_value_was_deleted_may_come_back() {
+fn a_retry_in_flight_during_a_delete_may_resurrect_its_value() {
     let mut history = retried(2);
     history.reads.push(read(1, &["milk"]));
     let delete = write(2, 2, None, Outcome::Acknowledged);
@@ -116,7 +116,7 @@ fn an_attempt_that_was_in_flight_as_its_value_was_deleted_may_come_back() {
 
 /// One owner has the first attempt, and a read of that owner alone names no other.
 #[test]
-fn where_reads_need_not_meet_a_context_from_before_the_acknowledgement_names_one_attempt() {
+fn without_quorum_overlap_a_context_read_before_the_ack_covers_only_one_attempt() {
     for (r, seen_at, clean) in [(1, 1, true), (1, 4, false), (2, 1, false)] {
         let mut history = retried(r);
         history.reads.push(read(seen_at, &["milk"]));
@@ -129,7 +129,7 @@ fn where_reads_need_not_meet_a_context_from_before_the_acknowledgement_names_one
 }
 
 #[test]
-fn a_read_of_one_owner_shows_nothing_that_its_own_context_has_seen_deleted() {
+fn an_r1_read_must_not_return_a_value_that_its_context_has_seen_deleted() {
     for (handed, clean) in [(3, true), (5, false)] {
         let mut history = retried(2);
         let delete = write(2, 5, None, Outcome::Acknowledged);
@@ -147,7 +147,7 @@ fn a_read_of_one_owner_shows_nothing_that_its_own_context_has_seen_deleted() {
 
 /// Nobody knows who has deleted it, but a read that knew it has missed it.
 #[test]
-fn what_a_reader_has_missed_does_not_come_back_to_whoever_has_its_context() {
+fn a_value_seen_as_deleted_must_not_reappear_to_a_read_with_that_context() {
     let mut history = retried(2);
     let delete = write(2, 5, None, Outcome::Unknown);
     history.writes.push(over_milk(delete, 3));

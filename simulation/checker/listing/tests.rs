@@ -90,7 +90,7 @@ fn with_milk(conflict: ConflictRule) -> History {
 }
 
 #[test]
-fn what_was_kept_before_the_page_was_asked_is_listed() {
+fn a_key_acknowledged_before_a_page_request_must_be_listed() {
     for (at, missing) in [(1, false), (2, true)] {
         let mut history = with_milk(ConflictRule::Siblings);
         page(&mut history, at, 3, &[]);
@@ -99,7 +99,7 @@ fn what_was_kept_before_the_page_was_asked_is_listed() {
 }
 
 #[test]
-fn a_delete_that_may_be_kept_excuses_pages_that_end_behind_its_beginning() {
+fn a_page_may_omit_a_key_once_a_possibly_applied_delete_has_started() {
     for outcome in [Outcome::Acknowledged, Outcome::Unknown, Outcome::Refused] {
         for (ended, before) in [(3, true), (5, false)] {
             let mut history = with_milk(ConflictRule::Siblings);
@@ -112,7 +112,7 @@ fn a_delete_that_may_be_kept_excuses_pages_that_end_behind_its_beginning() {
 }
 
 #[test]
-fn a_value_that_replaces_another_leaves_the_key_listed_until_it_is_deleted_itself() {
+fn an_overwritten_key_must_be_listed_until_its_new_value_is_deleted() {
     for (asked, missing) in [(4, true), (7, false)] {
         let mut history = with_milk(ConflictRule::Siblings);
         write(&mut history, 3, Some("eggs"), &["milk"], Outcome::Unknown);
@@ -123,7 +123,7 @@ fn a_value_that_replaces_another_leaves_the_key_listed_until_it_is_deleted_itsel
 }
 
 #[test]
-fn where_the_last_writer_wins_a_delete_takes_what_is_stamped_no_later() {
+fn a_listing_may_omit_a_key_after_an_lww_delete_with_an_equal_or_later_stamp() {
     for (deleted, missing) in [(3, false), (2, false), (1, true)] {
         let mut history = with_milk(ConflictRule::Lww);
         history.writes[0].stamp = Some(Stamp(2));
@@ -138,7 +138,7 @@ fn where_the_last_writer_wins_a_delete_takes_what_is_stamped_no_later() {
 }
 
 #[test]
-fn a_delete_that_has_told_no_stamp_may_have_that_of_any_that_nobody_told() {
+fn a_delete_with_an_unknown_stamp_may_have_any_unattributed_stamp() {
     for (stamp, missing) in [(2, false), (1, false), (0, true)] {
         let mut history = with_milk(ConflictRule::Lww);
         write(&mut history, 3, None, &[], Outcome::Unknown);
@@ -151,7 +151,7 @@ fn a_delete_that_has_told_no_stamp_may_have_that_of_any_that_nobody_told() {
 }
 
 #[test]
-fn nothing_is_expected_while_an_owner_is_damaged_or_of_an_incomplete_partition() {
+fn a_listing_may_omit_keys_of_a_damaged_owner_or_an_incomplete_partition() {
     let mut damaged = with_milk(ConflictRule::Siblings);
     page(&mut damaged, 2, 3, &[]);
     damaged.damages.push(Damage { key: BucketKey::new(CARTS, "cart"), from: secs(3), until: None });
@@ -166,7 +166,7 @@ fn nothing_is_expected_while_an_owner_is_damaged_or_of_an_incomplete_partition()
 }
 
 #[test]
-fn what_an_owner_has_forgotten_is_not_expected() {
+fn a_listing_may_omit_a_key_while_an_owner_has_lost_its_value() {
     let mut history = with_milk(ConflictRule::Siblings);
     page(&mut history, 4, 5, &[]);
     history.forgotten.push(Forgotten {
@@ -183,7 +183,7 @@ fn what_an_owner_has_forgotten_is_not_expected() {
 }
 
 #[test]
-fn a_key_that_nobody_can_have_put_is_wrongly_listed() {
+fn listing_a_key_that_was_never_put_is_a_violation() {
     for (ended, outcome, wrong) in [
         (2, Outcome::Unknown, false),
         (1, Outcome::Unknown, false),
@@ -216,7 +216,7 @@ fn two_keys() -> (History, [String; 2], [Bytes; 2]) {
 }
 
 #[test]
-fn keys_come_in_order_each_once() {
+fn listed_keys_must_be_in_order_and_unique() {
     let (mut history, [first, second], _) = two_keys();
     page(&mut history, 3, 4, &[&first, &second]);
     assert_eq!(check(&history), []);
@@ -232,7 +232,7 @@ fn keys_come_in_order_each_once() {
 }
 
 #[test]
-fn a_page_shows_what_is_between_its_places() {
+fn a_page_must_list_exactly_the_keys_between_its_cursors() {
     let (mut history, [first, second], [at_first, at_second]) = two_keys();
     page(&mut history, 3, 4, &[&first]).from = at_first.clone();
     excerpt(page(&mut history, 5, 6, &[&second])).until = Some(at_first.clone());
@@ -252,7 +252,7 @@ fn a_page_shows_what_is_between_its_places() {
 }
 
 #[test]
-fn a_page_ends_in_its_time() {
+fn a_page_must_end_within_its_time_limit() {
     let mut history = siblings();
     page(&mut history, 1, 6, &[]);
     assert_eq!(check(&history), []);
@@ -264,7 +264,7 @@ fn a_page_ends_in_its_time() {
 }
 
 #[test]
-fn a_page_is_no_longer_than_it_may_be() {
+fn a_page_must_not_exceed_its_key_limit() {
     let mut history = with_milk(ConflictRule::Siblings);
     page(&mut history, 2, 2, &["cart"]).limit = 1;
     assert_eq!(check(&history), []);
@@ -275,7 +275,7 @@ fn a_page_is_no_longer_than_it_may_be() {
 }
 
 #[test]
-fn a_page_calls_no_partition_incomplete_that_it_has_not_come_to() {
+fn a_page_must_not_report_a_partition_outside_its_range_as_incomplete() {
     let place = |partition: u16| Bytes::copy_from_slice(&partition.to_be_bytes());
     let mut behind = place(4).to_vec();
     behind.push(7);

@@ -99,7 +99,7 @@ fn of_equal_stamps_the_greater_dot_wins() {
 }
 
 #[test]
-fn a_delete_wins_and_loses_like_a_value() {
+fn an_lww_delete_is_ordered_by_its_stamp_like_a_value() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     write(&mut history, 2, None, 60, 2);
@@ -110,7 +110,7 @@ fn a_delete_wins_and_loses_like_a_value() {
 }
 
 #[test]
-fn a_read_that_shows_two_values_or_the_stamp_of_another_is_wrong() {
+fn an_lww_read_with_two_values_or_a_wrong_stamp_is_a_violation() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     write(&mut history, 1, Some("eggs"), 51, 2);
@@ -126,7 +126,7 @@ fn a_read_that_shows_two_values_or_the_stamp_of_another_is_wrong() {
 }
 
 #[test]
-fn what_a_read_has_shown_stays_though_nobody_acknowledged_it() {
+fn reads_must_be_monotonic_even_for_an_unacknowledged_write() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     write(&mut history, 2, Some("unknown"), 60, 0);
@@ -136,7 +136,7 @@ fn what_a_read_has_shown_stays_though_nobody_acknowledged_it() {
 }
 
 #[test]
-fn a_write_is_stamped_after_what_its_context_has_seen() {
+fn a_write_must_have_a_later_stamp_than_its_context() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     write(&mut history, 2, Some("eggs"), 50, 2);
@@ -171,7 +171,7 @@ fn of_equal_stamps_a_delete_wins_whatever_the_dots() {
 }
 
 #[test]
-fn a_read_of_one_owner_shows_nothing_older_than_the_delete_whose_context_it_hands_in() {
+fn an_r1_read_must_not_return_a_value_older_than_the_delete_in_its_context() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     write(&mut history, 2, None, 50, 2);
@@ -187,7 +187,7 @@ fn a_read_of_one_owner_shows_nothing_older_than_the_delete_whose_context_it_hand
 
 /// It promises as much as any other: only the stamp is not in its answer.
 #[test]
-fn an_acknowledgement_that_met_an_earlier_attempt_is_kept() {
+fn a_write_acknowledged_by_a_deduplicated_retry_must_not_be_lost() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     let dot = history.writes[0].dot.unwrap();
@@ -198,7 +198,7 @@ fn an_acknowledgement_that_met_an_earlier_attempt_is_kept() {
 }
 
 #[test]
-fn a_deleted_key_may_be_forgotten_and_a_later_value_may_not() {
+fn a_tombstone_may_be_purged_but_a_later_value_must_not_be_lost() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     write(&mut history, 2, None, 50, 2);
@@ -210,7 +210,7 @@ fn a_deleted_key_may_be_forgotten_and_a_later_value_may_not() {
 }
 
 #[test]
-fn a_later_delete_may_have_the_stamp_of_one_that_is_forgotten() {
+fn a_later_delete_may_reuse_the_stamp_of_a_purged_tombstone() {
     let mut history = history();
     write(&mut history, 1, Some("milk"), 50, 1);
     write(&mut history, 2, None, 50, 2);

@@ -76,7 +76,7 @@ fn finds_nothing(history: &mut History, secs: u64) {
 }
 
 #[test]
-fn a_read_may_miss_a_value_while_an_owner_has_forgotten_it_and_not_before_or_after() {
+fn a_read_may_miss_a_value_only_while_an_owner_has_lost_it() {
     for (secs, clean) in [(3, false), (5, true), (8, false)] {
         let mut history = history();
         forgets(&mut history, 1, 4, Some(6));
@@ -86,7 +86,7 @@ fn a_read_may_miss_a_value_while_an_owner_has_forgotten_it_and_not_before_or_aft
 }
 
 #[test]
-fn a_value_that_a_read_may_miss_is_waited_for_again() {
+fn a_value_must_be_readable_again_once_its_owner_has_recovered_it() {
     let mut history = history();
     forgets(&mut history, 1, 4, Some(6));
     finds_nothing(&mut history, 5);
@@ -96,7 +96,7 @@ fn a_value_that_a_read_may_miss_is_waited_for_again() {
 }
 
 #[test]
-fn a_value_may_be_lost_if_as_many_owners_as_a_write_counts_have_forgotten_it() {
+fn an_unsynced_value_may_be_lost_if_w_owners_have_lost_it() {
     for (owners, clean) in [(1, false), (2, true)] {
         let mut history = history();
         (1..=owners).for_each(|owner| forgets(&mut history, owner, 4, None));
@@ -109,7 +109,7 @@ fn a_value_may_be_lost_if_as_many_owners_as_a_write_counts_have_forgotten_it() {
 }
 
 #[test]
-fn a_value_that_was_replaced_may_be_back_if_the_replacement_was_forgotten() {
+fn a_replaced_value_may_be_resurrected_if_w_owners_have_lost_the_replacement() {
     for (owners, clean) in [(0, false), (1, false), (2, true)] {
         let mut history = history();
         let mut replaces = history.writes[0].clone();

@@ -42,7 +42,7 @@ fn slots_go_to_the_highest_priority_and_overdue_steps_free_theirs() {
 }
 
 #[test]
-fn client_load_that_one_job_meets_limits_all_jobs() {
+fn client_load_seen_by_one_job_throttles_all_jobs() {
     let mut scheduler = Scheduler::new(0);
     step(&mut scheduler, Rebalance, 0, at(0));
     for kind in [Hints, Repair, Scrub] {
@@ -110,7 +110,7 @@ fn steps_advance_the_progress_and_give_rate_and_eta() {
 }
 
 #[test]
-fn a_transfer_is_not_idle_between_its_steps() {
+fn a_transfer_is_reported_as_running_between_its_steps() {
     let state = |kind, total| {
         let mut scheduler = Scheduler::new(0);
         step(&mut scheduler, kind, 5000, at(0));
@@ -125,7 +125,7 @@ fn a_transfer_is_not_idle_between_its_steps() {
 }
 
 #[test]
-fn a_transfer_waits_only_until_its_next_step() {
+fn the_next_step_of_a_transfer_clears_its_wait_reason() {
     let mut scheduler = Scheduler::new(0);
     step(&mut scheduler, Rebalance, 5000, at(0));
     scheduler.set_wait(Rebalance, Some("node-2".to_owned()));

@@ -70,7 +70,7 @@ fn share(epoch: &Epoch, node: u64) -> usize {
 }
 
 #[test]
-fn a_successor_gets_exactly_what_the_old_member_had() {
+fn a_replacement_node_gets_exactly_the_partitions_of_the_old_member() {
     let (ring, list) = (ring(), with_new_address(list()));
     let old = NodeId(2);
     for is_lost in [false, true] {
@@ -85,7 +85,7 @@ fn a_successor_gets_exactly_what_the_old_member_had() {
 }
 
 #[test]
-fn a_node_stays_a_successor_until_it_is_told_to_leave() {
+fn a_staged_replacement_survives_a_capacity_change_but_not_a_decommission() {
     let (ring, list) = (ring(), with_new_address(list()));
     let (old, node, is_lost) = (NodeId(2), NEW, false);
     let list = after(&ring, &list, &Replace { old, new: node, is_lost });
@@ -96,7 +96,7 @@ fn a_node_stays_a_successor_until_it_is_told_to_leave() {
 }
 
 #[test]
-fn a_member_with_last_copies_is_replaced_once_their_loss_is_accepted() {
+fn replacing_a_dead_node_with_the_last_replica_requires_accepting_data_loss() {
     let (mut ring, list) = (ring(), with_new_address(list()));
     ring.insert(Bucket { id: crate::key::BucketId(7), name: "carts".to_owned(), ..Bucket::default_bucket(1) });
     let (old, new, is_lost) = (NodeId(2), NEW, true);
@@ -109,7 +109,7 @@ fn a_member_with_last_copies_is_replaced_once_their_loss_is_accepted() {
 }
 
 #[test]
-fn a_lost_member_is_not_replaced_while_all_other_owners_rebuild() {
+fn a_dead_node_cannot_be_replaced_while_all_other_owners_rebuild() {
     let (ring, list) = (ring(), with_new_address(list()));
     let (old, new, is_lost) = (NodeId(2), NEW, true);
     let replace = Replace { old, new, is_lost };
@@ -120,7 +120,7 @@ fn a_lost_member_is_not_replaced_while_all_other_owners_rebuild() {
 }
 
 #[test]
-fn only_a_new_node_takes_the_place_of_a_member() {
+fn only_a_new_node_can_replace_a_member() {
     let (ring, list) = (ring(), list());
     let replace = |old, new| {
         let (old, new, is_lost) = (NodeId(old), NodeId(new), false);
@@ -179,7 +179,7 @@ fn clearing_drops_what_was_staged_since_the_last_commit() {
 
 /// Else it would bring back the members of an epoch that is over.
 #[test]
-fn a_node_with_an_old_layout_clears_and_removes_nothing() {
+fn a_node_with_an_outdated_layout_refuses_clear_and_force_remove() {
     let ring = ring();
     let own = ring.layout().view().epoch;
     let mut news = staged_state(&list(), NodeId(2), MemberState::Active);

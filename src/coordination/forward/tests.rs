@@ -78,7 +78,7 @@ fn asked(effects: &mut Vec<Effect<()>>) -> (NodeId, OperationId) {
 }
 
 #[test]
-fn a_refusal_of_the_second_owner_says_nothing_about_the_first() {
+fn a_forwarded_write_refused_after_failover_has_an_unknown_outcome() {
     let mut coordinator = coordinator();
     let mut effects = Vec::new();
     coordinator.start(put(), NOW, WallTime(0), &mut effects);
@@ -96,7 +96,7 @@ fn a_refusal_of_the_second_owner_says_nothing_about_the_first() {
 }
 
 #[test]
-fn a_read_that_a_frozen_owner_has_goes_to_the_next() {
+fn a_read_forwarded_to_a_frozen_owner_is_hedged_to_the_next() {
     let mut coordinator = coordinator();
     let mut effects = Vec::new();
     coordinator.start(get(), NOW, WallTime(0), &mut effects);
@@ -115,7 +115,7 @@ fn a_read_that_a_frozen_owner_has_goes_to_the_next() {
 }
 
 #[test]
-fn a_write_stays_with_its_owner_and_the_next_passes_over_a_silent_one() {
+fn a_forwarded_write_is_not_hedged_but_the_next_write_skips_the_silent_owner() {
     let mut coordinator = coordinator();
     let mut effects = Vec::new();
     coordinator.start(put(), NOW, WallTime(0), &mut effects);
@@ -128,7 +128,7 @@ fn a_write_stays_with_its_owner_and_the_next_passes_over_a_silent_one() {
 }
 
 #[test]
-fn a_refusal_of_the_only_owner_that_was_asked_stands() {
+fn a_forwarded_write_returns_the_refusal_of_the_only_owner_asked() {
     let mut coordinator = coordinator();
     let mut effects = Vec::new();
     coordinator.start(put(), NOW, WallTime(0), &mut effects);

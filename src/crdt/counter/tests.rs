@@ -103,7 +103,7 @@ impl Owners {
 }
 
 #[test]
-fn increments_deletes_restarts_and_folds_count_exactly_and_keep_the_record_small() {
+fn a_counter_stays_exact_and_small_through_deletes_restarts_and_folds() {
     let mut bases = 0;
     for seed in 0..60_u64 {
         let mut owners = Owners { replicas: [1, 2, 3].map(Replica::new), round: Default::default(), rounds: 0 };
@@ -131,7 +131,7 @@ fn increments_deletes_restarts_and_folds_count_exactly_and_keep_the_record_small
 }
 
 #[test]
-fn a_delete_takes_what_it_has_observed_whichever_owner_takes_the_next_increment() {
+fn a_counter_delete_removes_only_the_observed_increments_on_any_owner() {
     for (adds, deletes) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
         let mut replicas = [1, 2].map(Replica::new);
         replicas[0].add(1000);
@@ -148,7 +148,7 @@ fn a_delete_takes_what_it_has_observed_whichever_owner_takes_the_next_increment(
 }
 
 #[test]
-fn a_context_from_before_a_base_is_refused_and_that_of_an_increment_too() {
+fn a_counter_delete_refuses_a_context_from_before_a_fold_or_of_an_increment() {
     let mut replica = Replica::new(1);
     replica.add(1);
     let read = replica.clone();
@@ -162,7 +162,7 @@ fn a_context_from_before_a_base_is_refused_and_that_of_an_increment_too() {
 }
 
 #[test]
-fn the_increments_of_a_lost_node_count_once_however_often_they_are_merged() {
+fn merging_the_increments_of_a_lost_node_is_idempotent() {
     let (mut lost, mut cluster) = (Replica::new(1), Replica::new(2));
     lost.add(100);
     cluster.merge(&lost);
@@ -178,7 +178,7 @@ fn the_increments_of_a_lost_node_count_once_however_often_they_are_merged() {
 }
 
 #[test]
-fn the_increments_of_a_lost_node_are_not_merged_once_their_run_is_in_a_base() {
+fn counter_increments_of_a_lost_node_are_not_merged_once_folded_into_a_base() {
     let (mut lost, mut cluster) = (Replica::new(1), Replica::new(2));
     lost.add(1000);
     cluster.merge(&lost);
@@ -196,7 +196,7 @@ fn the_increments_of_a_lost_node_are_not_merged_once_their_run_is_in_a_base() {
 }
 
 #[test]
-fn an_overflow_is_refused_and_changes_nothing() {
+fn a_counter_overflow_is_refused_and_changes_nothing() {
     let mut replica = Replica::new(1);
     replica.add(i64::MAX);
     assert!(matches!(replica.add_at(1, NOW, 0), Err(RequestError::CounterOverflow { .. })));
@@ -204,7 +204,7 @@ fn an_overflow_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn a_run_never_moves_into_the_next_window() {
+fn an_increment_in_an_old_ttl_window_expires_with_that_window() {
     let [mut one, mut other] = [1, 2].map(Replica::new);
     one.add_at(1, WallTime(10), 100).unwrap();
     other.add_at(1, WallTime(100), 200).unwrap();

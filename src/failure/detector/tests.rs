@@ -88,7 +88,7 @@ fn a_peer_whose_link_was_never_up_is_down() {
 }
 
 #[test]
-fn a_peer_that_replies_to_nothing_is_down_once_until_it_replies() {
+fn an_unresponsive_peer_is_marked_down_once_and_up_on_its_next_reply() {
     let mut world = World::new();
     world.run(5_000);
     assert_eq!(world.state(), Up, "nothing was sent to it");
@@ -105,7 +105,7 @@ fn a_peer_that_replies_to_nothing_is_down_once_until_it_replies() {
 }
 
 #[test]
-fn half_of_the_silence_is_enough_where_heartbeats_have_stopped() {
+fn a_raised_phi_halves_the_time_until_a_silent_peer_is_marked_down() {
     for (phi, down_after) in [(f64::INFINITY, 1_000), (1.0, 1_000), (5.0, 500)] {
         let mut world = World::new();
         world.phi = phi;
@@ -118,7 +118,7 @@ fn half_of_the_silence_is_enough_where_heartbeats_have_stopped() {
 }
 
 #[test]
-fn a_pause_of_this_node_is_no_silence_and_no_latency_of_its_peers() {
+fn a_local_pause_does_not_mark_peers_down_or_slow() {
     let mut world = World::new();
     world.read(20, 1);
     world.send(PEER);
@@ -139,7 +139,7 @@ fn a_pause_of_this_node_is_no_silence_and_no_latency_of_its_peers() {
 }
 
 #[test]
-fn a_peer_that_flaps_has_to_stay_up_for_longer_each_time_and_is_forgiven() {
+fn a_flapping_peer_must_stay_up_longer_each_time_and_the_penalty_decays() {
     let mut world = World::new();
     let flap = |world: &mut World| {
         world.run(10);
@@ -177,7 +177,7 @@ fn a_slow_peer_is_demoted_and_comes_back() {
 }
 
 #[test]
-fn a_slow_peer_that_nobody_reads_from_is_forgiven() {
+fn a_slow_peer_without_new_latency_samples_is_marked_up_again() {
     let mut world = World::new();
     world.read(50, 40);
     assert_eq!(world.state(), Slow);
@@ -186,7 +186,7 @@ fn a_slow_peer_that_nobody_reads_from_is_forgiven() {
 }
 
 #[test]
-fn a_late_peer_gets_one_read_now_and_then_until_it_replies_in_time() {
+fn a_late_peer_gets_occasional_probe_reads_until_it_replies_in_time() {
     let mut world = World::new();
     let detector = &mut world.detector;
     assert!(detector.is_preferred(PEER, at(50)));
@@ -199,7 +199,7 @@ fn a_late_peer_gets_one_read_now_and_then_until_it_replies_in_time() {
 }
 
 #[test]
-fn forwards_pass_over_a_peer_that_replies_to_none() {
+fn forwarding_skips_a_peer_that_answers_no_forwarded_request() {
     let mut world = World::new();
     for millis in [100, 105] {
         world.detector.sent(PEER, Class::Forward, at(millis));

@@ -44,7 +44,7 @@ impl Shard {
 }
 
 #[test]
-fn own_dots_count_in_every_slice_once_they_are_synced() {
+fn local_dots_enter_every_slice_clock_once_they_are_synced() {
     let mut shard = Shard::new();
     shard.clocks.minted(dot(1, 7));
     shard.commit(false);
@@ -60,7 +60,7 @@ fn own_dots_count_in_every_slice_once_they_are_synced() {
 }
 
 #[test]
-fn a_later_batch_counts_after_an_earlier_one() {
+fn the_slice_clock_advances_only_to_the_batch_that_was_synced() {
     let mut shard = Shard::new();
     shard.clocks.minted(dot(1, 1));
     let first = shard.clocks.write(&mut shard.log);
@@ -73,7 +73,7 @@ fn a_later_batch_counts_after_an_earlier_one() {
 }
 
 #[test]
-fn a_joined_clock_counts_in_its_slice_alone() {
+fn a_joined_clock_advances_only_its_own_slice_clock() {
     let mut shard = Shard::new();
     let joined = clock(&[dot(2, 5), dot(3, 9)]);
     shard.clocks.join(SLICES[0], &joined);
@@ -86,7 +86,7 @@ fn a_joined_clock_counts_in_its_slice_alone() {
 }
 
 #[test]
-fn a_clock_that_is_joined_before_the_last_one_is_synced_adds_to_it() {
+fn a_clock_joined_during_a_pending_sync_is_merged_with_the_pending_clock() {
     let mut shard = Shard::new();
     shard.clocks.join(SLICES[0], &clock(&[dot(2, 5)]));
     let first = shard.clocks.write(&mut shard.log);
@@ -99,7 +99,7 @@ fn a_clock_that_is_joined_before_the_last_one_is_synced_adds_to_it() {
 }
 
 #[test]
-fn a_slice_that_loses_a_record_begins_again() {
+fn losing_a_record_resets_the_slice_clock() {
     let mut shard = Shard::new();
     shard.clocks.minted(dot(1, 7));
     shard.commit(true);
@@ -117,7 +117,7 @@ fn a_slice_that_loses_a_record_begins_again() {
 }
 
 #[test]
-fn own_dots_count_in_the_slices_that_they_were_in_whatever_the_number_of_shards_is_now() {
+fn local_dots_stay_in_their_slice_clocks_when_the_shard_count_changes() {
     let mut shard = Shard::new();
     shard.clocks = Clocks::new(ShardId(1), 2);
     shard.clocks.minted(dot(1, 7));
@@ -129,7 +129,7 @@ fn own_dots_count_in_the_slices_that_they_were_in_whatever_the_number_of_shards_
 
 /// Else the lost record would count again once the number is what it was.
 #[test]
-fn a_loss_outlives_a_change_of_the_number_of_shards() {
+fn a_slice_clock_reset_survives_a_change_of_the_shard_count() {
     let mut shard = Shard::new();
     shard.clocks.minted(dot(1, 7));
     shard.commit(true);

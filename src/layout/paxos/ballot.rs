@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn the_round_decides_before_the_proposer() {
+    fn ballots_are_ordered_by_round_then_by_proposer() {
         assert!(ballot(2, 1) > ballot(1, 9));
         assert!(ballot(2, 2) > ballot(2, 1));
     }

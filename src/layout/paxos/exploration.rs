@@ -76,22 +76,22 @@ fn two_proposals_of_one_node_agree_on_one_value() {
 }
 
 #[test]
-fn the_search_should_find_a_proposer_that_ignores_accepted_values() {
+fn the_model_checker_catches_a_proposer_that_ignores_accepted_values() {
     assert_found([1, 2], 0, Mistake::AcceptedValuesAreIgnored);
 }
 
 #[test]
-fn the_search_should_find_a_proposer_that_takes_any_accepted_value() {
+fn the_model_checker_catches_a_proposer_that_takes_any_accepted_value() {
     assert_found([1, 2], 0, Mistake::AnyAcceptedValueIsTaken);
 }
 
 #[test]
-fn the_search_should_find_a_voter_that_forgets_its_promises() {
+fn the_model_checker_catches_a_voter_that_does_not_persist_its_promises() {
     assert_found([1, 2], 0, Mistake::PromisesAreNotSaved);
 }
 
 #[test]
-fn the_search_should_find_a_voter_that_promises_a_ballot_twice() {
+fn the_model_checker_catches_a_voter_that_promises_a_ballot_twice() {
     assert_found([1, 1], 0, Mistake::BallotsArePromisedTwice);
 }
 
@@ -101,17 +101,17 @@ fn two_nodes_agree_though_two_of_three_lose_their_disks() {
 }
 
 #[test]
-fn the_search_should_find_a_voter_that_forgets_all_and_votes_again() {
+fn the_model_checker_catches_a_voter_that_votes_again_after_disk_loss() {
     assert_found([1, 2], 1, Mistake::LostVotesCount);
 }
 
 #[test]
-fn the_search_should_find_a_majority_that_decides_for_all() {
+fn the_model_checker_catches_a_majority_that_decides_a_unanimous_round() {
     assert_found([1, 2], 1, Mistake::MajoritiesOfAll);
 }
 
 #[test]
-fn the_search_should_find_a_proposer_that_follows_a_late_majority() {
+fn the_model_checker_catches_following_a_majority_after_a_unanimous_round() {
     assert_found([1, 2], 2, Mistake::LateMajoritiesCount);
 }
 
@@ -121,14 +121,14 @@ fn with_a_lineage(proposer: u64) -> Cluster {
 }
 
 #[test]
-fn a_lineage_that_did_not_begin_never_takes_effect() {
+fn a_failed_lineage_proposal_never_takes_effect() {
     for proposer in 0..3 {
         assert_agreement_in(&with_a_lineage(proposer));
     }
 }
 
 #[test]
-fn of_two_lineages_with_a_common_voter_one_begins() {
+fn two_lineage_proposals_with_a_common_voter_never_both_take_effect() {
     for (other, proposer) in [('A', 2), ('A', 1), ('D', 0), ('D', 1)] {
         let values = [['C', 'C'], [other, other]];
         assert_agreement_in(&Cluster::proposing(values, [0, proposer], [1, 1], 0));
@@ -136,11 +136,11 @@ fn of_two_lineages_with_a_common_voter_one_begins() {
 }
 
 #[test]
-fn the_search_should_find_a_lineage_that_begins_late() {
+fn the_model_checker_catches_a_lineage_begun_after_its_proposer_voted_again() {
     assert_found_in(&with_a_lineage(2), Mistake::LateLineagesCount);
 }
 
 #[test]
-fn the_search_should_find_a_lineage_for_which_a_voter_forgets_other_values() {
+fn the_model_checker_catches_a_lineage_vote_that_overwrites_an_accepted_value() {
     assert_found_in(&with_a_lineage(1), Mistake::LineagesReplaceValues);
 }

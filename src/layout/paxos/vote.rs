@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_names_what_was_accepted_last() {
+    fn a_promise_returns_the_last_accepted_value() {
         let (vote, first) = Vote::default().promise(ballot(1)).unwrap().saved();
         assert_eq!(first.accepted, []);
         let (vote, reply) = vote.accept(ballot(1), 'a').unwrap().saved();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_is_past_once_all_are_asked() {
+    fn promising_a_unanimous_round_supersedes_majority_ballots() {
         let of_all = Ballot::FIRST_ROUND_OF_ALL;
         assert!(!promised(5).is_past(ballot(4)));
         assert!(promised(of_all).is_past(ballot(4)));

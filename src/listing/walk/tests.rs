@@ -173,7 +173,7 @@ fn an_owner_that_is_down_is_replaced_by_another() {
 }
 
 #[test]
-fn a_frozen_owner_costs_a_page_one_hedge() {
+fn a_frozen_owner_delays_a_page_by_one_hedge_timeout() {
     let mut owners = Owners::new();
     owners.put("cart", &[1, 2, 3], true);
     for silent in 1..=MEMBERS {

@@ -50,7 +50,7 @@ fn loaded(mut entries: Vec<(Bytes, Bytes)>) -> Forest {
 }
 
 #[test]
-fn stored_leaves_give_back_the_trees() {
+fn merkle_trees_are_restored_from_their_stored_leaves() {
     let mut forest = Forest::new(BITS);
     (0..200).for_each(|number| {
         forest.replace(&key(number), Replaced::Nothing, Some(digest(number)));
@@ -69,7 +69,7 @@ fn stored_leaves_give_back_the_trees() {
 }
 
 #[test]
-fn the_trees_of_equal_records_are_equal_whatever_came_before() {
+fn merkle_trees_of_equal_records_are_equal_whatever_the_write_history() {
     let (mut one, mut other) = (Forest::new(BITS), Forest::new(BITS));
     for number in 0..50 {
         one.replace(&key(number), Replaced::Nothing, Some(digest(1)));
@@ -82,7 +82,7 @@ fn the_trees_of_equal_records_are_equal_whatever_came_before() {
 }
 
 #[test]
-fn a_replaced_record_that_was_unreadable_leaves_an_unknown_sum() {
+fn overwriting_an_unreadable_record_makes_its_merkle_sum_unknown() {
     let mut forest = Forest::new(BITS);
     forest.replace(&key(1), Replaced::Nothing, Some(digest(1)));
     forest.replace(&key(1), Replaced::Unreadable, Some(digest(2)));
@@ -94,7 +94,7 @@ fn a_replaced_record_that_was_unreadable_leaves_an_unknown_sum() {
 }
 
 #[test]
-fn a_shard_loads_its_own_partitions_and_those_it_can_not_read_are_unknown() {
+fn a_shard_loads_its_own_merkle_trees_and_marks_unreadable_ones_unknown() {
     let mut forest = Forest::new(BITS);
     (0..50).for_each(|number| {
         forest.replace(&key(number), Replaced::Nothing, Some(digest(number)));
@@ -117,7 +117,7 @@ fn a_shard_loads_its_own_partitions_and_those_it_can_not_read_are_unknown() {
 }
 
 #[test]
-fn a_leaf_goes_with_its_last_record() {
+fn a_merkle_leaf_is_deleted_with_its_last_record() {
     let (mut forest, mut batch) = (Forest::new(BITS), Batch::new());
     forest.replace(&key(7), Replaced::Nothing, Some(digest(7)));
     let (leaf, _) = written(&mut forest).remove(0);

@@ -87,7 +87,7 @@ fn deleted(mut record: Record, seen: &Record) -> Record {
 }
 
 #[test]
-fn merged_attempts_are_one_version_with_the_greater_dot() {
+fn a_put_and_its_retry_are_deduplicated_into_one_version_with_the_greater_dot() {
     let first = version(A, 5);
     let (one, other) = (only(first.clone()), only(retry_of(&first, B, 1)));
     for merged in [merged([&one, &other]), merged([&other, &one])] {
@@ -101,7 +101,7 @@ fn merged_attempts_are_one_version_with_the_greater_dot() {
 }
 
 #[test]
-fn replacing_one_merged_attempt_replaces_all() {
+fn a_context_of_either_attempt_supersedes_a_deduplicated_version() {
     let first = version(A, 5);
     let (one, other) = (only(first.clone()), only(retry_of(&first, B, 1)));
     let both = merged([&one, &other]);
@@ -123,7 +123,7 @@ fn a_first_attempt_that_arrives_after_the_delete_of_its_retry_stays_deleted() {
 
 /// The delete runs where neither attempt is known: only its context has the id of the write.
 #[test]
-fn a_delete_without_a_local_attempt_takes_the_id_from_its_context() {
+fn a_delete_without_a_local_version_takes_the_dedup_id_from_its_context() {
     let first = version(A, 5);
     let (cut_off, retried) = (only(first.clone()), only(retry_of(&first, B, 7)));
     let deleted = deleted(Record::new(), &retried);
@@ -142,7 +142,7 @@ fn a_retry_that_arrives_after_the_delete_of_the_first_attempt_stays_deleted() {
 
 /// A merge drops the first attempt; the ghost reaches a store with the retry.
 #[test]
-fn a_version_that_a_merge_drops_becomes_a_ghost() {
+fn a_version_dropped_by_a_merge_leaves_a_dedup_id() {
     let first = version(A, 5);
     let (first_only, retried) = (only(first.clone()), only(retry_of(&first, B, 7)));
     let mut seen = Record::new();
@@ -152,7 +152,7 @@ fn a_version_that_a_merge_drops_becomes_a_ghost() {
 }
 
 #[test]
-fn a_write_does_not_become_its_own_ghost() {
+fn a_write_is_not_suppressed_by_its_own_dedup_id_in_its_context() {
     let (mut record, value) = (Record::new(), version(A, 5));
     let mut context = Context::default();
     context.dedup_ids.insert(value.request);
@@ -162,7 +162,7 @@ fn a_write_does_not_become_its_own_ghost() {
 }
 
 #[test]
-fn the_last_writer_wins_under_its_rule() {
+fn a_last_writer_wins_merge_keeps_one_value_and_counts_the_loser() {
     let mut record = written(&[(A, 5)]);
     let lost = record.merge(&written(&[(B, 7)]), ConflictRule::Lww);
     assert_eq!(lost.values, 1);
@@ -172,7 +172,7 @@ fn the_last_writer_wins_under_its_rule() {
 /// Two attempts of one last-writer-wins request with another write between their stamps: one value must
 /// stay, whatever the order of merges.
 #[test]
-fn attempts_lose_to_a_greater_stamp_whatever_their_dots() {
+fn lww_merges_of_a_retry_and_a_concurrent_write_converge_in_any_order() {
     let mut first = version(B, 1);
     first.stamp = Stamp(10);
     let mut between = version(Origin(3), 1);
@@ -195,7 +195,7 @@ fn attempts_lose_to_a_greater_stamp_whatever_their_dots() {
 }
 
 #[test]
-fn another_attempt_of_the_winner_is_not_counted_as_lost() {
+fn a_retry_of_the_lww_winner_is_not_counted_as_a_lost_value() {
     let mut twin = version(B, 7);
     twin.request = version(A, 5).request;
     let mut record = Record::new();

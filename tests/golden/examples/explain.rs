@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_step_of_an_account_has_an_example() {
+    fn every_step_of_an_explain_has_an_example() {
         assert_all_shown(&steps());
     }
 }

@@ -105,7 +105,7 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn every_link_within_a_page_leads_somewhere() {
+fn every_link_within_a_protocol_document_has_a_target() {
     PAGES.map(Document::page).iter().for_each(check_links);
 }
 

@@ -16,7 +16,7 @@ use super::document::Document;
 const KEY: &[u8] = b"cart:1001";
 
 #[test]
-fn the_exchange_is_what_the_code_would_say() {
+fn the_documented_example_session_matches_the_encoder() {
     let mut blocks = Document::read().hex_blocks();
     for (name, frame) in exchange() {
         let mut bytes = BytesMut::new();

@@ -181,7 +181,7 @@ fn written_variant(value: &Value) -> Result<(&str, Option<&Value>), String> {
 }
 
 #[test]
-fn values_of_another_form_are_told_apart() {
+fn the_schema_check_rejects_values_of_another_type() {
     let schema = Schema::read(&Document::read());
     let five = Value::from(5);
     assert!(schema.check(&five, "u8").is_ok());

@@ -122,7 +122,7 @@ impl<'de> VariantAccess<'de> for &mut Recorder {
 }
 
 #[test]
-fn shapes_are_told_as_they_are() {
+fn serde_field_and_variant_names_are_extracted_correctly() {
     use cartwheel::message::hello::{PeerKind, Welcome};
     let Shape::Fields(fields) = shape_of::<Welcome>() else {
         panic!("Welcome is a struct");

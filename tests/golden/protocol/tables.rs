@@ -15,7 +15,7 @@ use super::types::{FIRST_OF_NODES, written};
 use crate::examples::{self, Part};
 
 #[test]
-fn the_kinds_are_those_of_the_table_of_messages() {
+fn the_documented_message_kinds_match_the_code() {
     let rows = Document::read().table("kind");
     let known = TABLE.iter().map(|entry| {
         let clients = match entry.sender {
@@ -37,7 +37,7 @@ fn the_kinds_are_those_of_the_table_of_messages() {
 }
 
 #[test]
-fn errors_may_be_retried_and_leave_doubts_as_the_code_says() {
+fn the_documented_retry_and_outcome_flags_of_errors_match_the_code() {
     let document = Document::read();
     let sections = document.sections();
     let errors = sections.iter().find(|(heading, _)| heading.starts_with("`RequestError`"));
@@ -61,7 +61,7 @@ fn errors_may_be_retried_and_leave_doubts_as_the_code_says() {
 }
 
 #[test]
-fn requests_end_with_the_errors_that_the_page_lists() {
+fn the_documented_errors_of_each_request_match_the_code() {
     let rows = Document::read().table("request");
     let examples = examples::all();
     let errors = examples.iter().filter(|one| one.part == Part::Error);
@@ -91,7 +91,7 @@ macro_rules! limits {
 }
 
 #[test]
-fn the_limits_are_those_of_the_code() {
+fn the_documented_limits_match_the_code() {
     let rows = Document::read().table("limit");
     let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row[..2].to_vec()).collect();
     let known = limits![
@@ -120,7 +120,7 @@ fn the_limits_are_those_of_the_code() {
 }
 
 #[test]
-fn the_published_hashes_are_the_code_s() {
+fn the_documented_hashes_match_the_code() {
     let rows = Document::read().table("bucket id");
     assert_eq!(rows.len(), 3);
     for row in rows {

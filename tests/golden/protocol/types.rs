@@ -209,7 +209,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
 }
 
 #[test]
-fn structs_have_the_fields_of_the_code_in_its_order() {
+fn documented_structs_have_the_fields_of_the_code_in_order() {
     let schema = Schema::read(&Document::read());
     for (name, shape) in structs() {
         let described = schema.structs.get(name);
@@ -223,7 +223,7 @@ fn structs_have_the_fields_of_the_code_in_its_order() {
 }
 
 #[test]
-fn enums_have_the_variants_and_payloads_of_the_code() {
+fn documented_enums_have_the_variants_and_payloads_of_the_code() {
     let schema = Schema::read(&Document::read());
     for (name, shape, shape_of_variant) in enums() {
         let described = schema.enums.get(name);
@@ -254,7 +254,7 @@ fn payload_shape(variant: &Variant) -> Shape {
 
 /// What a client's decoder, written from the page, would be given.
 #[test]
-fn every_body_is_as_the_page_says() {
+fn every_message_body_matches_the_documented_schema() {
     let mut schema = Schema::read(&Document::read());
     let examples = examples::all();
     let meets = |example: &&Example| example.kind < FIRST_OF_NODES;

@@ -18,7 +18,7 @@ fn rounds_max(nodes: u64) -> u64 {
 }
 
 #[test]
-fn a_change_reaches_every_node_in_a_logarithmic_number_of_rounds() {
+fn gossip_reaches_every_node_in_a_logarithmic_number_of_rounds() {
     for (nodes, seeds) in CLUSTERS {
         let rounds: Vec<u64> = (1..=seeds).flat_map(|seed| changes(seed, nodes)).collect();
         let mean = rounds.iter().sum::<u64>() as f64 / rounds.len() as f64;

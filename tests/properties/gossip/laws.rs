@@ -54,7 +54,7 @@ fn versions(list: &MemberList) -> Vec<MemberVersions> {
 
 proptest! {
     #[test]
-    fn merges_commute_associate_and_repeat_without_effect(
+    fn member_list_merges_are_commutative_associative_and_idempotent(
         one in lists(),
         two in lists(),
         three in lists(),
@@ -68,7 +68,7 @@ proptest! {
     }
 
     #[test]
-    fn a_merge_tells_whether_it_was_news(one in lists(), two in lists()) {
+    fn a_merge_reports_whether_it_changed_the_member_list(one in lists(), two in lists()) {
         let mut list = merged([&one]);
         for member in two {
             let before = list.clone();

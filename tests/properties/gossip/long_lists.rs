@@ -27,7 +27,7 @@ fn know(network: &Network, member: u64) -> bool {
 }
 
 #[test]
-fn no_large_entry_holds_up_the_others() {
+fn a_large_gossip_entry_does_not_starve_the_others() {
     for seed in 0..5 {
         let mut network = Network::configured(seed, 3);
         network.rounds(12);
@@ -46,7 +46,7 @@ fn no_large_entry_holds_up_the_others() {
 
 /// The changes of a round fill more than one message.
 #[test]
-fn entries_that_always_change_hold_up_no_others() {
+fn constantly_changing_gossip_entries_do_not_starve_the_others() {
     for seed in 0..5 {
         let mut network = Network::configured(seed, 2);
         network.rounds(12);

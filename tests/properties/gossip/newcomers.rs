@@ -39,7 +39,7 @@ fn two_nodes_that_know_different_halves_of_the_list_merge() {
 }
 
 #[test]
-fn a_newcomer_that_meets_only_an_outdated_peer_brings_nobody_back() {
+fn a_new_node_with_a_stale_seed_does_not_resurrect_a_removed_member() {
     for seed in 0..20 {
         let mut network = Network::configured(seed, 5);
         network.rounds(SOON);

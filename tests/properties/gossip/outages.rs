@@ -24,7 +24,7 @@ fn assert_all_active(network: &Network) {
 }
 
 #[test]
-fn nodes_that_were_all_cut_off_from_each_other_find_each_other() {
+fn gossip_reconnects_nodes_after_a_total_network_partition() {
     for (seed, nodes) in (0..20).flat_map(|seed| [(seed, 2), (seed, 3), (seed, 9)]) {
         let mut network = Network::configured(seed, nodes);
         network.rounds_until(SOON, Network::hear_each_other);
@@ -43,7 +43,7 @@ fn nodes_that_were_all_cut_off_from_each_other_find_each_other() {
 }
 
 #[test]
-fn two_halves_that_changed_while_apart_agree_when_they_are_healed() {
+fn diverged_member_lists_converge_after_a_network_partition_heals() {
     for seed in 0..20 {
         let mut network = Network::configured(seed, 8);
         network.rounds_until(SOON, Network::hear_each_other);
@@ -64,7 +64,7 @@ fn two_halves_that_changed_while_apart_agree_when_they_are_healed() {
 /// Some libraries spread who is thought dead: then the one that is cut off and the others keep calling
 /// each other dead after it is back.
 #[test]
-fn one_of_five_that_is_cut_off_changes_nothing_for_the_other_four() {
+fn an_isolated_node_does_not_disturb_gossip_between_the_other_four() {
     for seed in 0..20 {
         let mut network = Network::configured(seed, 5);
         network.rounds_until(SOON, Network::hear_each_other);
@@ -91,7 +91,7 @@ fn one_of_five_that_is_cut_off_changes_nothing_for_the_other_four() {
 }
 
 #[test]
-fn a_node_that_has_paused_suspects_nobody_and_makes_up_for_no_rounds() {
+fn a_paused_node_suspects_no_peer_and_skips_its_missed_gossip_rounds() {
     for seed in 0..20 {
         let mut network = Network::configured(seed, 5);
         network.rounds_until(SOON, Network::hear_each_other);

@@ -22,7 +22,7 @@ fn know_the_run_of(network: &Network, node: u64) -> bool {
 }
 
 #[test]
-fn a_restarted_node_is_heard_at_once_however_long_it_had_run() {
+fn heartbeats_of_a_restarted_node_count_at_once_whatever_its_former_uptime() {
     for seed in 0..5 {
         let mut network = Network::configured(seed, 5);
         network.rounds(LONG);

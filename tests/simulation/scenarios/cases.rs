@@ -6,7 +6,7 @@ use crate::cases;
 use crate::seeds::seeds;
 
 #[test]
-fn two_nodes_with_copies_of_one_data_directory_are_one_too_many_and_the_second_ends() {
+fn a_duplicate_node_with_a_cloned_data_directory_is_refused_and_exits() {
     for seed in seeds() {
         let report = cases::twins::simulation(seed).run();
         report.assert_clean();
@@ -17,12 +17,12 @@ fn two_nodes_with_copies_of_one_data_directory_are_one_too_many_and_the_second_e
 }
 
 #[test]
-fn an_owner_that_answers_behind_the_others_is_repaired_though_nobody_waits() {
+fn read_repair_updates_an_owner_that_replies_after_the_quorum() {
     cases::stragglers::simulation(1).run().assert_clean();
 }
 
 #[test]
-fn an_owner_that_was_away_gets_what_it_has_missed_though_nobody_reads_it() {
+fn hinted_handoff_delivers_missed_writes_without_a_read() {
     for seed in seeds() {
         cases::hints::of_a_cut_off_owner(seed).run().assert_clean();
         cases::hints::of_killed_coordinators(seed).run().assert_clean();
@@ -31,14 +31,14 @@ fn an_owner_that_was_away_gets_what_it_has_missed_though_nobody_reads_it() {
 }
 
 #[test]
-fn a_delete_is_remembered_until_every_owner_has_seen_it() {
+fn a_tombstone_is_kept_until_every_owner_has_seen_it() {
     for seed in seeds() {
         cases::deletes::that_an_owner_misses(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn a_peer_that_has_not_all_that_it_knows_of_makes_nobody_forget_it() {
+fn anti_entropy_with_a_peer_that_lacks_records_loses_no_write() {
     for seed in seeds() {
         cases::clocks::of_a_writer_whose_disk_is_stuck(seed).run().assert_clean();
         cases::clocks::of_a_peer_with_a_corrupt_record(seed).run().assert_clean();
@@ -48,7 +48,7 @@ fn a_peer_that_has_not_all_that_it_knows_of_makes_nobody_forget_it() {
 }
 
 #[test]
-fn an_origin_is_closed_once_nobody_has_a_write_of_it_that_others_lack() {
+fn an_origin_is_closed_only_when_all_owners_have_all_its_writes() {
     for seed in seeds() {
         cases::clocks::of_an_origin_with_a_write_on_a_fallback(seed).run().assert_clean();
         cases::clocks::of_an_origin_in_use(seed).run().assert_clean();
@@ -56,7 +56,7 @@ fn an_origin_is_closed_once_nobody_has_a_write_of_it_that_others_lack() {
 }
 
 #[test]
-fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_has_merged_enough_owners() {
+fn a_wiped_or_rolled_back_node_serves_no_read_before_its_rebuild() {
     for seed in seeds() {
         cases::lost_stores::that_are_empty(seed).run().assert_clean();
         cases::lost_stores::that_were_replaced(seed).run().assert_clean();
@@ -65,7 +65,7 @@ fn a_node_that_has_lost_its_disk_or_found_an_old_copy_does_not_reply_before_it_h
 }
 
 #[test]
-fn fallbacks_take_writes_for_owners_that_are_down_and_hand_them_over() {
+fn a_sloppy_quorum_stores_writes_on_fallbacks_until_hinted_handoff() {
     for seed in seeds() {
         cases::fallbacks::of_all_owners(seed).run().assert_clean();
         cases::fallbacks::that_write_again(seed).run().assert_clean();
@@ -74,32 +74,32 @@ fn fallbacks_take_writes_for_owners_that_are_down_and_hand_them_over() {
 }
 
 #[test]
-fn an_owner_and_its_fallback_are_one_place_and_a_fallback_is_no_owner() {
+fn an_owner_and_its_fallback_count_once_and_a_fallback_is_no_owner() {
     cases::fallbacks::of_a_slow_owner(1).run().assert_clean();
     cases::fallbacks::where_owners_are_required(1).run().assert_clean();
 }
 
 #[test]
-fn of_more_than_a_node_can_have_under_way_some_is_refused_and_the_rest_is_served() {
+fn an_overloaded_node_refuses_some_requests_and_serves_the_rest() {
     cases::flood::simulation(1).run().assert_clean();
 }
 
 #[test]
-fn a_node_that_has_forgotten_dots_on_their_way_does_not_claim_them() {
+fn a_node_does_not_cover_in_flight_dots_that_it_lost_to_corruption() {
     for seed in seeds() {
         cases::forgotten::simulation(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn an_answer_to_an_earlier_life_of_a_coordinator_counts_for_nothing() {
+fn a_restarted_coordinator_ignores_replies_to_its_previous_incarnation() {
     for seed in seeds() {
         cases::late_answers::simulation(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn what_a_later_writer_has_replaced_stays_replaced_though_its_clock_is_slow() {
+fn a_superseded_value_stays_superseded_though_the_later_clock_is_slow() {
     for seed in seeds() {
         cases::last_writers::simulation(seed).run().assert_clean();
         cases::last_writers::through_a_slow_clock(seed).run().assert_clean();
@@ -108,17 +108,17 @@ fn what_a_later_writer_has_replaced_stays_replaced_though_its_clock_is_slow() {
 }
 
 #[test]
-fn a_node_that_answers_nothing_holds_up_no_more_than_its_own_credits() {
+fn an_unresponsive_peer_blocks_only_the_requests_within_its_credits() {
     cases::credits::of_one_peer(1).run().assert_clean();
 }
 
 #[test]
-fn requests_that_are_handed_on_leave_a_peer_its_credits_for_replicas() {
+fn forwarded_requests_do_not_use_the_credits_for_replica_requests() {
     cases::credits::of_each_class(1).run().assert_clean();
 }
 
 #[test]
-fn a_power_cut_of_all_takes_what_a_buffered_bucket_had_not_synced_and_no_synced_copy() {
+fn a_power_cut_of_all_nodes_loses_only_unsynced_writes_of_a_buffered_bucket() {
     let mut lost = 0;
     for seed in 1..=3 {
         let report = cases::power_cuts::of_unsynced(seed).run();
@@ -134,21 +134,21 @@ fn a_power_cut_of_all_takes_what_a_buffered_bucket_had_not_synced_and_no_synced_
 }
 
 #[test]
-fn a_listing_shows_what_an_owner_has_missed_and_leaves_nothing_out_between_pages() {
+fn a_listing_includes_keys_that_one_owner_missed_and_skips_none_between_pages() {
     let report = cases::listings::of_what_was_missed(1).run();
     report.assert_clean();
     assert!(report.history.pages.len() > 12);
 }
 
 #[test]
-fn what_a_corrupt_record_held_is_back_before_it_takes_anything_else() {
+fn a_corrupt_record_is_repaired_before_it_accepts_new_writes() {
     for seed in seeds() {
         cases::corruption::simulation(seed).run().assert_clean();
     }
 }
 
 #[test]
-fn what_stuck_disks_have_only_queued_is_not_acknowledged_in_a_buffered_bucket_either() {
+fn a_buffered_bucket_does_not_acknowledge_writes_queued_on_stuck_disks() {
     for seed in seeds() {
         let report = cases::power_cuts::of_queued(seed).run();
         report.assert_clean();
@@ -158,7 +158,7 @@ fn what_stuck_disks_have_only_queued_is_not_acknowledged_in_a_buffered_bucket_ei
 }
 
 #[test]
-fn a_page_says_of_which_partitions_too_few_owners_have_answered() {
+fn a_listing_reports_partitions_without_a_quorum_as_incomplete() {
     let report = cases::listings::of_one_owner(1).run();
     report.assert_clean();
     let happened = &report.history.happened;
@@ -173,7 +173,7 @@ fn a_listing_of_one_bucket_shows_no_key_of_another() {
 }
 
 #[test]
-fn a_blind_put_through_an_owner_that_missed_the_key_is_refused_where_conflicts_are() {
+fn a_blind_put_through_a_stale_owner_is_refused_if_the_bucket_refuses_conflicts() {
     cases::blind_puts::simulation(1).run().assert_clean();
 }
 
@@ -185,7 +185,7 @@ fn a_delete_through_an_owner_that_never_had_the_value_deletes_it() {
 }
 
 #[test]
-fn a_put_that_is_sent_again_needs_its_quorum_like_the_first_time() {
+fn a_retried_put_needs_its_quorum_like_the_first_attempt() {
     let report = cases::repeats::simulation(1).run();
     report.assert_clean();
     assert_eq!(report.history.happened["a write of unknown outcome"], 2);
@@ -210,12 +210,12 @@ fn a_retried_value_stays_replaced_when_the_node_with_the_first_attempt_is_back()
 }
 
 #[test]
-fn a_forwarded_write_that_arrives_after_its_deadline_brings_no_value_back() {
+fn a_forwarded_write_past_its_deadline_resurrects_no_value() {
     cases::retries::of_a_forward_that_is_stalled(1).run().assert_clean();
 }
 
 #[test]
-fn both_attempts_of_a_retried_put_are_one_value_when_they_meet() {
+fn both_attempts_of_a_retried_put_merge_into_one_value() {
     for seed in seeds() {
         let report = cases::retries::of_a_kept_value(seed).run();
         report.assert_clean();
@@ -224,7 +224,7 @@ fn both_attempts_of_a_retried_put_are_one_value_when_they_meet() {
 }
 
 #[test]
-fn a_read_with_the_context_of_a_delete_never_shows_what_was_deleted() {
+fn a_read_with_the_context_of_a_delete_never_returns_the_deleted_value() {
     let missed = cases::deletes::of_what_one_owner_missed(1).run();
     let forgot = cases::deletes::of_what_one_owner_forgot(1).run();
     let passed = cases::deletes::before_a_put_of_another_client(1).run();
@@ -238,12 +238,12 @@ fn a_read_with_the_context_of_a_delete_never_shows_what_was_deleted() {
 }
 
 #[test]
-fn a_delete_with_an_old_context_leaves_what_is_newer_where_the_last_writer_wins() {
+fn a_last_writer_wins_delete_with_an_old_context_keeps_newer_values() {
     cases::deletes::with_an_old_context(1).run().assert_clean();
 }
 
 #[test]
-fn a_corrupt_record_holds_up_no_rebuild() {
+fn a_corrupt_record_does_not_block_a_rebuild() {
     for seed in seeds() {
         cases::lost_stores::that_are_older_and_corrupt(seed).run().assert_clean();
     }
@@ -257,7 +257,7 @@ fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
 }
 
 #[test]
-fn a_rebuild_gets_the_open_writes_that_the_lost_store_has_acknowledged() {
+fn a_rebuild_recovers_in_flight_writes_that_the_lost_store_acknowledged() {
     for seed in seeds() {
         cases::lost_stores::that_count_for_the_first_write(seed).run().assert_clean();
         cases::lost_stores::that_count_for_an_open_write(seed).run().assert_clean();

@@ -22,7 +22,7 @@ pub fn completions_come_in_the_order_of_submission<S: Subject>(subject: S) {
     assert!(heard.into_iter().eq(expected));
 }
 
-pub fn each_shard_hears_of_its_own_batches_alone<S: Subject>(subject: S) {
+pub fn each_shard_gets_only_the_completions_of_its_own_batches<S: Subject>(subject: S) {
     let shards = [0, 1, 2].map(|id| Shard::attach(&subject, id, 1000 * u64::from(id)));
     for number in 0..90 {
         let shard = &shards[number % 3];
@@ -36,7 +36,7 @@ pub fn each_shard_hears_of_its_own_batches_alone<S: Subject>(subject: S) {
     }
 }
 
-pub fn a_shard_attached_again_hears_only_of_its_new_life<S: Subject>(subject: S) {
+pub fn a_reattached_shard_gets_only_the_completions_of_its_new_incarnation<S: Subject>(subject: S) {
     let earlier = Shard::attach(&subject, 0, 1);
     for number in 0..20 {
         earlier.put(&key(number), b"value", any_durability(number));

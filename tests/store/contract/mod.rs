@@ -57,7 +57,7 @@ pub trait Subject: Sized + Sync {
 macro_rules! contract_holds_for {
     ($subject:ty) => {
         $crate::contract::contract_holds_for! { $subject:
-            what_is_committed_is_readable,
+            a_committed_write_is_readable,
             a_family_does_not_see_the_keys_of_another,
             the_last_write_of_a_key_within_a_batch_wins,
             an_overwritten_value_is_gone,
@@ -65,7 +65,7 @@ macro_rules! contract_holds_for {
             an_empty_value_is_a_value,
             an_empty_batch_is_committed,
             a_record_of_the_greatest_size_is_stored_whole,
-            a_batch_is_never_seen_in_part,
+            a_batch_is_atomic_for_readers,
             a_load_answers_under_its_own_ticket,
             a_load_never_answers_another_key,
             memory_never_contradicts_the_disk,
@@ -80,8 +80,8 @@ macro_rules! contract_holds_for {
             ranges_one_after_the_other_give_every_key_once,
             a_range_answers_under_its_own_ticket,
             completions_come_in_the_order_of_submission,
-            each_shard_hears_of_its_own_batches_alone,
-            a_shard_attached_again_hears_only_of_its_new_life,
+            each_shard_gets_only_the_completions_of_its_own_batches,
+            a_reattached_shard_gets_only_the_completions_of_its_new_incarnation,
             a_shard_that_was_never_attached_is_written_all_the_same,
             shards_submit_at_the_same_time,
             a_killed_store_has_every_committed_batch,

@@ -9,7 +9,7 @@ use cartwheel::store::{Batch, Durability, Family};
 
 use super::{FAMILIES, Shard, Subject, key};
 
-pub fn what_is_committed_is_readable<S: Subject>(subject: S) {
+pub fn a_committed_write_is_readable<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
     for durability in [Durability::Buffered, Durability::SyncLater, Durability::Synced] {
         let key = format!("{durability:?}");
@@ -93,7 +93,7 @@ pub fn a_record_of_the_greatest_size_is_stored_whole<S: Subject>(subject: S) {
 const KEYS_OF_A_BATCH: usize = 100;
 
 /// Each batch gives all keys one number; a reader that ever sees two numbers saw half a batch.
-pub fn a_batch_is_never_seen_in_part<S: Subject>(subject: S) {
+pub fn a_batch_is_atomic_for_readers<S: Subject>(subject: S) {
     let shard = Shard::attach(&subject, 0, 1);
     let done = AtomicBool::new(false);
     thread::scope(|scope| {

@@ -150,12 +150,12 @@ fn no_change_is_missing_without_a_mark(mix: impl Fn() -> Mix, unseen_percent_max
 }
 
 #[test]
-fn no_change_is_missing_without_a_mark_under_partitions_and_crashes() {
+fn every_gap_in_the_feed_is_marked_under_partitions_and_crashes() {
     no_change_is_missing_without_a_mark(Mix::everyday, 1);
 }
 
 #[test]
-fn no_change_is_missing_without_a_mark_when_disks_are_rolled_back_or_lost() {
+fn every_gap_in_the_feed_is_marked_when_disks_are_rolled_back_or_lost() {
     let mix = || Mix::bad_disks().weight(FaultKind::RollBack, 30);
     no_change_is_missing_without_a_mark(mix, 1);
 }

@@ -89,7 +89,7 @@ fn a_single_voter_chooses_alone() {
 }
 
 #[test]
-fn the_newest_accepted_value_replaces_the_own_one() {
+fn a_proposer_adopts_the_accepted_value_with_the_highest_ballot() {
     let mut proposal = preparing();
     proposal.on_promise(NodeId(1), promise(Some((ballot(1, 3), 'c'))));
     proposal.on_promise(NodeId(2), promise(Some((ballot(1, 2), 'b'))));
@@ -98,7 +98,7 @@ fn the_newest_accepted_value_replaces_the_own_one() {
 }
 
 #[test]
-fn an_outpaced_proposal_names_the_next_round() {
+fn a_preempted_proposal_returns_the_next_round() {
     let mut proposal = preparing();
     proposal.on_promise(NodeId(1), preempted(ballot(7, 3)));
     assert_eq!(proposal.step(), ProposalStep::Wait, "the others are a majority");
@@ -107,7 +107,7 @@ fn an_outpaced_proposal_names_the_next_round() {
 }
 
 #[test]
-fn too_few_voters_are_an_error_that_names_the_others() {
+fn a_missing_paxos_quorum_is_an_error_that_lists_the_unavailable_voters() {
     let mut proposal = accepting();
     let accept = Request::Accept(ballot(2, 1), 'a');
     proposal.on_accepted(NodeId(1), Ok(ballot(2, 1)));
@@ -126,7 +126,7 @@ fn too_few_voters_are_an_error_that_names_the_others() {
 
 /// Members that are down fail at once, before the others have replied.
 #[test]
-fn a_voter_that_may_still_reply_counts_as_one_that_can_vote() {
+fn a_voter_with_a_pending_reply_counts_as_available() {
     let mut proposal = preparing();
     let prepare = Request::Prepare(proposal.ballot());
     proposal.on_silence(NodeId(2), &prepare);
@@ -142,7 +142,7 @@ fn without_voters_nothing_is_chosen() {
 }
 
 #[test]
-fn a_voter_counts_once_and_a_stranger_never() {
+fn duplicate_votes_and_votes_of_non_voters_are_ignored() {
     let mut proposal = preparing();
     for voter in [1, 1, 9] {
         proposal.on_promise(NodeId(voter), promise(None));
@@ -191,7 +191,7 @@ fn forgetful() -> Result<Promise<char>, Refused> {
 }
 
 #[test]
-fn all_have_to_agree_once_a_majority_may_have_lost_its_votes() {
+fn paxos_needs_a_unanimous_round_once_a_majority_may_have_lost_its_votes() {
     let mut proposal = preparing();
     proposal.on_promise(NodeId(2), forgetful());
     assert_eq!(proposal.step(), ProposalStep::Wait, "the others are a majority");
@@ -217,7 +217,7 @@ fn all_have_to_agree_once_a_majority_may_have_lost_its_votes() {
 }
 
 #[test]
-fn a_lost_voter_holds_up_no_majority_that_remains() {
+fn a_force_removed_voter_does_not_block_a_surviving_majority() {
     let round = Ballot::FIRST_ROUND_OF_ALL;
     let begin = |lost: &[u64], round| {
         let mut voters = voters();

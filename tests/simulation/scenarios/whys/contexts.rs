@@ -22,7 +22,7 @@ fn the_context_of_a_blind_put_does_not_cover_the_blind_put_before_it() {
 }
 
 #[test]
-fn a_shopping_cart_of_two_devices_keeps_what_either_put_in() {
+fn concurrent_cart_updates_become_siblings_that_one_put_resolves() {
     let report = Simulation::from_seed(4).client("phone and laptop", |cluster| async move {
         let phone = cluster.client_of([1], 4).await.bucket();
         let laptop = cluster.client_of([2], 4).await.bucket();
@@ -44,7 +44,7 @@ fn a_shopping_cart_of_two_devices_keeps_what_either_put_in() {
 }
 
 #[test]
-fn a_delete_that_races_a_put_takes_what_it_has_seen_and_nothing_else() {
+fn a_delete_removes_only_what_its_context_covers_and_keeps_a_concurrent_put() {
     let report = Simulation::from_seed(5).client("alice", |cluster| async move {
         let one = cluster.client_of([1], 4).await.bucket();
         let other = cluster.client_of([3], 4).await.bucket();
@@ -64,7 +64,7 @@ fn a_delete_that_races_a_put_takes_what_it_has_seen_and_nothing_else() {
 /// A context is sealed over the key and what it covers: were it not, one that is forged would
 /// silently swallow every later put of an origin.
 #[test]
-fn a_context_that_was_changed_or_is_of_another_key_is_refused_and_replaces_nothing() {
+fn a_tampered_context_or_one_of_another_key_is_refused_and_replaces_nothing() {
     let report = Simulation::from_seed(7).client("alice", |cluster| async move {
         let bucket = cluster.client_of([1], 0).await.bucket();
         let milk = bucket.put("cart", "milk").await?.context;

@@ -20,7 +20,7 @@ async fn put_through_one_and_delete_through_another(cluster: &Cluster) -> Client
 
 /// The frame with the value waits until all others know of its deletion.
 #[test]
-fn a_late_frame_brings_nothing_back_that_was_deleted_meanwhile() {
+fn a_delayed_replica_write_resurrects_no_deleted_value() {
     let report = Simulation::from_seed(6)
         .client("alice", |cluster| async move {
             put_through_one_and_delete_through_another(&cluster).await?;
@@ -35,7 +35,7 @@ fn a_late_frame_brings_nothing_back_that_was_deleted_meanwhile() {
 }
 
 #[test]
-fn an_owner_that_was_away_has_what_it_missed_without_any_read() {
+fn an_owner_that_was_down_gets_a_missed_put_without_read_repair() {
     let report = Simulation::from_seed(8)
         .client("alice", |cluster| async move {
             let bucket = cluster.client_of([1, 2], 4).await.bucket();
@@ -55,7 +55,7 @@ fn an_owner_that_was_away_has_what_it_missed_without_any_read() {
 /// The frame is stuck for as long as an owner that hears nothing may be: nothing that knows of the
 /// dot may have gone by then.
 #[test]
-fn a_frame_that_was_stuck_for_a_minute_brings_nothing_back_either() {
+fn a_replica_write_delayed_for_a_minute_resurrects_no_deleted_value() {
     let report = Simulation::from_seed(9)
         .configure(|config| config.links.idle_timeout_ms = 300_000)
         .client("alice", |cluster| async move {
@@ -72,7 +72,7 @@ fn a_frame_that_was_stuck_for_a_minute_brings_nothing_back_either() {
 }
 
 #[test]
-fn an_owner_that_was_away_has_a_deletion_that_it_missed_without_any_read() {
+fn an_owner_that_was_down_gets_a_missed_delete_without_read_repair() {
     let report = Simulation::from_seed(10)
         .client("alice", |cluster| async move {
             let bucket = cluster.client_of([1, 2], 4).await.bucket();
@@ -94,7 +94,7 @@ fn an_owner_that_was_away_has_a_deletion_that_it_missed_without_any_read() {
 /// again, and exchanges with both others while the fallbacks are away: the origin is still not
 /// closed, or what they bring would be discarded as known.
 #[test]
-fn an_origin_is_not_closed_while_a_fallback_that_is_away_holds_what_it_minted() {
+fn an_origin_is_not_closed_while_a_down_fallback_holds_one_of_its_writes() {
     let key = of_the_first_three(5);
     let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: 0 };
     let report = Simulation::from_seed(11)
@@ -125,6 +125,6 @@ fn a_write_that_arrives_after_its_origin_was_closed_is_not_acknowledged() {
 }
 
 #[test]
-fn a_backup_brings_no_forgotten_delete_back_and_a_later_put_is_kept() {
+fn an_old_store_resurrects_no_value_after_tombstone_gc_and_a_later_put_is_kept() {
     clocks::of_a_backup_from_before_a_forgotten_delete(1).run().assert_clean();
 }

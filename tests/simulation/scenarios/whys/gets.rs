@@ -11,7 +11,7 @@ use crate::seeds::seeds;
 /// A failed put has reached one owner alone. Once a read has shown it, every later read shows it,
 /// whichever owners answer.
 #[test]
-fn what_one_read_has_shown_of_a_failed_put_no_later_read_misses() {
+fn a_failed_put_that_one_read_returned_is_returned_by_all_later_reads() {
     for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
@@ -36,7 +36,7 @@ fn what_one_read_has_shown_of_a_failed_put_no_later_read_misses() {
 /// All disks are stuck while a value is written, and whoever reads it meanwhile waits: then the
 /// power goes, and the value with it.
 #[test]
-fn a_read_shows_nothing_that_a_power_cut_takes_back() {
+fn a_read_returns_no_unsynced_value_that_a_power_cut_can_lose() {
     for seed in seeds() {
         let report = unsynced_answers::simulation(seed).run();
         report.assert_clean();
@@ -49,7 +49,7 @@ fn a_read_shows_nothing_that_a_power_cut_takes_back() {
 /// The owner that is asked was away, and one answer is all that is wanted: but not one that has
 /// seen less than who asks.
 #[test]
-fn a_read_with_a_context_asks_on_until_it_has_what_the_context_has_seen() {
+fn a_read_with_a_context_asks_more_owners_until_the_context_is_covered() {
     for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
@@ -70,7 +70,7 @@ fn a_read_with_a_context_asks_on_until_it_has_what_the_context_has_seen() {
 
 /// An owner whose record is damaged does not say that there is none, and has it again soon.
 #[test]
-fn a_damaged_record_is_no_answer_and_is_repaired() {
+fn a_corrupt_record_does_not_count_for_a_read_and_is_repaired() {
     for seed in seeds() {
         let damaged = Fault::Corrupt { node: 1, key: "cart".into(), at: 77 * usize::try_from(seed).unwrap() };
         let report = Simulation::from_seed(seed)

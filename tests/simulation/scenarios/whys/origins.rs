@@ -6,7 +6,7 @@ use crate::seeds::seeds;
 
 /// The others have what it sent them, and it has not: it must not call other things by these names.
 #[test]
-fn a_restarted_coordinator_that_lost_its_unsynced_tail_gives_no_dot_twice() {
+fn a_coordinator_that_lost_unsynced_writes_reuses_no_dot_after_its_restart() {
     for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {
@@ -34,7 +34,7 @@ fn a_restarted_coordinator_that_lost_its_unsynced_tail_gives_no_dot_twice() {
 /// The copy is opened and mints; then the directory that it was copied from, which minted meanwhile
 /// as well: the lives of both have one past.
 #[test]
-fn a_copy_of_a_directory_mints_no_dot_that_the_directory_has_minted() {
+fn a_cloned_data_directory_reuses_no_dot_of_the_original() {
     for seed in seeds() {
         let report = Simulation::from_seed(seed)
             .client("alice", |cluster| async move {

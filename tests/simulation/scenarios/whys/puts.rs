@@ -9,7 +9,7 @@ use super::{set, values};
 use crate::seeds::seeds;
 
 #[test]
-fn two_blind_puts_at_once_are_both_kept() {
+fn two_concurrent_blind_puts_are_kept_as_siblings() {
     let report = Simulation::from_seed(2).client("alice", |cluster| async move {
         let bucket = cluster.client_of([1], 4).await.bucket();
         let (milk, eggs) = (bucket.put("cart", "milk"), bucket.put("cart", "eggs"));
@@ -23,7 +23,7 @@ fn two_blind_puts_at_once_are_both_kept() {
 }
 
 #[test]
-fn a_hundred_blind_puts_are_as_many_siblings_and_one_more_is_refused_with_all_of_them() {
+fn a_blind_put_over_the_limit_of_a_hundred_siblings_is_refused() {
     let report = Simulation::from_seed(3).client("alice", |cluster| async move {
         let bucket = cluster.client_of([1], 0).await.bucket();
         let puts = (0..100).map(|at| bucket.put("cart", format!("item-{at}")).send());
@@ -72,7 +72,7 @@ fn a_retry_is_no_sibling_of_its_first_attempt() {
 
 /// What a store could not sync it has not acknowledged, and nothing queued behind it.
 #[test]
-fn a_put_whose_sync_fails_on_every_owner_is_lost_by_nobody_who_was_told_of_it() {
+fn no_acknowledged_put_is_lost_when_a_sync_fails_on_every_owner() {
     for seed in seeds() {
         let mut simulation = Simulation::from_seed(seed).client("alice", |cluster| async move {
             let bucket = cluster.client_of([1, 2, 3], 0).await.bucket();
