@@ -148,7 +148,7 @@ fn without_dedup_ids(record: Bytes) -> Result<Record, RecordError> {
 
 /// Whether an owner holds a late attempt of a put that the others know as replaced, since some of them have
 /// dropped its id for newer ones.
-fn has_forgotten_id(history: &History, key: &BucketKey, records: &[Found]) -> bool {
+fn has_dropped_dedup_id(history: &History, key: &BucketKey, records: &[Found]) -> bool {
     let records = records.iter().flatten().flatten();
     let held: Vec<BTreeSet<(Dot, String)>> = records.map(|record| named(record).collect()).collect();
     let all: BTreeSet<_> = held.iter().flatten().collect();
@@ -162,11 +162,11 @@ fn has_forgotten_id(history: &History, key: &BucketKey, records: &[Found]) -> bo
 /// Whether an owner lacks a dot, or the mark of a retry, whose coordinator was lost before its hints were
 /// written; or has forgotten what it had not synced in a buffered bucket.
 fn is_excused(history: &History, key: &BucketKey, records: &[Found]) -> bool {
-    let mut forgotten = history.forgotten.iter();
-    if forgotten.any(|one| one.key == *key && one.until.is_none()) {
+    let mut unsynced_losses = history.unsynced_losses.iter();
+    if unsynced_losses.any(|one| one.key == *key && one.until.is_none()) {
         return true;
     }
-    if has_forgotten_id(history, key, records) {
+    if has_dropped_dedup_id(history, key, records) {
         return true;
     }
     let knows = |record: &Found, dot: Dot| match record {

@@ -163,7 +163,7 @@ impl Features {
         // the member, also for the phases of a layout change (REPLICATION.md, "Combined faults").
         let excluding = [Fault(FaultKind::Move), Fault(FaultKind::Destroy), LayoutChanges];
         if excluding.into_iter().any(|feature| self.has(feature)) {
-            self.0.remove(&Fault(FaultKind::OpenTwice));
+            self.0.remove(&Fault(FaultKind::StartDuplicate));
         }
     }
 

@@ -60,8 +60,9 @@ mod simulation;
 mod trace;
 
 pub use clients::{
-    ClientResult, Cluster, Notebook, RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet,
-    RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, Temper, change_layouts, change_member, work,
+    ClientResult, Cluster, RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet,
+    RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, RetryPolicy, WriteJournal, change_layouts,
+    change_member, work,
 };
 pub use convergence::Alone;
 pub use dice::Dice;

@@ -94,7 +94,7 @@ impl Progress {
     }
 
     /// Whether the last look is due.
-    pub fn is_purgeable(&self) -> bool {
+    pub fn is_audit_due(&self) -> bool {
         let healed = self.healed_at.get();
         let settled = healed.is_some_and(|healed| now() >= healed + SETTLING);
         settled && !self.has_hints()
@@ -102,7 +102,7 @@ impl Progress {
 
     /// Waits for the last look.
     pub async fn settled(&self) {
-        while !self.is_purgeable() {
+        while !self.is_audit_due() {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }

@@ -14,8 +14,10 @@ use cartwheel_actors::extension::Extension;
 use toml::Table;
 use turmoil::Sim;
 
-use crate::clients::{AUDITOR, Auditor, ClientCode, Cluster, Lives, heal_always};
-use crate::cluster::{Addresses, Configure, GivenUp, Habitat, Machine, MemberLists, Placement, config, live, name};
+use crate::clients::{AUDITOR, Auditor, ClientCode, Cluster, Incarnations, heal_always};
+use crate::cluster::{
+    Addresses, Configure, ExitedNodes, Machine, MemberLists, NodeEnvironment, Placement, config, live, name,
+};
 use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
 use crate::disk::Disk;
@@ -43,11 +45,11 @@ pub fn run(mut simulation: Simulation) -> Report {
     nodes(&mut sim, &simulation, &mut fault_injector);
     for (host, code) in clients {
         let killer = fault_injector.killers.entry(host.clone()).or_default().clone();
-        let lives = Lives::new(on(&cluster, &host), code, killer);
-        sim.host(host, move || lives.next());
+        let incarnations = Incarnations::new(on(&cluster, &host), code, killer);
+        sim.host(host, move || incarnations.next());
     }
     let auditor = auditor(&mut sim, &simulation, &cluster);
-    let ended = sabotage(&mut sim, &mut fault_injector, auditor, &simulation);
+    let ended = run_with_faults(&mut sim, &mut fault_injector, auditor, &simulation);
     if let Some(within) = simulation.settles_within.filter(|_| ended) {
         settle(&mut sim, &mut fault_injector, within);
     }
@@ -57,7 +59,7 @@ pub fn run(mut simulation: Simulation) -> Report {
     if ended {
         compare(&fault_injector);
     }
-    fault_injector.count_twins();
+    fault_injector.count_duplicates();
     count(&fault_injector);
     drop(fault_injector);
     let mut history = cluster.history.take();
@@ -148,8 +150,8 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
     }
     let disks: Vec<_> = (1..=nodes + u64::from(simulation.has_latecomer)).map(empty).collect();
     FaultInjector {
-        habitats: Vec::new(),
-        twins: Vec::new(),
+        environments: Vec::new(),
+        duplicates: Vec::new(),
         killers: BTreeMap::new(),
         killed: BTreeSet::new(),
         planned,
@@ -160,7 +162,7 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
         disks,
         replacements: Replacements::default(),
         history,
-        given_up: GivenUp::default(),
+        exited_nodes: ExitedNodes::default(),
         may_lose: simulation.may_lose.clone(),
         members: cluster.members.clone(),
         addresses: cluster.addresses.clone(),
@@ -184,7 +186,7 @@ fn placement(simulation: &Simulation, trace: &Trace) -> Placement {
 
 fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, fault_injector: &mut FaultInjector) {
     for (node, disk) in (1..).zip(&fault_injector.disks) {
-        let habitat = Habitat {
+        let environment = NodeEnvironment {
             host: name(node),
             node,
             founding: simulation.nodes,
@@ -199,12 +201,12 @@ fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, fault_injector: &mut F
             wires: fault_injector.wires.clone(),
             trace: fault_injector.trace.clone(),
             history: fault_injector.history.clone(),
-            given_up: fault_injector.given_up.clone(),
+            exited_nodes: fault_injector.exited_nodes.clone(),
             members: fault_injector.members.clone(),
             addresses: fault_injector.addresses.clone(),
         };
-        fault_injector.habitats.push(habitat.clone());
-        sim.host(name(node), move || live(habitat.clone()));
+        fault_injector.environments.push(environment.clone());
+        sim.host(name(node), move || live(environment.clone()));
     }
 }
 
@@ -238,7 +240,7 @@ fn auditor(sim: &mut Sim<'static>, simulation: &Simulation, cluster: &Cluster) -
 
 /// Steps through the run, and lets the faults happen at their times. An auditor that waits begins
 /// when all is healed. False if somebody waits for what never comes.
-fn sabotage(
+fn run_with_faults(
     sim: &mut Sim<'static>,
     fault_injector: &mut FaultInjector,
     mut waiting: Option<Auditor>,

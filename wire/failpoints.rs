@@ -16,7 +16,7 @@ pub enum PlantedBug {
     /// A replica acknowledges a record that is only queued for the store.
     AcknowledgeBeforeWrite = 1,
     /// A replica looks for a record in the store and ignores queued writes.
-    SkipTheOverlay = 2,
+    IgnoreQueuedWrites = 2,
     /// A restarted shard issues dots under the origin that it used before the restart.
     ReuseAnOrigin = 3,
     /// The committer reports a batch as synced without syncing the batch.
@@ -26,73 +26,73 @@ pub enum PlantedBug {
     /// The last writer wins in a siblings bucket.
     LastWriterWins = 6,
     /// A replica replies with a version that is not synced.
-    AnswerUnsynced = 7,
+    ReplyBeforeSync = 7,
     /// A context is accepted for any key.
     ContextOfAnotherKey = 8,
     /// A retry loses its request id: a coordinator treats each attempt as a new write.
-    ForgetTheRequestId = 9,
+    IgnoreRequestId = 9,
     /// A restarted coordinator reuses the operation ids of its last incarnation.
     ReuseOperationIds = 10,
     /// A read replies before read repair has stored the returned values on W owners.
-    AnswerBeforeTheRepair = 11,
+    ReplyBeforeReadRepair = 11,
     /// A replica replaces a corrupt record with any incoming record, and counts for the key's quorums again.
-    TakeAnythingForACorrupt = 12,
+    OverwriteCorruptRecord = 12,
     /// A corrupt record is never repaired.
-    LeaveTheCorrupt = 13,
+    SkipCorruptionRepair = 13,
     /// A shard keeps its origin after finding a corrupt record, and so claims dots that the shard may have lost.
-    ClaimForgottenDots = 14,
+    KeepOriginOfLostDots = 14,
     /// An owner that is found stale after the reply to the client gets no repair.
-    DropTheLateRepair = 15,
+    SkipLateReadRepair = 15,
     /// A coordinator accepts requests without a limit on the number in flight.
-    RefuseNothing = 16,
+    SkipLoadShedding = 16,
     /// A node admits a second live process that has the same node id as a peer.
-    AdmitTheSecond = 17,
+    AdmitDuplicateNode = 17,
     /// A last-writer-wins write is stamped by the clock alone, ignoring the stamp in the write's context.
-    StampByTheClockAlone = 18,
+    IgnoreContextStamp = 18,
     /// The lower stamp wins in a last-writer-wins bucket.
     KeepTheLowerStamp = 19,
     /// Requests in flight to a peer take none of its credits.
     TakeNoCredits = 20,
     /// Replica requests and forwarded requests share the credits of a peer.
-    OneBudgetForAll = 21,
+    ShareForwardCredits = 21,
     /// In a buffered bucket, a replica acknowledges a record that is only queued for the store.
-    AcknowledgeUnbuffered = 22,
+    AckQueuedBufferedWrite = 22,
     /// A buffered bucket syncs no replica to disk, even if a write sets `dw`.
-    SyncNoCopy = 23,
+    IgnoreDw = 23,
     /// A restarted replica keeps the queue of its last incarnation.
-    KeepTheQueue = 24,
+    KeepQueueAfterRestart = 24,
     /// A session waits for ever for a client that died in the middle of a request.
-    WaitForTheDead = 25,
+    WaitForDeadClient = 25,
     /// A listing asks one owner of each partition, whatever r is.
     ListOneOwner = 26,
     /// After a full page, a listing skips the rest of the partition in which the page ended.
-    SkipBehindAFullPage = 27,
+    SkipKeysAfterFullPage = 27,
     /// The outcomes of a batch are sent in the order of their arrival.
-    AnswerABatchAsItComes = 28,
+    ReorderBatchReplies = 28,
     /// A listing shows the keys of other buckets too.
     ListOtherBuckets = 29,
     /// A page of a listing has one key more than its limit.
     OverfillAPage = 30,
     /// A page of a listing reports the wrong partition as incomplete: the partition after the right one.
-    MissThePartition = 31,
+    MisreportIncomplete = 31,
     /// A client ignores its timeout, and waits for a reply for as long as the connection lasts.
-    WaitForTheAnswer = 32,
+    IgnoreClientTimeout = 32,
     /// A client draws its request ids from a small range.
-    DrawFromTooFewIds = 33,
+    CollideRequestIds = 33,
     /// A write drops the versions that its context covers and does not remember their dots.
-    ForgetTheCovered = 34,
+    DropSupersededDots = 34,
     /// Losing values stay beside the winner in a last-writer-wins bucket.
-    KeepTheLosers = 35,
+    KeepLwwLosers = 35,
     /// A merge gives a new stamp to each version that is added to the record.
     StampAMerge = 36,
     /// A page of a listing starts with the last key of the page before.
-    BeginWithTheLastKey = 37,
+    RepeatLastKeyOfPage = 37,
     /// A coordinator that recognizes a retried write replies at once, without waiting for a quorum.
-    AnswerARepeatAtOnce = 38,
+    AckRetryWithoutQuorum = 38,
     /// A delete gets no dot, so its reply has the same context as the preceding read.
-    MintNoDotForADelete = 39,
+    IssueNoDotForDelete = 39,
     /// A merge drops the dedup ids of both records.
-    ForgetDedupIdsAtAMerge = 40,
+    DropDedupIdsAtAMerge = 40,
     /// If a retried write has several dots, a merge keeps one dot and treats the other dots as superseded.
     DropAliasesAtAMerge = 41,
     /// A last-writer-wins delete is stamped like a put, ignoring the values that the delete's context covers.
@@ -100,99 +100,99 @@ pub enum PlantedBug {
     /// A blind put in a bucket that refuses conflicts checks only its coordinator's record.
     PutBlindWithoutARead = 43,
     /// A replica acknowledges a hint that it has not recorded.
-    ForgetAHint = 44,
+    AckUnstoredHint = 44,
     /// An owner and its fallback count as two replicas for a quorum.
     CountAFallbackTwice = 45,
     /// A fallback counts for a quorum that requires owners.
     CountAFallbackAsOwner = 46,
     /// A fallback acknowledges a record without a hint for its owner.
-    StandInWithoutAHint = 47,
+    SkipFallbackHint = 47,
     /// A hint is removed although its record has changed since the delivery.
-    RemoveAnyHint = 48,
+    RemoveHintOfNewerRecord = 48,
     /// A fallback keeps its origin after handing off a record with dots of that origin.
-    KeepTheOriginOfAReleased = 49,
+    KeepOriginAfterHandoff = 49,
     /// A member list drops removed members, and an outdated list brings them back.
-    DropATombstone = 50,
+    DropMemberTombstone = 50,
     /// A restarted node delivers none of the hints that were recorded before the restart.
-    ForgetHintsAtARestart = 51,
+    LoseHintsAtRestart = 51,
     /// A peer that was down once is never asked again.
-    NeverForgive = 52,
+    NeverMarkPeerUp = 52,
     /// A record is written without updating its Merkle tree leaf.
-    LeaveOutTheLeaves = 53,
+    SkipMerkleLeafUpdate = 53,
     /// A reply's context has a later stamp than the value in the same reply.
-    AnswerALaterStamp = 54,
+    ReplyWithLaterStamp = 54,
     /// An anti-entropy exchange skips the last child of each tree node.
-    OverlookTheLastChild = 55,
+    SkipLastMerkleChild = 55,
     /// A node merges a peer's slice clock before receiving the peer's records.
-    JoinTheClockFirst = 56,
+    MergeClockBeforeRecords = 56,
     /// A node keeps the clock of a slice after losing a record of the slice.
-    KeepTheClockOfALost = 57,
+    KeepClockOfLostRecord = 57,
     /// A slice clock covers the node's own writes before any store has written them.
-    CountTheUnwritten = 58,
+    AdvanceClockBeforeWrite = 58,
     /// A node merges the slice clock of a peer that could not read all its records.
-    JoinWhatWasUnreadable = 59,
+    MergeClockOfUnreadable = 59,
     /// A tombstone is purged after a fixed time, even if an owner has not seen the delete.
-    ForgetByTime = 60,
+    PurgeTombstonesByTime = 60,
     /// The floor of a slice omits an owner that is down.
-    ForgetWithoutTheAway = 61,
+    PurgeWithoutDownOwner = 61,
     /// A node that has lost its data replies "not found" to reads.
-    ReadTheEmpty = 62,
+    ReadBeforeRebuild = 62,
     /// An origin is closed although a shard still issues dots under that origin.
-    CloseWhatIsInUse = 63,
+    CloseOriginInUse = 63,
     /// An origin is closed while a fallback that may hold a write of that origin is down.
-    CloseWithoutTheAway = 64,
+    CloseOriginWithNodeDown = 64,
     /// Pruning removes the counters of superseded writes that other owners may still hold.
-    SettleAboveTheFloor = 65,
+    PruneAboveTheFloor = 65,
     /// A store that was restored from an old copy replies to reads at once.
-    TrustTheRestored = 66,
+    TrustRestoredStore = 66,
     /// Reads switch to the new owners of a slice before its transfer is complete.
-    ReadBeforeTheCopy = 67,
+    ReadBeforeTransfer = 67,
     /// A node deletes records held for former owners, without first copying the records to the current owners.
-    RetireByTheLayout = 68,
+    CleanUpWithoutHandoff = 68,
     /// During a rebalance, a write skips the quorum of the old owners although the old owners still serve reads.
-    WriteToTheNewAlone = 69,
+    SkipOldOwnerQuorum = 69,
     /// A replica counts for the quorum of an operation that began under an earlier layout.
-    CountTheLate = 70,
+    CountReplyAcrossLayouts = 70,
     /// A voter agrees to two layouts for one epoch.
     CommitTwice = 71,
     /// A slice clock claims writes whose records the node has handed off and removed.
-    KeepTheClockOfAReleased = 72,
+    KeepClockAfterHandoff = 72,
     /// An exchange treats records as purged when the peer has only left them out of its reply.
-    TakeTheHeldBackForGone = 73,
+    TreatOmittedAsPurged = 73,
     /// A force-removed member is admitted when it comes back.
-    AdmitTheLost = 74,
+    AdmitForceRemovedNode = 74,
     /// Requests need a quorum of the old owners, force-removed ones included.
-    CountTheLost = 75,
+    CountForceRemovedOwners = 75,
     /// The consistency level `each` is met by a majority of all owners, regardless of their zones.
     CountZonesTogether = 76,
     /// A superseded write leaves no dedup id, although retries of the write may still arrive.
     DropDedupIdsAtOnce = 77,
     /// A replica stores a record that was in flight for too long, although the record's origin may be closed.
-    CloseWithoutTheFence = 78,
+    IgnoreMaxWriteAge = 78,
     /// A node merges the peer's slice clock from the end of an exchange, instead of the clock from the start.
-    JoinTheClockOfTheEnd = 79,
+    MergeClockOfExchangeEnd = 79,
     /// An exchange keeps a local value that the peer has already seen and superseded.
-    KeepTheCovered = 80,
+    KeepSupersededValue = 80,
     /// The scrub removes no dedup ids.
     KeepTheDedupIds = 81,
     /// An anti-entropy pull names a Merkle tree node together with that tree node's ancestor.
     PullOverlappingNodes = 82,
     /// An anti-entropy pull ends after the first reply, although the reply has a cursor to further records.
-    LoseTheCursor = 83,
+    IgnorePullCursor = 83,
     /// In a buffered bucket, a read's context omits the request ids of writes that were not retried.
-    NameNoUnsyncedId = 84,
+    OmitUnsyncedRequestIds = 84,
     /// A node does not send a rebuilding peer the records that are still queued for the store.
-    RebuildWithoutTheQueued = 85,
+    SkipQueueInRebuild = 85,
     /// A rebuilding node tells its peers that its store is empty, although records are queued for the store.
-    CallTheQueuedEmpty = 86,
+    ReportEmptyDespiteQueue = 86,
     /// A rebuild waits for an owner that an operator has removed.
-    WaitForTheRemoved = 87,
+    WaitForRemovedOwner = 87,
     /// Cleanup stops at an unreadable slice, and does not drain the remaining slices.
-    StopAtTheDamaged = 88,
+    AbortCleanupAtBadSlice = 88,
     /// A put's context covers superseded dots of other clients, but not the values that those writes replaced.
     CoverTheWritesOfOthers = 89,
     /// A coordinator accepts a forwarded write that was in flight for too long.
-    TakeALateForward = 90,
+    AcceptLateForward = 90,
     /// An old copy of a store serves reads at once, although another store has replaced the copy since.
     TrustAReplacedStore = 91,
     /// A replica replies `Same` to every read that carries a Merkle leaf hash, even if the local hash differs.
@@ -204,9 +204,9 @@ pub enum PlantedBug {
     /// Later writes evict the dedup id of a retried write as if the write had not been retried.
     EvictRetriedDedupIds = 95,
     /// The context of a read from a minority of the owners lacks the request ids of the returned values.
-    NameNoIdAfterAWeakRead = 96,
+    OmitIdsOfMinorityRead = 96,
     /// A layout change continues although its new owners were removed before their transfers completed.
-    SettleOnTheLost = 97,
+    RebalanceOntoDeadNodes = 97,
     /// A node takes puts and transfers however full its disk is.
     IgnoreAFullDisk = 98,
     /// A coordinator stamps a write on arrival, ignoring the stamp from the client.
@@ -216,21 +216,21 @@ pub enum PlantedBug {
     /// A last-writer-wins put is acknowledged although a stored value has a later stamp.
     AcknowledgeAnOutrankedPut = 101,
     /// An exchange continues after a layout change, and joins its clocks.
-    OutliveTheLayout = 102,
+    ExchangeAcrossLayouts = 102,
     /// A table is ingested although some of its keys have local records.
     IngestOverNewerWrites = 103,
     /// A former owner drops a slice whose records the owners' clocks don't cover.
-    DropBeforeTheProof = 104,
+    DropUncoveredSlice = 104,
     /// A bucket that is created again gets the id of the deleted bucket.
-    TakeInADeletedBucket = 120,
+    ReuseDeletedBucketId = 120,
     /// A write that was stamped before its bucket was truncated is applied to the emptied bucket.
-    TakeInAWriteBeforeTruncation = 126,
+    AcceptTruncatedWrite = 126,
     /// Expiry removes all versions of a record, also those without an expiry.
     ExpireConcurrentWrites = 121,
     /// An index entry is written with a later batch than its record.
     IndexOutsideTheBatch = 122,
     /// Every owner decides conditional writes.
-    DecideAnywhere = 123,
+    CheckConditionAnywhere = 123,
     /// A remove covers later dots of the origins that it has observed.
     RemoveUnobservedAdds = 124,
     /// The versions of old origins are folded without their totals.
@@ -246,9 +246,9 @@ pub enum PlantedBug {
     /// A backup reads the owners before hinted handoff and anti-entropy have brought them every write.
     BackUpUnrepaired = 135,
     /// The metadata does not keep the id of a deleted bucket, whose records become orphans.
-    ForgetDeletedBuckets = 133,
+    DropDeletedBucketIds = 133,
     /// An owner that lacks a counter begins a new window of expiry without asking the other owners.
-    BeginAWindowBlindly = 132,
+    RestartCounterExpiry = 132,
     /// A delete of a counter covers only dots, so the next increment of a run brings the run's whole total back.
     DeleteCountersByDots = 131,
     /// A remove takes the adds that its coordinator has, and not only those that its client has observed.
@@ -256,7 +256,7 @@ pub enum PlantedBug {
     /// The median of the clocks counts as verified if a majority has replied, although the clocks disagree.
     VerifyByTheMidpoint = 129,
     /// A delayed attempt of an operator's command is applied after its acknowledged retry.
-    ForgetCommandIds = 128,
+    IgnoreCommandIds = 128,
     /// A cancellation takes the metadata that its node knows, while the new members go on choosing revisions.
     CancelOutsidePaxos = 127,
 }
@@ -265,114 +265,114 @@ impl PlantedBug {
     /// Every bug with its name.
     pub const ALL: [(&'static str, Self); 123] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
-        ("skip-the-overlay", Self::SkipTheOverlay),
+        ("ignore-queued-writes", Self::IgnoreQueuedWrites),
         ("reuse-an-origin", Self::ReuseAnOrigin),
         ("skip-the-sync", Self::SkipTheSync),
         ("drop-a-sibling", Self::DropASibling),
         ("last-writer-wins", Self::LastWriterWins),
-        ("answer-unsynced", Self::AnswerUnsynced),
+        ("reply-before-sync", Self::ReplyBeforeSync),
         ("context-of-another-key", Self::ContextOfAnotherKey),
-        ("forget-the-request-id", Self::ForgetTheRequestId),
+        ("ignore-request-id", Self::IgnoreRequestId),
         ("reuse-operation-ids", Self::ReuseOperationIds),
-        ("answer-before-the-repair", Self::AnswerBeforeTheRepair),
-        ("leave-the-corrupt", Self::LeaveTheCorrupt),
-        ("take-anything-for-a-corrupt", Self::TakeAnythingForACorrupt),
-        ("claim-forgotten-dots", Self::ClaimForgottenDots),
-        ("drop-the-late-repair", Self::DropTheLateRepair),
-        ("refuse-nothing", Self::RefuseNothing),
-        ("admit-the-second", Self::AdmitTheSecond),
-        ("stamp-by-the-clock-alone", Self::StampByTheClockAlone),
+        ("reply-before-read-repair", Self::ReplyBeforeReadRepair),
+        ("skip-corruption-repair", Self::SkipCorruptionRepair),
+        ("overwrite-corrupt-record", Self::OverwriteCorruptRecord),
+        ("keep-origin-of-lost-dots", Self::KeepOriginOfLostDots),
+        ("skip-late-read-repair", Self::SkipLateReadRepair),
+        ("skip-load-shedding", Self::SkipLoadShedding),
+        ("admit-duplicate-node", Self::AdmitDuplicateNode),
+        ("ignore-context-stamp", Self::IgnoreContextStamp),
         ("keep-the-lower-stamp", Self::KeepTheLowerStamp),
         ("take-no-credits", Self::TakeNoCredits),
-        ("one-budget-for-all", Self::OneBudgetForAll),
-        ("acknowledge-unbuffered", Self::AcknowledgeUnbuffered),
-        ("sync-no-copy", Self::SyncNoCopy),
-        ("keep-the-queue", Self::KeepTheQueue),
+        ("share-forward-credits", Self::ShareForwardCredits),
+        ("ack-queued-buffered-write", Self::AckQueuedBufferedWrite),
+        ("ignore-dw", Self::IgnoreDw),
+        ("keep-queue-after-restart", Self::KeepQueueAfterRestart),
         ("list-one-owner", Self::ListOneOwner),
-        ("skip-behind-a-full-page", Self::SkipBehindAFullPage),
-        ("answer-a-batch-as-it-comes", Self::AnswerABatchAsItComes),
-        ("wait-for-the-dead", Self::WaitForTheDead),
+        ("skip-keys-after-full-page", Self::SkipKeysAfterFullPage),
+        ("reorder-batch-replies", Self::ReorderBatchReplies),
+        ("wait-for-dead-client", Self::WaitForDeadClient),
         ("list-other-buckets", Self::ListOtherBuckets),
         ("overfill-a-page", Self::OverfillAPage),
-        ("miss-the-partition", Self::MissThePartition),
-        ("wait-for-the-answer", Self::WaitForTheAnswer),
-        ("draw-from-too-few-ids", Self::DrawFromTooFewIds),
-        ("forget-the-covered", Self::ForgetTheCovered),
-        ("keep-the-losers", Self::KeepTheLosers),
+        ("misreport-incomplete", Self::MisreportIncomplete),
+        ("ignore-client-timeout", Self::IgnoreClientTimeout),
+        ("collide-request-ids", Self::CollideRequestIds),
+        ("drop-superseded-dots", Self::DropSupersededDots),
+        ("keep-lww-losers", Self::KeepLwwLosers),
         ("stamp-a-merge", Self::StampAMerge),
-        ("begin-with-the-last-key", Self::BeginWithTheLastKey),
-        ("answer-a-repeat-at-once", Self::AnswerARepeatAtOnce),
-        ("mint-no-dot-for-a-delete", Self::MintNoDotForADelete),
-        ("forget-dedup-ids-at-a-merge", Self::ForgetDedupIdsAtAMerge),
+        ("repeat-last-key-of-page", Self::RepeatLastKeyOfPage),
+        ("ack-retry-without-quorum", Self::AckRetryWithoutQuorum),
+        ("issue-no-dot-for-delete", Self::IssueNoDotForDelete),
+        ("drop-dedup-ids-at-a-merge", Self::DropDedupIdsAtAMerge),
         ("drop-aliases-at-a-merge", Self::DropAliasesAtAMerge),
         ("stamp-a-delete-like-a-put", Self::StampADeleteLikeAPut),
         ("put-blind-without-a-read", Self::PutBlindWithoutARead),
-        ("forget-a-hint", Self::ForgetAHint),
+        ("ack-unstored-hint", Self::AckUnstoredHint),
         ("count-a-fallback-twice", Self::CountAFallbackTwice),
         ("count-a-fallback-as-owner", Self::CountAFallbackAsOwner),
         ("count-zones-together", Self::CountZonesTogether),
-        ("stand-in-without-a-hint", Self::StandInWithoutAHint),
-        ("remove-any-hint", Self::RemoveAnyHint),
-        ("keep-the-origin-of-a-released", Self::KeepTheOriginOfAReleased),
-        ("drop-a-tombstone", Self::DropATombstone),
-        ("forget-hints-at-a-restart", Self::ForgetHintsAtARestart),
-        ("never-forgive", Self::NeverForgive),
-        ("leave-out-the-leaves", Self::LeaveOutTheLeaves),
-        ("answer-a-later-stamp", Self::AnswerALaterStamp),
-        ("overlook-the-last-child", Self::OverlookTheLastChild),
-        ("join-the-clock-first", Self::JoinTheClockFirst),
-        ("keep-the-clock-of-a-lost", Self::KeepTheClockOfALost),
-        ("count-the-unwritten", Self::CountTheUnwritten),
-        ("join-what-was-unreadable", Self::JoinWhatWasUnreadable),
-        ("forget-by-time", Self::ForgetByTime),
-        ("forget-without-the-away", Self::ForgetWithoutTheAway),
-        ("read-the-empty", Self::ReadTheEmpty),
-        ("close-what-is-in-use", Self::CloseWhatIsInUse),
-        ("close-without-the-away", Self::CloseWithoutTheAway),
-        ("settle-above-the-floor", Self::SettleAboveTheFloor),
-        ("trust-the-restored", Self::TrustTheRestored),
-        ("read-before-the-copy", Self::ReadBeforeTheCopy),
-        ("retire-by-the-layout", Self::RetireByTheLayout),
-        ("write-to-the-new-alone", Self::WriteToTheNewAlone),
-        ("count-the-late", Self::CountTheLate),
+        ("skip-fallback-hint", Self::SkipFallbackHint),
+        ("remove-hint-of-newer-record", Self::RemoveHintOfNewerRecord),
+        ("keep-origin-after-handoff", Self::KeepOriginAfterHandoff),
+        ("drop-member-tombstone", Self::DropMemberTombstone),
+        ("lose-hints-at-restart", Self::LoseHintsAtRestart),
+        ("never-mark-peer-up", Self::NeverMarkPeerUp),
+        ("skip-merkle-leaf-update", Self::SkipMerkleLeafUpdate),
+        ("reply-with-later-stamp", Self::ReplyWithLaterStamp),
+        ("skip-last-merkle-child", Self::SkipLastMerkleChild),
+        ("merge-clock-before-records", Self::MergeClockBeforeRecords),
+        ("keep-clock-of-lost-record", Self::KeepClockOfLostRecord),
+        ("advance-clock-before-write", Self::AdvanceClockBeforeWrite),
+        ("merge-clock-of-unreadable", Self::MergeClockOfUnreadable),
+        ("purge-tombstones-by-time", Self::PurgeTombstonesByTime),
+        ("purge-without-down-owner", Self::PurgeWithoutDownOwner),
+        ("read-before-rebuild", Self::ReadBeforeRebuild),
+        ("close-origin-in-use", Self::CloseOriginInUse),
+        ("close-origin-with-node-down", Self::CloseOriginWithNodeDown),
+        ("prune-above-the-floor", Self::PruneAboveTheFloor),
+        ("trust-restored-store", Self::TrustRestoredStore),
+        ("read-before-transfer", Self::ReadBeforeTransfer),
+        ("clean-up-without-handoff", Self::CleanUpWithoutHandoff),
+        ("skip-old-owner-quorum", Self::SkipOldOwnerQuorum),
+        ("count-reply-across-layouts", Self::CountReplyAcrossLayouts),
         ("commit-twice", Self::CommitTwice),
-        ("keep-the-clock-of-a-released", Self::KeepTheClockOfAReleased),
-        ("take-the-held-back-for-gone", Self::TakeTheHeldBackForGone),
-        ("admit-the-lost", Self::AdmitTheLost),
-        ("count-the-lost", Self::CountTheLost),
+        ("keep-clock-after-handoff", Self::KeepClockAfterHandoff),
+        ("treat-omitted-as-purged", Self::TreatOmittedAsPurged),
+        ("admit-force-removed-node", Self::AdmitForceRemovedNode),
+        ("count-force-removed-owners", Self::CountForceRemovedOwners),
         ("drop-dedup-ids-at-once", Self::DropDedupIdsAtOnce),
-        ("close-without-the-fence", Self::CloseWithoutTheFence),
-        ("join-the-clock-of-the-end", Self::JoinTheClockOfTheEnd),
-        ("keep-the-covered", Self::KeepTheCovered),
+        ("ignore-max-write-age", Self::IgnoreMaxWriteAge),
+        ("merge-clock-of-exchange-end", Self::MergeClockOfExchangeEnd),
+        ("keep-superseded-value", Self::KeepSupersededValue),
         ("keep-the-dedup-ids", Self::KeepTheDedupIds),
         ("pull-overlapping-nodes", Self::PullOverlappingNodes),
-        ("lose-the-cursor", Self::LoseTheCursor),
-        ("name-no-unsynced-id", Self::NameNoUnsyncedId),
-        ("rebuild-without-the-queued", Self::RebuildWithoutTheQueued),
-        ("call-the-queued-empty", Self::CallTheQueuedEmpty),
-        ("wait-for-the-removed", Self::WaitForTheRemoved),
-        ("stop-at-the-damaged", Self::StopAtTheDamaged),
+        ("ignore-pull-cursor", Self::IgnorePullCursor),
+        ("omit-unsynced-request-ids", Self::OmitUnsyncedRequestIds),
+        ("skip-queue-in-rebuild", Self::SkipQueueInRebuild),
+        ("report-empty-despite-queue", Self::ReportEmptyDespiteQueue),
+        ("wait-for-removed-owner", Self::WaitForRemovedOwner),
+        ("abort-cleanup-at-bad-slice", Self::AbortCleanupAtBadSlice),
         ("cover-the-writes-of-others", Self::CoverTheWritesOfOthers),
-        ("take-a-late-forward", Self::TakeALateForward),
+        ("accept-late-forward", Self::AcceptLateForward),
         ("trust-a-replaced-store", Self::TrustAReplacedStore),
         ("confirm-any-leaf", Self::ConfirmAnyLeaf),
         ("trust-a-closed-origin", Self::TrustAClosedOrigin),
         ("keep-clocks-without-logs", Self::KeepClocksWithoutLogs),
         ("evict-retried-dedup-ids", Self::EvictRetriedDedupIds),
-        ("name-no-id-after-a-weak-read", Self::NameNoIdAfterAWeakRead),
-        ("settle-on-the-lost", Self::SettleOnTheLost),
+        ("omit-ids-of-minority-read", Self::OmitIdsOfMinorityRead),
+        ("rebalance-onto-dead-nodes", Self::RebalanceOntoDeadNodes),
         ("ignore-a-full-disk", Self::IgnoreAFullDisk),
         ("stamp-on-arrival", Self::StampOnArrival),
         ("trust-a-lone-clock", Self::TrustALoneClock),
         ("acknowledge-an-outranked-put", Self::AcknowledgeAnOutrankedPut),
-        ("outlive-the-layout", Self::OutliveTheLayout),
+        ("exchange-across-layouts", Self::ExchangeAcrossLayouts),
         ("ingest-over-newer-writes", Self::IngestOverNewerWrites),
-        ("drop-before-the-proof", Self::DropBeforeTheProof),
-        ("take-in-a-deleted-bucket", Self::TakeInADeletedBucket),
-        ("take-in-a-write-before-truncation", Self::TakeInAWriteBeforeTruncation),
+        ("drop-uncovered-slice", Self::DropUncoveredSlice),
+        ("reuse-deleted-bucket-id", Self::ReuseDeletedBucketId),
+        ("accept-truncated-write", Self::AcceptTruncatedWrite),
         ("expire-concurrent-writes", Self::ExpireConcurrentWrites),
         ("index-outside-the-batch", Self::IndexOutsideTheBatch),
-        ("decide-anywhere", Self::DecideAnywhere),
+        ("check-condition-anywhere", Self::CheckConditionAnywhere),
         ("remove-unobserved-adds", Self::RemoveUnobservedAdds),
         ("lose-folded-increments", Self::LoseFoldedIncrements),
         ("let-readers-write", Self::LetReadersWrite),
@@ -380,12 +380,12 @@ impl PlantedBug {
         ("serve-any-origin", Self::ServeAnyOrigin),
         ("drain-without-waiting", Self::DrainWithoutWaiting),
         ("back-up-unrepaired", Self::BackUpUnrepaired),
-        ("forget-deleted-buckets", Self::ForgetDeletedBuckets),
-        ("begin-a-window-blindly", Self::BeginAWindowBlindly),
+        ("drop-deleted-bucket-ids", Self::DropDeletedBucketIds),
+        ("restart-counter-expiry", Self::RestartCounterExpiry),
         ("delete-counters-by-dots", Self::DeleteCountersByDots),
         ("observe-at-each-attempt", Self::ObserveAtEachAttempt),
         ("verify-by-the-midpoint", Self::VerifyByTheMidpoint),
-        ("forget-command-ids", Self::ForgetCommandIds),
+        ("ignore-command-ids", Self::IgnoreCommandIds),
         ("cancel-outside-paxos", Self::CancelOutsidePaxos),
     ];
 

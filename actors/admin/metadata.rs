@@ -75,7 +75,7 @@ impl MetadataAdmin {
 
     /// A command without an id gets one too, by which this node finds out that a rival has completed its proposal.
     pub(super) fn command_id(&self, request: u64, is_repeated: bool) -> CommandId {
-        if request == 0 || failpoints::is_planted(PlantedBug::ForgetCommandIds) {
+        if request == 0 || failpoints::is_planted(PlantedBug::IgnoreCommandIds) {
             return CommandId { request: self.layouts.entropy.fork().next_u64(), is_repeated: false };
         }
         CommandId { request, is_repeated }

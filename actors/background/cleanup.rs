@@ -87,7 +87,7 @@ impl NodeContext {
             let known = clock.map(Arc::new).map(|clock| Known { view, clock });
             all += match self.drop_or_drain(slice, known).await {
                 Ok(drained) => drained,
-                Err(error) if failpoints::is_planted(PlantedBug::StopAtTheDamaged) => {
+                Err(error) if failpoints::is_planted(PlantedBug::AbortCleanupAtBadSlice) => {
                     return Err(error);
                 }
                 // A damaged slice must not block the other slices.

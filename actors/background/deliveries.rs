@@ -89,7 +89,7 @@ impl NodeContext {
 
     /// Whether a planted bug hides this hint because the hint was stored before the node started.
     fn forgets(&self, value: &[u8]) -> bool {
-        if !failpoints::is_planted(PlantedBug::ForgetHintsAtARestart) {
+        if !failpoints::is_planted(PlantedBug::LoseHintsAtRestart) {
             return false;
         }
         let (clock, recorded) = (&self.shards.clock, hint_recorded(value));

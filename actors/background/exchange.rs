@@ -115,7 +115,7 @@ impl NodeContext {
     ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
         let began_in = self.conditions();
         let mut exchange = self.begin_after_streams(kind, peer, complete_as_of).await?;
-        if failpoints::is_planted(PlantedBug::JoinTheClockFirst) {
+        if failpoints::is_planted(PlantedBug::MergeClockBeforeRecords) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
         }
         let mut found = ExchangeStats {
@@ -149,7 +149,7 @@ impl NodeContext {
         }
         self.check_conditions(began_in)?;
         found.unread = exchange.descent.unread();
-        if failpoints::is_planted(PlantedBug::JoinTheClockOfTheEnd) {
+        if failpoints::is_planted(PlantedBug::MergeClockOfExchangeEnd) {
             exchange = self.begin(peer, complete_as_of).await?;
         }
         let exchanged = exchange.finish();
@@ -189,7 +189,7 @@ impl NodeContext {
     /// its clocks would then cover records that this node lacks. A rebuild must not wait for it either.
     pub(super) fn check_conditions(&self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
         let (now, is_rebuilding) = self.conditions();
-        let has_changed = now != view && !failpoints::is_planted(PlantedBug::OutliveTheLayout);
+        let has_changed = now != view && !failpoints::is_planted(PlantedBug::ExchangeAcrossLayouts);
         if has_changed || is_rebuilding && !was_rebuilding {
             return Err(ExchangeError::Outdated);
         }

@@ -52,7 +52,7 @@ impl Pulled {
 
     /// Whether this node now has every record that the peer had.
     pub(super) fn is_complete(&self) -> bool {
-        let ignores = failpoints::is_planted(PlantedBug::JoinWhatWasUnreadable);
+        let ignores = failpoints::is_planted(PlantedBug::MergeClockOfUnreadable);
         (self.is_whole || ignores) && self.has_stored_all()
     }
 

@@ -43,7 +43,7 @@ impl NodeContext {
         if let Some(complete) = request.complete_as_of {
             self.remove_dirty_slices(owner, complete).await?;
         }
-        if request.age.is_none() && !failpoints::is_planted(PlantedBug::RebuildWithoutTheQueued) {
+        if request.age.is_none() && !failpoints::is_planted(PlantedBug::SkipQueueInRebuild) {
             self.write_queued().await?;
         }
         let (origins_digest, ring) = (self.origins_digest(), self.ring());

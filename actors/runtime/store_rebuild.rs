@@ -102,7 +102,7 @@ impl StoreRebuild {
 
     /// Starts a rebuild if the store was rolled back, judging by the store age that a peer remembers.
     pub fn check_age(&self, peer: NodeId, remembered: Option<StoreAge>) {
-        let trusts = failpoints::is_planted(PlantedBug::TrustTheRestored);
+        let trusts = failpoints::is_planted(PlantedBug::TrustRestoredStore);
         let Some(remembered) = remembered.filter(|_| !trusts) else {
             return;
         };
@@ -116,7 +116,7 @@ impl StoreRebuild {
     /// Records that the store is no longer empty. Called when a record is queued, before a peer gets the record.
     pub fn note_queued(&self) {
         // All shards share the flag, so check it first to avoid repeated writes.
-        if !self.has_records.load(Ordering::Relaxed) && !failpoints::is_planted(PlantedBug::CallTheQueuedEmpty) {
+        if !self.has_records.load(Ordering::Relaxed) && !failpoints::is_planted(PlantedBug::ReportEmptyDespiteQueue) {
             self.has_records.store(true, Ordering::Relaxed);
         }
     }
@@ -136,7 +136,7 @@ impl StoreRebuild {
 
     /// Records the force-removed members, so that a rebuild does not wait for those members.
     pub fn note_removed(&self, list: &MemberList) {
-        if failpoints::is_planted(PlantedBug::WaitForTheRemoved) {
+        if failpoints::is_planted(PlantedBug::WaitForRemovedOwner) {
             return;
         }
         let nodes = list.iter().map(|member| member.node);
@@ -151,7 +151,7 @@ impl StoreRebuild {
     /// Whether the store may lack an acknowledged write of a slice.
     pub fn lacks(&self, slice: SliceId) -> bool {
         self.is_rebuilding()
-            && !failpoints::is_planted(PlantedBug::ReadTheEmpty)
+            && !failpoints::is_planted(PlantedBug::ReadBeforeRebuild)
             && self.state_of(&self.ring.read(), slice) == SliceState::Missing
     }
 

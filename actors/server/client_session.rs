@@ -43,7 +43,7 @@ pub async fn serve_client(
     let session = Session { services, caller, outbox: Arc::clone(&outbox), state };
     session.run(reader, write).await;
     let in_flight = outbox.requests_in_flight().0 > 0;
-    if in_flight && failpoints::is_planted(PlantedBug::WaitForTheDead) {
+    if in_flight && failpoints::is_planted(PlantedBug::WaitForDeadClient) {
         std::future::pending::<()>().await;
     }
 }

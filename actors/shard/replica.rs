@@ -325,7 +325,7 @@ impl Supervised for ReplicaActor {
         let peers = std::mem::take(&mut self.peers);
         peers.iter().filter_map(Weak::upgrade).for_each(|outbox| outbox.close());
         let earlier = std::mem::replace(self, Self::new(self.parts.clone()));
-        if failpoints::is_planted(PlantedBug::KeepTheQueue) {
+        if failpoints::is_planted(PlantedBug::KeepQueueAfterRestart) {
             self.machine = earlier.machine;
         } else {
             self.machine.count_on(earlier.machine.counters());

@@ -46,7 +46,7 @@ impl BatchReply {
         {
             let mut slots = self.slots();
             let outcome = slots.unless_too_large(outcome);
-            let slot = if failpoints::is_planted(PlantedBug::AnswerABatchAsItComes) {
+            let slot = if failpoints::is_planted(PlantedBug::ReorderBatchReplies) {
                 slots.outcomes.len() - slots.missing
             } else {
                 slot

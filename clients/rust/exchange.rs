@@ -109,7 +109,7 @@ impl Exchange {
             let link = self.pool.connection(failed, preferred, deadline).await;
             let link = link.map_err(|last| attempts.unconnected(last))?;
             link.connection.check_len(&body)?;
-            let deadline = if failpoints::is_planted(PlantedBug::WaitForTheAnswer) {
+            let deadline = if failpoints::is_planted(PlantedBug::IgnoreClientTimeout) {
                 attempts.deadline() + FOR_EVER
             } else {
                 attempts.attempt_deadline()

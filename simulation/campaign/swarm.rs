@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::try_join;
 
 use super::policies::policies;
-use crate::clients::{ClientResult, Cluster, Notebook, Temper, TypedLoad, operate, work};
+use crate::clients::{ClientResult, Cluster, RetryPolicy, TypedLoad, WriteJournal, operate, work};
 use crate::convergence::Alone;
 use crate::dice::Dice;
 use crate::faults::{FaultKind, Mix};
@@ -45,17 +45,19 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     let (until, founding) = (mix.ends(), simulation.nodes);
     let mut simulation = simulation.faults(mix);
     let typed = TypedLoad::draw(seed, features, until);
-    for (name, temper) in [("patient", Temper::Patient), ("hasty", Temper::Hasty)] {
-        let (typed, notebook) = (typed.clone(), Notebook::default());
+    for (name, retry_policy) in [("patient", RetryPolicy::Patient), ("hasty", RetryPolicy::Hasty)] {
+        let (typed, journal) = (typed.clone(), WriteJournal::default());
         let shifts = features.has(Feature::Values).then(|| shifts(until, features));
         simulation = simulation.client(name, async move |cluster: Cluster| -> ClientResult {
             let values = async {
                 match shifts {
-                    Some(shifts) => work(cluster.clone(), temper, policies(seed, founding), shifts, notebook).await,
+                    Some(shifts) => {
+                        work(cluster.clone(), retry_policy, policies(seed, founding), shifts, journal).await
+                    }
                     None => Ok(()),
                 }
             };
-            try_join(values, typed.work(&cluster, temper)).await.map(drop)
+            try_join(values, typed.work(&cluster, retry_policy)).await.map(drop)
         });
     }
     let features = features.clone();

@@ -11,7 +11,7 @@ use cartwheel::version::ConflictRule;
 use super::Violation;
 use super::covering::takes_at_last;
 use super::promise::Promise;
-use crate::history::{BucketKey, History, Knowledge, Outcome, Write};
+use crate::history::{BucketKey, History, LostFact, Outcome, Write};
 
 pub(super) fn check(history: &History, all: &[Write]) -> Vec<Violation> {
     let mut seen: BTreeSet<&String> = history.last.values().flatten().collect();
@@ -68,7 +68,7 @@ fn check_key(
     let surely_gone = taken(writes, |write| write.promise() == Outcome::Acknowledged && write.synced);
     let lost = acknowledged().filter_map(|write| Some((write, write.value.as_ref()?)));
     let lost = lost.filter(|(write, value)| {
-        let may_be = !write.synced && promise.is_forgotten(Knowledge::Value, value);
+        let may_be = !write.synced && promise.is_lost_unsynced(LostFact::Value, value);
         !last.contains(*value) && !replaced.contains(value) && !may_be
     });
     let lost = lost.map(|(_, value)| value);
@@ -77,7 +77,7 @@ fn check_key(
     let twice: BTreeSet<&String> = twice.filter_map(|write| write.value.as_ref()).collect();
     let back = last.iter();
     let back = back.filter(|value| {
-        let may_be = !surely_gone.contains(value) && promise.is_forgotten(Knowledge::Replacement, value);
+        let may_be = !surely_gone.contains(value) && promise.is_lost_unsynced(LostFact::Replacement, value);
         let is_new = twice.contains(value) && promise.is_id_dropped(value);
         gone.contains(value) && !may_be && !is_new
     });

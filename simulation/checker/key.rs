@@ -9,7 +9,7 @@ use super::Violation;
 use super::covering::Covering;
 use super::promise::Promise;
 use super::unrecorded::replaceable_from;
-use crate::history::{BucketKey, Damage, Knowledge, Read, Write};
+use crate::history::{BucketKey, Damage, LostFact, Read, Write};
 
 /// What happened to one key.
 #[derive(Default)]
@@ -19,9 +19,9 @@ pub(super) struct KeyHistory<'a> {
     pub(super) damages: Vec<&'a Damage>,
 }
 
-/// The life of one value.
+/// The lifetime of one value.
 #[derive(Clone, Copy, Debug)]
-struct Life {
+struct Lifetime {
     /// Its write was asked; never, if it was refused.
     possible_from: Duration,
     /// It was acknowledged, or shown.
@@ -36,7 +36,7 @@ struct Life {
 
 const NEVER: Duration = Duration::MAX;
 
-impl Default for Life {
+impl Default for Lifetime {
     fn default() -> Self {
         Self { possible_from: NEVER, kept_from: NEVER, replaceable_from: NEVER, returns_from: NEVER, gone_from: NEVER }
     }
@@ -63,7 +63,7 @@ impl<'a> KeyHistory<'a> {
         let stays = stays.filter(|_| promise.shows_stay());
         let mut sweep = Sweep {
             key,
-            lives: self.lives(&first_shown(stays), &covering, extensions_write_after),
+            lifetimes: self.lifetimes(&first_shown(stays), &covering, extensions_write_after),
             promise,
             covering,
             damages: self.damages,
@@ -74,34 +74,34 @@ impl<'a> KeyHistory<'a> {
         sweep.violations
     }
 
-    fn lives(
+    fn lifetimes(
         &self,
         first_shown: &BTreeMap<&'a str, Duration>,
         covering: &Covering<'a>,
         extensions_write_after: Option<Duration>,
-    ) -> BTreeMap<&'a str, Life> {
-        let mut lives: BTreeMap<&str, Life> = BTreeMap::new();
+    ) -> BTreeMap<&'a str, Lifetime> {
+        let mut lifetimes: BTreeMap<&str, Lifetime> = BTreeMap::new();
         for write in self.writes.iter().filter(|write| write.is_possible()) {
             let shown = write.value.as_deref().and_then(|v| first_shown.get(v));
             let shown = shown.copied().unwrap_or(NEVER);
             let kept = write.acknowledged_at().unwrap_or(NEVER).min(shown);
             if let Some(value) = &write.value {
-                let life = lives.entry(value).or_default();
-                life.possible_from = write.asked.at;
-                life.kept_from = life.kept_from.min(kept);
+                let lifetime = lifetimes.entry(value).or_default();
+                lifetime.possible_from = write.asked.at;
+                lifetime.kept_from = lifetime.kept_from.min(kept);
                 let replaceable = replaceable_from(write, extensions_write_after).unwrap_or(NEVER);
-                life.replaceable_from = life.replaceable_from.min(replaceable);
+                lifetime.replaceable_from = lifetime.replaceable_from.min(replaceable);
             }
             for value in &write.covers {
-                let life = lives.entry(value).or_default();
-                life.replaceable_from = life.replaceable_from.min(write.asked.at);
+                let lifetime = lifetimes.entry(value).or_default();
+                lifetime.replaceable_from = lifetime.replaceable_from.min(write.asked.at);
                 match covering.takes(write, value) {
-                    true => life.gone_from = life.gone_from.min(kept),
-                    false => life.returns_from = life.returns_from.min(write.asked.at),
+                    true => lifetime.gone_from = lifetime.gone_from.min(kept),
+                    false => lifetime.returns_from = lifetime.returns_from.min(write.asked.at),
                 }
             }
         }
-        lives
+        lifetimes
     }
 }
 
@@ -125,7 +125,7 @@ fn shown(read: &Read) -> Option<Shown<'_>> {
 
 struct Sweep<'a> {
     key: &'a BucketKey,
-    lives: BTreeMap<&'a str, Life>,
+    lifetimes: BTreeMap<&'a str, Lifetime>,
     promise: &'a Promise<'a>,
     covering: Covering<'a>,
     damages: Vec<&'a Damage>,
@@ -134,7 +134,8 @@ struct Sweep<'a> {
 
 impl<'a> Sweep<'a> {
     fn run(&mut self, shown: &[Shown<'a>]) {
-        let mut kept: Vec<(Duration, &str)> = self.lives.iter().map(|(value, life)| (life.kept_from, *value)).collect();
+        let mut kept: Vec<(Duration, &str)> =
+            self.lifetimes.iter().map(|(value, lifetime)| (lifetime.kept_from, *value)).collect();
         kept.sort_unstable();
         let mut kept = kept.into_iter().peekable();
         let mut waited_for: BTreeSet<&str> = BTreeSet::new();
@@ -158,13 +159,13 @@ impl<'a> Sweep<'a> {
         let at = shown.at;
         for (place, value) in shown.values.iter().enumerate() {
             let key = self.key.clone();
-            let life = self.lives.get(&**value).copied().unwrap_or_default();
-            if life.possible_from > at {
+            let lifetime = self.lifetimes.get(&**value).copied().unwrap_or_default();
+            if lifetime.possible_from > at {
                 let value = value.clone();
                 self.violations.push(Violation::Invented { key, value, at });
             } else if shown.values[..place].contains(value) {
                 let value = value.clone();
-                self.violations.push(Violation::OwnSibling { key, value, at });
+                self.violations.push(Violation::DuplicateSibling { key, value, at });
             } else if let Some(beside) = self.covering.replaced_by(value, shown) {
                 self.violations.push(Violation::FalseSibling { key, value: value.clone(), beside, at });
             }
@@ -175,8 +176,8 @@ impl<'a> Sweep<'a> {
     /// replaced is not shown.
     fn own_context(&mut self, shown: &Shown<'_>) {
         for value in &shown.read.seen {
-            let life = self.lives.get(&**value).copied().unwrap_or_default();
-            if !shown.values.contains(value) && life.replaceable_from > shown.at {
+            let lifetime = self.lifetimes.get(&**value).copied().unwrap_or_default();
+            if !shown.values.contains(value) && lifetime.replaceable_from > shown.at {
                 self.missed(value, shown.at, true);
             }
         }
@@ -184,8 +185,8 @@ impl<'a> Sweep<'a> {
             return;
         };
         for value in shown.values {
-            let life = self.lives.get(&**value).copied().unwrap_or_default();
-            if self.covering.has_seen_it_gone(context, value, life.returns_from) {
+            let lifetime = self.lifetimes.get(&**value).copied().unwrap_or_default();
+            if self.covering.has_seen_it_gone(context, value, lifetime.returns_from) {
                 self.came_back(value, shown.at, true);
             }
         }
@@ -198,17 +199,17 @@ impl<'a> Sweep<'a> {
         let gone: Vec<&str> = waited_for.iter().copied().filter(|v| !here(v)).collect();
         for value in gone {
             waited_for.remove(value);
-            let Some(life) = self.lives.get_mut(value) else {
+            let Some(lifetime) = self.lifetimes.get_mut(value) else {
                 continue;
             };
-            if self.promise.shows_stay() && life.returns_from > shown.at {
-                life.gone_from = life.gone_from.min(shown.at);
+            if self.promise.shows_stay() && lifetime.returns_from > shown.at {
+                lifetime.gone_from = lifetime.gone_from.min(shown.at);
             }
-            if life.replaceable_from <= shown.at {
+            if lifetime.replaceable_from <= shown.at {
                 continue;
             }
             let during = (shown.read.asked.at, shown.at);
-            match self.promise.excuses(Knowledge::Value, value, during) {
+            match self.promise.excuses(LostFact::Value, value, during) {
                 true => drop(waited_for.insert(value)),
                 false => self.missed(value, shown.at, false),
             }
@@ -218,11 +219,11 @@ impl<'a> Sweep<'a> {
     /// What was gone before the read was asked is not shown.
     fn returned(&mut self, shown: &Shown<'_>) {
         for value in shown.values {
-            let life = self.lives.get(&**value).copied().unwrap_or_default();
+            let lifetime = self.lifetimes.get(&**value).copied().unwrap_or_default();
             let during = (shown.read.asked.at, shown.at);
-            let what = Knowledge::Replacement;
+            let what = LostFact::Replacement;
             let may_be_back = || self.promise.excuses(what, value, during);
-            if life.gone_from <= shown.read.asked.at && !may_be_back() {
+            if lifetime.gone_from <= shown.read.asked.at && !may_be_back() {
                 self.came_back(value, shown.at, false);
             }
         }
@@ -232,7 +233,7 @@ impl<'a> Sweep<'a> {
         if self.covering.is_new_to_an_owner(value, at) {
             return;
         }
-        self.violations.push(Violation::CameBack { key: self.key.clone(), value: value.to_owned(), at, own });
+        self.violations.push(Violation::Reappeared { key: self.key.clone(), value: value.to_owned(), at, own });
     }
 
     fn missed(&mut self, value: &str, at: Duration, own: bool) {

@@ -27,7 +27,7 @@ use super::Violation;
 use super::deletes::Deletes;
 use super::promise::Promise;
 use super::unrecorded::replaceable_from;
-use crate::history::{BucketKey, Damage, Excerpt, History, Knowledge, Page, Write};
+use crate::history::{BucketKey, Damage, Excerpt, History, LostFact, Page, Write};
 
 /// What a listing may and must show of one key.
 struct Listable<'a> {
@@ -140,7 +140,7 @@ impl Listable<'_> {
         }
         let mut stays = self.stays.iter();
         let stay = stays.find(|stay| {
-            let (what, during) = (Knowledge::Value, (asked, ended));
+            let (what, during) = (LostFact::Value, (asked, ended));
             let is_there = stay.from <= asked && ended < stay.until;
             is_there && !self.promise.excuses(what, stay.value, during)
         });

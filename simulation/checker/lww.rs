@@ -218,7 +218,7 @@ impl Lww<'_> {
     }
 
     fn violation(&self, shown: &Shown<'_>, own: bool) -> Violation {
-        Violation::Older { key: self.key.clone(), value: told(shown.value), at: shown.at, own }
+        Violation::StaleRead { key: self.key.clone(), value: told(shown.value), at: shown.at, own }
     }
 }
 

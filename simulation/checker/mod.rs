@@ -28,9 +28,9 @@
 mod bucket_ids;
 mod contexts;
 mod covering;
+mod deadlines;
 mod deletes;
 mod ending;
-mod endless;
 mod key;
 mod listing;
 mod lww;
@@ -69,10 +69,10 @@ pub fn check(history: &History) -> Vec<Violation> {
     violations.extend(typed::check(history, &ids));
     violations.extend(listing::check(history, &writes));
     violations.extend(ending::check(history, &writes));
-    violations.extend(history.too_few.iter().cloned().map(Violation::TooFewPlaces));
-    violations.extend(history.twice.iter().cloned().map(Violation::DotTwice));
-    violations.extend(endless::requests(&history.writes, &history.reads));
-    violations.extend(endless::pages(&history.pages));
+    violations.extend(history.too_few.iter().cloned().map(Violation::QuorumNotMet));
+    violations.extend(history.twice.iter().cloned().map(Violation::DotReused));
+    violations.extend(deadlines::requests(&history.writes, &history.reads));
+    violations.extend(deadlines::pages(&history.pages));
     violations
 }
 

@@ -16,7 +16,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
 
-use crate::history::{BucketKey, DroppedIds, Forgotten, History, Knowledge};
+use crate::history::{BucketKey, DroppedIds, History, LostFact, UnsyncedLoss};
 
 /// What is promised of one key.
 pub(super) struct Promise<'a> {
@@ -26,20 +26,20 @@ pub(super) struct Promise<'a> {
     /// Whether a read writes back what owners lack.
     repairs_reads: bool,
     dropped_ids: Option<&'a DroppedIds>,
-    forgotten: Vec<&'a Forgotten>,
+    unsynced_losses: Vec<&'a UnsyncedLoss>,
 }
 
 impl<'a> Promise<'a> {
     /// What a history knows of a key's bucket, and of what was forgotten of the key.
     pub(super) fn of(history: &'a History, key: &BucketKey) -> Option<Self> {
         let policy = history.buckets.get(&*key.bucket)?;
-        let forgotten = history.forgotten.iter();
+        let unsynced_losses = history.unsynced_losses.iter();
         Some(Self {
             policy,
             has_fallbacks: history.has_fallbacks(policy),
             repairs_reads: !history.without_read_repair,
             dropped_ids: history.dropped_ids.get(key),
-            forgotten: forgotten.filter(|one| one.key == *key).collect(),
+            unsynced_losses: unsynced_losses.filter(|one| one.key == *key).collect(),
         })
     }
 
@@ -93,22 +93,22 @@ impl<'a> Promise<'a> {
     }
 
     /// Whether a read of that time may lack what was acknowledged before.
-    pub(super) fn excuses(&self, what: Knowledge, value: &str, (asked, ended): (Duration, Duration)) -> bool {
-        let meets = |one: &&&Forgotten| one.from <= ended && one.until.is_none_or(|until| asked <= until);
+    pub(super) fn excuses(&self, what: LostFact, value: &str, (asked, ended): (Duration, Duration)) -> bool {
+        let meets = |one: &&&UnsyncedLoss| one.from <= ended && one.until.is_none_or(|until| asked <= until);
         self.owners(what, value, meets) >= usize::from(self.meet().max(1))
     }
 
     /// Whether it may be gone for good.
-    pub(super) fn is_forgotten(&self, what: Knowledge, value: &str) -> bool {
-        let open = |one: &&&Forgotten| one.until.is_none();
+    pub(super) fn is_lost_unsynced(&self, what: LostFact, value: &str) -> bool {
+        let open = |one: &&&UnsyncedLoss| one.until.is_none();
         self.owners(what, value, open) >= self.w()
     }
 
     /// How many owners have forgotten it.
-    fn owners(&self, what: Knowledge, value: &str, when: impl Fn(&&&'a Forgotten) -> bool) -> usize {
-        let forgotten = self.forgotten.iter();
-        let forgotten = forgotten.filter(|one| one.what == what && one.value == value);
-        let owners: BTreeSet<u64> = forgotten.filter(when).map(|one| one.owner).collect();
+    fn owners(&self, what: LostFact, value: &str, when: impl Fn(&&&'a UnsyncedLoss) -> bool) -> usize {
+        let unsynced_losses = self.unsynced_losses.iter();
+        let unsynced_losses = unsynced_losses.filter(|one| one.what == what && one.value == value);
+        let owners: BTreeSet<u64> = unsynced_losses.filter(when).map(|one| one.owner).collect();
         owners.len()
     }
 }

@@ -234,7 +234,7 @@ impl<'a> TypedKey<'a> {
                     && takers.any(|taker| self.surely_takes(taker, name, item))
                     && !self.may_return(item, read)
         };
-        items.iter().all(is_gone).then_some(Violation::CameBack { key, value, at, own: false })
+        items.iter().all(is_gone).then_some(Violation::Reappeared { key, value, at, own: false })
     }
 
     /// Whether the item was acknowledged before its id was retired, and `id` is a later one.

@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_value_deleted_by_an_extension_must_not_be_resurrected() {
         let back = found(vec![read(7, &[], &[]), read(8, &[], &["milk"])], &["milk"]);
-        assert!(matches!(back[..], [Violation::CameBack { .. }]), "{back:?}");
+        assert!(matches!(back[..], [Violation::Reappeared { .. }]), "{back:?}");
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub enum Violation {
         own: bool,
     },
     /// A value is shown again after it was gone.
-    CameBack {
+    Reappeared {
         /// The key.
         key: BucketKey,
         /// The value.
@@ -80,7 +80,7 @@ pub enum Violation {
         at: Duration,
     },
     /// A value is its own sibling.
-    OwnSibling {
+    DuplicateSibling {
         /// The key.
         key: BucketKey,
         /// The value.
@@ -89,7 +89,7 @@ pub enum Violation {
         at: Duration,
     },
     /// Where conflicts are refused, a put without a context was taken over a value.
-    TakenBlind {
+    BlindPutAccepted {
         /// The key.
         key: BucketKey,
         /// The value that was put.
@@ -109,7 +109,7 @@ pub enum Violation {
         at: Duration,
     },
     /// Where the last writer wins, a read shows something else than what won before.
-    Older {
+    StaleRead {
         /// The key.
         key: BucketKey,
         /// What is shown: a value, or that it was deleted.
@@ -192,18 +192,18 @@ pub enum Violation {
         at: Duration,
     },
     /// A page of a listing was not answered, or not in time.
-    EndlessPage {
+    PagePastDeadline {
         /// When it was asked.
         asked: Duration,
         /// The bucket's name.
         bucket: String,
     },
     /// A write was acknowledged by fewer places, or by fewer owners, than it requires.
-    TooFewPlaces(String),
+    QuorumNotMet(String),
     /// A dot names two things.
-    DotTwice(String),
+    DotReused(String),
     /// A request did not end, or not in time.
-    Endless {
+    PastDeadline {
         /// When it was asked.
         asked: Duration,
         /// The key.

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use futures::stream::TryStreamExt;
 
 use super::cluster::{ClientResult, Cluster};
-use super::last_look::last_look;
+use super::final_reads::final_reads;
 use super::recorded::{RecordedClient, RecordedGet};
 use crate::history::BucketKey;
 
@@ -54,7 +54,7 @@ impl Auditor {
             for key in self.keys() {
                 self.see(&client, &name, &key).await;
             }
-            last_look(&self.cluster.named(&name), node).await;
+            final_reads(&self.cluster.named(&name), node).await;
             self.nothing_lingers(&client, node).await;
         }
         let nodes = nodes.iter().cycle().skip(1);
@@ -197,7 +197,7 @@ fn of_all_owners(client: &RecordedClient, key: &BucketKey, nodes: u64) -> Option
 pub async fn heal_always(auditor: Auditor) -> ClientResult {
     let nodes = auditor.cluster.nodes;
     let healer = auditor.cluster.observer(1..=nodes).await;
-    while !auditor.cluster.progress.is_purgeable() {
+    while !auditor.cluster.progress.is_audit_due() {
         for key in auditor.keys() {
             if let Some(get) = of_all_owners(&healer, &key, nodes) {
                 // Whether it could be read is not its concern.

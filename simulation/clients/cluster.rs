@@ -12,7 +12,7 @@ use cartwheel_client::Client;
 use cartwheel_client::ClientBuilder;
 
 use super::recorded::{RecordedClient, Recorder};
-use crate::cluster::{Addresses, MemberLists, client_address, twin_address};
+use crate::cluster::{Addresses, MemberLists, client_address, duplicate_address};
 use crate::dice::Dice;
 use crate::history::SharedHistory;
 use crate::network::{SimulatedConnect, Tap, Wires};
@@ -62,11 +62,11 @@ impl Cluster {
         self.recorded(nodes, retries, true).await
     }
 
-    /// A client of the second process with a node's id ([`Fault::OpenTwice`](crate::Fault)); it
+    /// A client of the second process with a node's id ([`Fault::StartDuplicate`](crate::Fault)); it
     /// waits until that one serves.
-    pub async fn client_of_twin(&self, node: u64, retries: u32) -> RecordedClient {
+    pub async fn client_of_duplicate(&self, node: u64, retries: u32) -> RecordedClient {
         let recorder = self.recorder(retries, true);
-        let endpoints = || vec![twin_address(node)];
+        let endpoints = || vec![duplicate_address(node)];
         RecordedClient::new(self.connect(endpoints, retries, None).await, recorder)
     }
 

@@ -4,12 +4,12 @@
 mod auditor;
 mod backups;
 mod cluster;
-mod last_look;
+mod final_reads;
+mod incarnations;
+mod journal;
 mod layout_commands;
-mod lives;
 mod many_keys;
 mod metadata_commands;
-mod notebook;
 mod operator;
 mod recorded;
 mod recovery;
@@ -22,13 +22,13 @@ mod writing;
 
 pub(crate) use auditor::{AUDITOR, Auditor, heal_always};
 pub use cluster::{ClientResult, Cluster};
+pub(crate) use incarnations::{ClientCode, Incarnations, Killer, drop_remaining_tasks};
+pub use journal::WriteJournal;
 pub use layout_commands::{change_layouts, change_member};
-pub(crate) use lives::{ClientCode, Killer, Lives, end_the_rest};
-pub use notebook::Notebook;
 pub(crate) use operator::operate;
 pub use recorded::{
     RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
     RecordedPut, RecordedPutBatch,
 };
 pub(crate) use typed_load::TypedLoad;
-pub use work::{Temper, work};
+pub use work::{RetryPolicy, work};

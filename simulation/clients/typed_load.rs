@@ -6,7 +6,7 @@ use futures::future::join_all;
 
 use super::cluster::{ClientResult, Cluster};
 use super::typed_worker::{TypedWorker, Workload};
-use super::work::Temper;
+use super::work::RetryPolicy;
 use crate::dice::Dice;
 use crate::feature::{Feature, Features};
 use crate::history::TypedBucket;
@@ -43,10 +43,10 @@ impl TypedLoad {
     }
 
     /// The workers of one host. They share a task, so that they are killed together.
-    pub async fn work(&self, cluster: &Cluster, temper: Temper) -> ClientResult {
+    pub async fn work(&self, cluster: &Cluster, retry_policy: RetryPolicy) -> ClientResult {
         let workers = (0..WORKERS).filter(|_| !self.0.buckets.is_empty()).map(|number| {
             let cluster = cluster.named(format!("{}-typed-{number}", cluster.name()));
-            TypedWorker::work(cluster, &self.0, temper)
+            TypedWorker::work(cluster, &self.0, retry_policy)
         });
         join_all(workers).await;
         Ok(())

@@ -7,7 +7,7 @@ use cartwheel_client::Context;
 
 use super::cluster::Cluster;
 use super::typed_client::TypedClient;
-use super::work::Temper;
+use super::work::RetryPolicy;
 use crate::dice::Dice;
 use crate::history::{BucketKey, NEVER, START, Sees, Takes, TypedBucket, TypedWrite};
 use crate::simulation::{millis, secs};
@@ -46,7 +46,7 @@ pub(super) struct TypedWorker<'a> {
     load: &'a Workload,
     client: TypedClient,
     dice: &'a mut Dice,
-    temper: Temper,
+    retry_policy: RetryPolicy,
 }
 
 /// Applies random options to any kind of write.
@@ -79,15 +79,15 @@ macro_rules! with_ttl {
 }
 
 impl TypedWorker<'_> {
-    pub(super) async fn work(cluster: Cluster, load: &Workload, temper: Temper) {
+    pub(super) async fn work(cluster: Cluster, load: &Workload, retry_policy: RetryPolicy) {
         let mut dice = cluster.dice();
         // Attempts that are shorter than most faults leave their requests behind in paused nodes and held links.
         let attempt_timeout = millis(*dice.pick(&[150, 400, 2_000]));
         while cluster.now() < load.until {
-            let retries = if temper == Temper::Patient { 4 } else { 1 };
+            let retries = if retry_policy == RetryPolicy::Patient { 4 } else { 1 };
             let client = cluster.library_client(cluster.serving(), retries, Some(attempt_timeout)).await;
             let (client, moves) = (TypedClient::new(&cluster, client), cluster.addresses.moves());
-            let mut worker = TypedWorker { cluster: &cluster, load, client, dice: &mut dice, temper };
+            let mut worker = TypedWorker { cluster: &cluster, load, client, dice: &mut dice, retry_policy };
             while cluster.now() < load.until && cluster.addresses.moves() == moves {
                 worker.step().await;
                 worker.rest().await;
@@ -247,9 +247,9 @@ impl TypedWorker<'_> {
     }
 
     fn timeout(&mut self) -> Duration {
-        match self.temper {
-            Temper::Patient => secs(5),
-            Temper::Hasty => millis(self.dice.between(50, 800)),
+        match self.retry_policy {
+            RetryPolicy::Patient => secs(5),
+            RetryPolicy::Hasty => millis(self.dice.between(50, 800)),
         }
     }
 }

@@ -9,7 +9,7 @@ use cartwheel::message::client::RequestError;
 use futures::future::join_all;
 
 use super::cluster::{ClientResult, Cluster};
-use super::notebook::Notebook;
+use super::journal::WriteJournal;
 use super::recorded::{RecordedBucket, RecordedClient};
 use super::worker::Worker;
 use crate::trace::now;
@@ -18,14 +18,14 @@ use crate::trace::now;
 const WORKERS: u64 = 4;
 
 /// So many of them keep a notebook.
-const NOTEBOOKS: u64 = 2;
+const JOURNALS: u64 = 2;
 
 /// How long a host waits before it tries again to create a bucket.
 const CREATE_EVERY: Duration = Duration::from_millis(100);
 
 /// How a client deals with what goes wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Temper {
+pub enum RetryPolicy {
     /// It waits and tries again, for longer than most faults last.
     Patient,
     /// It asks once, and does not wait for long.
@@ -38,14 +38,14 @@ pub enum Temper {
 /// life sends again, as the notebook has it.
 pub async fn work(
     cluster: Cluster,
-    temper: Temper,
+    retry_policy: RetryPolicy,
     policies: Vec<Bucket>,
     shifts: impl IntoIterator<Item = Range<Duration>>,
-    notebook: Notebook,
+    journal: WriteJournal,
 ) -> ClientResult {
-    let retries = match temper {
-        Temper::Patient => 4,
-        Temper::Hasty => 0,
+    let retries = match retry_policy {
+        RetryPolicy::Patient => 4,
+        RetryPolicy::Hasty => 0,
     };
     let client = cluster.client_of(1..=cluster.nodes(), retries).await;
     let shifts = Vec::from_iter(shifts);
@@ -56,10 +56,10 @@ pub async fn work(
         let buckets = buckets.iter();
         let worker = Worker {
             number,
-            notebook: (number < NOTEBOOKS).then(|| notebook.clone()),
+            journal: (number < JOURNALS).then(|| journal.clone()),
             buckets: buckets.map(|bucket| bucket.named(&name)).collect(),
             dice: cluster.named(name).dice(),
-            temper,
+            retry_policy,
             careful: number % 2 == 0,
             known: BTreeMap::new(),
         };

@@ -7,9 +7,9 @@ use std::time::Duration;
 use cartwheel::version::ConflictRule;
 use cartwheel_client::{Context, Error, Written};
 
-use super::notebook::{Draft, Notebook};
+use super::journal::{PendingWrite, WriteJournal};
 use super::recorded::RecordedBucket;
-use super::work::Temper;
+use super::work::RetryPolicy;
 use crate::dice::Dice;
 use crate::trace::now;
 
@@ -28,10 +28,10 @@ pub(super) struct Worker {
     /// Its number among those of its host.
     pub(super) number: u64,
     /// Where it keeps its writes until their outcomes are known, if it does.
-    pub(super) notebook: Option<Notebook>,
+    pub(super) journal: Option<WriteJournal>,
     pub(super) buckets: Vec<RecordedBucket>,
     pub(super) dice: Dice,
-    pub(super) temper: Temper,
+    pub(super) retry_policy: RetryPolicy,
     /// Whether it always reads and writes with its latest context.
     pub(super) careful: bool,
     /// What it last saw of each key.
@@ -108,14 +108,14 @@ impl Worker {
     }
 
     /// A write of a key under a new name.
-    pub(super) fn draft(&self, place: &Place, context: Context) -> Draft {
+    pub(super) fn draft(&self, place: &Place, context: Context) -> PendingWrite {
         let bucket = &self.buckets[place.0];
-        Draft {
+        PendingWrite {
             bucket: bucket.policy().name.clone(),
             key: place.1.clone(),
             value: None,
             context,
-            request: self.notebook.is_some().then(|| bucket.new_request_id()),
+            request: self.journal.is_some().then(|| bucket.new_request_id()),
             repeated: false,
             synced: false,
         }
@@ -149,9 +149,9 @@ impl Worker {
     }
 
     pub(super) fn patience(&mut self) -> Duration {
-        match self.temper {
-            Temper::Patient => Duration::from_secs(5),
-            Temper::Hasty => Duration::from_millis(self.dice.between(20, 400)),
+        match self.retry_policy {
+            RetryPolicy::Patient => Duration::from_secs(5),
+            RetryPolicy::Hasty => Duration::from_millis(self.dice.between(20, 400)),
         }
     }
 }

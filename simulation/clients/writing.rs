@@ -2,7 +2,7 @@
 
 use cartwheel_client::{DeleteItem, Error, PutItem, Written};
 
-use super::notebook::Draft;
+use super::journal::PendingWrite;
 use super::recorded::{RecordedBucket, RecordedDelete, RecordedPut};
 use super::worker::{Place, Worker};
 
@@ -30,16 +30,16 @@ impl Worker {
     }
 
     /// A put of a new value; nothing if the key has to be read first.
-    pub(super) fn draft_of_put(&mut self, place: &Place) -> Option<Draft> {
+    pub(super) fn draft_of_put(&mut self, place: &Place) -> Option<PendingWrite> {
         let context = self.context_for(place)?;
         let value = format!("value-{}", self.dice.below(1_000));
         let draft = self.draft(place, context);
-        Some(Draft { value: Some(value), ..draft })
+        Some(PendingWrite { value: Some(value), ..draft })
     }
 
     /// A delete of what was last seen; nothing if nothing was, unless the last writer wins: there it
     /// takes whatever is there.
-    pub(super) fn draft_of_delete(&mut self, place: &Place) -> Option<Draft> {
+    pub(super) fn draft_of_delete(&mut self, place: &Place) -> Option<PendingWrite> {
         let known = self.known(place);
         let blind = known.is_empty() && !self.may_delete_blindly(place.0);
         (!blind).then(|| self.draft(place, known))
@@ -47,7 +47,7 @@ impl Worker {
 
     /// Sends again what an earlier life has not finished, before anything else.
     pub(super) async fn take_up(&mut self) {
-        let left = self.notebook.as_ref().map(|book| book.left(self.number));
+        let left = self.journal.as_ref().map(|book| book.left(self.number));
         let Some(drafts) = left.filter(|drafts| !drafts.is_empty()) else {
             return;
         };
@@ -64,18 +64,18 @@ impl Worker {
 
     /// Writes to one bucket, all of them puts or all of them deletes. Who keeps a notebook sends them
     /// again until their outcomes are known or they are given up.
-    pub(super) async fn write(&mut self, bucket: usize, mut drafts: Vec<Draft>) {
+    pub(super) async fn write(&mut self, bucket: usize, mut drafts: Vec<PendingWrite>) {
         loop {
             self.note(&drafts);
             let answers = self.send(bucket, &drafts).await;
             let mut unknown = Vec::new();
             for (draft, answer) in drafts.into_iter().zip(answers) {
                 match answer {
-                    Err(error) if error.outcome_is_unknown() => unknown.push(Draft { repeated: true, ..draft }),
+                    Err(error) if error.outcome_is_unknown() => unknown.push(PendingWrite { repeated: true, ..draft }),
                     answer => self.learn((bucket, draft.key), answer),
                 }
             }
-            let given_up = self.notebook.is_none() || self.dice.one_in(WRITES_PER_GIVEN_UP);
+            let given_up = self.journal.is_none() || self.dice.one_in(WRITES_PER_GIVEN_UP);
             if unknown.is_empty() || given_up {
                 return self.note(&[]);
             }
@@ -84,18 +84,18 @@ impl Worker {
         }
     }
 
-    fn note(&self, drafts: &[Draft]) {
-        if let Some(notebook) = &self.notebook {
-            notebook.note(self.number, drafts);
+    fn note(&self, drafts: &[PendingWrite]) {
+        if let Some(journal) = &self.journal {
+            journal.note(self.number, drafts);
         }
     }
 
-    async fn send(&mut self, bucket: usize, drafts: &[Draft]) -> Vec<Result<Written, Error>> {
+    async fn send(&mut self, bucket: usize, drafts: &[PendingWrite]) -> Vec<Result<Written, Error>> {
         let (bucket, patience) = (self.buckets[bucket].clone(), self.patience());
         match drafts {
             [draft] if draft.value.is_some() => vec![put(&bucket, draft).timeout(patience).await],
             [draft] => vec![delete(&bucket, draft).timeout(patience).await],
-            [Draft { value: None, .. }, ..] => {
+            [PendingWrite { value: None, .. }, ..] => {
                 let items = drafts.iter().map(|draft| DeleteItem {
                     request_id: draft.request,
                     ..DeleteItem::new(&draft.key, &draft.context)
@@ -113,7 +113,7 @@ impl Worker {
     }
 }
 
-fn put(bucket: &RecordedBucket, draft: &Draft) -> RecordedPut {
+fn put(bucket: &RecordedBucket, draft: &PendingWrite) -> RecordedPut {
     let put = bucket.put(&draft.key, draft.bytes()).context(&draft.context);
     let put = put.dw(u8::from(draft.synced));
     match draft.request {
@@ -123,7 +123,7 @@ fn put(bucket: &RecordedBucket, draft: &Draft) -> RecordedPut {
     }
 }
 
-fn delete(bucket: &RecordedBucket, draft: &Draft) -> RecordedDelete {
+fn delete(bucket: &RecordedBucket, draft: &PendingWrite) -> RecordedDelete {
     let delete = bucket.delete(&draft.key, &draft.context);
     match draft.request {
         None => delete,
@@ -131,9 +131,9 @@ fn delete(bucket: &RecordedBucket, draft: &Draft) -> RecordedDelete {
     }
 }
 
-fn sent_again(drafts: &[Draft]) -> &'static str {
+fn sent_again(drafts: &[PendingWrite]) -> &'static str {
     match drafts {
-        [Draft { value: None, .. }] => "a delete that was sent again under its request id",
+        [PendingWrite { value: None, .. }] => "a delete that was sent again under its request id",
         [_] => "a put that was sent again under its request id",
         _ => "a batch that was sent again under its request ids",
     }

@@ -2,7 +2,7 @@
 
 mod addresses;
 mod clock;
-mod given_up;
+mod exited_nodes;
 mod machine;
 mod member_lists;
 mod node;
@@ -11,10 +11,11 @@ mod placement;
 mod processor;
 
 pub use addresses::Addresses;
-pub use given_up::GivenUp;
+pub use exited_nodes::ExitedNodes;
 pub use machine::Machine;
 pub use member_lists::MemberLists;
 pub use node::{
-    Configure, DRAINED, Habitat, client_address, config, is_of_node, live, name, secret, twin_address, twin_name,
+    Configure, DRAINED, NodeEnvironment, client_address, config, duplicate_address, duplicate_name, is_of_node, live,
+    name, secret,
 };
 pub use placement::Placement;

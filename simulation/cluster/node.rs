@@ -17,7 +17,7 @@ use toml::Table;
 
 use super::addresses::{Addresses, CLIENT_PORT};
 use super::clock::SimulatedClock;
-use super::given_up::GivenUp;
+use super::exited_nodes::ExitedNodes;
 use super::machine::Machine;
 use super::member_lists::MemberLists;
 use super::panic_injection::inject_panics;
@@ -37,7 +37,7 @@ pub const DRAINED: &str = "it has drained";
 const NODE: &str = "node-";
 
 /// How the names of the hosts of second processes begin.
-const TWIN: &str = "twin-of-";
+const DUPLICATE: &str = "twin-of-";
 
 /// The name of a node's host; nodes count from 1.
 pub fn name(node: u64) -> String {
@@ -46,20 +46,20 @@ pub fn name(node: u64) -> String {
 
 /// Whether a host of that name may be a node's.
 pub fn is_of_node(host: &str) -> bool {
-    host.starts_with(NODE) || host.starts_with(TWIN)
+    host.starts_with(NODE) || host.starts_with(DUPLICATE)
 }
 
 /// The name of the host of a second process with a node's id.
-pub fn twin_name(node: u64) -> String {
-    format!("{TWIN}{}", name(node))
+pub fn duplicate_name(node: u64) -> String {
+    format!("{DUPLICATE}{}", name(node))
 }
 
 /// Where a node listens for nodes until it moves.
 const BRIDGE_PORT: u16 = CLIENT_PORT + 1;
 
 /// Where clients reach a second process with a node's id.
-pub fn twin_address(node: u64) -> String {
-    format!("{}:{CLIENT_PORT}", twin_name(node))
+pub fn duplicate_address(node: u64) -> String {
+    format!("{}:{CLIENT_PORT}", duplicate_name(node))
 }
 
 /// Where clients reach a node.
@@ -101,7 +101,7 @@ pub type Configure = Rc<dyn Fn(&mut Config)>;
 
 /// What surrounds the lives of one node.
 #[derive(Clone)]
-pub struct Habitat {
+pub struct NodeEnvironment {
     /// The name of the host that it lives on.
     pub host: String,
     pub node: u64,
@@ -123,13 +123,13 @@ pub struct Habitat {
     pub wires: Wires,
     pub trace: Trace,
     pub history: SharedHistory,
-    pub given_up: GivenUp,
+    pub exited_nodes: ExitedNodes,
     pub members: MemberLists,
     pub addresses: Addresses,
 }
 
 /// One life of a node, until it is crashed; or none, on a machine that runs without its node.
-pub async fn live(around: Habitat) -> turmoil::Result {
+pub async fn live(around: NodeEnvironment) -> turmoil::Result {
     if around.wires.outages().of(&around.host).is_some() {
         return std::future::pending().await;
     }
@@ -137,7 +137,7 @@ pub async fn live(around: Habitat) -> turmoil::Result {
     processor.run(run(around)).await
 }
 
-async fn run(around: Habitat) -> turmoil::Result {
+async fn run(around: NodeEnvironment) -> turmoil::Result {
     let life = format!("{} life {}", around.host, around.disk.next_opening());
     tokio::task::spawn_local(commit(Rc::clone(&around.disk), Dice::new(around.seed, &format!("{life} disk"))));
     let mut dice = Dice::new(around.seed, &format!("{life} cache"));
@@ -145,7 +145,7 @@ async fn run(around: Habitat) -> turmoil::Result {
     let options = options(&around, seed_of(around.seed, &life), cache)?;
     let started = match start(options).await {
         Err(StartError::ForceRemoved(reason)) => {
-            around.given_up.add(around.node, &reason);
+            around.exited_nodes.add(around.node, &reason);
             return std::future::pending().await;
         }
         started => started?,
@@ -157,11 +157,11 @@ async fn run(around: Habitat) -> turmoil::Result {
         () = around.machine.stop.notified() => started.drain().await,
         ended = inject_panics(&started, &life, &around) => return ended,
     }
-    around.given_up.add(around.node, DRAINED);
+    around.exited_nodes.add(around.node, DRAINED);
     std::future::pending().await
 }
 
-fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Result<NodeOptions> {
+fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turmoil::Result<NodeOptions> {
     let mut config = config(around.node, around.founding)?;
     let extensions = around.extensions.iter();
     let sections = extensions.map(|(known, settings)| (known.name().to_owned(), settings.clone()));
@@ -171,7 +171,7 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
     let wanted = Identity { store: StoreId(seed), node: config.node.id, cluster: config.cluster.id };
     let store = Arc::clone(&around.disk.store);
     let identity = store.memory().open(wanted)?;
-    let (node, given_up) = (around.node, around.given_up.clone());
+    let (node, exited_nodes) = (around.node, around.exited_nodes.clone());
     Ok(NodeOptions {
         config,
         runtime: Runtime {
@@ -188,11 +188,11 @@ fn options(around: &Habitat, seed: u64, record_cache_bytes: u64) -> turmoil::Res
         shards: around.shards,
         record_cache_bytes,
         host: Arc::new(NoFacts),
-        fatal: Arc::new(move |reason| given_up.add(node, reason)),
+        fatal: Arc::new(move |reason| exited_nodes.add(node, reason)),
     })
 }
 
-fn set_addresses(around: &Habitat, config: &mut Config) {
+fn set_addresses(around: &NodeEnvironment, config: &mut Config) {
     let (addresses, node) = (&around.addresses, around.node);
     let port = addresses.client_port(node);
     config.listen.client = format!("{}:{port}", around.host);

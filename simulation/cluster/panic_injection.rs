@@ -5,7 +5,7 @@ use std::time::Duration;
 use cartwheel_actors::failpoints::Step;
 use cartwheel_actors::node::Node;
 
-use super::node::Habitat;
+use super::node::NodeEnvironment;
 use crate::dice::Dice;
 use crate::trace::now;
 
@@ -35,7 +35,7 @@ const STEPS_MAX: u64 = 5;
 const STEPS_TAKE_MAX: Duration = Duration::from_millis(400);
 
 /// Makes actors of a life of a node panic, and counts whether as many start again.
-pub(super) async fn inject_panics(node: &Node, life: &str, around: &Habitat) -> turmoil::Result {
+pub(super) async fn inject_panics(node: &Node, life: &str, around: &NodeEnvironment) -> turmoil::Result {
     let mut panic_injection =
         PanicInjection { dice: Dice::new(around.seed, &format!("{life} panics")), node, life, around, planned: 0 };
     let mut victim = 0;
@@ -64,7 +64,7 @@ struct PanicInjection<'a> {
     dice: Dice,
     node: &'a Node,
     life: &'a str,
-    around: &'a Habitat,
+    around: &'a NodeEnvironment,
     /// How many came because they were asked for.
     planned: u64,
 }

@@ -1,8 +1,8 @@
 //! The disk of a simulated node: it outlives the node, and takes its time.
 
-mod copies;
 mod lost_logs;
 mod slow_store;
+mod snapshot;
 mod trees;
 
 use std::cell::Cell;
@@ -17,8 +17,8 @@ use cartwheel::message::DecodeError;
 use cartwheel::store::{Family, HintKey, StoreError, StoreOperation, StoredKey};
 use cartwheel::transfer::StoreState;
 use cartwheel::version::{Dot, Record, Value, Version};
-use copies::Copies;
 use slow_store::SlowStore;
+use snapshot::DiskSnapshot;
 use trees::wrong_leaf;
 
 use crate::dice::Dice;
@@ -54,7 +54,7 @@ pub struct Disk {
     stuck: Cell<Stuck>,
     /// How many failures it was told of.
     failures: Cell<u32>,
-    copies: Copies,
+    snapshot: DiskSnapshot,
 }
 
 impl Disk {
@@ -65,7 +65,7 @@ impl Disk {
             openings: Cell::new(0),
             stuck: Cell::new(Stuck::Nothing),
             failures: Cell::new(0),
-            copies: Copies::default(),
+            snapshot: DiskSnapshot::default(),
         }
     }
 
@@ -92,17 +92,17 @@ impl Disk {
 
     /// Keeps a copy of what it holds.
     pub fn copy(&self) {
-        self.copies.make(self.store.memory());
+        self.snapshot.make(self.store.memory());
     }
 
     /// What it holds and the copy of it change places; false if there is none.
-    pub fn change_places(&self) -> bool {
-        self.copies.change_places(self.store.memory())
+    pub fn swap_with_snapshot(&self) -> bool {
+        self.snapshot.swap_with_snapshot(self.store.memory())
     }
 
     /// Loses the records that were written since its copy, and keeps their leaves and clocks until the next opening.
     pub fn lose_logs(&self, partition_bits: u8) -> Result<(), StoreError> {
-        let (memory, flushed) = (self.store.memory(), self.copies.image());
+        let (memory, flushed) = (self.store.memory(), self.snapshot.image());
         let image = lost_logs::opened_without_logs(memory.snapshot(), &flushed, partition_bits)?;
         memory.restore(image);
         Ok(())
@@ -133,7 +133,7 @@ impl Disk {
         let unsynced = memory.unsynced();
         let keep = usize::try_from(dice.below(unsynced as u64 + 1)).unwrap_or(0);
         memory.crash(keep);
-        self.store.forget_loads();
+        self.store.drop_loads();
         self.stuck.set(Stuck::Nothing);
         (keep, unsynced)
     }
@@ -141,7 +141,7 @@ impl Disk {
     /// The process ends that used it: what was written stays, and what waited to be is gone.
     pub fn lose_process(&self) {
         self.store.memory().crash(usize::MAX);
-        self.store.forget_loads();
+        self.store.drop_loads();
     }
 
     /// A record that is safely on the disk; nothing if there may be a newer one.

@@ -122,7 +122,7 @@ impl SlowStore {
     }
 
     /// What waited for the disk waits no longer.
-    pub fn forget_loads(&self) {
+    pub fn drop_loads(&self) {
         self.state().loads.clear();
     }
 

@@ -35,7 +35,7 @@ impl FaultInjector {
         if self.runs(sim, node) {
             end_process(sim, &self.wires, &name(node));
             let disk = Rc::clone(self.disk(node));
-            self.losing(node, sim.elapsed(), |_| disk.lose_process());
+            self.track_unsynced_loss(node, sim.elapsed(), |_| disk.lose_process());
             self.note_end(sim, node);
         }
     }
@@ -47,7 +47,7 @@ impl FaultInjector {
     }
 
     pub(super) fn stop(&self, node: u64) {
-        self.habitats[usize::try_from(node - 1).unwrap_or(0)].machine.stop.notify_waiters();
+        self.environments[usize::try_from(node - 1).unwrap_or(0)].machine.stop.notify_waiters();
     }
 
     /// A node that says that it can't go on is a process that has ended.
@@ -120,7 +120,7 @@ impl FaultInjector {
     fn lose_unsynced(&mut self, sim: &Sim<'_>, node: u64) {
         let disk = Rc::clone(self.disk(node));
         let (mut kept, mut unsynced) = (0, 0);
-        self.losing(node, sim.elapsed(), |fault_injector| {
+        self.track_unsynced_loss(node, sim.elapsed(), |fault_injector| {
             (kept, unsynced) = disk.lose_power(&mut fault_injector.dice);
         });
         let what = format!("{} kept {kept} of {unsynced} unsynced batches", name(node));

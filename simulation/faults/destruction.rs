@@ -17,13 +17,13 @@ impl FaultInjector {
         let is_allowed = self.ledger.allows_all(node);
         if is_allowed {
             // Without seeds, the sole founder of a cluster that has grown would found another one.
-            let is_sole_founder = node == 1 && self.habitats[0].founding == 1;
+            let is_sole_founder = node == 1 && self.environments[0].founding == 1;
             if is_sole_founder && self.disk(node).layout().is_some() {
                 self.addresses.give_seeds(node);
             }
             let held = self.ledger.held_by(node);
             held.iter().for_each(|key| self.ledger.damage(node, key));
-            self.losing(node, sim.elapsed(), |fault_injector| {
+            self.track_unsynced_loss(node, sim.elapsed(), |fault_injector| {
                 fault_injector.disk(node).store.memory().wipe();
             });
             self.history.borrow_mut().happened("a store that was wiped");
@@ -46,7 +46,7 @@ impl FaultInjector {
         let held = self.ledger.held_by(node);
         held.iter().for_each(|key| self.ledger.damage(node, key));
         let partition_bits = self.ledger.placement().partition_bits();
-        self.losing(node, sim.elapsed(), |fault_injector| {
+        self.track_unsynced_loss(node, sim.elapsed(), |fault_injector| {
             if let Err(error) = fault_injector.disk(node).lose_logs(partition_bits) {
                 fault_injector.trace.fail(format!("node {node} can't recount its leaves: {error}"));
             }
@@ -58,18 +58,18 @@ impl FaultInjector {
         let mut changed = false;
         let held = self.ledger.held_by(node);
         if self.ledger.allows_all(node) {
-            self.losing(node, sim.elapsed(), |fault_injector| {
-                changed = fault_injector.disk(node).change_places();
+            self.track_unsynced_loss(node, sim.elapsed(), |fault_injector| {
+                changed = fault_injector.disk(node).swap_with_snapshot();
             });
         }
         if changed {
-            match self.is_remembered(node) {
+            match self.is_rollback_detectable(node) {
                 true => {
                     held.iter().for_each(|key| self.ledger.damage(node, key));
                     let what = "a store whose peers knew that it was rolled back";
                     self.history.borrow_mut().happened(what);
                 }
-                false => self.ledger.forget(node, held, sim.elapsed()),
+                false => self.ledger.note_undetected_loss(node, held, sim.elapsed()),
             }
             let what = "a store that was rolled back";
             self.history.borrow_mut().happened(what);
@@ -78,7 +78,7 @@ impl FaultInjector {
 
     /// Whether all other nodes know that the store of this one was older: then it replies to no read before it has
     /// merged what it lacks.
-    fn is_remembered(&self, node: u64) -> bool {
+    fn is_rollback_detectable(&self, node: u64) -> bool {
         let own = self.disk(node).mark();
         let mut others = (1..).zip(&self.disks).filter(|(other, disk)| *other != node && disk.layout().is_some());
         others.all(|(_, disk)| {

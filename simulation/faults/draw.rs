@@ -70,7 +70,7 @@ impl Drawing<'_> {
             | FaultKind::ClockJump
             | FaultKind::ClockDrift => self.slowness(kind, at),
             FaultKind::RollBack => self.roll_back(at),
-            FaultKind::OpenTwice => vec![(at, Fault::OpenTwice(self.node()))],
+            FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
             FaultKind::Stop => vec![(at, Fault::Stop(self.node()))],
             FaultKind::Hold => {
                 let pair = vec![self.pair()];
@@ -85,7 +85,7 @@ impl Drawing<'_> {
             FaultKind::FailSync => vec![(at, Fault::Fail(self.node(), StoreOperation::Sync))],
             FaultKind::Corrupt => vec![(at, self.corrupt())],
             FaultKind::Unreadable => vec![(at, self.unreadable())],
-            FaultKind::Ambush => self.ambush(at),
+            FaultKind::LossAtDelivery => self.loss_at_delivery(at),
             FaultKind::KillClient => self.kill(at),
             FaultKind::Move | FaultKind::LongOutage | FaultKind::LongClockError | FaultKind::Destroy => {
                 self.absence(kind, at)
@@ -243,7 +243,7 @@ impl Drawing<'_> {
 
     /// A node works alone, and knows nothing of what the others write; what it has written
     /// reaches one of them in the moment in which that one has lost what it knows.
-    fn ambush(&mut self, at: Duration) -> Vec<Planned> {
+    fn loss_at_delivery(&mut self, at: Duration) -> Vec<Planned> {
         if self.nodes < 2 {
             return Vec::new();
         }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
+use super::duplicate::Duplicate;
 use super::ledger::{Ledger, disk};
-use super::twin::Twin;
 use super::{Fault, MachineFault, Pair, Planned, Replacements};
 use crate::clients::Killer;
-use crate::cluster::{Addresses, GivenUp, Habitat, MemberLists};
+use crate::cluster::{Addresses, ExitedNodes, MemberLists, NodeEnvironment};
 use crate::dice::Dice;
 use crate::disk::Disk;
 use crate::history::SharedHistory;
@@ -24,8 +24,8 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Carries out faults.
 pub struct FaultInjector {
     pub disks: Vec<Rc<Disk>>,
-    pub habitats: Vec<Habitat>,
-    pub twins: Vec<Twin>,
+    pub environments: Vec<NodeEnvironment>,
+    pub duplicates: Vec<Duplicate>,
     /// By client.
     pub killers: BTreeMap<String, Killer>,
     /// The clients whose host has not run since they were killed.
@@ -36,7 +36,7 @@ pub struct FaultInjector {
     pub history: SharedHistory,
     pub ledger: Ledger,
     pub replacements: Replacements,
-    pub given_up: GivenUp,
+    pub exited_nodes: ExitedNodes,
     /// The nodes that may be declared lost.
     pub may_lose: Vec<u64>,
     pub members: MemberLists,
@@ -51,11 +51,11 @@ impl FaultInjector {
     /// Does what is due.
     pub fn act(&mut self, sim: &mut Sim<'_>) {
         let now = sim.elapsed();
-        for (node, reason) in self.given_up.take() {
+        for (node, reason) in self.exited_nodes.take() {
             self.give_up(sim, node, &reason);
         }
-        self.end_twins(sim);
-        self.begin_anew(sim);
+        self.end_duplicates(sim);
+        self.restart_clients(sim);
         let crashes = self.progress.crashes.take();
         if !crashes.is_empty() {
             self.make(sim, &Fault::Crash(crashes));
@@ -84,9 +84,9 @@ impl FaultInjector {
         self.wires.links.heal(sim);
         self.wires.mend();
         self.disks.iter().for_each(|disk| disk.work_again());
-        for habitat in &self.habitats {
-            habitat.machine.processor.run_again();
-            habitat.machine.clock.set_right();
+        for environment in &self.environments {
+            environment.machine.processor.run_again();
+            environment.machine.clock.set_right();
         }
         (1..=self.disks.len() as u64).for_each(|node| self.restart(sim, node));
     }
@@ -95,7 +95,7 @@ impl FaultInjector {
     pub fn look(&mut self, now: Duration) {
         self.learn(now);
         self.note_versions(now);
-        self.remember(now);
+        self.note_recovered_losses(now);
         self.ledger.heal(now);
     }
 
@@ -141,7 +141,7 @@ impl FaultInjector {
             Fault::RollBack(node) => self.roll_back(sim, *node),
             Fault::LoseLogs(node) => self.lose_logs(sim, *node),
             Fault::FreeSpace(node, per_cent) => self.disk(*node).store.leave_free(*per_cent),
-            Fault::OpenTwice(node) => self.open_twice(sim, *node),
+            Fault::StartDuplicate(node) => self.start_duplicate(sim, *node),
             Fault::Stop(node) => self.stop(*node),
             Fault::Fail(node, operation) => self.disk(*node).fail_next(*operation),
             Fault::Corrupt { node, key, at } => self.corrupt_one(*node, key, *at),
@@ -168,7 +168,7 @@ impl FaultInjector {
 
     fn machine(&self, sim: &Sim<'_>, node: u64, fault: MachineFault) {
         let at = usize::try_from(node - 1).unwrap_or(0);
-        fault.happen(&self.habitats[at].machine, sim.since_epoch());
+        fault.happen(&self.environments[at].machine, sim.since_epoch());
     }
 }
 

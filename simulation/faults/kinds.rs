@@ -46,7 +46,7 @@ pub enum FaultKind {
     RollBack,
     /// A second process with the id of a node opens a copy of its directory, whatever becomes of
     /// the first one meanwhile.
-    OpenTwice,
+    StartDuplicate,
     /// A node's store fails at a write.
     FailWrite,
     /// A node's store fails at a sync.
@@ -57,7 +57,7 @@ pub enum FaultKind {
     Unreadable,
     /// A node works alone; what it has written reaches another in the moment in which that one
     /// has lost what it knows.
-    Ambush,
+    LossAtDelivery,
     /// The process of a client dies and begins anew.
     KillClient,
     /// The process of a node is killed, and starts again with other ports.
@@ -95,12 +95,12 @@ impl FaultKind {
         Self::ClockDrift,
         Self::Wipe,
         Self::RollBack,
-        Self::OpenTwice,
+        Self::StartDuplicate,
         Self::FailWrite,
         Self::FailSync,
         Self::Corrupt,
         Self::Unreadable,
-        Self::Ambush,
+        Self::LossAtDelivery,
         Self::KillClient,
         Self::Move,
         Self::LongOutage,
@@ -112,7 +112,7 @@ impl FaultKind {
     /// Whether acknowledged records are lost, so that somebody must heal them meanwhile.
     pub fn destroys(self) -> bool {
         use FaultKind::*;
-        matches!(self, Wipe | RollBack | FailWrite | FailSync | Corrupt | Unreadable | Ambush | Destroy)
+        matches!(self, Wipe | RollBack | FailWrite | FailSync | Corrupt | Unreadable | LossAtDelivery | Destroy)
     }
 
     /// Whether the fault comes once in a run, whatever its weight.

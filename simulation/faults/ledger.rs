@@ -111,7 +111,7 @@ impl Ledger {
 
     /// A node's records of these keys are gone or older from now on, and it does not know that there
     /// were others.
-    pub fn forget(&mut self, node: u64, keys: Vec<BucketKey>, from: Duration) {
+    pub fn note_undetected_loss(&mut self, node: u64, keys: Vec<BucketKey>, from: Duration) {
         for key in keys {
             self.damage(node, &key);
             self.tell(key, from);

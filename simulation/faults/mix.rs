@@ -83,12 +83,12 @@ impl Mix {
         // Beside so many others a wrong clock would meet a write too seldom.
         let mix = mix.weight(FaultKind::ClockJump, 6);
         let mix = mix.weight(FaultKind::RollBack, 6);
-        let mix = mix.weight(FaultKind::OpenTwice, 8);
+        let mix = mix.weight(FaultKind::StartDuplicate, 8);
         let mix = mix.weight(FaultKind::FailWrite, 4);
         let mix = mix.weight(FaultKind::FailSync, 4);
         let mix = mix.weight(FaultKind::Corrupt, 16);
         let mix = mix.weight(FaultKind::Unreadable, 12);
-        mix.weight(FaultKind::Ambush, 10)
+        mix.weight(FaultKind::LossAtDelivery, 10)
     }
 
     /// How often a kind comes, beside the others; 0 for never.

@@ -3,22 +3,22 @@
 //! To add one: a variant of [`Fault`] with its name, and its arm in the saboteur. For it to come
 //! by itself: a [`FaultKind`], its arm in `draw.rs`, and its weight in a [`Mix`].
 
+mod client_kills;
 mod clock_check;
 mod crashes;
 mod destruction;
 mod draw;
+mod duplicate;
 mod fault_injector;
-mod forgetting;
 mod key_choice;
-mod killing;
 mod kinds;
 mod ledger;
+mod loss_tracking;
 mod machine;
 mod mix;
 mod plan;
 mod shapes;
 mod submitted;
-mod twin;
 
 use std::time::Duration;
 
@@ -100,8 +100,8 @@ pub enum Fault {
     /// clocks just now. It is down until it is restarted, which accepts the loss.
     LoseLogs(u64),
     /// A second process with the id of a node opens a copy of its directory, once a run for each
-    /// node, at an address of its own: see [`Cluster::client_of_twin`](crate::Cluster::client_of_twin).
-    OpenTwice(u64),
+    /// node, at an address of its own: see [`Cluster::client_of_duplicate`](crate::Cluster::client_of_duplicate).
+    StartDuplicate(u64),
     /// A node drains, as at SIGTERM. Its process then ends, and starts again by itself.
     Stop(u64),
     /// The store of a node fails for good at the next such operation: the node ends, and
@@ -182,7 +182,7 @@ impl Fault {
             Self::RollBack(_) => "roll back",
             Self::LoseLogs(_) => "lose logs",
             Self::FreeSpace(..) => "free space",
-            Self::OpenTwice(_) => "open twice",
+            Self::StartDuplicate(_) => "open twice",
             Self::Stop(_) => "stop",
             Self::Machine(_, MachineFault::Pause) => "pause",
             Self::Machine(_, MachineFault::SlowDown(_)) => "slow down",
@@ -242,7 +242,7 @@ impl Fault {
             | Self::RollBack(node)
             | Self::LoseLogs(node)
             | Self::FreeSpace(node, _)
-            | Self::OpenTwice(node)
+            | Self::StartDuplicate(node)
             | Self::Stop(node)
             | Self::Machine(node, _)
             | Self::Fail(node, _)

@@ -5,7 +5,6 @@ mod command;
 mod context_digest;
 mod damage;
 mod dropped_ids;
-mod forgotten;
 mod json;
 mod names;
 mod operation;
@@ -13,6 +12,7 @@ mod page;
 mod read;
 mod span;
 mod typed;
+mod unsynced_losses;
 mod write;
 
 use std::cell::RefCell;
@@ -31,7 +31,6 @@ pub use command::{Command, GRANTED_BUCKET, Setting};
 pub use context_digest::ContextDigest;
 pub use damage::Damage;
 pub use dropped_ids::DroppedIds;
-pub use forgotten::{Forgotten, Knowledge};
 pub use json::json_lines;
 pub(crate) use names::{NAME, name_of};
 pub use operation::{Asked, Ended};
@@ -40,6 +39,7 @@ pub use read::Read;
 pub(crate) use span::START;
 pub use span::{NEVER, Span};
 pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite};
+pub use unsynced_losses::{LostFact, UnsyncedLoss};
 pub use write::{Outcome, Write};
 
 /// The versions of a key, by what decides between them, each with the name of its value; a delete
@@ -88,7 +88,7 @@ pub struct History {
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.
-    pub forgotten: Vec<Forgotten>,
+    pub unsynced_losses: Vec<UnsyncedLoss>,
     /// By key, the request ids that its owners have dropped from what their records remember.
     pub dropped_ids: BTreeMap<BucketKey, DroppedIds>,
     /// Every dot that was seen anywhere, with the key and value that it names.

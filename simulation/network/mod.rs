@@ -46,7 +46,7 @@ impl Network for SimulatedNetwork {
             let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await?;
             let port = (turmoil::lookup(host), port);
             wires.backlogs().clear(port);
-            let doorway = Doorway { listener, port, address, wires };
+            let doorway = SimulatedListener { listener, port, address, wires };
             Ok(Box::new(doorway) as Box<dyn Listener>)
         })
     }
@@ -60,7 +60,7 @@ impl Network for SimulatedNetwork {
     }
 }
 
-struct Doorway {
+struct SimulatedListener {
     listener: TcpListener,
     port: (IpAddr, u16),
     /// As peers know it: the listener itself only knows that it is bound to any.
@@ -68,7 +68,7 @@ struct Doorway {
     wires: Wires,
 }
 
-impl Listener for Doorway {
+impl Listener for SimulatedListener {
     fn accept(&mut self) -> LocalBoxFuture<'_, io::Result<Box<dyn Arriving>>> {
         Box::pin(async move {
             let mut accepted = pin!(self.listener.accept());

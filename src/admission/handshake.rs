@@ -45,7 +45,7 @@ pub struct HandshakeCheck<'a> {
 /// member gets, and resurrect deleted values. A removed node is still admitted while the layout lists the node.
 pub fn is_shut_out(node: NodeId, layout: &Layout, members: &MemberList) -> bool {
     let is_removed = layout.member(node).is_none() && members.is_lost(node);
-    (is_removed || layout.lineage().has_lost(node)) && !failpoints::is_planted(PlantedBug::AdmitTheLost)
+    (is_removed || layout.lineage().has_lost(node)) && !failpoints::is_planted(PlantedBug::AdmitForceRemovedNode)
 }
 
 /// Decodes the first frame of a connection.

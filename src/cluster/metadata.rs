@@ -144,7 +144,7 @@ impl Ring {
         Ok(Some(epoch.revised(|metadata| {
             metadata.buckets.retain(|bucket| bucket.id != id);
             if next.as_ref().is_none_or(|next| next.id != id)
-                && !failpoints::is_planted(PlantedBug::ForgetDeletedBuckets)
+                && !failpoints::is_planted(PlantedBug::DropDeletedBucketIds)
             {
                 metadata.deleted.drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
                 metadata.deleted.push(id);
@@ -158,7 +158,7 @@ impl Ring {
 
     /// An id that no bucket has or had, with the bit that the fewest buckets have.
     fn fresh_id(&self, is_ordered: bool, entropy: &mut dyn Entropy) -> BucketId {
-        if let Some(id) = self.last_deleted().filter(|_| failpoints::is_planted(PlantedBug::TakeInADeletedBucket)) {
+        if let Some(id) = self.last_deleted().filter(|_| failpoints::is_planted(PlantedBug::ReuseDeletedBucketId)) {
             return id;
         }
         // A deleted bucket's bit stays in leaves that have other records.

@@ -180,7 +180,7 @@ impl Ring {
 
     /// The new owners with unfinished transfers, and the down or force-removed owners that a slice needs for a quorum.
     fn unready(&self, reports: &Reports) -> BTreeSet<NodeId> {
-        if failpoints::is_planted(PlantedBug::ReadBeforeTheCopy) {
+        if failpoints::is_planted(PlantedBug::ReadBeforeTransfer) {
             return BTreeSet::new();
         }
         let epoch = self.layout.view().epoch;
@@ -202,7 +202,7 @@ impl Ring {
         // Cancelling would not help if all gaining nodes are up, or if all old owners are force-removed.
         let is_no_better =
             moved.gaining().all(|node| !is_missing(&node)) || moved.from.iter().all(|node| reports.lost.contains(node));
-        if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::SettleOnTheLost) {
+        if has_quorum || is_no_better || failpoints::is_planted(PlantedBug::RebalanceOntoDeadNodes) {
             return Vec::new();
         }
         missing

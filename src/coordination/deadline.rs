@@ -19,7 +19,7 @@ pub fn time_to_answer(remaining: Duration) -> Duration {
 pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), RequestError> {
     let offset_ms = age_ms.saturating_sub(remaining.as_millis() as u64);
     let limit_ms = FORWARD_AGE_TOLERANCE.as_millis() as u64;
-    match offset_ms > limit_ms && !failpoints::is_planted(PlantedBug::TakeALateForward) {
+    match offset_ms > limit_ms && !failpoints::is_planted(PlantedBug::AcceptLateForward) {
         true => Err(RequestError::ClockOff { offset_ms, limit_ms }),
         false => Ok(()),
     }

@@ -175,7 +175,7 @@ impl Handoff {
 
     fn send<C>(&mut self, record: Bytes, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         step.common.held += record.len();
-        let is_known = self.is_known(&record) || failpoints::is_planted(PlantedBug::RetireByTheLayout);
+        let is_known = self.is_known(&record) || failpoints::is_planted(PlantedBug::CleanUpWithoutHandoff);
         if self.is_for_no_owner(step) && is_known {
             self.sent = Some(record);
             let mut owners = nodes_in(step.common.replica_set.owners(), step);

@@ -29,7 +29,8 @@ impl<C> Coordinator<C> {
     pub fn repair_local(&mut self, client: C, mut target: Target, now: Moment, effects: &mut Vec<Effect<C>>) {
         target.placement = self.ring.placement(target.stored.slice());
         let local = target.owners().iter().position(|owner| *owner == self.node);
-        let can_start = self.operations.len() < OPERATIONS_MAX && !failpoints::is_planted(PlantedBug::LeaveTheCorrupt);
+        let can_start =
+            self.operations.len() < OPERATIONS_MAX && !failpoints::is_planted(PlantedBug::SkipCorruptionRepair);
         let Some(local) = local.filter(|_| can_start) else {
             // The next exchange or scrub finds the corrupt record again, if this node still owns the key.
             return effects.push(Effect::Reply(client, Err(RequestError::overloaded())));

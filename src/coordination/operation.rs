@@ -127,7 +127,7 @@ impl State {
         }
         let repairs = matches!(self, Self::CorruptRepair(_));
         let corrupt = !step.common.corrupt.is_empty();
-        if corrupt && !repairs && !failpoints::is_planted(PlantedBug::LeaveTheCorrupt) {
+        if corrupt && !repairs && !failpoints::is_planted(PlantedBug::SkipCorruptionRepair) {
             *self = Self::CorruptRepair(Box::new(CorruptRepair::start(step)));
         }
     }

@@ -153,7 +153,7 @@ impl PeerCredits {
     }
 
     fn check_replica(&self) -> Result<(), NoCredit> {
-        if failpoints::is_planted(PlantedBug::OneBudgetForAll) {
+        if failpoints::is_planted(PlantedBug::ShareForwardCredits) {
             return self.check_shared();
         }
         let free = self.replica < REPLICA_CREDITS && self.replica_bytes < REPLICA_CREDIT_BYTES;
@@ -161,7 +161,7 @@ impl PeerCredits {
     }
 
     fn check_forward(&self) -> Result<(), NoCredit> {
-        if failpoints::is_planted(PlantedBug::OneBudgetForAll) {
+        if failpoints::is_planted(PlantedBug::ShareForwardCredits) {
             return self.check_shared();
         }
         let free = self.forward < FORWARD_CREDITS && self.forward_bytes < FORWARD_CREDIT_BYTES;

@@ -314,7 +314,7 @@ impl Read {
         if !self.seen.is_empty() && !self.merge.covers(&self.seen) {
             return self.prove(step);
         }
-        let repairs = failpoints::repairs_reads() && !failpoints::is_planted(PlantedBug::AnswerBeforeTheRepair);
+        let repairs = failpoints::repairs_reads() && !failpoints::is_planted(PlantedBug::ReplyBeforeReadRepair);
         if !(repairs && ReadRepair::is_needed(verdict, &self.merge, step)) {
             return self.reply(step);
         }
@@ -412,7 +412,7 @@ impl Read {
     /// Repairs the owners that lack versions which arrived in late replies. No client waits for this repair.
     fn repair_late<C>(&mut self, step: &mut Step<'_, C>) {
         let rule = step.common.target.bucket.conflict;
-        let dropped = !failpoints::repairs_reads() || failpoints::is_planted(PlantedBug::DropTheLateRepair);
+        let dropped = !failpoints::repairs_reads() || failpoints::is_planted(PlantedBug::SkipLateReadRepair);
         if dropped || !self.merge.has_news() || self.merge.update(rule) == Verdict::Agreed {
             return;
         }

@@ -83,7 +83,7 @@ impl ReplicaSet {
     }
 
     fn track_puts(&self, kind: QuorumKind, required: u8, by_owners: u8) -> Tracker {
-        if self.are_joint() && failpoints::is_planted(PlantedBug::WriteToTheNewAlone) {
+        if self.are_joint() && failpoints::is_planted(PlantedBug::SkipOldOwnerQuorum) {
             return Tracker::new(self.joint, required);
         }
         let tracker = Tracker::new(self.readers, required).of_owners(by_owners);

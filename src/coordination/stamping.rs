@@ -45,7 +45,7 @@ impl<C> Coordinator<C> {
     /// client still waits, it stamps the write again.
     fn age_max(&self, bucket: BucketId, now: Moment) -> Duration {
         let emptied = self.ring.emptied_at(bucket);
-        let emptied = emptied.filter(|_| !failpoints::is_planted(PlantedBug::TakeInAWriteBeforeTruncation));
+        let emptied = emptied.filter(|_| !failpoints::is_planted(PlantedBug::AcceptTruncatedWrite));
         let bucket_age = emptied.map_or(Duration::MAX, |at| now.since(at) + STAMP_ROUNDING);
         self.options.attempt_age_max.min(bucket_age)
     }

@@ -134,7 +134,7 @@ impl<C> Common<C> {
     fn durability(&self) -> Durability {
         match self.target.bucket.durability {
             BucketDurability::Synced => Durability::Synced,
-            BucketDurability::Buffered if self.quorum.dw > 0 && !failpoints::is_planted(PlantedBug::SyncNoCopy) => {
+            BucketDurability::Buffered if self.quorum.dw > 0 && !failpoints::is_planted(PlantedBug::IgnoreDw) => {
                 Durability::Synced
             }
             BucketDurability::Buffered => Durability::Buffered,
@@ -150,7 +150,7 @@ impl<C> Common<C> {
     /// reply that is already a failure is unchanged, so that a corrupt record is repaired whatever the view.
     pub(super) fn counted(&self, reply: ReplicaReply, view: View) -> ReplicaReply {
         let late = ReplicaError::NotOwner;
-        if failpoints::is_planted(PlantedBug::CountTheLate) {
+        if failpoints::is_planted(PlantedBug::CountReplyAcrossLayouts) {
             return reply;
         }
         match reply {
@@ -174,7 +174,7 @@ impl<C> Common<C> {
         let bucket = &self.target.bucket;
         let is_minority = self.quorum.read_quorum() <= bucket.n / 2;
         let is_partial = is_minority || self.quorum.r.is_by_zone() || self.replica_set.uses_fallbacks();
-        !bucket.durability.is_synced() || is_partial && !failpoints::is_planted(PlantedBug::NameNoIdAfterAWeakRead)
+        !bucket.durability.is_synced() || is_partial && !failpoints::is_planted(PlantedBug::OmitIdsOfMinorityRead)
     }
 
     /// The error of an operation that is past its deadline.

@@ -64,7 +64,7 @@ impl Write {
             });
         }
         self.context = Some(step.seal(&prepared.context));
-        if prepared.repeated && failpoints::is_planted(PlantedBug::AnswerARepeatAtOnce) {
+        if prepared.repeated && failpoints::is_planted(PlantedBug::AckRetryWithoutQuorum) {
             return self.reply(step);
         }
         self.record = Some(prepared.record.clone());

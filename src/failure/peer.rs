@@ -54,7 +54,7 @@ impl Peer {
 
     /// Ends an outage. After several recent outages, the peer counts as slow for a while (flap damping).
     pub(super) fn recover(&mut self, now: Moment) {
-        if self.health.state != PeerState::Down || failpoints::is_planted(PlantedBug::NeverForgive) {
+        if self.health.state != PeerState::Down || failpoints::is_planted(PlantedBug::NeverMarkPeerUp) {
             return;
         }
         match self.outages.wait() {
@@ -99,7 +99,7 @@ impl Peer {
 
     /// Whether a request may be sent to this silent peer as a probe.
     pub(super) fn take_probe(&mut self, now: Moment) -> bool {
-        self.linked && !failpoints::is_planted(PlantedBug::NeverForgive) && self.probes.take(now)
+        self.linked && !failpoints::is_planted(PlantedBug::NeverMarkPeerUp) && self.probes.take(now)
     }
 
     /// Restarts the peer's silence timer.

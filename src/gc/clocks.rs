@@ -149,7 +149,7 @@ impl Clocks {
             self.minted
         );
         self.minted = Some(dot);
-        if failpoints::is_planted(PlantedBug::CountTheUnwritten) {
+        if failpoints::is_planted(PlantedBug::AdvanceClockBeforeWrite) {
             self.own.cover(dot);
         }
         self.origins.insert(dot.origin);

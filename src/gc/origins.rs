@@ -39,7 +39,7 @@ impl OriginClosing {
             self.own.clone_from(&exchanged.own_origins);
             self.passed.clear();
         }
-        if failpoints::is_planted(PlantedBug::CloseWhatIsInUse) {
+        if failpoints::is_planted(PlantedBug::CloseOriginInUse) {
             return;
         }
         let in_use = self.own.iter().chain(&exchanged.origins);

@@ -73,7 +73,8 @@ impl GcRounds {
         others: &dyn Fn(SliceId) -> Vec<NodeId>,
     ) -> Option<SliceClocks> {
         let mut gc_watermark = None;
-        let ignores = [PlantedBug::ForgetWithoutTheAway, PlantedBug::ForgetByTime, PlantedBug::CloseWithoutTheAway];
+        let ignores =
+            [PlantedBug::PurgeWithoutDownOwner, PlantedBug::PurgeTombstonesByTime, PlantedBug::CloseOriginWithNodeDown];
         let ignores = ignores.into_iter().any(failpoints::is_planted);
         if let Stage::Aging(until) = self.step
             && began >= until

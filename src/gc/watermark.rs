@@ -17,7 +17,7 @@ pub(super) fn floors(
     reported: &BTreeMap<NodeId, SliceClocks>,
     others: &dyn Fn(SliceId) -> Vec<NodeId>,
 ) -> SliceClocks {
-    let alone = failpoints::is_planted(PlantedBug::ForgetWithoutTheAway);
+    let alone = failpoints::is_planted(PlantedBug::PurgeWithoutDownOwner);
     let floor = |(slice, own): (&SliceId, &Arc<SliceClock>)| {
         let others = if alone { Vec::new() } else { others(*slice) };
         let floor = match others.is_empty() {

@@ -228,7 +228,7 @@ impl Layout {
     /// number of remaining owners, so with r + w > n a read quorum still overlaps a write quorum (decision 50).
     fn old_owners(&self, partition: PartitionId, n: u8) -> Option<OldOwners> {
         let old = self.former.get(usize::from(partition.0))?;
-        if self.lost.is_empty() || failpoints::is_planted(PlantedBug::CountTheLost) {
+        if self.lost.is_empty() || failpoints::is_planted(PlantedBug::CountForceRemovedOwners) {
             let (nodes, left, lost) = (PreferenceList::clone(old), n, 0);
             return Some(OldOwners { nodes, left, lost });
         }

@@ -31,7 +31,7 @@ impl Excerpt {
         let (first, until) = StoredKey::range_of(SliceId { partition, n: self.n });
         // A cursor comes from a client, so clamp the range to the slice.
         let from = first.max(match &self.list.after {
-            after if failpoints::is_planted(PlantedBug::BeginWithTheLastKey) => after.clone(),
+            after if failpoints::is_planted(PlantedBug::RepeatLastKeyOfPage) => after.clone(),
             after => successor(after),
         });
         Range {

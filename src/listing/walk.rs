@@ -181,13 +181,13 @@ impl Listing {
         let few = self.answers.len() < self.r();
         let (partition, incomplete) = (self.cursor.partition, &mut self.listed.incomplete);
         if few && incomplete.last() != Some(&partition) {
-            let behind = u16::from(failpoints::is_planted(PlantedBug::MissThePartition));
+            let behind = u16::from(failpoints::is_planted(PlantedBug::MisreportIncomplete));
             incomplete.push(partition.saturating_add(behind));
         }
         let answers = std::mem::take(&mut self.answers);
         let (keys, mut through) = joined(answers, self.wanted());
         self.listed.keys.extend(keys);
-        if self.wanted() == 0 && failpoints::is_planted(PlantedBug::SkipBehindAFullPage) {
+        if self.wanted() == 0 && failpoints::is_planted(PlantedBug::SkipKeysAfterFullPage) {
             through.clear();
         }
         self.owners.next_range();

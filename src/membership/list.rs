@@ -86,7 +86,7 @@ impl MemberList {
         if self.members.len() > MEMBERS_MAX {
             self.members.pop_last();
         }
-        if failpoints::is_planted(PlantedBug::DropATombstone) {
+        if failpoints::is_planted(PlantedBug::DropMemberTombstone) {
             let is_kept = |member: &Member| member.command.state != MemberState::Removed;
             self.members.retain(|_, member| is_kept(member));
         }

@@ -178,7 +178,7 @@ impl Descent {
         if here.len() != expected || there.len() != expected {
             return false;
         }
-        let overlooks = failpoints::is_planted(PlantedBug::OverlookTheLastChild);
+        let overlooks = failpoints::is_planted(PlantedBug::SkipLastMerkleChild);
         let is_unknown = |sums: &[Option<u64>]| sums.iter().all(Option::is_none);
         let children = usize::from(CHILDREN);
         let sums = here.chunks(children).zip(there.chunks(children));

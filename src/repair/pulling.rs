@@ -123,7 +123,7 @@ impl Pulling {
             !pulled.through.is_empty() && until > pulled.through
         };
         let (left, done): (Vec<_>, Vec<_>) = self.nodes.drain(..).partition(is_left);
-        if !failpoints::is_planted(PlantedBug::LoseTheCursor) {
+        if !failpoints::is_planted(PlantedBug::IgnorePullCursor) {
             self.nodes = left;
         }
         let unread = done.iter().filter(|own| own.sums.is_some());
@@ -166,7 +166,7 @@ impl Pulling {
     pub fn doubtful(self, partition_bits: u8) -> Doubtful {
         let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
         let leaf = |key: StoredKey| TreeNode::leaf(key.slice(), leaf_of(key.hash(), partition_bits));
-        let trusts = failpoints::is_planted(PlantedBug::TakeTheHeldBackForGone);
+        let trusts = failpoints::is_planted(PlantedBug::TreatOmittedAsPurged);
         let (obsolete, held_back) = match self.holds_back && !trusts {
             true => (Vec::new(), keys.map(leaf).collect()),
             false => (keys.filter(|_| self.is_whole).collect(), BTreeSet::new()),

@@ -78,9 +78,9 @@ impl<A: Clone> Replica<A> {
     /// The origin and the slice clock must not claim the dots of the dropped records (REPLICATION.md, section 1).
     fn forget(&mut self, slice: SliceId, entropy: &mut dyn Entropy) {
         let origin = self.policy.origin();
-        if !failpoints::is_planted(PlantedBug::KeepTheOriginOfAReleased) {
+        if !failpoints::is_planted(PlantedBug::KeepOriginAfterHandoff) {
             self.policy.renew_origin(entropy);
-            if !failpoints::is_planted(PlantedBug::KeepTheClockOfAReleased) {
+            if !failpoints::is_planted(PlantedBug::KeepClockAfterHandoff) {
                 self.pipeline.clocks.lose(slice, origin);
             }
         }

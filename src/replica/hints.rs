@@ -54,7 +54,7 @@ impl HintWriter {
 
     /// Adds a change of a record's hints to a write batch.
     pub(super) fn change(&mut self, change: &HintChange<'_>, key: &StoredKey, batch: &mut Batch) {
-        if !failpoints::is_planted(PlantedBug::ForgetAHint) {
+        if !failpoints::is_planted(PlantedBug::AckUnstoredHint) {
             for owner in change.missed_by {
                 self.record(*owner, key, change.on_fallback, batch);
             }

@@ -71,5 +71,5 @@ impl<A> Loads<A> {
 }
 
 fn refuses(full: bool) -> bool {
-    full && !failpoints::is_planted(PlantedBug::RefuseNothing)
+    full && !failpoints::is_planted(PlantedBug::SkipLoadShedding)
 }

@@ -203,7 +203,7 @@ impl<A: Clone> Replica<A> {
         if !writes && let Some(len) = self.large_reads.has_to_wait(&command.key) {
             return self.postpone(command, len, effects);
         }
-        if writes && self.pipeline.is_full() && !failpoints::is_planted(PlantedBug::RefuseNothing) {
+        if writes && self.pipeline.is_full() && !failpoints::is_planted(PlantedBug::SkipLoadShedding) {
             return self.refuse(&command, effects);
         }
         let owner = command.stands_in_for.filter(|_| writes);
@@ -351,7 +351,7 @@ impl<A: Clone> Replica<A> {
 
     /// Resets the clock of a slice, since one of its records is lost.
     fn lose(&mut self, command: &Command<A>, origin: Origin, effects: &mut Vec<Effect<A>>) {
-        if !failpoints::is_planted(PlantedBug::KeepTheClockOfALost) {
+        if !failpoints::is_planted(PlantedBug::KeepClockOfLostRecord) {
             self.pipeline.lose(&command.key, origin, effects);
         }
     }
@@ -369,9 +369,9 @@ impl<A: Clone> Replica<A> {
         let record = Record::decode(record).unwrap_or_default();
         let history = record.history();
         let is_known = history.knows(origin) || self.pipeline.clocks.claims(slice, history);
-        if is_known && !failpoints::is_planted(PlantedBug::KeepTheOriginOfAReleased) {
+        if is_known && !failpoints::is_planted(PlantedBug::KeepOriginAfterHandoff) {
             self.policy.renew_origin(entropy);
-            if !failpoints::is_planted(PlantedBug::KeepTheClockOfAReleased) {
+            if !failpoints::is_planted(PlantedBug::KeepClockAfterHandoff) {
                 self.lose(command, origin, effects);
             }
         }
@@ -405,7 +405,7 @@ impl<A: Clone> Replica<A> {
                 self.pipeline.reply_once_durable(command, reply, effects);
             }
             Decision::Store(record) => {
-                if is_corrupt && !failpoints::is_planted(PlantedBug::ClaimForgottenDots) {
+                if is_corrupt && !failpoints::is_planted(PlantedBug::KeepOriginOfLostDots) {
                     // An anti-entropy exchange may have ended since the corruption was found, so the slice clock may
                     // cover the lost dots again.
                     let origin = self.policy.origin();

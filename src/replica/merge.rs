@@ -81,7 +81,7 @@ pub(super) fn merge(
     }
     let ended = record.ended_writes(|dot| ours.has_ended(dot));
     other.settle(|dot| ours.has_taken(&record, dot));
-    if let Some(theirs) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepTheCovered)) {
+    if let Some(theirs) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepSupersededValue)) {
         record.drop_obsolete(&other, |dot| proves_obsolete(|dot| theirs.covers(dot), dot, replaces_theirs));
         record.settle(|dot| theirs.covers(dot) && !other.history().knows(dot.origin));
     }

@@ -138,7 +138,7 @@ impl<A: Clone> Pipeline<A> {
 
     /// The uncommitted state of a key, which takes precedence over the key's state in the store.
     pub(super) fn queued(&self, key: &StoredKey) -> Option<Found> {
-        if failpoints::is_planted(PlantedBug::SkipTheOverlay) {
+        if failpoints::is_planted(PlantedBug::IgnoreQueuedWrites) {
             return None;
         }
         let queued = self.overlay.get(key)?;
@@ -203,7 +203,7 @@ impl<A: Clone> Pipeline<A> {
 
     fn add_hint(&mut self, owner: NodeId, key: &StoredKey) {
         if let Some(OpenBatch { batch, .. }) = &mut self.open
-            && !failpoints::is_planted(PlantedBug::StandInWithoutAHint)
+            && !failpoints::is_planted(PlantedBug::SkipFallbackHint)
         {
             self.hints.record(owner, key, true, batch);
         }
@@ -300,7 +300,7 @@ impl<A: Clone> Pipeline<A> {
     fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket, observed: bool) {
         let older = self.overlay.insert(key.clone(), Some(record.clone()), ticket);
         // Insert into the overlay now, while the preceding read still has the entry in the CPU cache.
-        match failpoints::is_planted(PlantedBug::SkipTheOverlay) {
+        match failpoints::is_planted(PlantedBug::IgnoreQueuedWrites) {
             false => self.cache.insert(key, &record),
             true => self.cache.remove(key),
         }
@@ -349,7 +349,7 @@ impl<A: Clone> Pipeline<A> {
         let queued = self.overlay.get(&command.key).map(|queued| queued.ticket);
         let batch = queued
             .filter(|_| command.durability == Durability::Synced)
-            .filter(|_| !failpoints::is_planted(PlantedBug::AnswerUnsynced))
+            .filter(|_| !failpoints::is_planted(PlantedBug::ReplyBeforeSync))
             .and_then(|ticket| self.batches.get_mut(&ticket));
         match batch {
             Some(batch) => {
@@ -365,7 +365,7 @@ impl<A: Clone> Pipeline<A> {
         let Some(mut open) = self.open.take() else {
             return;
         };
-        if !failpoints::is_planted(PlantedBug::LeaveOutTheLeaves) {
+        if !failpoints::is_planted(PlantedBug::SkipMerkleLeafUpdate) {
             self.trees.write(&mut open.batch);
         }
         let committing = self.batches.entry(open.ticket).or_default();
@@ -419,5 +419,5 @@ impl<A: Clone> Pipeline<A> {
 
 fn acknowledges_early(durability: Durability) -> bool {
     failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite)
-        || failpoints::is_planted(PlantedBug::AcknowledgeUnbuffered) && durability != Durability::Synced
+        || failpoints::is_planted(PlantedBug::AckQueuedBufferedWrite) && durability != Durability::Synced
 }

@@ -153,7 +153,7 @@ impl Policy {
     /// whether an origin was drawn. Finding the same corrupt record again draws no origin: the record can't have a dot
     /// of the new origin, and every additional origin enlarges version vectors.
     pub(super) fn forgets(&mut self, key: &StoredKey, found: &Found, entropy: &mut dyn Entropy) -> bool {
-        let claims = failpoints::is_planted(PlantedBug::ClaimForgottenDots);
+        let claims = failpoints::is_planted(PlantedBug::KeepOriginOfLostDots);
         if !matches!(found, Found::Corrupt) || claims || self.corrupt_keys.contains(key) {
             return false;
         }
@@ -197,7 +197,7 @@ impl Policy {
             Found::Nothing => delivery.record.is_empty(),
             Found::Corrupt => delivery.on_fallback && delivery.record.is_empty(),
         };
-        if !is_same && !failpoints::is_planted(PlantedBug::RemoveAnyHint) {
+        if !is_same && !failpoints::is_planted(PlantedBug::RemoveHintOfNewerRecord) {
             return Decision::Reply(ReplicaReply::Stored(Ok(())));
         }
         Decision::ChangeHints(HintChange {
@@ -245,7 +245,7 @@ impl Policy {
         let local = match &found {
             // Refuse the merge: the incoming record may lack writes that this owner has acknowledged, so the owner must
             // not count towards quorums again yet.
-            Found::Corrupt if !failpoints::is_planted(PlantedBug::TakeAnythingForACorrupt) => {
+            Found::Corrupt if !failpoints::is_planted(PlantedBug::OverwriteCorruptRecord) => {
                 return Decision::Reply(command.failure(ReplicaError::Corrupt));
             }
             Found::Record(local) if local == incoming => return Decision::Keep,
@@ -386,7 +386,7 @@ impl Policy {
 
     fn earlier_attempt<A>(&self, existing: &Record, write: &ClientWrite, command: &Command<A>) -> Option<Earlier> {
         let request = write.request;
-        if failpoints::is_planted(PlantedBug::ForgetTheRequestId) {
+        if failpoints::is_planted(PlantedBug::IgnoreRequestId) {
             return None;
         }
         let kept = existing.written_by(request);

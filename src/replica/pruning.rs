@@ -51,7 +51,7 @@ impl Pruning {
             return Last::new();
         }
         let is_at_watermark = |dot| is_at_watermark(key.slice(), dot);
-        let settles_all = failpoints::is_planted(PlantedBug::SettleAboveTheFloor);
+        let settles_all = failpoints::is_planted(PlantedBug::PruneAboveTheFloor);
         let is_ready = |seen: &History| settles_all || seen.is_within(is_at_watermark);
         if !self.keys.get(key).is_some_and(|key| is_ready(&key.seen)) {
             return Last::new();

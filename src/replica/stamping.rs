@@ -13,7 +13,7 @@ pub(super) fn stamp_of(write: &ClientWrite, existing: Stamp) -> Stamp {
     if write.deletes_what_it_saw() && !failpoints::is_planted(PlantedBug::StampADeleteLikeAPut) {
         return seen;
     }
-    if failpoints::is_planted(PlantedBug::StampByTheClockAlone) {
+    if failpoints::is_planted(PlantedBug::IgnoreContextStamp) {
         return Stamp::next(write.now, Stamp::ZERO);
     }
     match write.issued {

@@ -89,7 +89,7 @@ pub(super) fn change_counter(
         (_, Some(Update::Increment(delta))) => {
             record.check_time(now)?;
             let mut expires_ms = expires_ms;
-            if counter::expiry(&record, now).is_none() && !failpoints::is_planted(PlantedBug::BeginAWindowBlindly) {
+            if counter::expiry(&record, now).is_none() && !failpoints::is_planted(PlantedBug::RestartCounterExpiry) {
                 expires_ms =
                     counter::expiry(&known(terms, &record, ConflictRule::Siblings)?, now).unwrap_or(expires_ms);
             }

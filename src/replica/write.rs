@@ -81,7 +81,7 @@ pub(super) fn apply(
     let mut record = existing;
     let losses = record.replace(&write.context, write.request, rule);
     let deletes_siblings = write.value.is_none() && rule != ConflictRule::Lww;
-    let mints = !(deletes_siblings && failpoints::is_planted(PlantedBug::MintNoDotForADelete));
+    let mints = !(deletes_siblings && failpoints::is_planted(PlantedBug::IssueNoDotForDelete));
     let dot = mints.then(mint);
     let mut seen = write.context.clone();
     if let Some(dot) = dot {
@@ -178,7 +178,7 @@ fn add_version(record: &mut Record, write: &ClientWrite, rule: ConflictRule, dot
             return record.see(dot);
         }
     };
-    let request = if failpoints::is_planted(PlantedBug::ForgetTheRequestId) {
+    let request = if failpoints::is_planted(PlantedBug::IgnoreRequestId) {
         RequestId::new(u128::from(dot.origin.0) << 64 | u128::from(dot.counter))
     } else {
         write.request

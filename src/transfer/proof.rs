@@ -18,7 +18,7 @@ impl DropProof {
     /// Adds a record if `common`, the minimum of the owners' slice clocks, implies it. Returns false for any other
     /// record, which has to be handed off.
     pub fn add(&mut self, key: &StoredKey, stored: &Bytes, common: &SliceClock) -> bool {
-        let trusts = failpoints::is_planted(PlantedBug::DropBeforeTheProof);
+        let trusts = failpoints::is_planted(PlantedBug::DropUncoveredSlice);
         // The drop of a range would leave the index entries of an ordered bucket.
         let is_implied =
             !key.bucket().is_ordered() && Record::decode(stored).is_ok_and(|record| trusts || common.implies(&record));

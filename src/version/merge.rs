@@ -17,7 +17,7 @@ impl Record {
     pub fn cover(&mut self, seen: &History) {
         let covered = |version: &Version| version.dots().any(|dot| seen.contains(dot));
         self.versions.retain(|version| !covered(version));
-        if !failpoints::is_planted(PlantedBug::ForgetTheCovered) {
+        if !failpoints::is_planted(PlantedBug::DropSupersededDots) {
             self.history.join(seen);
         }
     }

@@ -7,10 +7,10 @@ use crate::failpoints::{self, PlantedBug};
 const BUGS: [PlantedBug; 7] = [
     PlantedBug::DropASibling,
     PlantedBug::LastWriterWins,
-    PlantedBug::ForgetDedupIdsAtAMerge,
+    PlantedBug::DropDedupIdsAtAMerge,
     PlantedBug::DropAliasesAtAMerge,
     PlantedBug::StampAMerge,
-    PlantedBug::KeepTheLosers,
+    PlantedBug::KeepLwwLosers,
     PlantedBug::KeepTheLowerStamp,
 ];
 
@@ -36,7 +36,7 @@ impl Record {
                 let news = news.filter(|version| !self.holds(version.dot));
                 news.for_each(|version| version.stamp.0 += 1);
             }
-            PlantedBug::KeepTheLosers if last_writer => {
+            PlantedBug::KeepLwwLosers if last_writer => {
                 return self.merge_record(&other, ConflictRule::Siblings);
             }
             PlantedBug::KeepTheLowerStamp if last_writer => return self.merge_lowest(&other),
@@ -45,7 +45,7 @@ impl Record {
         let losses = self.merge_record(&other, rule);
         match bug {
             PlantedBug::LastWriterWins if !last_writer => drop(self.keep_winner(&[])),
-            PlantedBug::ForgetDedupIdsAtAMerge => self.dedup_ids = DedupIds::default(),
+            PlantedBug::DropDedupIdsAtAMerge => self.dedup_ids = DedupIds::default(),
             PlantedBug::DropAliasesAtAMerge => {
                 let versions = self.versions.iter_mut();
                 versions.for_each(|version| version.aliases.clear());

@@ -143,7 +143,7 @@ impl Record {
 
     /// The context for a client that reads the whole record.
     pub fn context(&self) -> Context {
-        let late = failpoints::is_planted(PlantedBug::AnswerALaterStamp);
+        let late = failpoints::is_planted(PlantedBug::ReplyWithLaterStamp);
         Context {
             history: self.history.clone(),
             stamp: Stamp(self.stamp().0 + u64::from(late)),
@@ -156,7 +156,7 @@ impl Record {
     /// includes the request ids of all versions, since only the id links a version to a retry of its write.
     pub fn context_with_ids(&self) -> Context {
         let mut context = self.context();
-        if failpoints::is_planted(PlantedBug::NameNoUnsyncedId) {
+        if failpoints::is_planted(PlantedBug::OmitUnsyncedRequestIds) {
             return context;
         }
         let first_attempts = self.live().filter(|version| !version.repeated);
@@ -186,7 +186,7 @@ impl Record {
 
     /// Whether the record is a tombstone whose dots all pass `covers`, and so adds nothing to the slice clock.
     pub fn is_purgeable(&self, covers: impl Fn(Dot) -> bool) -> bool {
-        let by_time = failpoints::is_planted(PlantedBug::ForgetByTime);
+        let by_time = failpoints::is_planted(PlantedBug::PurgeTombstonesByTime);
         self.siblings() == 0 && (by_time || self.history.is_within(covers))
     }
 

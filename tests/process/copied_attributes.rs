@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use crate::cluster::{Cluster, directory};
 use crate::command::run;
-use crate::lost_nodes::run_once_down;
+use crate::force_remove::run_once_down;
 
 const TYPES: [&str; 3] = ["bytes", "set", "counter"];
 const HOUR: Duration = Duration::from_secs(3600);

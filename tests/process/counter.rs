@@ -7,8 +7,8 @@ use futures::future::{join, join_all};
 use tokio::process::Command;
 
 use crate::cluster::{client, directory};
-use crate::cut_off::cut_off;
 use crate::dev::{Dev, interrupt, wait_until_gone};
+use crate::network_partition::cut_off;
 use crate::ports;
 use crate::secure::eventually;
 

@@ -4,7 +4,7 @@ use cartwheel_client::{Bucket, Client};
 
 use crate::cluster::Cluster;
 use crate::command::run;
-use crate::lost_nodes::run_once_down;
+use crate::force_remove::run_once_down;
 
 async fn replace(client: &Client, keys: &[(&str, &str)], value: &'static str, copies: u8) {
     for (bucket, key) in keys {

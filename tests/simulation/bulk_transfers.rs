@@ -12,7 +12,7 @@ use crate::seeds::seeds;
 #[test]
 fn an_ingested_table_does_not_overwrite_newer_writes() {
     for seed in seeds() {
-        bulk_transfers::beside_writes(seed).run().assert_clean();
+        bulk_transfers::ingestion_during_writes(seed).run().assert_clean();
     }
 }
 
@@ -26,7 +26,7 @@ fn anti_entropy_delivers_the_writes_that_a_transfer_source_lacks() {
 #[test]
 fn cleanup_drops_a_slice_only_after_handing_off_its_last_replicas() {
     for seed in seeds() {
-        bulk_transfers::from_an_owner_with_the_only_copy(seed).run().assert_clean();
+        bulk_transfers::decommission_of_last_replica(seed).run().assert_clean();
     }
 }
 

@@ -2,7 +2,7 @@
 
 use cartwheel_simulation::history::Outcome;
 use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, FaultKind, Mix, Notebook, Report, Simulation, Temper, millis, secs, work,
+    ClientResult, Cluster, Fault, FaultKind, Mix, Report, RetryPolicy, Simulation, WriteJournal, millis, secs, work,
 };
 
 use crate::cases;
@@ -91,8 +91,8 @@ fn killing_a_finished_client_does_nothing_and_naming_a_node_fails_the_run() {
 fn killed_by_seed(seed: u64) -> Report {
     let mix = Mix::empty().weight(FaultKind::KillClient, 1);
     let busy = || {
-        let notebook = Notebook::default();
-        move |cluster| work(cluster, Temper::Patient, Vec::new(), Some(secs(0)..secs(4)), notebook)
+        let journal = WriteJournal::default();
+        move |cluster| work(cluster, RetryPolicy::Patient, Vec::new(), Some(secs(0)..secs(4)), journal)
     };
     Simulation::from_seed(seed).client("alice", busy()).client("bob", busy()).faults(mix.until(secs(4))).run()
 }

@@ -4,7 +4,7 @@ use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, RequestError, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, Notebook, Simulation, Temper, change_member, links, millis, secs, work,
+    ClientResult, Cluster, Fault, RetryPolicy, Simulation, WriteJournal, change_member, links, millis, secs, work,
 };
 
 use crate::seeds::seeds;
@@ -46,8 +46,8 @@ fn a_cluster_grows_from_one_node_to_five_and_decommissions_to_three() {
             .joining(4)
             .configure(|config| config.ring.partitions = 8)
             .client("patient", |cluster| {
-                let (shifts, notebook) = ([secs(0)..secs(60)], Notebook::default());
-                work(cluster, Temper::Patient, Vec::new(), shifts, notebook)
+                let (shifts, journal) = ([secs(0)..secs(60)], WriteJournal::default());
+                work(cluster, RetryPolicy::Patient, Vec::new(), shifts, journal)
             })
             .client("operator", grow_and_shrink)
             .at_most(secs(300))
@@ -148,6 +148,6 @@ fn a_founder_that_lost_its_disk_serves_no_client_until_it_reaches_its_cluster() 
 #[test]
 fn a_transfer_resumes_after_a_crash_of_either_end() {
     for seed in seeds() {
-        crate::cases::interrupted_copies::simulation(seed).run().assert_clean();
+        crate::cases::interrupted_transfers::simulation(seed).run().assert_clean();
     }
 }

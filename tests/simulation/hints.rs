@@ -7,8 +7,8 @@ use cartwheel::message::client::{HintsForOwner, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 
-use crate::cases::keys::of_the_first_three;
-use crate::cases::leaving::{NODES, change};
+use crate::cases::decommission::{NODES, change};
+use crate::cases::keys::key_on_first_three_nodes;
 
 /// The owner that misses writes.
 const AWAY: u64 = 3;
@@ -128,7 +128,7 @@ fn fallbacks_with_a_full_hint_quota_refuse_a_write() {
         .configure(|config| config.repair.hint_owner_bytes_max = 0)
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([4, 5, 6], 4).await.bucket();
-            let key = of_the_first_three(6);
+            let key = key_on_first_three_nodes(6);
             cluster.until(secs(3)).await;
             let refused = carts.put(&key, "milk").await;
             let refusal = refused.err().and_then(|error| error.refusal().cloned());

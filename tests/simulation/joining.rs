@@ -8,7 +8,7 @@ use cartwheel::message::client::{PeerStatus, RingDescription};
 use cartwheel::node::NodeId;
 use cartwheel::store::StoreOperation;
 use cartwheel_simulation::{
-    ClientResult, Cluster, Fault, Notebook, Simulation, Temper, change_member, links, millis, secs, work,
+    ClientResult, Cluster, Fault, RetryPolicy, Simulation, WriteJournal, change_member, links, millis, secs, work,
 };
 
 use crate::seeds::seeds;
@@ -188,8 +188,8 @@ fn a_bootstrap_and_a_decommission_rebalance_the_partitions() {
             .joining(1)
             .configure(|config| config.ring.partitions = 8)
             .client("patient", |cluster| {
-                let (shifts, notebook) = ([secs(0)..secs(20)], Notebook::default());
-                work(cluster, Temper::Patient, Vec::new(), shifts, notebook)
+                let (shifts, journal) = ([secs(0)..secs(20)], WriteJournal::default());
+                work(cluster, RetryPolicy::Patient, Vec::new(), shifts, journal)
             })
             .client("operator", |cluster| async move {
                 cluster.until(secs(3)).await;

@@ -3,7 +3,9 @@
 use cartwheel::bucket::Bucket;
 use cartwheel::membership::MemberState;
 use cartwheel::node::NodeId;
-use cartwheel_simulation::{Fault, Notebook, Simulation, Temper, change_layouts, change_member, millis, secs, work};
+use cartwheel_simulation::{
+    Fault, RetryPolicy, Simulation, WriteJournal, change_layouts, change_member, millis, secs, work,
+};
 
 use crate::cases;
 use crate::seeds::seeds;
@@ -15,7 +17,7 @@ fn changing(seed: u64) -> Simulation {
         .configure(|config| config.ring.partitions = 8)
         .client("patient", |cluster| {
             let shifts = [secs(0)..secs(20)];
-            work(cluster, Temper::Patient, Vec::new(), shifts, Notebook::default())
+            work(cluster, RetryPolicy::Patient, Vec::new(), shifts, WriteJournal::default())
         })
         .client("operator", |cluster| change_layouts(cluster, secs(20)))
         .at_most(secs(150))
@@ -31,21 +33,21 @@ fn decommissions_and_joins_under_load_lose_no_write() {
 #[test]
 fn a_coordinator_that_missed_a_layout_change_loses_no_write() {
     for seed in seeds() {
-        cases::layouts::that_a_coordinator_misses(seed).run().assert_clean();
+        cases::layouts::stale_coordinator(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn hints_for_a_decommissioned_owner_reach_the_new_owners() {
     for seed in seeds() {
-        cases::layouts::whose_old_owner_has_missed_writes(seed).run().assert_clean();
+        cases::layouts::decommission_with_pending_hints(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_fallback_that_becomes_an_owner_does_not_claim_handed_off_writes() {
     for seed in seeds() {
-        cases::layouts::whose_new_owner_was_a_fallback(seed).run().assert_clean();
+        cases::layouts::fallback_becomes_owner(seed).run().assert_clean();
     }
 }
 
@@ -79,18 +81,18 @@ fn a_wiped_node_learns_the_layout_while_a_decommissioned_node_is_down() {
 
 #[test]
 fn reads_see_all_writes_while_slow_owners_are_decommissioned() {
-    cases::layouts::whose_old_owners_are_slow(1).run().assert_clean();
+    cases::layouts::decommission_of_slow_owners(1).run().assert_clean();
 }
 
 #[test]
 fn two_overlapping_majorities_commit_the_same_layout() {
-    cases::layouts::for_which_two_halves_vote(1).run().assert_clean();
+    cases::layouts::two_majorities_vote(1).run().assert_clean();
 }
 
 /// Node 3 loses its disk, and its vote with it, between the two.
 #[test]
 fn a_wiped_voter_does_not_allow_two_layouts_for_one_epoch() {
-    cases::layouts::for_which_two_halves_vote(1)
+    cases::layouts::two_majorities_vote(1)
         .at(millis(13_100), Fault::Wipe(3))
         .at(millis(13_110), Fault::Restart(vec![3]))
         .run()
@@ -207,5 +209,5 @@ fn member_states_survive_a_restart_of_all_nodes() {
 
 #[test]
 fn an_outdated_member_proposes_no_layout() {
-    cases::layouts::that_an_outdated_member_is_asked_to_propose(1).run().assert_clean();
+    cases::layouts::stale_proposer(1).run().assert_clean();
 }

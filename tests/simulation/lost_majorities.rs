@@ -6,7 +6,7 @@ use crate::seeds::seeds;
 #[test]
 fn a_minority_starts_a_new_lineage_and_force_removed_nodes_exit_on_return() {
     for seed in seeds() {
-        let report = lost_majorities::that_come_back(seed).run();
+        let report = lost_majorities::force_removed_nodes_return(seed).run();
         report.assert_clean();
         let ended = report.history.happened.get("a lost node that has ended");
         assert!(ended.is_some_and(|ended| *ended >= 2), "{ended:?}");
@@ -16,7 +16,7 @@ fn a_minority_starts_a_new_lineage_and_force_removed_nodes_exit_on_return() {
 #[test]
 fn halves_that_force_removed_each_other_stay_separate_lineages() {
     for seed in seeds() {
-        let report = lost_majorities::that_are_cut_off_and_go_on_as_well(seed).run();
+        let report = lost_majorities::split_brain(seed).run();
         report.assert_clean();
     }
 }
@@ -25,7 +25,7 @@ fn halves_that_force_removed_each_other_stay_separate_lineages() {
 fn members_that_return_after_a_failed_force_remove_stay_members() {
     let mut failed = 0;
     for seed in 1..=6 {
-        let report = lost_majorities::that_are_back_before_the_others_go_on(seed).run();
+        let report = lost_majorities::return_after_failed_force_remove(seed).run();
         report.assert_clean();
         let happened = &report.history.happened;
         failed += u32::from(happened.contains_key("a lineage that did not begin"));
@@ -36,7 +36,7 @@ fn members_that_return_after_a_failed_force_remove_stay_members() {
 #[test]
 fn keys_with_one_surviving_owner_are_served_before_the_rebalance_ends() {
     for seed in seeds() {
-        let report = lost_majorities::that_leave_one_owner(seed).run();
+        let report = lost_majorities::one_surviving_owner(seed).run();
         report.assert_clean();
     }
 }
@@ -44,7 +44,7 @@ fn keys_with_one_surviving_owner_are_served_before_the_rebalance_ends() {
 #[test]
 fn fallback_writes_for_force_removed_owners_are_read_before_the_rebalance_ends() {
     for seed in seeds() {
-        let report = lost_majorities::whose_fallbacks_have_newer_writes(seed).run();
+        let report = lost_majorities::newer_writes_on_fallbacks(seed).run();
         report.assert_clean();
     }
 }

@@ -44,7 +44,7 @@ fn published(cluster: &Cluster, node: u64, member: u64) -> Option<Life> {
 #[test]
 fn a_removed_member_stays_removed_though_an_outdated_node_comes_back() {
     for seed in seeds() {
-        let report = cases::members::of_a_removed_member(seed).run();
+        let report = cases::members::stale_list_after_force_remove(seed).run();
         report.assert_clean();
     }
 }
@@ -121,7 +121,7 @@ fn a_paused_node_skips_its_missed_gossip_rounds() {
 #[test]
 fn nodes_reconnect_after_all_their_addresses_change_twice() {
     for seed in 1..=3 {
-        let report = cases::addresses::of_nodes_that_all_move_twice(seed).run();
+        let report = cases::addresses::all_addresses_change_twice(seed).run();
         report.assert_clean();
     }
 }

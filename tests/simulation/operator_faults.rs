@@ -13,65 +13,65 @@ fn holds(case: fn(u64) -> Simulation) {
 
 #[test]
 fn an_old_data_directory_with_closed_origins_erases_no_write() {
-    holds(cases::returning_stores::after_their_origins_were_closed);
+    holds(cases::returning_stores::with_closed_origins);
 }
 
 #[test]
 fn a_store_that_lost_its_write_ahead_logs_erases_no_write() {
-    holds(cases::returning_stores::without_their_logs);
+    holds(cases::returning_stores::without_write_ahead_logs);
 }
 
 #[test]
 fn the_first_attempt_of_a_retried_put_stays_deleted_on_a_busy_key() {
-    holds(cases::retries::of_a_value_on_a_busy_key);
+    holds(cases::retries::value_on_busy_key);
 }
 
 #[test]
 fn a_delete_with_the_context_of_a_minority_read_covers_the_retry() {
-    holds(cases::retries::of_a_value_that_a_minority_has_shown);
+    holds(cases::retries::value_from_minority_read);
 }
 
 #[test]
 fn a_rebalance_onto_dead_nodes_is_cancelled() {
-    holds(cases::dying_changes::onto_dead_nodes);
+    holds(cases::failed_rebalances::onto_dead_nodes);
 }
 
 #[test]
 fn a_node_that_is_down_gets_partitions_only_by_force() {
-    holds(cases::dying_changes::onto_a_node_that_is_down);
+    holds(cases::failed_rebalances::onto_a_node_that_is_down);
 }
 
 #[test]
 fn documented_commands_restore_service_after_nodes_die_in_a_rebalance() {
-    holds(cases::dying_changes::at_random);
+    holds(cases::failed_rebalances::at_random);
 }
 
 #[test]
 fn full_disks_refuse_puts_while_gets_and_deletes_go_on() {
-    holds(cases::full_disks::of_one_owner_and_then_of_two);
+    holds(cases::full_disks::one_owner_then_two);
 }
 
 #[test]
 fn a_transfer_waits_for_disk_space() {
-    holds(cases::full_disks::of_a_node_that_joins);
+    holds(cases::full_disks::joining_node);
 }
 
 #[test]
 fn a_put_delayed_in_a_paused_node_does_not_overwrite_a_later_put() {
-    holds(cases::wrong_stamps::of_a_paused_node);
+    holds(cases::wrong_stamps::paused_node);
 }
 
 #[test]
 fn a_put_on_a_lone_node_with_a_fast_clock_does_not_win_over_a_later_put() {
-    holds(cases::wrong_stamps::of_a_lone_clock);
+    holds(cases::wrong_stamps::lone_fast_clock);
 }
 
 #[test]
 fn a_put_wins_over_an_earlier_one_with_a_stamp_from_the_future() {
-    holds(cases::wrong_stamps::of_all_clocks);
+    holds(cases::wrong_stamps::all_clocks_fast);
 }
 
 #[test]
 fn a_put_is_stamped_later_than_a_context_from_the_future() {
-    holds(cases::wrong_stamps::in_a_context);
+    holds(cases::wrong_stamps::future_stamp_in_context);
 }

@@ -33,9 +33,9 @@ macro_rules! kinds_of_violations {
 }
 
 kinds_of_violations! {
-    Lost Resurrected Expired Undone Invented Missed CameBack FalseSibling OwnSibling TakenBlind TwoValues Older WrongStamp
+    Lost Resurrected Expired Undone Invented Missed Reappeared FalseSibling DuplicateSibling BlindPutAccepted TwoValues StaleRead WrongStamp
     StampBehind StampAhead NotListed WronglyListed ListedTwice ListedOutOfOrder PageTooLong
-    IncompleteElsewhere EndlessPage DotTwice Endless TooFewPlaces
+    IncompleteElsewhere PagePastDeadline DotReused PastDeadline QuorumNotMet
 }
 
 /// One test for all, because what is planted is planted for the whole process.
@@ -45,7 +45,7 @@ static PLANTING: Mutex<()> = Mutex::new(());
 #[test]
 fn orphan_records_stop_neither_a_join_nor_anti_entropy() {
     let _alone = PLANTING.lock();
-    plant(Some(PlantedBug::ForgetDeletedBuckets));
+    plant(Some(PlantedBug::DropDeletedBucketIds));
     let reports = [1, 2].map(|seed| cases::lost_majorities::with_orphan_records(seed).run());
     plant(None);
     // The checks don't know either that the bucket is deleted, and miss its records.

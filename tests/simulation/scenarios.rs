@@ -1,7 +1,7 @@
 //! Scenarios by hand: what goes wrong at a time, and what the report says of it.
 
 mod cases;
-mod whys;
+mod replication_rules;
 
 use cartwheel_simulation::history::{BucketKey, json_lines};
 use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};

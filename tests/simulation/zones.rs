@@ -20,14 +20,14 @@ fn acknowledged(case: fn(u64) -> Simulation) -> [u64; 2] {
 
 #[test]
 fn an_each_quorum_write_needs_every_zone_and_is_read_in_every_zone() {
-    let [together, apart] = acknowledged(zones::that_are_cut_off);
+    let [together, apart] = acknowledged(zones::each_quorum_under_partition);
     assert!(together > 500, "{together} writes");
     assert_eq!(apart, 0, "one zone can't have it");
 }
 
 #[test]
 fn a_local_quorum_keeps_accepting_writes_while_the_zones_are_partitioned() {
-    let [together, apart] = acknowledged(zones::that_need_no_other);
+    let [together, apart] = acknowledged(zones::local_quorum_under_partition);
     assert!(together > 500, "{together} writes");
     assert!(apart > 100, "{apart} writes");
 }

@@ -35,7 +35,7 @@ fn texts(attributes: &Attributes) -> impl Iterator<Item = &[u8]> {
 }
 
 fn hashed(given: RequestId, parts: &[&[u8]]) -> RequestId {
-    if failpoints::is_planted(PlantedBug::DrawFromTooFewIds) {
+    if failpoints::is_planted(PlantedBug::CollideRequestIds) {
         return RequestId([given.0[0]; 16]);
     }
     let mut hasher = Xxh3::new();

@@ -90,7 +90,7 @@ fn a_retried_value_that_was_deleted_after_its_acknowledgement_stays_deleted() {
     history.reads.push(read(7, &["milk"]));
     let last = BTreeSet::from(["milk".to_owned()]);
     history.last.insert(BucketKey::of_default("cart"), last);
-    assert_eq!(names(&check(&history)), ["CameBack", "Resurrected"]);
+    assert_eq!(names(&check(&history)), ["Reappeared", "Resurrected"]);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_retried_value_must_not_be_a_sibling_of_its_replacement() {
     let eggs = write(2, 5, Some("eggs"), Outcome::Acknowledged);
     history.writes.push(over_milk(eggs, 3));
     history.reads.push(read(7, &["eggs", "milk"]));
-    assert_eq!(names(&check(&history)), ["FalseSibling", "CameBack"]);
+    assert_eq!(names(&check(&history)), ["FalseSibling", "Reappeared"]);
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn an_r1_read_must_not_return_a_value_that_its_context_has_seen_deleted() {
         history.reads.push(stale);
         let found = check(&history);
         assert_eq!(found.is_empty(), clean, "context of second {handed}");
-        let own = |violation: &Violation| matches!(violation, Violation::CameBack { own, .. } if *own);
+        let own = |violation: &Violation| matches!(violation, Violation::Reappeared { own, .. } if *own);
         assert!(found.iter().all(own), "{found:?}");
     }
 }
@@ -158,5 +158,5 @@ fn a_value_seen_as_deleted_must_not_reappear_to_a_read_with_that_context() {
     back.strict = false;
     back.context_in = missed.context_out;
     history.reads = vec![missed, back];
-    assert_eq!(names(&check(&history)), ["CameBack"]);
+    assert_eq!(names(&check(&history)), ["Reappeared"]);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{NEVER, Sweep};
 use crate::checker::Violation;
-use crate::history::{Knowledge, Write};
+use crate::history::{LostFact, Write};
 
 impl Sweep<'_> {
     pub(super) fn blind_puts(&mut self, writes: &[&Write]) {
@@ -14,8 +14,8 @@ impl Sweep<'_> {
         }
         for put in writes.iter().filter(|write| write.context_in.is_none()) {
             let value = put.value.as_deref();
-            let life = value.and_then(|value| self.lives.get(value));
-            let kept_from = life.map_or(NEVER, |life| life.kept_from);
+            let lifetime = value.and_then(|value| self.lifetimes.get(value));
+            let kept_from = lifetime.map_or(NEVER, |lifetime| lifetime.kept_from);
             if kept_from < NEVER {
                 self.blind_put(put, (put.asked.at, kept_from));
             }
@@ -28,12 +28,12 @@ impl Sweep<'_> {
         if damages.any(|damage| damage.meets(asked, kept)) {
             return;
         }
-        let there = |(value, life): &(&&str, &super::Life)| {
-            let throughout = life.kept_from <= asked && life.replaceable_from > kept;
-            throughout && !self.promise.excuses(Knowledge::Value, value, during)
+        let there = |(value, lifetime): &(&&str, &super::Lifetime)| {
+            let throughout = lifetime.kept_from <= asked && lifetime.replaceable_from > kept;
+            throughout && !self.promise.excuses(LostFact::Value, value, during)
         };
-        if let Some((over, _)) = self.lives.iter().find(there) {
-            self.violations.push(Violation::TakenBlind {
+        if let Some((over, _)) = self.lifetimes.iter().find(there) {
+            self.violations.push(Violation::BlindPutAccepted {
                 key: self.key.clone(),
                 value: put.value.clone().unwrap_or_default(),
                 over: (*over).to_owned(),

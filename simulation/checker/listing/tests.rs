@@ -4,7 +4,7 @@ use cartwheel::version::{Dot, Origin, RequestId, Stamp};
 
 use super::super::check;
 use super::*;
-use crate::history::{Asked, Ended, Forgotten, Outcome};
+use crate::history::{Asked, Ended, Outcome, UnsyncedLoss};
 
 const CARTS: &str = "carts";
 
@@ -169,16 +169,16 @@ fn a_listing_may_omit_keys_of_a_damaged_owner_or_an_incomplete_partition() {
 fn a_listing_may_omit_a_key_while_an_owner_has_lost_its_value() {
     let mut history = with_milk(ConflictRule::Siblings);
     page(&mut history, 4, 5, &[]);
-    history.forgotten.push(Forgotten {
+    history.unsynced_losses.push(UnsyncedLoss {
         key: BucketKey::new(CARTS, "cart"),
         value: "milk".to_owned(),
         owner: 1,
-        what: Knowledge::Value,
+        what: LostFact::Value,
         from: secs(2),
         until: Some(secs(3)),
     });
     assert!(is_missing(&history), "it knows it again");
-    history.forgotten[0].until = None;
+    history.unsynced_losses[0].until = None;
     assert!(!is_missing(&history));
 }
 
@@ -259,7 +259,7 @@ fn a_page_must_end_within_its_time_limit() {
     page(&mut history, 1, 7, &[]);
     page(&mut history, 1, 2, &[]).ended = None;
     let found = check(&history);
-    let endless = |found: &Violation| matches!(found, Violation::EndlessPage { .. });
+    let endless = |found: &Violation| matches!(found, Violation::PagePastDeadline { .. });
     assert_eq!(found.iter().filter(|found| endless(found)).count(), 2);
 }
 

@@ -48,12 +48,12 @@ fn history() -> History {
     history
 }
 
-fn forgets(history: &mut History, owner: u64, from: u64, until: Option<u64>) {
-    history.forgotten.push(Forgotten {
+fn loses_unsynced(history: &mut History, owner: u64, from: u64, until: Option<u64>) {
+    history.unsynced_losses.push(UnsyncedLoss {
         key: key(),
         value: "milk".to_owned(),
         owner,
-        what: Knowledge::Value,
+        what: LostFact::Value,
         from: at(from),
         until: until.map(at),
     });
@@ -79,7 +79,7 @@ fn finds_nothing(history: &mut History, secs: u64) {
 fn a_read_may_miss_a_value_only_while_an_owner_has_lost_it() {
     for (secs, clean) in [(3, false), (5, true), (8, false)] {
         let mut history = history();
-        forgets(&mut history, 1, 4, Some(6));
+        loses_unsynced(&mut history, 1, 4, Some(6));
         finds_nothing(&mut history, secs);
         assert_eq!(check(&history).is_empty(), clean, "second {secs}");
     }
@@ -88,7 +88,7 @@ fn a_read_may_miss_a_value_only_while_an_owner_has_lost_it() {
 #[test]
 fn a_value_must_be_readable_again_once_its_owner_has_recovered_it() {
     let mut history = history();
-    forgets(&mut history, 1, 4, Some(6));
+    loses_unsynced(&mut history, 1, 4, Some(6));
     finds_nothing(&mut history, 5);
     finds_nothing(&mut history, 8);
     let violations = check(&history);
@@ -99,7 +99,7 @@ fn a_value_must_be_readable_again_once_its_owner_has_recovered_it() {
 fn an_unsynced_value_may_be_lost_if_w_owners_have_lost_it() {
     for (owners, clean) in [(1, false), (2, true)] {
         let mut history = history();
-        (1..=owners).for_each(|owner| forgets(&mut history, owner, 4, None));
+        (1..=owners).for_each(|owner| loses_unsynced(&mut history, owner, 4, None));
         history.last.insert(key(), BTreeSet::new());
         assert_eq!(check(&history).is_empty(), clean, "{owners} owners");
         // With a synced copy it may not, whoever has forgotten it.
@@ -118,9 +118,9 @@ fn a_replaced_value_may_be_resurrected_if_w_owners_have_lost_the_replacement() {
         replaces.covers.insert("milk".to_owned());
         (replaces.asked, replaces.ended) = (asked(3), Some(Ended { at: at(4), with: Outcome::Acknowledged }));
         history.writes.push(replaces);
-        (1..=owners).for_each(|owner| forgets(&mut history, owner, 5, None));
-        for one in &mut history.forgotten {
-            one.what = Knowledge::Replacement;
+        (1..=owners).for_each(|owner| loses_unsynced(&mut history, owner, 5, None));
+        for one in &mut history.unsynced_losses {
+            one.what = LostFact::Replacement;
         }
         history.last.insert(key(), ["milk".to_owned()].into());
         assert_eq!(check(&history).is_empty(), clean, "{owners} owners");

@@ -9,7 +9,7 @@ const MOVES: [Duration; 2] = [secs(4), secs(16)];
 
 /// All nodes stop, and start one after the other at new addresses, twice: the second time each has saved addresses that
 /// the others have published themselves.
-pub fn of_nodes_that_all_move_twice(seed: u64) -> Simulation {
+pub fn all_addresses_change_twice(seed: u64) -> Simulation {
     let mut simulation = Simulation::from_seed(seed).named("nodes that all move twice").client("alice", alice);
     for time in MOVES {
         for node in 1..=3 {

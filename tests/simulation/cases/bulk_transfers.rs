@@ -44,7 +44,7 @@ async fn overwrite_in_mid_stream(cluster: Cluster) -> ClientResult {
     Ok(())
 }
 
-pub fn beside_writes(seed: u64) -> Simulation {
+pub fn ingestion_during_writes(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("a stream beside writes")
         .nodes(1)
@@ -55,7 +55,7 @@ pub fn beside_writes(seed: u64) -> Simulation {
 }
 
 /// Node 4 is cut off, acknowledges writes with w = 1, and is decommissioned. Only its cleanup delivers the writes.
-pub fn from_an_owner_with_the_only_copy(seed: u64) -> Simulation {
+pub fn decommission_of_last_replica(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("a cleanup of the only copy")
         .nodes(4)

@@ -12,7 +12,7 @@ const FILM_LEN: u32 = 8 * 1024 * 1024;
 const FILMS: u64 = 10;
 
 /// Node 3 stands still, for less than it takes to break its links.
-fn with_a_node_that_stands_still(seed: u64, node: u64) -> Simulation {
+fn with_paused_node(seed: u64, node: u64) -> Simulation {
     Simulation::from_seed(seed)
         .shards(1)
         .at(millis(2_900), Fault::Machine(node, MachineFault::Pause))
@@ -21,8 +21,8 @@ fn with_a_node_that_stands_still(seed: u64, node: u64) -> Simulation {
 
 /// Ten writes need node 3: those beyond its credits are refused at once, the others wait for it,
 /// and who does not need it is served meanwhile.
-pub fn of_one_peer(seed: u64) -> Simulation {
-    with_a_node_that_stands_still(seed, 3).named("credits of one peer").client("alice", |cluster| async move {
+pub fn unresponsive_peer(seed: u64) -> Simulation {
+    with_paused_node(seed, 3).named("credits of one peer").client("alice", |cluster| async move {
         let bucket = films(&cluster).await?;
         cluster.until(secs(3)).await;
         let puts = (0..FILMS).map(|at| put_a_film(&cluster, format!("film-{at}"), at));
@@ -48,30 +48,27 @@ async fn small(cluster: &Cluster, bucket: &Bucket) -> Result<(), Error> {
 
 /// Ten writes are handed on to node 2, which stands still; what node 1 coordinates for itself is
 /// sent to node 2 all the same, and waits there.
-pub fn of_each_class(seed: u64) -> Simulation {
-    with_a_node_that_stands_still(seed, 2).named("credits of each class").nodes(5).client(
-        "alice",
-        |cluster| async move {
-            let bucket = films(&cluster).await?;
-            let mut forwarded = Vec::new();
-            for at in 0..FILMS {
-                forwarded.push(key_of(&bucket, 2, &format!("film-{at}")).await?);
-            }
-            let own = key_of(&bucket, 1, "own").await?;
-            cluster.until(secs(3)).await;
-            let puts = (0..).zip(forwarded);
-            let puts = puts.map(|(at, key)| put_a_film(&cluster, key, at));
-            let own = async {
-                cluster.until(millis(3_500)).await;
-                bucket.put(&own, "small").w(3).await
-            };
-            let (_, own) = join(join_all(puts), own).await;
-            if let Err(error) = own {
-                cluster.fail(format!("handed on requests took what others need: {error}"));
-            }
-            Ok(())
-        },
-    )
+pub fn forwards_to_unresponsive_peer(seed: u64) -> Simulation {
+    with_paused_node(seed, 2).named("credits of each class").nodes(5).client("alice", |cluster| async move {
+        let bucket = films(&cluster).await?;
+        let mut forwarded = Vec::new();
+        for at in 0..FILMS {
+            forwarded.push(key_of(&bucket, 2, &format!("film-{at}")).await?);
+        }
+        let own = key_of(&bucket, 1, "own").await?;
+        cluster.until(secs(3)).await;
+        let puts = (0..).zip(forwarded);
+        let puts = puts.map(|(at, key)| put_a_film(&cluster, key, at));
+        let own = async {
+            cluster.until(millis(3_500)).await;
+            bucket.put(&own, "small").w(3).await
+        };
+        let (_, own) = join(join_all(puts), own).await;
+        if let Err(error) = own {
+            cluster.fail(format!("handed on requests took what others need: {error}"));
+        }
+        Ok(())
+    })
 }
 
 /// A bucket for long values, through node 1.

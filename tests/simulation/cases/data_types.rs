@@ -37,7 +37,7 @@ fn three_nodes(seed: u64, name: &str) -> Simulation {
 }
 
 /// Node 3 is down while the bucket is deleted and created again, and returns with the old records and hints.
-pub fn of_a_recreated_bucket(seed: u64) -> Simulation {
+pub fn recreated_bucket(seed: u64) -> Simulation {
     three_nodes(seed, "a bucket that is created again")
         .client("operator", |cluster| async move {
             cluster.until(secs(3)).await;
@@ -64,7 +64,7 @@ pub fn of_a_recreated_bucket(seed: u64) -> Simulation {
 }
 
 /// A put waits in the network while its key is put again and the bucket is truncated.
-pub fn of_a_put_that_arrives_after_a_truncation(seed: u64) -> Simulation {
+pub fn delayed_put_after_truncation(seed: u64) -> Simulation {
     let link = || vec![("node-1".to_owned(), "alice".to_owned())];
     three_nodes(seed, "a put that arrives after a truncation")
         .client("alice", |cluster| async move {
@@ -84,7 +84,7 @@ pub fn of_a_put_that_arrives_after_a_truncation(seed: u64) -> Simulation {
         .at(secs(5), Fault::Release(link()))
 }
 
-pub fn of_an_expiry_beside_a_concurrent_write(seed: u64) -> Simulation {
+pub fn expiry_with_concurrent_write(seed: u64) -> Simulation {
     three_nodes(seed, "an expiry beside a concurrent write").client("alice", |cluster| async move {
         cluster.until(secs(3)).await;
         create(&cluster, |policy| policy.ttl_ms = 2000).await?;
@@ -105,7 +105,7 @@ pub fn of_an_expiry_beside_a_concurrent_write(seed: u64) -> Simulation {
 }
 
 /// The index has to survive a power cut of all nodes, and to follow a join.
-pub fn of_an_index_across_crashes(seed: u64) -> Simulation {
+pub fn index_across_crashes(seed: u64) -> Simulation {
     three_nodes(seed, "an index across crashes and a join")
         .joining(1)
         .client("alice", |cluster| async move {
@@ -119,7 +119,7 @@ pub fn of_an_index_across_crashes(seed: u64) -> Simulation {
             things.delete("b/0", &gone.context).w(3).await?;
             cluster.until(secs(12)).await;
             expect(&cluster, &things.scan().limit(2).keys().try_collect::<Vec<_>>().await?, &keys);
-            super::leaving::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active).await?;
+            super::decommission::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active).await?;
             cluster.sleep(secs(3)).await;
             let backwards = things.scan().prefix("b/").reverse().limit(1).keys();
             expect(&cluster, &backwards.try_collect::<Vec<_>>().await?, &["b/3/x", "b/2", "b/1"]);
@@ -132,7 +132,7 @@ pub fn of_an_index_across_crashes(seed: u64) -> Simulation {
         .at(secs(7), Fault::Restart(vec![1, 2, 3]))
 }
 
-pub fn of_racing_conditions(seed: u64) -> Simulation {
+pub fn racing_conditional_writes(seed: u64) -> Simulation {
     three_nodes(seed, "racing conditional writes").client("alice", |cluster| async move {
         cluster.until(secs(3)).await;
         create(&cluster, |_| ()).await?;
@@ -157,7 +157,7 @@ pub fn of_racing_conditions(seed: u64) -> Simulation {
 }
 
 /// Node 3 is cut off, and adds milk again while the others remove it.
-pub fn of_a_remove_beside_a_concurrent_add(seed: u64) -> Simulation {
+pub fn remove_with_concurrent_add(seed: u64) -> Simulation {
     three_nodes(seed, "a remove beside a concurrent add")
         .client("alice", |cluster| async move {
             cluster.until(secs(3)).await;
@@ -181,7 +181,7 @@ pub fn of_a_remove_beside_a_concurrent_add(seed: u64) -> Simulation {
 
 /// The link to node 1 is held while removes are under way. They are sent again through node 2, the elements are added
 /// again, and then the first attempts arrive.
-pub fn of_removes_that_arrive_after_later_adds(seed: u64) -> Simulation {
+pub fn delayed_removes_after_adds(seed: u64) -> Simulation {
     let link = || vec![("node-1".to_owned(), "alice".to_owned())];
     three_nodes(seed, "removes that arrive after later adds")
         .client("alice", |cluster| async move {
@@ -213,7 +213,7 @@ pub fn of_removes_that_arrive_after_later_adds(seed: u64) -> Simulation {
 }
 
 /// An owner that has missed the first increment of a counter takes the second one.
-pub fn of_a_counter_that_expires_as_a_whole(seed: u64) -> Simulation {
+pub fn counter_expiry_on_stale_owner(seed: u64) -> Simulation {
     three_nodes(seed, "a counter that expires as a whole")
         .client("alice", |cluster| async move {
             cluster.until(secs(3)).await;
@@ -239,7 +239,7 @@ pub fn of_a_counter_that_expires_as_a_whole(seed: u64) -> Simulation {
 }
 
 /// Each restart draws new origins, whose versions the owners fold while they all increment.
-pub fn of_a_counter_across_restarts(seed: u64) -> Simulation {
+pub fn counter_across_restarts(seed: u64) -> Simulation {
     const RESTARTS: u64 = 14;
     let mut run = three_nodes(seed, "a counter across restarts");
     for round in 0..RESTARTS {

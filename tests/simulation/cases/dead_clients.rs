@@ -15,8 +15,8 @@ const DEATHS: u32 = 41;
 
 /// The disk keeps nothing while they live, so that no request is answered.
 pub fn simulation(seed: u64) -> Simulation {
-    let lives = Rc::new(Cell::new(0));
-    let crowd = move |cluster| crowd(cluster, Rc::clone(&lives));
+    let incarnations = Rc::new(Cell::new(0));
+    let crowd = move |cluster| crowd(cluster, Rc::clone(&incarnations));
     let simulation = Simulation::from_seed(seed)
         .named("dead clients")
         .nodes(1)
@@ -29,9 +29,9 @@ pub fn simulation(seed: u64) -> Simulation {
 }
 
 /// All of its connections write, and wait; the last life reads once.
-async fn crowd(cluster: Cluster, lives: Rc<Cell<u32>>) -> ClientResult {
-    lives.set(lives.get() + 1);
-    if lives.get() <= DEATHS {
+async fn crowd(cluster: Cluster, incarnations: Rc<Cell<u32>>) -> ClientResult {
+    incarnations.set(incarnations.get() + 1);
+    if incarnations.get() <= DEATHS {
         join_all((0..CONNECTIONS).map(|at| write(&cluster, at))).await;
         pending::<()>().await;
     }

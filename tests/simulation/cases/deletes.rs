@@ -33,7 +33,7 @@ async fn alice(cluster: Cluster) -> ClientResult {
 
 /// All owners have the value, and node 3 is cut off while it is deleted. Then it is asked alone, by
 /// a client that hands in the context of the delete.
-pub fn of_what_one_owner_missed(seed: u64) -> Simulation {
+pub fn read_of_stale_owner(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(seed)
         .configure(without_repair)
@@ -89,7 +89,7 @@ pub fn before_a_put_of_another_client(seed: u64) -> Simulation {
 
 /// All owners of a buffered bucket have the value and its delete, and node 3 loses power before it has
 /// synced the delete. Then it is asked alone, as above.
-pub fn of_what_one_owner_forgot(seed: u64) -> Simulation {
+pub fn read_after_unsynced_delete(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .configure(without_repair)
         .named("deletes that one owner forgot")
@@ -106,8 +106,8 @@ pub fn of_what_one_owner_forgot(seed: u64) -> Simulation {
             let deleted = quick.delete("cart", put.context).w(3).await?;
             // Node 3 is back.
             cluster.until(secs(7)).await;
-            let forgetful = cluster.client_of([3], 0).await.create_bucket(policy).await?;
-            let get = forgetful.get("cart").context(deleted.context).r(1);
+            let stale_owner = cluster.client_of([3], 0).await.create_bucket(policy).await?;
+            let get = stale_owner.get("cart").context(deleted.context).r(1);
             let _ = get.timeout(secs(1)).await;
             Ok(())
         })
@@ -118,7 +118,7 @@ pub fn of_what_one_owner_forgot(seed: u64) -> Simulation {
 
 /// All owners have the value, and node 3 is cut off while it is deleted and the others compare their data for long.
 /// Then it is read there, with the help of one of them.
-pub fn that_an_owner_misses(seed: u64) -> Simulation {
+pub fn missed_during_tombstone_gc(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(seed)
         .configure(|config| {

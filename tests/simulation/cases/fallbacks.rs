@@ -3,17 +3,17 @@
 use cartwheel::bucket::Bucket;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
-use super::keys::of_the_first_three;
+use super::keys::key_on_first_three_nodes;
 
 /// All owners are down while a value is put, and there is a fallback for each.
-pub fn of_all_owners(seed: u64) -> Simulation {
+pub fn all_owners_down(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("fallbacks of all owners")
         .nodes(6)
         .client("alice", |cluster| async move {
             cluster.until(secs(3)).await;
             let carts = cluster.client_of([4, 5, 6], 4).await.bucket();
-            let key = of_the_first_three(6);
+            let key = key_on_first_three_nodes(6);
             carts.put(&key, "milk").await?;
             match carts.get(&key).await?.values.len() {
                 1 => Ok(()),
@@ -26,12 +26,12 @@ pub fn of_all_owners(seed: u64) -> Simulation {
 
 /// Fallbacks mint a dot, hand the record over and drop it; later they mint another for the same key, of
 /// whose past they know nothing any more (REPLICATION.md, section 1).
-pub fn that_write_again(seed: u64) -> Simulation {
+pub fn write_after_handoff(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("fallbacks that write again")
         .nodes(5)
         .client("alice", |cluster| async move {
-            let key = of_the_first_three(5);
+            let key = key_on_first_three_nodes(5);
             let carts = cluster.client_of([4, 5], 4).await.bucket();
             cluster.until(secs(3)).await;
             carts.put(&key, "milk").await?;
@@ -47,7 +47,7 @@ pub fn that_write_again(seed: u64) -> Simulation {
 
 /// Node 3 gets its writes from a fallback over a slow link, while the record changes: the delivery of an
 /// older record must not take away the hint of the newer (REPLICATION.md, section 7).
-pub fn of_a_writer_that_goes_on(seed: u64) -> Simulation {
+pub fn handoff_during_writes(seed: u64) -> Simulation {
     let slow = links(&[3], &[4, 5]);
     Simulation::from_seed(seed)
         .named("fallbacks of a writer that goes on")
@@ -55,7 +55,7 @@ pub fn of_a_writer_that_goes_on(seed: u64) -> Simulation {
         .configure(|config| config.repair.hint_round_ms = 100)
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1, 2], 4).await.bucket();
-            let key = of_the_first_three(5);
+            let key = key_on_first_three_nodes(5);
             cluster.until(secs(3)).await;
             let mut seen = carts.put(&key, "item-0").await?.context;
             for at in 1..100 {
@@ -73,7 +73,7 @@ pub fn of_a_writer_that_goes_on(seed: u64) -> Simulation {
 
 /// Node 1 is so slow that the only fallback stands in for it, and the disks of the other owners are stuck:
 /// the value is in one place (REPLICATION.md, section 3).
-pub fn of_a_slow_owner(seed: u64) -> Simulation {
+pub fn slow_owner(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("fallback of a slow owner")
         .nodes(4)
@@ -82,7 +82,7 @@ pub fn of_a_slow_owner(seed: u64) -> Simulation {
             let carts = cluster.client_of([2], 0).await.bucket();
             cluster.until(secs(3)).await;
             // It is in too few places to be acknowledged.
-            let _ = carts.put(of_the_first_three(4), "milk").timeout(secs(3)).await;
+            let _ = carts.put(key_on_first_three_nodes(4), "milk").timeout(secs(3)).await;
             Ok(())
         })
         .at(secs(2), Fault::Hold(links(&[1], &[2])))
@@ -92,7 +92,7 @@ pub fn of_a_slow_owner(seed: u64) -> Simulation {
 }
 
 /// Two acknowledgements of owners are required, and fallbacks stand in for two of three.
-pub fn where_owners_are_required(seed: u64) -> Simulation {
+pub fn with_pw_2(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("fallbacks where owners are required")
         .nodes(5)

@@ -7,7 +7,7 @@ use cartwheel_client::NodeId;
 use cartwheel_simulation::{Fault, Simulation, millis, secs};
 
 /// The disk of node 3 is exhausted, then that of node 2 as well.
-pub fn of_one_owner_and_then_of_two(seed: u64) -> Simulation {
+pub fn one_owner_then_two(seed: u64) -> Simulation {
     simulation(seed, "full disks")
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
@@ -34,7 +34,7 @@ pub fn of_one_owner_and_then_of_two(seed: u64) -> Simulation {
 }
 
 /// The node that joins is below its low watermark for a while.
-pub fn of_a_node_that_joins(seed: u64) -> Simulation {
+pub fn joining_node(seed: u64) -> Simulation {
     simulation(seed, "a low disk under a transfer")
         .joining(1)
         .client("operator", |cluster| async move {

@@ -8,7 +8,7 @@ use super::without_anti_entropy;
 const CONVERGES_WITHIN: u64 = 8;
 
 /// Node 3 is cut off while the others take writes.
-pub fn of_a_cut_off_owner(seed: u64) -> Simulation {
+pub fn partitioned_owner(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(seed)
         .named("hints of a cut off owner")
@@ -20,7 +20,7 @@ pub fn of_a_cut_off_owner(seed: u64) -> Simulation {
 }
 
 /// Node 3 is down, and the nodes that have its hints are killed before it is back.
-pub fn of_killed_coordinators(seed: u64) -> Simulation {
+pub fn killed_coordinators(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("hints of killed coordinators")
         .configure(without_anti_entropy)
@@ -34,7 +34,7 @@ pub fn of_killed_coordinators(seed: u64) -> Simulation {
 
 /// Node 3 is cut off again and again while one key is written: a delivery may overlap the next write
 /// that it misses.
-pub fn of_a_writer_that_goes_on(seed: u64) -> Simulation {
+pub fn handoff_during_writes(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     let mut simulation = Simulation::from_seed(seed)
         .named("hints of a writer that goes on")

@@ -15,14 +15,14 @@ use cartwheel::store::SliceId;
 const PARTITION_BITS: u8 = 8;
 
 /// A key of `default` that the nodes 1, 2 and 3 own, of so many nodes.
-pub fn of_the_first_three(nodes: u64) -> String {
-    let [key, _] = two_of_the_first_three(nodes);
+pub fn key_on_first_three_nodes(nodes: u64) -> String {
+    let [key, _] = two_keys_in_one_slice(nodes);
     key
 }
 
 /// Keys of a bucket in so many different slices that the nodes 1, 2 and 3 own, of so many nodes. Node 4 becomes an owner
 /// of each when node 3 leaves.
-pub fn that_node_4_takes_over(nodes: u64, bucket: &Bucket, count: usize) -> Vec<String> {
+pub fn keys_moving_to_node_4(nodes: u64, bucket: &Bucket, count: usize) -> Vec<String> {
     let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
     let layout = Layout::first((1..=nodes).map(member).collect(), PARTITION_BITS);
     let ring = Ring::new(Arc::new(layout), [bucket.clone()]);
@@ -48,12 +48,12 @@ pub fn that_node_4_takes_over(nodes: u64, bucket: &Bucket, count: usize) -> Vec<
 }
 
 /// Two keys of one slice that the nodes 1, 2 and 3 own.
-pub fn two_of_the_first_three(nodes: u64) -> [String; 2] {
+pub fn two_keys_in_one_slice(nodes: u64) -> [String; 2] {
     two(nodes, SliceId::eq)
 }
 
 /// Two keys that the nodes 1, 2 and 3 own; the slice of the second is stored behind that of the first.
-pub fn in_two_partitions_of_the_first_three(nodes: u64) -> [String; 2] {
+pub fn two_keys_in_two_partitions(nodes: u64) -> [String; 2] {
     two(nodes, SliceId::lt)
 }
 

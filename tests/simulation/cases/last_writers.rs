@@ -35,7 +35,7 @@ pub fn through_a_slow_clock(seed: u64) -> Simulation {
 }
 
 /// Both sides of a cut write one key, and neither has seen the other's value.
-pub fn on_both_sides_of_a_cut(seed: u64) -> Simulation {
+pub fn across_a_partition(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("last writers on both sides of a cut")
         .client("alice", |cluster| async move {
@@ -65,7 +65,7 @@ async fn alice(cluster: Cluster) -> ClientResult {
     creator.unrecorded().create_bucket(sessions()).await?;
     the_later_wins(&cluster).await?;
     a_write_outlives_the_delete_before_it(&cluster).await?;
-    the_third_outlives_what_the_second_had_beaten(&cluster).await
+    a_causal_stamp_wins_in_every_merge_order(&cluster).await
 }
 
 /// The bucket, through one node.
@@ -104,7 +104,7 @@ async fn a_write_outlives_the_delete_before_it(cluster: &Cluster) -> ClientResul
 /// `A5` is written while `B3` is, which nobody sees together; then `C2` replaces `B3` by a clock
 /// that is behind both. Were it stamped by that clock, `A5` would beat it, and `B3` beats `A5`:
 /// what is left would hang on who meets whom.
-async fn the_third_outlives_what_the_second_had_beaten(cluster: &Cluster) -> ClientResult {
+async fn a_causal_stamp_wins_in_every_merge_order(cluster: &Cluster) -> ClientResult {
     let (one, two) = (through(cluster, 1).await, through(cluster, 2).await);
     let three = through(cluster, 3).await;
     // The links are down by then, and nobody waits for who is away.

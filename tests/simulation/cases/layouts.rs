@@ -9,11 +9,11 @@ use cartwheel::node::NodeId;
 use cartwheel_client::{JobChange, JobKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, change_member, links, millis, secs};
 
-use super::keys::{of_the_first_three, that_node_4_takes_over};
+use super::keys::{key_on_first_three_nodes, keys_moving_to_node_4};
 
 /// Node 4 sleeps while node 1 joins. It then coordinates writes under the layout that it knows, which one of the new
 /// owners gets late: the old ones must not count for them (REPLICATION.md, section 9).
-pub fn that_a_coordinator_misses(seed: u64) -> Simulation {
+pub fn stale_coordinator(seed: u64) -> Simulation {
     let away = links(&[4], &[1, 2, 3]);
     Simulation::from_seed(seed)
         .named("layouts that a coordinator misses")
@@ -45,7 +45,7 @@ pub fn that_a_coordinator_misses(seed: u64) -> Simulation {
 
 /// Fallbacks have what the only owner of some keys has missed, and it leaves before it gets that: the fallbacks hand it
 /// to the new owners.
-pub fn whose_old_owner_has_missed_writes(seed: u64) -> Simulation {
+pub fn decommission_with_pending_hints(seed: u64) -> Simulation {
     let away = links(&[1], &[2, 3, 4]);
     Simulation::from_seed(seed)
         .named("layouts whose old owner has missed writes")
@@ -71,7 +71,7 @@ pub fn whose_old_owner_has_missed_writes(seed: u64) -> Simulation {
 
 /// Node 4 coordinates writes for owners that are down, and hands them over when they are back. Then it becomes an owner:
 /// it must not claim to have what it gave away.
-pub fn whose_new_owner_was_a_fallback(seed: u64) -> Simulation {
+pub fn fallback_becomes_owner(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("layouts whose new owner was a fallback")
         .nodes(5)
@@ -85,7 +85,7 @@ pub fn whose_new_owner_was_a_fallback(seed: u64) -> Simulation {
             let carts = cluster.client_of([4], 8).await;
             let carts = carts.create_bucket(policy).await?;
             cluster.until(secs(11)).await;
-            for key in that_node_4_takes_over(5, carts.policy(), 6) {
+            for key in keys_moving_to_node_4(5, carts.policy(), 6) {
                 carts.put(&key, "milk").await?;
             }
             cluster.until(secs(35)).await;
@@ -99,7 +99,7 @@ pub fn whose_new_owner_was_a_fallback(seed: u64) -> Simulation {
 
 /// The nodes 1, 2 and 3 agree on a layout, and then 3, 4 and 5, without those that know it: it must be the same
 /// (decision 49).
-pub fn for_which_two_halves_vote(seed: u64) -> Simulation {
+pub fn two_majorities_vote(seed: u64) -> Simulation {
     let first = links(&[1], &[4, 5]);
 
     Simulation::from_seed(seed)
@@ -144,7 +144,7 @@ async fn commit(cluster: &Cluster, (through, leaving): (u64, u64), until: Durati
 
 /// Two of three owners leave, and get writes later than their successors while they still reply to reads: a write needs
 /// a quorum of both.
-pub fn whose_old_owners_are_slow(seed: u64) -> Simulation {
+pub fn decommission_of_slow_owners(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("layouts whose old owners are slow")
         .nodes(6)
@@ -167,7 +167,7 @@ pub fn whose_old_owners_are_slow(seed: u64) -> Simulation {
             Ok(())
         })
         .client("alice", |cluster| async move {
-            let key = of_the_first_three(6);
+            let key = key_on_first_three_nodes(6);
             let carts = cluster.client_of([1], 4).await.bucket();
             let reader = cluster.client_of([2], 4).await.bucket();
             cluster.until(secs(4)).await;
@@ -192,7 +192,7 @@ async fn change(cluster: &Cluster, at: Duration, state: MemberState) -> ClientRe
 
 /// Node 1 sleeps while the nodes 4 and 5 take the places of 2 and 3. Then node 2 asks it to propose the next layout, of
 /// which node 1 knows neither the voters nor the owners before.
-pub fn that_an_outdated_member_is_asked_to_propose(seed: u64) -> Simulation {
+pub fn stale_proposer(seed: u64) -> Simulation {
     let away = links(&[1], &[2, 3, 4, 5]);
     Simulation::from_seed(seed)
         .named("layouts that an outdated member is asked to propose")

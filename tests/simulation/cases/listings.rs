@@ -10,7 +10,7 @@ const KEYS: u64 = 12;
 
 /// Node 3 is cut off and misses all keys; when it is back, and nobody has read any, they are
 /// listed through each node.
-pub fn of_what_was_missed(seed: u64) -> Simulation {
+pub fn with_stale_owner(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(seed)
         .named("listings")
@@ -24,7 +24,7 @@ pub fn of_what_was_missed(seed: u64) -> Simulation {
 }
 
 /// Node 3 has all keys and is alone when they are listed through it, one to a page.
-pub fn of_one_owner(seed: u64) -> Simulation {
+pub fn with_one_owner_up(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(seed)
         .named("listings of one owner")
@@ -35,7 +35,7 @@ pub fn of_one_owner(seed: u64) -> Simulation {
 }
 
 /// Two buckets share every slice, and none of their keys.
-pub fn of_two_buckets(seed: u64) -> Simulation {
+pub fn with_two_buckets(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("listings of two buckets")
         .configure(|config| config.ring.partitions = 4)

@@ -9,7 +9,7 @@ use cartwheel_client::{Client, JobChange, JobKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 /// Two of three members are lost, and two new ones take their places. Then the lost ones come back.
-pub fn that_come_back(seed: u64) -> Simulation {
+pub fn force_removed_nodes_return(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("a lost majority that comes back")
         .joining(2)
@@ -18,7 +18,7 @@ pub fn that_come_back(seed: u64) -> Simulation {
         .client("alice", |cluster| async move {
             shop(&cluster, "milk").await?;
             cluster.until(secs(25)).await;
-            go_on_without(&cluster, &[2, 3]).await?;
+            join_and_force_remove(&cluster, &[2, 3]).await?;
             shop(&cluster, "eggs").await?;
             cluster.until(secs(150)).await;
             Ok(())
@@ -29,7 +29,7 @@ pub fn that_come_back(seed: u64) -> Simulation {
 }
 
 /// Two of three members are lost, and clients don't wait until the data of the third has moved.
-pub fn that_leave_one_owner(seed: u64) -> Simulation {
+pub fn one_surviving_owner(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("requests right after a majority was given up")
         .joining(2)
@@ -60,7 +60,7 @@ pub fn that_leave_one_owner(seed: u64) -> Simulation {
 
 /// All owners of some keys are lost, and fallbacks take what is written meanwhile. Then a change begins that can't end,
 /// since a new owner is down.
-pub fn whose_fallbacks_have_newer_writes(seed: u64) -> Simulation {
+pub fn newer_writes_on_fallbacks(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("writes of an outage that ends without the owners")
         .nodes(5)
@@ -92,7 +92,7 @@ pub fn whose_fallbacks_have_newer_writes(seed: u64) -> Simulation {
         .at_most(secs(300))
 }
 
-/// A bucket is deleted while an owner lacks its records, and then a node joins. With the bug `ForgetDeletedBuckets` the
+/// A bucket is deleted while an owner lacks its records, and then a node joins. With the bug `DropDeletedBucketIds` the
 /// records are orphans, as those of a bucket that a forced layout change has lost.
 #[allow(dead_code, reason = "only the tests of planted bugs run it")]
 pub fn with_orphan_records(seed: u64) -> Simulation {
@@ -134,7 +134,7 @@ async fn shop(cluster: &Cluster, item: &'static str) -> ClientResult {
 }
 
 /// Two operators on two sides of a cut let each side go on without the other. Then a new node comes, and goes with one.
-pub fn that_are_cut_off_and_go_on_as_well(seed: u64) -> Simulation {
+pub fn split_brain(seed: u64) -> Simulation {
     let cut = links(&[1, 2], &[3, 4]);
     Simulation::from_seed(seed)
         .named("halves that go on without each other")
@@ -152,7 +152,7 @@ pub fn that_are_cut_off_and_go_on_as_well(seed: u64) -> Simulation {
 
 /// Two of four members are down, and the others fail to go on without them, since their network is slow: some accept the
 /// layout. Later the two are back, and a new bucket must not end them.
-pub fn that_are_back_before_the_others_go_on(seed: u64) -> Simulation {
+pub fn return_after_failed_force_remove(seed: u64) -> Simulation {
     let slow = links(&[1], &[2]);
     let delay = secs(2);
     Simulation::from_seed(seed)
@@ -213,7 +213,7 @@ async fn stay_apart(cluster: Cluster, own: u64, others: [u64; 2]) -> ClientResul
     Ok(())
 }
 
-async fn go_on_without(cluster: &Cluster, lost: &[u64]) -> ClientResult {
+async fn join_and_force_remove(cluster: &Cluster, lost: &[u64]) -> ClientResult {
     let client = cluster.client_of([1], 0).await;
     let client = client.unrecorded();
     join(client, [4, 5]).await?;

@@ -3,12 +3,12 @@
 use cartwheel_simulation::{Fault, Simulation, links, millis, secs};
 
 /// Nodes 1 and 3 have a write. Node 3 loses its disk.
-pub fn that_are_empty(seed: u64) -> Simulation {
+pub fn wiped_store(seed: u64) -> Simulation {
     missed_by_node_2(seed).named("an empty store").at(secs(4), Fault::Wipe(3))
 }
 
 /// Nodes 1 and 3 have a write. Node 3 starts with a copy of its store from before.
-pub fn that_are_older(seed: u64) -> Simulation {
+pub fn rolled_back_store(seed: u64) -> Simulation {
     missed_by_node_2(seed)
         .named("an older store")
         .configure(|config| config.repair.interval_ms = 100)
@@ -17,15 +17,15 @@ pub fn that_are_older(seed: u64) -> Simulation {
 }
 
 /// The same, but node 3 has lost the disk of that copy since, and was rebuilt on another one.
-pub fn that_were_replaced(seed: u64) -> Simulation {
-    that_are_older(seed)
+pub fn replaced_store_returns(seed: u64) -> Simulation {
+    rolled_back_store(seed)
         .named("a store that was replaced")
         .at(millis(210), Fault::Wipe(3))
         .at(millis(220), Fault::Restart(vec![3]))
 }
 
 /// The old copy of node 3 has a corrupt record of a key that was written since. Nobody writes it again.
-pub fn that_are_older_and_corrupt(seed: u64) -> Simulation {
+pub fn rolled_back_and_corrupt_store(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("an older store with a corrupt record")
         .configure(|config| config.repair.interval_ms = 100)
@@ -74,22 +74,22 @@ fn missed_by_node_2(seed: u64) -> Simulation {
 
 /// Node 1 coordinates a write with a stuck disk, cut off from node 2. Node 3 stores the write and loses its disk: its
 /// acknowledgement still counts when the disk of node 1 goes on.
-pub fn that_count_for_an_open_write(seed: u64) -> Simulation {
-    with_an_open_write(seed)
+pub fn wipe_during_write(seed: u64) -> Simulation {
+    with_write_in_flight(seed)
         .named("a lost store that counts for an open write")
         .at(secs(3), Fault::Cut(links(&[1], &[2])))
 }
 
 /// The same while the store of node 1 is new and without a record, since it has never met node 2.
-pub fn that_count_for_the_first_write(seed: u64) -> Simulation {
-    with_an_open_write(seed)
+pub fn wipe_during_first_write(seed: u64) -> Simulation {
+    with_write_in_flight(seed)
         .named("a lost store that counts for the first write")
         .at(secs(0), Fault::Cut(links(&[1], &[2])))
         // Else a comparison brings the write before the read.
         .at(secs(7), Fault::Cut(links(&[1], &[3])))
 }
 
-fn with_an_open_write(seed: u64) -> Simulation {
+fn with_write_in_flight(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .client("alice", |cluster| async move {
             let writer = cluster.client_of([1], 0).await.bucket();

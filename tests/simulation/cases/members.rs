@@ -8,7 +8,7 @@ use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, secs
 const REMOVED: NodeId = NodeId(4);
 
 /// Node 3 misses the command, and its outdated list must not bring the member back.
-pub fn of_a_removed_member(seed: u64) -> Simulation {
+pub fn stale_list_after_force_remove(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2, 4]);
     Simulation::from_seed(seed)
         .named("members of which one is removed")

@@ -21,18 +21,18 @@ const STUCK: Duration = millis(75);
 const WRITERS: u64 = 16;
 
 /// Before each cut nothing is synced.
-pub fn of_unsynced(seed: u64) -> Simulation {
+pub fn with_unsynced_writes(seed: u64) -> Simulation {
     simulation("power cuts", seed, Fault::StickSyncs(vec![1, 2, 3]))
 }
 
 /// Before each cut nothing is even written.
-pub fn of_queued(seed: u64) -> Simulation {
+pub fn with_queued_writes(seed: u64) -> Simulation {
     simulation("power cuts of stuck disks", seed, Fault::Stick(vec![1, 2, 3]))
 }
 
 /// A read shows the first attempt of a put, which the cut takes from all owners. Once the retry is acknowledged, the
 /// reader replaces what it has seen.
-pub fn of_an_attempt_that_was_read(seed: u64) -> Simulation {
+pub fn after_read_of_first_attempt(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("a power cut between two attempts")
         .client("alice", |cluster| async move {

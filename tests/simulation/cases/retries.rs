@@ -5,11 +5,11 @@ use cartwheel::limits::DEDUP_IDS_MAX;
 use cartwheel_client::Context;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
-use super::keys::of_the_first_three;
+use super::keys::key_on_first_three_nodes;
 use super::without_repair;
 
 /// The value is deleted with the context of a read.
-pub fn of_a_deleted_value(seed: u64) -> Simulation {
+pub fn deleted_value(seed: u64) -> Simulation {
     simulation(seed, "retries of a deleted value", |cluster| async move {
         let seen = retry(&cluster).await?;
         let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
@@ -20,7 +20,7 @@ pub fn of_a_deleted_value(seed: u64) -> Simulation {
 }
 
 /// The value is replaced with the context of a read.
-pub fn of_a_replaced_value(seed: u64) -> Simulation {
+pub fn replaced_value(seed: u64) -> Simulation {
     simulation(seed, "retries of a replaced value", |cluster| async move {
         let seen = retry(&cluster).await?;
         let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
@@ -31,7 +31,7 @@ pub fn of_a_replaced_value(seed: u64) -> Simulation {
 }
 
 /// More writes follow than a record has ghosts, and then a delete.
-pub fn of_a_value_on_a_busy_key(seed: u64) -> Simulation {
+pub fn value_on_busy_key(seed: u64) -> Simulation {
     simulation(seed, "retries on a busy key", |cluster| async move {
         let mut seen = retry(&cluster).await?;
         let carts = cluster.client_of([other(&cluster)], 0).await.bucket();
@@ -45,7 +45,7 @@ pub fn of_a_value_on_a_busy_key(seed: u64) -> Simulation {
 }
 
 /// The first attempt is read at node 1 alone, and deleted on the other side with that context.
-pub fn of_a_value_that_a_minority_has_shown(seed: u64) -> Simulation {
+pub fn value_from_minority_read(seed: u64) -> Simulation {
     simulation(seed, "retries of a value that a minority has shown", |cluster| async move {
         retry(&cluster).await?;
         let alone = cluster.client_of([1], 0).await.bucket();
@@ -60,7 +60,7 @@ pub fn of_a_value_that_a_minority_has_shown(seed: u64) -> Simulation {
 }
 
 /// Nobody touches the value, and both attempts are kept when node 1 is back.
-pub fn of_a_kept_value(seed: u64) -> Simulation {
+pub fn live_value(seed: u64) -> Simulation {
     simulation(seed, "retries of a kept value", |cluster| async move {
         retry(&cluster).await?;
         look_again(&cluster).await
@@ -69,13 +69,13 @@ pub fn of_a_kept_value(seed: u64) -> Simulation {
 
 /// A put is on its way from node 4 to an owner long after its deadline. The checker allows it to take effect, since its
 /// outcome is unknown.
-pub fn of_a_forward_that_is_stalled(seed: u64) -> Simulation {
+pub fn stalled_forward(seed: u64) -> Simulation {
     let stalled = links(&[4], &[1, 2, 3]);
     Simulation::from_seed(seed)
         .nodes(4)
         .named("a forwarded write that arrives after its deadline")
         .client("alice", |cluster| async move {
-            let key = of_the_first_three(4);
+            let key = key_on_first_three_nodes(4);
             let (far, near) = (cluster.client_of([4], 0).await, cluster.client_of([3], 4).await);
             let (far, near) = (far.bucket(), near.bucket());
             cluster.until(secs(2)).await;

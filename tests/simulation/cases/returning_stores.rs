@@ -8,7 +8,7 @@ const KEYS: usize = 4;
 
 /// Node 3 takes updates while it is cut off, and is rebuilt from an empty directory. Its own directory returns once the
 /// others have closed its origins.
-pub fn after_their_origins_were_closed(seed: u64) -> Simulation {
+pub fn with_closed_origins(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     Simulation::from_seed(seed)
         .named("a directory that returns after its origins were closed")
@@ -66,7 +66,7 @@ pub fn after_their_origins_were_closed(seed: u64) -> Simulation {
 }
 
 /// Node 3 has flushed its clocks and not its records, and loses its logs.
-pub fn without_their_logs(seed: u64) -> Simulation {
+pub fn without_write_ahead_logs(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("a directory that returns without its logs")
         .step(millis(8))

@@ -10,7 +10,7 @@ use super::without_repair;
 const DAY_MS: i64 = 86_400_000;
 
 /// The first put waits in the socket of a paused node.
-pub fn of_a_paused_node(seed: u64) -> Simulation {
+pub fn paused_node(seed: u64) -> Simulation {
     simulation(seed, "an old put in a paused node")
         .client("alice", |cluster| async move {
             let (one, two) = (sessions(&cluster, 1).await?, sessions(&cluster, 2).await?);
@@ -25,7 +25,7 @@ pub fn of_a_paused_node(seed: u64) -> Simulation {
 }
 
 /// Node 1 starts alone, with its clock a day ahead.
-pub fn of_a_lone_clock(seed: u64) -> Simulation {
+pub fn lone_fast_clock(seed: u64) -> Simulation {
     simulation(seed, "a lone clock that is a day ahead")
         .client("alice", |cluster| async move {
             let (one, two) = (sessions(&cluster, 1).await?, sessions(&cluster, 2).await?);
@@ -46,7 +46,7 @@ pub fn of_a_lone_clock(seed: u64) -> Simulation {
 }
 
 /// All clocks are a day ahead while node 1 misses a put. It coordinates the next one when they are right again.
-pub fn of_all_clocks(seed: u64) -> Simulation {
+pub fn all_clocks_fast(seed: u64) -> Simulation {
     let away = links(&[1], &[2, 3]);
     let simulation = simulation(seed, "clocks that were all a day ahead")
         .configure(without_repair)
@@ -64,7 +64,7 @@ pub fn of_all_clocks(seed: u64) -> Simulation {
 }
 
 /// A put has the context of a value that was stamped while all clocks were a day ahead.
-pub fn in_a_context(seed: u64) -> Simulation {
+pub fn future_stamp_in_context(seed: u64) -> Simulation {
     let simulation = simulation(seed, "a context with a stamp from the future").client("alice", |cluster| async move {
         let sessions = sessions(&cluster, 2).await?;
         cluster.until(secs(8)).await;

@@ -11,7 +11,7 @@ const NORTH: [u64; 2] = [1, 3];
 const SOUTH: [u64; 2] = [2, 4];
 
 /// Clients of both zones write what those of the other read: writes need both zones, and reads need one.
-pub fn that_are_cut_off(seed: u64) -> Simulation {
+pub fn each_quorum_under_partition(seed: u64) -> Simulation {
     two_zones(seed)
         .named("zones that are cut off")
         .client("north", |cluster| shop(cluster, QuorumKind::Each, [NORTH, SOUTH]))
@@ -19,7 +19,7 @@ pub fn that_are_cut_off(seed: u64) -> Simulation {
 }
 
 /// All clients are in one zone, and need no other.
-pub fn that_need_no_other(seed: u64) -> Simulation {
+pub fn local_quorum_under_partition(seed: u64) -> Simulation {
     two_zones(seed)
         .named("zones that need no other")
         .client("alice", |cluster| shop(cluster, QuorumKind::Local, [NORTH, NORTH]))

@@ -8,7 +8,7 @@ use crate::seeds::seeds;
 #[test]
 fn a_duplicate_node_with_a_cloned_data_directory_is_refused_and_exits() {
     for seed in seeds() {
-        let report = cases::twins::simulation(seed).run();
+        let report = cases::duplicate_nodes::simulation(seed).run();
         report.assert_clean();
         let happened = &report.history.happened;
         assert!(happened.contains_key("a second opening that was refused"));
@@ -18,65 +18,65 @@ fn a_duplicate_node_with_a_cloned_data_directory_is_refused_and_exits() {
 
 #[test]
 fn read_repair_updates_an_owner_that_replies_after_the_quorum() {
-    cases::stragglers::simulation(1).run().assert_clean();
+    cases::late_read_repair::simulation(1).run().assert_clean();
 }
 
 #[test]
 fn hinted_handoff_delivers_missed_writes_without_a_read() {
     for seed in seeds() {
-        cases::hints::of_a_cut_off_owner(seed).run().assert_clean();
-        cases::hints::of_killed_coordinators(seed).run().assert_clean();
-        cases::hints::of_a_writer_that_goes_on(seed).run().assert_clean();
+        cases::hints::partitioned_owner(seed).run().assert_clean();
+        cases::hints::killed_coordinators(seed).run().assert_clean();
+        cases::hints::handoff_during_writes(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_tombstone_is_kept_until_every_owner_has_seen_it() {
     for seed in seeds() {
-        cases::deletes::that_an_owner_misses(seed).run().assert_clean();
+        cases::deletes::missed_during_tombstone_gc(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn anti_entropy_with_a_peer_that_lacks_records_loses_no_write() {
     for seed in seeds() {
-        cases::clocks::of_a_writer_whose_disk_is_stuck(seed).run().assert_clean();
-        cases::clocks::of_a_peer_with_a_corrupt_record(seed).run().assert_clean();
-        cases::clocks::of_an_owner_that_has_lost_a_record(seed).run().assert_clean();
-        cases::clocks::of_an_owner_that_has_missed_a_sibling(seed).run().assert_clean();
+        cases::slice_clocks::coordinator_with_stuck_disk(seed).run().assert_clean();
+        cases::slice_clocks::peer_with_corrupt_record(seed).run().assert_clean();
+        cases::slice_clocks::owner_lost_record(seed).run().assert_clean();
+        cases::slice_clocks::owner_missed_sibling(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn an_origin_is_closed_only_when_all_owners_have_all_its_writes() {
     for seed in seeds() {
-        cases::clocks::of_an_origin_with_a_write_on_a_fallback(seed).run().assert_clean();
-        cases::clocks::of_an_origin_in_use(seed).run().assert_clean();
+        cases::slice_clocks::origin_with_write_on_fallback(seed).run().assert_clean();
+        cases::slice_clocks::origin_in_use(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_wiped_or_rolled_back_node_serves_no_read_before_its_rebuild() {
     for seed in seeds() {
-        cases::lost_stores::that_are_empty(seed).run().assert_clean();
-        cases::lost_stores::that_were_replaced(seed).run().assert_clean();
-        cases::lost_stores::that_are_older(seed).run().assert_clean();
+        cases::lost_stores::wiped_store(seed).run().assert_clean();
+        cases::lost_stores::replaced_store_returns(seed).run().assert_clean();
+        cases::lost_stores::rolled_back_store(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_sloppy_quorum_stores_writes_on_fallbacks_until_hinted_handoff() {
     for seed in seeds() {
-        cases::fallbacks::of_all_owners(seed).run().assert_clean();
-        cases::fallbacks::that_write_again(seed).run().assert_clean();
-        cases::fallbacks::of_a_writer_that_goes_on(seed).run().assert_clean();
+        cases::fallbacks::all_owners_down(seed).run().assert_clean();
+        cases::fallbacks::write_after_handoff(seed).run().assert_clean();
+        cases::fallbacks::handoff_during_writes(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn an_owner_and_its_fallback_count_once_and_a_fallback_is_no_owner() {
-    cases::fallbacks::of_a_slow_owner(1).run().assert_clean();
-    cases::fallbacks::where_owners_are_required(1).run().assert_clean();
+    cases::fallbacks::slow_owner(1).run().assert_clean();
+    cases::fallbacks::with_pw_2(1).run().assert_clean();
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn an_overloaded_node_refuses_some_requests_and_serves_the_rest() {
 #[test]
 fn a_node_does_not_cover_in_flight_dots_that_it_lost_to_corruption() {
     for seed in seeds() {
-        cases::forgotten::simulation(seed).run().assert_clean();
+        cases::lost_dots::simulation(seed).run().assert_clean();
     }
 }
 
@@ -103,25 +103,25 @@ fn a_superseded_value_stays_superseded_though_the_later_clock_is_slow() {
     for seed in seeds() {
         cases::last_writers::simulation(seed).run().assert_clean();
         cases::last_writers::through_a_slow_clock(seed).run().assert_clean();
-        cases::last_writers::on_both_sides_of_a_cut(seed).run().assert_clean();
+        cases::last_writers::across_a_partition(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn an_unresponsive_peer_blocks_only_the_requests_within_its_credits() {
-    cases::credits::of_one_peer(1).run().assert_clean();
+    cases::credits::unresponsive_peer(1).run().assert_clean();
 }
 
 #[test]
 fn forwarded_requests_do_not_use_the_credits_for_replica_requests() {
-    cases::credits::of_each_class(1).run().assert_clean();
+    cases::credits::forwards_to_unresponsive_peer(1).run().assert_clean();
 }
 
 #[test]
 fn a_power_cut_of_all_nodes_loses_only_unsynced_writes_of_a_buffered_bucket() {
     let mut lost = 0;
     for seed in 1..=3 {
-        let report = cases::power_cuts::of_unsynced(seed).run();
+        let report = cases::power_cuts::with_unsynced_writes(seed).run();
         report.assert_clean();
         let history = &report.history;
         let acknowledged = history.writes.iter().filter(|write| write.acknowledged_at().is_some());
@@ -135,7 +135,7 @@ fn a_power_cut_of_all_nodes_loses_only_unsynced_writes_of_a_buffered_bucket() {
 
 #[test]
 fn a_listing_includes_keys_that_one_owner_missed_and_skips_none_between_pages() {
-    let report = cases::listings::of_what_was_missed(1).run();
+    let report = cases::listings::with_stale_owner(1).run();
     report.assert_clean();
     assert!(report.history.pages.len() > 12);
 }
@@ -150,7 +150,7 @@ fn a_corrupt_record_is_repaired_before_it_accepts_new_writes() {
 #[test]
 fn a_buffered_bucket_does_not_acknowledge_writes_queued_on_stuck_disks() {
     for seed in seeds() {
-        let report = cases::power_cuts::of_queued(seed).run();
+        let report = cases::power_cuts::with_queued_writes(seed).run();
         report.assert_clean();
         let happened = &report.history.happened;
         assert!(happened["a write of unknown outcome"] > 0);
@@ -159,7 +159,7 @@ fn a_buffered_bucket_does_not_acknowledge_writes_queued_on_stuck_disks() {
 
 #[test]
 fn a_listing_reports_partitions_without_a_quorum_as_incomplete() {
-    let report = cases::listings::of_one_owner(1).run();
+    let report = cases::listings::with_one_owner_up(1).run();
     report.assert_clean();
     let happened = &report.history.happened;
     assert!(happened["a listing that too few owners answered"] > 3);
@@ -167,7 +167,7 @@ fn a_listing_reports_partitions_without_a_quorum_as_incomplete() {
 
 #[test]
 fn a_listing_of_one_bucket_shows_no_key_of_another() {
-    let report = cases::listings::of_two_buckets(1).run();
+    let report = cases::listings::with_two_buckets(1).run();
     report.assert_clean();
     assert!(report.history.pages.len() > 4);
 }
@@ -186,7 +186,7 @@ fn a_delete_through_an_owner_that_never_had_the_value_deletes_it() {
 
 #[test]
 fn a_retried_put_needs_its_quorum_like_the_first_attempt() {
-    let report = cases::repeats::simulation(1).run();
+    let report = cases::retry_quorum::simulation(1).run();
     report.assert_clean();
     assert_eq!(report.history.happened["a write of unknown outcome"], 2);
 }
@@ -194,7 +194,7 @@ fn a_retried_put_needs_its_quorum_like_the_first_attempt() {
 #[test]
 fn a_retried_value_stays_deleted_when_the_node_with_the_first_attempt_is_back() {
     for seed in seeds() {
-        let report = cases::retries::of_a_deleted_value(seed).run();
+        let report = cases::retries::deleted_value(seed).run();
         report.assert_clean();
         assert!(report.history.last.values().all(BTreeSet::is_empty));
     }
@@ -203,7 +203,7 @@ fn a_retried_value_stays_deleted_when_the_node_with_the_first_attempt_is_back() 
 #[test]
 fn a_retried_value_stays_replaced_when_the_node_with_the_first_attempt_is_back() {
     for seed in seeds() {
-        let report = cases::retries::of_a_replaced_value(seed).run();
+        let report = cases::retries::replaced_value(seed).run();
         report.assert_clean();
         assert!(report.history.last.values().all(|last| last.len() == 1));
     }
@@ -211,13 +211,13 @@ fn a_retried_value_stays_replaced_when_the_node_with_the_first_attempt_is_back()
 
 #[test]
 fn a_forwarded_write_past_its_deadline_resurrects_no_value() {
-    cases::retries::of_a_forward_that_is_stalled(1).run().assert_clean();
+    cases::retries::stalled_forward(1).run().assert_clean();
 }
 
 #[test]
 fn both_attempts_of_a_retried_put_merge_into_one_value() {
     for seed in seeds() {
-        let report = cases::retries::of_a_kept_value(seed).run();
+        let report = cases::retries::live_value(seed).run();
         report.assert_clean();
         assert!(report.history.last.values().all(|last| last.len() == 1));
     }
@@ -225,8 +225,8 @@ fn both_attempts_of_a_retried_put_merge_into_one_value() {
 
 #[test]
 fn a_read_with_the_context_of_a_delete_never_returns_the_deleted_value() {
-    let missed = cases::deletes::of_what_one_owner_missed(1).run();
-    let forgot = cases::deletes::of_what_one_owner_forgot(1).run();
+    let missed = cases::deletes::read_of_stale_owner(1).run();
+    let forgot = cases::deletes::read_after_unsynced_delete(1).run();
     let passed = cases::deletes::before_a_put_of_another_client(1).run();
     for report in [missed, forgot, passed] {
         report.assert_clean();
@@ -245,21 +245,21 @@ fn a_last_writer_wins_delete_with_an_old_context_keeps_newer_values() {
 #[test]
 fn a_corrupt_record_does_not_block_a_rebuild() {
     for seed in seeds() {
-        cases::lost_stores::that_are_older_and_corrupt(seed).run().assert_clean();
+        cases::lost_stores::rolled_back_and_corrupt_store(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
     for seed in seeds() {
-        cases::power_cuts::of_an_attempt_that_was_read(seed).run().assert_clean();
+        cases::power_cuts::after_read_of_first_attempt(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn a_rebuild_recovers_in_flight_writes_that_the_lost_store_acknowledged() {
     for seed in seeds() {
-        cases::lost_stores::that_count_for_the_first_write(seed).run().assert_clean();
-        cases::lost_stores::that_count_for_an_open_write(seed).run().assert_clean();
+        cases::lost_stores::wipe_during_first_write(seed).run().assert_clean();
+        cases::lost_stores::wipe_during_write(seed).run().assert_clean();
     }
 }

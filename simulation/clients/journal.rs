@@ -9,7 +9,7 @@ use cartwheel_client::{Context, RequestId};
 
 /// A put or a delete that is to be sent until it is answered.
 #[derive(Clone, Debug)]
-pub(super) struct Draft {
+pub(super) struct PendingWrite {
     /// The bucket's name.
     pub(super) bucket: String,
     pub(super) key: String,
@@ -24,7 +24,7 @@ pub(super) struct Draft {
     pub(super) synced: bool,
 }
 
-impl Draft {
+impl PendingWrite {
     /// The value's bytes.
     pub(super) fn bytes(&self) -> String {
         self.value.clone().unwrap_or_default()
@@ -33,16 +33,16 @@ impl Draft {
 
 /// The drafts of a client's workers. Clones are the same one, so that it outlives its client.
 #[derive(Clone, Debug, Default)]
-pub struct Notebook(Rc<RefCell<BTreeMap<u64, Vec<Draft>>>>);
+pub struct WriteJournal(Rc<RefCell<BTreeMap<u64, Vec<PendingWrite>>>>);
 
-impl Notebook {
+impl WriteJournal {
     /// A worker notes what it is about to write, in place of what it has noted before.
-    pub(super) fn note(&self, worker: u64, drafts: &[Draft]) {
+    pub(super) fn note(&self, worker: u64, drafts: &[PendingWrite]) {
         self.0.borrow_mut().insert(worker, drafts.to_vec());
     }
 
     /// What an earlier life of a worker has left, and may have sent.
-    pub(super) fn left(&self, worker: u64) -> Vec<Draft> {
+    pub(super) fn left(&self, worker: u64) -> Vec<PendingWrite> {
         let mut left = self.0.borrow().get(&worker).cloned().unwrap_or_default();
         left.iter_mut().for_each(|draft| draft.repeated = true);
         left

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The nodes that can't go on, with their reasons.
 #[derive(Clone, Default)]
-pub struct GivenUp(Arc<Mutex<BTreeMap<u64, String>>>);
+pub struct ExitedNodes(Arc<Mutex<BTreeMap<u64, String>>>);
 
-impl GivenUp {
+impl ExitedNodes {
     /// A node ends; the first reason is the one that counts.
     pub fn add(&self, node: u64, reason: &str) {
         let mut nodes = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -24,7 +24,7 @@ const TURNS_TO_DIE: u32 = 8;
 
 /// The lives of a client on one host, each under a name of its own: who begins anew draws other
 /// random numbers.
-pub(crate) struct Lives {
+pub(crate) struct Incarnations {
     cluster: Cluster,
     code: ClientCode,
     begun: Cell<u64>,
@@ -42,7 +42,7 @@ impl Killer {
     }
 }
 
-impl Lives {
+impl Incarnations {
     pub(crate) fn new(cluster: Cluster, code: ClientCode, killer: Killer) -> Self {
         Self { cluster, code, begun: Cell::new(0), killer }
     }
@@ -89,7 +89,7 @@ async fn die(cluster: &Cluster, life: impl Future) {
 
 /// What a life has left running ends as well. All that it gives up is given up at that time: what
 /// is dropped with its runtime has no clock any more but the machine's.
-pub(crate) fn end_the_rest(history: &SharedHistory, at: Duration, act: impl FnOnce()) {
+pub(crate) fn drop_remaining_tasks(history: &SharedHistory, at: Duration, act: impl FnOnce()) {
     history.borrow_mut().dying = Some(at);
     act();
     history.borrow_mut().dying = None;

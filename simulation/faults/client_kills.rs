@@ -3,7 +3,7 @@
 use turmoil::Sim;
 
 use super::FaultInjector;
-use crate::clients::end_the_rest;
+use crate::clients::drop_remaining_tasks;
 
 impl FaultInjector {
     /// What it had under way is given up in the moment in which its process ends.
@@ -19,13 +19,13 @@ impl FaultInjector {
     }
 
     /// Clients whose life has ended begin anew, without what they have left running.
-    pub(super) fn begin_anew(&mut self, sim: &mut Sim<'_>) {
+    pub(super) fn restart_clients(&mut self, sim: &mut Sim<'_>) {
         let killed = std::mem::take(&mut self.killed);
         let now = sim.elapsed();
         for client in killed {
             match sim.is_host_running(client.as_str()) {
                 true => drop(self.killed.insert(client)),
-                false => end_the_rest(&self.history, now, || sim.bounce(client.as_str())),
+                false => drop_remaining_tasks(&self.history, now, || sim.bounce(client.as_str())),
             }
         }
     }

@@ -19,7 +19,7 @@ pub(super) fn requests(writes: &[Write], reads: &[Read]) -> Vec<Violation> {
     });
     let late = writes.chain(reads);
     let late = late.filter(|(_, asked, ended)| is_late(*asked, *ended));
-    late.map(|(key, asked, _)| Violation::Endless { asked: asked.at, key: key.clone() }).collect()
+    late.map(|(key, asked, _)| Violation::PastDeadline { asked: asked.at, key: key.clone() }).collect()
 }
 
 pub(super) fn pages(pages: &[Page]) -> Vec<Violation> {
@@ -27,7 +27,7 @@ pub(super) fn pages(pages: &[Page]) -> Vec<Violation> {
         let ended = page.ended.as_ref().map(|ended| ended.at);
         is_late(page.asked, ended)
     });
-    late.map(|page| Violation::EndlessPage { asked: page.asked.at, bucket: page.bucket.to_string() }).collect()
+    late.map(|page| Violation::PagePastDeadline { asked: page.asked.at, bucket: page.bucket.to_string() }).collect()
 }
 
 fn is_late(asked: Asked, ended: Option<Duration>) -> bool {

@@ -6,9 +6,9 @@ use cartwheel_memory_store::{Image, MemoryStore};
 
 /// The copy of a directory that lies beside it.
 #[derive(Default)]
-pub struct Copies(RefCell<Option<Image>>);
+pub struct DiskSnapshot(RefCell<Option<Image>>);
 
-impl Copies {
+impl DiskSnapshot {
     /// What the directory holds now is kept, in place of an earlier copy.
     pub fn make(&self, store: &MemoryStore) {
         *self.0.borrow_mut() = Some(store.snapshot());
@@ -21,7 +21,7 @@ impl Copies {
 
     /// The copy takes the place of the directory, which is kept as the copy: a second time, the
     /// lives of both have gone on from one past. False if there is no copy.
-    pub fn change_places(&self, store: &MemoryStore) -> bool {
+    pub fn swap_with_snapshot(&self, store: &MemoryStore) -> bool {
         let mut copy = self.0.borrow_mut();
         let Some(older) = copy.take() else {
             return false;

@@ -4,10 +4,10 @@
 //! that they show; those of layout epochs (rule 9) need layouts that change.
 
 mod contexts;
-mod forgetting;
 mod gets;
 mod origins;
 mod puts;
+mod tombstone_gc;
 
 use std::collections::BTreeSet;
 

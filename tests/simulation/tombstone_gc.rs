@@ -3,13 +3,13 @@
 use cartwheel::config::Config;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Report, Simulation, links, secs};
 
-use crate::cases::keys::of_the_first_three;
+use crate::cases::keys::key_on_first_three_nodes;
 
 const CARTS: u64 = 20;
 
 const NODES: u64 = 4;
 
-fn forgetful(config: &mut Config) {
+fn fast_tombstone_gc(config: &mut Config) {
     config.repair.interval_ms = 300;
     config.repair.max_write_age_ms = 3_000;
 }
@@ -50,7 +50,7 @@ async fn shop(cluster: Cluster, expected: u64) -> ClientResult {
 fn run(expected: u64, faults: impl FnOnce(Simulation) -> Simulation) -> Report {
     let simulation = Simulation::from_seed(1)
         .nodes(NODES)
-        .configure(forgetful)
+        .configure(fast_tombstone_gc)
         .client("alice", move |cluster| shop(cluster, expected))
         .at_most(secs(90));
     faults(simulation).run()
@@ -73,7 +73,7 @@ fn tombstone_gc_purges_nothing_while_a_node_is_down() {
 
 /// Deletes a cart while all its owners are away or their disks are stuck, and waits until they have forgotten it.
 async fn delete_and_wait(cluster: Cluster, coordinators: &'static [u64]) -> ClientResult {
-    let key = of_the_first_three(cluster.nodes());
+    let key = key_on_first_three_nodes(cluster.nodes());
     let carts = cluster.client_of(coordinators.iter().copied(), 4).await;
     let carts = carts.bucket();
     cluster.until(secs(3)).await;
@@ -91,7 +91,7 @@ fn tombstone_gc_purges_a_delete_that_a_fallback_coordinated() {
     let report = Simulation::from_seed(1)
         .named("forgotten deletes of fallbacks")
         .nodes(5)
-        .configure(forgetful)
+        .configure(fast_tombstone_gc)
         .client("alice", |cluster| delete_and_wait(cluster, &[4, 5]))
         .at(secs(1), Fault::Crash(vec![1, 2, 3]))
         .at(secs(6), Fault::Restart(vec![1, 2, 3]))
@@ -103,7 +103,7 @@ fn tombstone_gc_purges_a_delete_that_a_fallback_coordinated() {
 fn tombstone_gc_purges_a_delete_that_its_coordinator_lost_in_a_crash() {
     let report = Simulation::from_seed(1)
         .named("forgotten deletes of a coordinator without power")
-        .configure(forgetful)
+        .configure(fast_tombstone_gc)
         .client("alice", |cluster| delete_and_wait(cluster, &[1]))
         .at(secs(2), Fault::Stick(vec![1]))
         .at(secs(4), Fault::Crash(vec![1]))
@@ -119,7 +119,7 @@ fn a_replica_write_over_the_maximum_write_age_is_delivered_again() {
     let report = Simulation::from_seed(1)
         .named("records on their way")
         .configure(|config| {
-            forgetful(config);
+            fast_tombstone_gc(config);
             config.repair.interval_ms = 3_600_000;
         })
         .client("alice", |cluster| async move {

@@ -5,11 +5,11 @@ use cartwheel::membership::MemberState;
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{Fault, MachineFault, Simulation, links, millis, secs};
 
-use crate::cases::keys::{of_the_first_three, two_of_the_first_three};
-use crate::cases::leaving::{self, NODES, change};
+use crate::cases::decommission::{self, NODES, change};
+use crate::cases::keys::{key_on_first_three_nodes, two_keys_in_one_slice};
 
 /// Deletes are forgotten, and origins closed, as soon as they may be.
-fn forgetful(seed: u64) -> Simulation {
+fn with_fast_tombstone_gc(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)
         .configure(|config| {
@@ -23,10 +23,10 @@ fn forgetful(seed: u64) -> Simulation {
 #[test]
 fn decommissioning_a_partitioned_node_resurrects_no_deleted_value() {
     let away = links(&[1], &[2, 3, 4, 5]);
-    forgetful(1)
+    with_fast_tombstone_gc(1)
         .named("a delete that a leaving node has missed")
         .client("alice", |cluster| async move {
-            let key = of_the_first_three(NODES);
+            let key = key_on_first_three_nodes(NODES);
             cluster.until(secs(4)).await;
             let carts = cluster.client_of([1], 0).await.bucket();
             let request = carts.new_request_id();
@@ -57,10 +57,10 @@ fn decommissioning_a_partitioned_node_resurrects_no_deleted_value() {
 #[test]
 fn decommissioning_a_partitioned_node_keeps_a_write_that_only_it_has() {
     let away = links(&[3], &[1, 2, 4, 5]);
-    forgetful(1)
+    with_fast_tombstone_gc(1)
         .named("a write that a leaving node has alone")
         .client("alice", |cluster| async move {
-            let [lone, known] = two_of_the_first_three(NODES);
+            let [lone, known] = two_keys_in_one_slice(NODES);
             cluster.until(millis(3_900)).await;
             let third = cluster.client_of([3], 0).await.bucket();
             let _ = third.put(&known, "eggs").await;
@@ -90,7 +90,7 @@ fn decommissioning_a_partitioned_node_keeps_a_write_that_only_it_has() {
 /// closed.
 #[test]
 fn a_force_removed_node_does_not_block_the_rebalance() {
-    forgetful(1)
+    with_fast_tombstone_gc(1)
         .named("a lost node")
         .may_lose([5])
         .client("alice", |cluster| async move {
@@ -136,7 +136,7 @@ fn a_node_that_was_force_removed_while_paused_exits() {
 /// Node 5 is down for good. The room for hints is limited, and a node with hints looks for no other records to hand on.
 #[test]
 fn hints_for_a_dead_node_are_cleared_after_its_decommission() {
-    forgetful(1)
+    with_fast_tombstone_gc(1)
         .named("hints for a dead node that has left")
         .client("alice", |cluster| async move {
             cluster.until(secs(12)).await;
@@ -196,25 +196,25 @@ fn a_decommissioned_node_reports_data_until_its_cleanup_is_done() {
 
 #[test]
 fn a_rebalance_ends_though_one_old_owner_is_force_removed_and_another_wiped() {
-    leaving::beside_a_removed_and_a_wiped_owner(1).run().assert_clean();
+    decommission::removed_and_wiped_owners(1).run().assert_clean();
 }
 
 #[test]
 fn a_decommission_hands_off_the_slices_after_an_unreadable_one() {
-    leaving::with_a_damaged_slice(1).run().assert_clean();
+    decommission::unreadable_slice(1).run().assert_clean();
 }
 
 #[test]
 fn force_remove_does_not_count_a_rebuilding_owner_as_a_replica() {
-    leaving::with_a_last_copy_beside_a_wiped_owner(1).run().assert_clean();
+    decommission::last_replica_and_wiped_owner(1).run().assert_clean();
 }
 
 #[test]
 fn concurrent_force_removes_are_checked_against_each_other() {
-    leaving::with_two_removals_at_once(1).run().assert_clean();
+    decommission::concurrent_force_removes(1).run().assert_clean();
 }
 
 #[test]
 fn a_force_remove_that_arrives_after_its_deadline_is_refused() {
-    leaving::with_a_removal_that_is_stalled(1).run().assert_clean();
+    decommission::stalled_force_remove(1).run().assert_clean();
 }

@@ -6,7 +6,7 @@ use super::BucketKey;
 
 /// What an owner knew of a value before it lost power, and does not know any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Knowledge {
+pub enum LostFact {
     /// That there was this value.
     Value,
     /// That it was replaced or deleted.
@@ -15,7 +15,7 @@ pub enum Knowledge {
 
 /// A time in which an owner of a key has forgotten something of a value.
 #[derive(Clone, Debug)]
-pub struct Forgotten {
+pub struct UnsyncedLoss {
     /// The key.
     pub key: BucketKey,
     /// The value's name.
@@ -23,7 +23,7 @@ pub struct Forgotten {
     /// The owner.
     pub owner: u64,
     /// What it has forgotten.
-    pub what: Knowledge,
+    pub what: LostFact,
     /// When it lost power.
     pub from: Duration,
     /// When it was found to know it again; nothing while it does not.

@@ -8,7 +8,7 @@ use cartwheel::version::{Dot, Record};
 
 use super::{FaultInjector, disk};
 use crate::disk::is_whole;
-use crate::history::{BucketKey, Forgotten, Knowledge};
+use crate::history::{BucketKey, LostFact, UnsyncedLoss};
 
 /// What an owner knows of a key.
 struct Known {
@@ -18,26 +18,26 @@ struct Known {
 
 impl Known {
     /// Whether it knows this of a value with these dots.
-    fn knows(&self, what: Knowledge, dots: &BTreeSet<Dot>) -> bool {
+    fn knows(&self, what: LostFact, dots: &BTreeSet<Dot>) -> bool {
         let seen = |dot: &Dot| self.record.history().contains(*dot);
-        dots.iter().any(seen) && (what == Knowledge::Value || dots.is_disjoint(&self.live))
+        dots.iter().any(seen) && (what == LostFact::Value || dots.is_disjoint(&self.live))
     }
 }
 
 impl FaultInjector {
     /// Lets a node lose something, and notes what it has forgotten by it.
-    pub(super) fn losing(&mut self, node: u64, now: Duration, lose: impl FnOnce(&mut Self)) {
+    pub(super) fn track_unsynced_loss(&mut self, node: u64, now: Duration, lose: impl FnOnce(&mut Self)) {
         self.note_versions(now);
         let before = self.all_known(node);
         lose(self);
-        let mut forgotten = Vec::new();
+        let mut unsynced_losses = Vec::new();
         for (key, before) in before {
             let after = self.known(node, &key);
             let history = self.history.borrow();
             for (value, dots) in history.buffered.get(&key).into_iter().flatten() {
-                for what in [Knowledge::Value, Knowledge::Replacement] {
+                for what in [LostFact::Value, LostFact::Replacement] {
                     if before.knows(what, dots) && !after.knows(what, dots) {
-                        forgotten.push(Forgotten {
+                        unsynced_losses.push(UnsyncedLoss {
                             key: key.clone(),
                             value: value.clone(),
                             owner: node,
@@ -50,18 +50,18 @@ impl FaultInjector {
             }
         }
         let mut history = self.history.borrow_mut();
-        if !forgotten.is_empty() {
+        if !unsynced_losses.is_empty() {
             history.happened("an owner that forgot what it had not synced");
         }
-        history.forgotten.extend(forgotten);
+        history.unsynced_losses.extend(unsynced_losses);
     }
 
     /// Notes what owners know again.
-    pub(super) fn remember(&mut self, now: Duration) {
+    pub(super) fn note_recovered_losses(&mut self, now: Duration) {
         let mut known: BTreeMap<(u64, BucketKey), Known> = BTreeMap::new();
         let mut again = Vec::new();
         let history = self.history.borrow();
-        for (at, one) in history.forgotten.iter().enumerate() {
+        for (at, one) in history.unsynced_losses.iter().enumerate() {
             if one.until.is_some() {
                 continue;
             }
@@ -73,8 +73,8 @@ impl FaultInjector {
             again.extend(dots.filter(|dots| known.knows(one.what, dots)).map(|_| at));
         }
         drop(history);
-        let forgotten = &mut self.history.borrow_mut().forgotten;
-        again.into_iter().for_each(|at| forgotten[at].until = Some(now));
+        let unsynced_losses = &mut self.history.borrow_mut().unsynced_losses;
+        again.into_iter().for_each(|at| unsynced_losses[at].until = Some(now));
     }
 
     fn all_known(&self, node: u64) -> BTreeMap<BucketKey, Known> {

@@ -10,7 +10,7 @@ use cartwheel::message::client::StagedChange;
 use cartwheel_client::{BucketPolicy, Client, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
 
-use crate::cases::leaving::change;
+use crate::cases::decommission::change;
 
 const FILES: u64 = 1000;
 
@@ -49,7 +49,7 @@ async fn join_beside_reads(cluster: &Cluster) -> Result<Duration, Box<dyn std::e
     Ok(*copying.last().ok_or("nothing was copied")? - copying[0])
 }
 
-fn time_of_copies(rebalance_delay_factor: u32) -> Duration {
+fn transfer_duration(rebalance_delay_factor: u32) -> Duration {
     let time = Rc::new(Cell::default());
     let measured = Rc::clone(&time);
     Simulation::from_seed(1)
@@ -75,7 +75,7 @@ fn time_of_copies(rebalance_delay_factor: u32) -> Duration {
 
 #[test]
 fn a_rebalance_under_client_load_slows_down_with_a_higher_delay_factor() {
-    let (short, long) = (time_of_copies(0), time_of_copies(100));
+    let (short, long) = (transfer_duration(0), transfer_duration(100));
     assert!(long > short * 2, "{long:?} against {short:?}");
 }
 

@@ -11,7 +11,7 @@ const ATTEMPTS: u32 = 20;
 const ATTEMPT_EVERY: Duration = Duration::from_millis(100);
 
 /// Reads every key of the typed workload from all its owners through one node, and lists its bucket.
-pub(super) async fn last_look(cluster: &Cluster, node: u64) {
+pub(super) async fn final_reads(cluster: &Cluster, node: u64) {
     let keys: Vec<BucketKey> = cluster.history.borrow().existing_typed_keys().collect();
     if keys.is_empty() {
         return;

@@ -6,10 +6,10 @@ use cartwheel::config::Config;
 use cartwheel_client::{JobChange, JobKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
-use super::keys::{of_the_first_three, two_of_the_first_three};
+use super::keys::{key_on_first_three_nodes, two_keys_in_one_slice};
 
 /// Node 2 misses a write, and node 3, which coordinates it, writes it to its disk only after they have compared.
-pub fn of_a_writer_whose_disk_is_stuck(seed: u64) -> Simulation {
+pub fn coordinator_with_stuck_disk(seed: u64) -> Simulation {
     missed_by_node_2(seed)
         .named("clocks of a writer whose disk is stuck")
         .client("alice", |cluster| alice(cluster, 1))
@@ -18,7 +18,7 @@ pub fn of_a_writer_whose_disk_is_stuck(seed: u64) -> Simulation {
 }
 
 /// Node 2 misses a write, and node 3 can't read its record when they compare.
-pub fn of_a_peer_with_a_corrupt_record(seed: u64) -> Simulation {
+pub fn peer_with_corrupt_record(seed: u64) -> Simulation {
     let damaged = Fault::Corrupt { node: 3, key: "cart".into(), at: seed as usize };
     missed_by_node_2(seed)
         .named("clocks of a peer with a corrupt record")
@@ -27,7 +27,7 @@ pub fn of_a_peer_with_a_corrupt_record(seed: u64) -> Simulation {
 }
 
 /// Node 3 misses one of two siblings. The others compare themselves with it before it has got that one.
-pub fn of_an_owner_that_has_missed_a_sibling(seed: u64) -> Simulation {
+pub fn owner_missed_sibling(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("clocks of an owner that has missed a sibling")
         .configure(repair_alone)
@@ -49,8 +49,8 @@ pub fn of_an_owner_that_has_missed_a_sibling(seed: u64) -> Simulation {
 
 /// Node 1 and a fallback have a write. Node 1 loses its record, and is repaired by owners that have never had one,
 /// before the fallback is back.
-pub fn of_an_owner_that_has_lost_a_record(seed: u64) -> Simulation {
-    let key = of_the_first_three(5);
+pub fn owner_lost_record(seed: u64) -> Simulation {
+    let key = key_on_first_three_nodes(5);
     let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: seed as usize };
     Simulation::from_seed(seed)
         .named("clocks of an owner that has lost a record")
@@ -69,9 +69,9 @@ pub fn of_an_owner_that_has_lost_a_record(seed: u64) -> Simulation {
 }
 
 /// A deleted key waits for the origin of node 1, which writes another key of the slice long after.
-pub fn of_an_origin_in_use(seed: u64) -> Simulation {
-    let [key, deleted] = two_of_the_first_three(3);
-    Simulation::from_seed(seed).named("clocks of an origin in use").configure(forgetful).client(
+pub fn origin_in_use(seed: u64) -> Simulation {
+    let [key, deleted] = two_keys_in_one_slice(3);
+    Simulation::from_seed(seed).named("clocks of an origin in use").configure(fast_tombstone_gc).client(
         "alice",
         move |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
@@ -100,13 +100,13 @@ async fn written_and_found(cluster: Cluster, key: String, after: Duration) -> Cl
 
 /// Node 1 and a fallback have a write. Node 1 loses its record, and has deleted another key of the slice, whose record
 /// waits for the origin of both writes. The fallback is away for long (REPLICATION.md, section 5).
-pub fn of_an_origin_with_a_write_on_a_fallback(seed: u64) -> Simulation {
-    let [key, deleted] = two_of_the_first_three(5);
+pub fn origin_with_write_on_fallback(seed: u64) -> Simulation {
+    let [key, deleted] = two_keys_in_one_slice(5);
     let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: seed as usize };
     Simulation::from_seed(seed)
         .named("clocks of an origin with a write on a fallback")
         .nodes(5)
-        .configure(forgetful)
+        .configure(fast_tombstone_gc)
         .client("alice", move |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
             cluster.until(secs(3)).await;
@@ -124,13 +124,13 @@ pub fn of_an_origin_with_a_write_on_a_fallback(seed: u64) -> Simulation {
 
 /// A write of node 1 is in flight to both other owners, and node 1 loses its own record. The others close its origin
 /// for a deleted key. They would discard the write when it arrives, so they must not acknowledge it.
-pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
-    let [key, deleted] = two_of_the_first_three(3);
+pub fn origin_with_write_in_flight(seed: u64) -> Simulation {
+    let [key, deleted] = two_keys_in_one_slice(3);
     let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: seed as usize };
     Simulation::from_seed(seed)
         .named("clocks of an origin with a write in flight")
         .configure(|config| {
-            forgetful(config);
+            fast_tombstone_gc(config);
             config.links.idle_timeout_ms = 300_000;
             config.coordination.silent_ms = 300_000;
         })
@@ -148,7 +148,7 @@ pub fn of_an_origin_with_a_write_in_flight(seed: u64) -> Simulation {
             cluster.until(millis(2_500)).await;
             change_repair(&cluster, JobChange::Pause).await?;
             cluster.until(secs(4)).await;
-            let [key, _] = two_of_the_first_three(3);
+            let [key, _] = two_keys_in_one_slice(3);
             // It fails for the corrupt record, and repairs that.
             let _ = cluster.client_of([2], 0).await.bucket().get(&key).r(3).await;
             change_repair(&cluster, JobChange::Resume).await
@@ -166,10 +166,10 @@ async fn change_repair(cluster: &Cluster, change: JobChange) -> ClientResult {
 }
 
 /// Node 3 is restored from a copy with a value whose delete all owners have forgotten. The key is written again later.
-pub fn of_a_backup_from_before_a_forgotten_delete(seed: u64) -> Simulation {
+pub fn old_store_after_tombstone_gc(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("clocks of a backup from before a forgotten delete")
-        .configure(forgetful)
+        .configure(fast_tombstone_gc)
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
             let put = carts.put("cart", "milk").w(3).await?;
@@ -196,7 +196,7 @@ fn missed_by_node_2(seed: u64) -> Simulation {
         .at(secs(6), Fault::Mend(links(&[2], &[1])))
 }
 
-fn forgetful(config: &mut Config) {
+fn fast_tombstone_gc(config: &mut Config) {
     config.repair.interval_ms = 100;
     config.repair.max_write_age_ms = 3_000;
 }

@@ -4,8 +4,8 @@
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 use super::{set, values};
-use crate::cases::clocks;
-use crate::cases::keys::of_the_first_three;
+use crate::cases::keys::key_on_first_three_nodes;
+use crate::cases::slice_clocks;
 use crate::seeds::seeds;
 
 /// What node 1 writes waits on its way to node 3, which hears of its deletion by node 2.
@@ -95,7 +95,7 @@ fn an_owner_that_was_down_gets_a_missed_delete_without_read_repair() {
 /// closed, or what they bring would be discarded as known.
 #[test]
 fn an_origin_is_not_closed_while_a_down_fallback_holds_one_of_its_writes() {
-    let key = of_the_first_three(5);
+    let key = key_on_first_three_nodes(5);
     let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: 0 };
     let report = Simulation::from_seed(11)
         .nodes(5)
@@ -120,11 +120,11 @@ fn an_origin_is_not_closed_while_a_down_fallback_holds_one_of_its_writes() {
 #[test]
 fn a_write_that_arrives_after_its_origin_was_closed_is_not_acknowledged() {
     for seed in seeds() {
-        clocks::of_an_origin_with_a_write_in_flight(seed).run().assert_clean();
+        slice_clocks::origin_with_write_in_flight(seed).run().assert_clean();
     }
 }
 
 #[test]
 fn an_old_store_resurrects_no_value_after_tombstone_gc_and_a_later_put_is_kept() {
-    clocks::of_a_backup_from_before_a_forgotten_delete(1).run().assert_clean();
+    slice_clocks::old_store_after_tombstone_gc(1).run().assert_clean();
 }

@@ -9,7 +9,7 @@ pub fn simulation(seed: u64) -> Simulation {
         .named("two nodes with copies of one data directory")
         .client("alice", alice)
         .client("mallory", mallory)
-        .at(secs(2), Fault::OpenTwice(1))
+        .at(secs(2), Fault::StartDuplicate(1))
 }
 
 /// Reads and writes through the nodes that everybody knows.
@@ -26,7 +26,7 @@ async fn alice(cluster: Cluster) -> ClientResult {
 /// Writes through the second process, for as long as it serves.
 async fn mallory(cluster: Cluster) -> ClientResult {
     cluster.until(secs(2)).await;
-    let connecting = cluster.client_of_twin(1, 0);
+    let connecting = cluster.client_of_duplicate(1, 0);
     let Ok(client) = tokio::time::timeout(secs(4), connecting).await else {
         cluster.happened("a second opening that served nobody");
         return Ok(());

@@ -6,7 +6,7 @@ use cartwheel::message::client::{MemberChange, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
-use super::keys::in_two_partitions_of_the_first_three;
+use super::keys::two_keys_in_two_partitions;
 
 pub const NODES: u64 = 5;
 
@@ -28,7 +28,7 @@ pub async fn change(cluster: &Cluster, through: u64, node: u64, state: MemberSta
 
 /// No commit is possible during a change, so the layout does not say that node 1 is lost. Node 2 has to be rebuilt without
 /// it, since the new owners need its records.
-pub fn beside_a_removed_and_a_wiped_owner(seed: u64) -> Simulation {
+pub fn removed_and_wiped_owners(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)
         .named("a change with a removed and a wiped owner")
@@ -62,7 +62,7 @@ pub fn beside_a_removed_and_a_wiped_owner(seed: u64) -> Simulation {
 }
 
 /// Of the first three owners, 1 is removed and 2 waits for the records of 3, which is down.
-pub fn with_a_last_copy_beside_a_wiped_owner(seed: u64) -> Simulation {
+pub fn last_replica_and_wiped_owner(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)
         .named("a last copy beside a wiped owner")
@@ -91,7 +91,7 @@ pub fn with_a_last_copy_beside_a_wiped_owner(seed: u64) -> Simulation {
 
 /// Three of five members are down, and a bucket with n = 3 can spare two. After the first, operators at both other nodes
 /// give up one each.
-pub fn with_two_removals_at_once(seed: u64) -> Simulation {
+pub fn concurrent_force_removes(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)
         .named("two removals at once")
@@ -117,7 +117,7 @@ pub fn with_two_removals_at_once(seed: u64) -> Simulation {
 }
 
 /// The command is on its way from node 4 to node 1 until the operator has given up on it.
-pub fn with_a_removal_that_is_stalled(seed: u64) -> Simulation {
+pub fn stalled_force_remove(seed: u64) -> Simulation {
     let stalled = links(&[4], &[1]);
     Simulation::from_seed(seed)
         .nodes(NODES)
@@ -145,9 +145,9 @@ pub fn with_a_removal_that_is_stalled(seed: u64) -> Simulation {
 }
 
 /// Node 3 has acknowledged a write alone, and can't read an earlier slice. A disk that fails is a usual reason to leave.
-pub fn with_a_damaged_slice(seed: u64) -> Simulation {
+pub fn unreadable_slice(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2, 4, 5]);
-    let [damaged, lone] = in_two_partitions_of_the_first_three(NODES);
+    let [damaged, lone] = two_keys_in_two_partitions(NODES);
     let (node, key, times) = (3, damaged.as_str().into(), u32::MAX);
     Simulation::from_seed(seed)
         .nodes(NODES)
