@@ -58,4 +58,4 @@ mod wire;
 
 pub use admin::HostFacts;
 pub use cluster::Members;
-pub use server::{AuthStats, Caller, Gateway, Vitals};
+pub use server::{Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, Slot, Vitals};

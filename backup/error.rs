@@ -28,6 +28,10 @@ pub enum BackupError {
         "{cause}, so nothing was deleted: mark the damage with `cartwheel backup verify TARGET --backup {backup}`, and prune again"
     )]
     NotPruned { backup: String, cause: String },
+    #[error(
+        "the backup {backup} has the format {found}, and this version reads {supported}: use the version that wrote it"
+    )]
+    OtherFormat { backup: String, found: String, supported: &'static str },
     #[error("{location} is encrypted: give its key with --key-file")]
     Encrypted { location: String },
     #[error("{backup} is an unfinished backup: run `cartwheel backup create` again to finish it")]

@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use cartwheel::version::{Attributes, Version};
-use cartwheel_client::{Bucket, Client, Put, Value, ValueType};
+use cartwheel_client::{Add, Increment};
+use cartwheel_client::{Bucket, Client, Put, Value};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ItemValue {
@@ -14,6 +15,16 @@ pub struct ItemValue {
     pub attributes: Attributes,
     /// When the value expires, in milliseconds since 1970. Zero is never, and `None` is after the bucket's time to live.
     pub expires_ms: Option<u64>,
+}
+
+macro_rules! expiring {
+    ($write:expr, $expires_ms:expr) => {
+        match $expires_ms {
+            None => $write,
+            Some(0) => $write.no_expiry(),
+            Some(at) => $write.expires_at(time_of(at)),
+        }
+    };
 }
 
 impl ItemValue {
@@ -46,20 +57,21 @@ impl ItemValue {
         }
     }
 
-    /// The put of this value, or its add to a set.
-    pub fn put(self, bucket: &Bucket, key: &[u8], value_type: ValueType) -> Put {
-        let Self { bytes, attributes: Attributes { content_type, metadata }, expires_ms } = self;
-        let put = match value_type {
-            ValueType::Bytes => bucket.put(key, bytes).content_type(content_type),
-            ValueType::Set => bucket.set(key).add(bytes),
-            ValueType::Counter => bucket.counter(key).merge(bytes),
-        };
-        let put = metadata.into_iter().fold(put, |put, (name, value)| put.metadata(name, value));
-        match expires_ms {
-            None => put,
-            Some(0) => put.no_expiry(),
-            Some(at) => put.expires_at(time_of(at)),
-        }
+    /// The put of this value to a bucket of bytes.
+    pub fn put(self, bucket: &Bucket, key: &[u8]) -> Put {
+        let Attributes { content_type, metadata } = self.attributes;
+        let put = bucket.put(key, self.bytes).content_type(content_type);
+        expiring!(metadata.into_iter().fold(put, |put, (name, value)| put.metadata(name, value)), self.expires_ms)
+    }
+
+    /// The add of this element to a set.
+    pub fn add_to(self, bucket: &Bucket, key: &[u8]) -> Add {
+        expiring!(bucket.set(key).add(self.bytes), self.expires_ms)
+    }
+
+    /// The merge of these encoded increments into a counter.
+    pub fn merge(self, bucket: &Bucket, key: &[u8]) -> Increment {
+        expiring!(bucket.counter(key).merge(self.bytes), self.expires_ms)
     }
 }
 

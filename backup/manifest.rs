@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::slice_index::{Segment, SliceIndex};
 
 /// The start of the first line. The number changes with the format of manifests, segments or records.
-const FORMAT: &str = "cartwheel-backup-2";
+pub const FORMAT: &str = "cartwheel-backup-2";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -95,6 +95,15 @@ impl Manifest {
     pub fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let body = serde_json::to_string(self)? + "\n";
         Ok(format!("{FORMAT} {}\n{body}", checksum(body.as_bytes())).into_bytes())
+    }
+
+    /// The format of an intact manifest that another version has written.
+    pub fn other_format(bytes: &[u8]) -> Option<String> {
+        let (head, body) = str::from_utf8(bytes).ok()?.split_once('\n')?;
+        let (format, stored) = head.split_once(' ')?;
+        let number = format.strip_prefix("cartwheel-backup-")?;
+        (format != FORMAT && number.parse::<u16>().is_ok() && stored == checksum(body.as_bytes()))
+            .then(|| format.to_owned())
     }
 
     /// Decodes a manifest, or says how it is damaged.

@@ -82,6 +82,9 @@ impl Repository {
         if bytes.starts_with(ENCRYPTED) {
             return Err(BackupError::Encrypted { location: self.name.clone() });
         }
+        if let Some(found) = Manifest::other_format(&bytes) {
+            return Err(BackupError::OtherFormat { backup: id.clone(), found, supported: crate::manifest::FORMAT });
+        }
         let manifest = Manifest::decode(&bytes).map_err(|cause| self.damaged(file, cause))?;
         if manifest.id != *id {
             return Err(self.damaged(file, format!("it belongs to the backup {}", manifest.id)));

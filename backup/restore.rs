@@ -73,8 +73,12 @@ pub async fn restore(
     }
     let totals = written?;
     target.client.ask(&RestoreEnd { backup: manifest.id }).await?;
-    let describe =
-        |ExportedUser { name, password, grants }| UserDescription { name, has_password: password.is_some(), grants };
+    let describe = |ExportedUser { name, password, grants }| UserDescription {
+        name,
+        has_password: password.is_some(),
+        grants,
+        has_old_password: false,
+    };
     Ok(Restored { totals, gaps, users: manifest.users.into_iter().map(describe).collect() })
 }
 

@@ -171,22 +171,22 @@ async fn write(
     let mut context = Context::default();
     // Such a bucket refuses a second put without a context, so all siblings replace one first value.
     if let ([first, _, ..], ConflictRule::Refuse) = (&values[..], policy.conflict) {
-        context = first.clone().put(bucket, key, policy.value_type).await?.context;
+        context = first.clone().put(bucket, key).await?.context;
     }
     for value in values {
         match policy.value_type {
             ValueType::Counter => write_total(bucket, key, &value).await?,
-            ValueType::Set => drop(value.put(bucket, key, ValueType::Set).await?),
+            ValueType::Set => drop(value.add_to(bucket, key).await?),
             // A client's write is newer than the backup, whatever the stamps say.
             ValueType::Bytes if policy.conflict == ConflictRule::Lww => {
-                match value.put(bucket, key, ValueType::Bytes).if_absent().await {
+                match value.put(bucket, key).if_absent().await {
                     Err(error) if !matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) => {
                         return Err(error);
                     }
                     _ => {}
                 }
             }
-            ValueType::Bytes => drop(value.put(bucket, key, ValueType::Bytes).context(&context).await?),
+            ValueType::Bytes => drop(value.put(bucket, key).context(&context).await?),
         }
     }
     Ok(())

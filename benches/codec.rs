@@ -47,7 +47,7 @@ fn frames(criterion: &mut Criterion) {
 }
 
 fn answers(criterion: &mut Criterion) {
-    let done = PutDone { context: vec![7; 40].into(), explain: None };
+    let done = PutDone { context: vec![7; 40].into(), explain: None, found: 0, total: None };
     let value = Sibling { value: put(1).value, attributes: None, expires_ms: None };
     let got = Got { values: vec![value], context: vec![7; 40].into(), from_fallbacks: false, explain: None };
     let mut group = criterion.benchmark_group("64 answers");

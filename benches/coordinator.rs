@@ -280,7 +280,7 @@ fn gets(round: u32) -> Vec<KeyRequest> {
             key: key(number),
             context: bytes::Bytes::new(),
             options: QuorumOptions::default(),
-            element: None,
+            part: None,
         })
     };
     numbers(round).map(get).collect()

@@ -4,7 +4,7 @@
 use bytes::{Bytes, BytesMut};
 use cartwheel::key::BucketId;
 use cartwheel::layout::{Phase, View};
-use cartwheel::message::client::{Put, QuorumOptions};
+use cartwheel::message::client::{Operation, Put, QuorumOptions};
 use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::replica::{Address, ReplicaPut, ReplicaPutItem};
 use cartwheel::message::{self, Message};
@@ -83,18 +83,13 @@ pub fn key(number: u32) -> Bytes {
 /// A put as a client sends it.
 pub fn put(number: u32) -> Put {
     Put {
-        issued: None,
         bucket: "default".to_owned(),
         key: key(number),
-        value: Bytes::from(vec![7; VALUE_LEN]),
-        context: Bytes::new(),
+        operation: Operation::store(Bytes::from(vec![7; VALUE_LEN]), Bytes::new()),
         request: RequestId::new(u128::from(number)),
-        attributes: None,
         options: QuorumOptions::default(),
-        ttl_ms: None,
-        condition: None,
-        update: None,
-        expires_ms: None,
+        issued: None,
+        expiry: None,
     }
 }
 

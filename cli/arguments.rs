@@ -11,7 +11,6 @@ use crate::commands::Command;
 use crate::endpoint::Endpoint;
 use crate::examples::with_examples;
 use crate::output::Format;
-use crate::whole_number;
 
 /// Environment variable with the default endpoints.
 const ENDPOINTS: &str = "CARTWHEEL_ENDPOINTS";
@@ -83,18 +82,25 @@ help_heading = "Connection",
         default_value = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420"
     )]
     pub endpoints: Vec<Endpoint>,
-    /// Timeout of a request with its retries, in milliseconds
+    /// Timeout of a request with its retries, such as 500ms or 30s, at most 1m; a bare number is milliseconds
     #[arg(
         long = "timeout",
 help_heading = "Connection",
         global = true,
-        value_name = "MS",
-        default_value_t = 5000,
-        value_parser = whole_number::between::<u32>(1, 60_000)
+        value_name = "DURATION",
+        default_value = "5s",
+        value_parser = timeout_ms
     )]
     pub timeout_ms: u32,
     #[command(flatten)]
     pub credentials: crate::credentials::Credentials,
+}
+
+fn timeout_ms(text: &str) -> Result<u32, String> {
+    let millis = text.parse().ok().or_else(|| u32::try_from(humantime::parse_duration(text).ok()?.as_millis()).ok());
+    millis
+        .filter(|millis| (1..=60_000).contains(millis))
+        .ok_or_else(|| "give 1ms to 1m, such as 500ms or 30s".to_owned())
 }
 
 #[cfg(test)]

@@ -45,8 +45,8 @@ pub enum Failure {
     /// A write failed, or its outcome is unknown.
     #[error("{0}")]
     Write(cartwheel_client::Error),
-    #[error("the earlier elements were changed, but element {} failed: {error}", .done + 1)]
-    Element { done: usize, error: cartwheel_client::Error },
+    #[error("the set has no element {element}")]
+    NoElement { element: String },
     /// Too few owners replied while some owners were rebuilding.
     #[error("{failure}\n  {rebuilds}")]
     DuringRebuild { failure: Box<Failure>, rebuilds: String, advice: &'static str },
@@ -129,7 +129,8 @@ impl Failure {
             }
             // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
-            Self::Request(error) | Self::Write(error) | Self::Element { error, .. } => kind_of(error),
+            Self::NoElement { .. } => FailureKind::NotFound,
+            Self::Request(error) | Self::Write(error) => kind_of(error),
             _ => FailureKind::Refused,
         }
     }
@@ -137,9 +138,7 @@ impl Failure {
     fn advice(&self) -> Option<String> {
         match self {
             Self::Request(error) => advice::on(error),
-            // "Nothing was written" would be wrong of the earlier elements.
-            Self::Element { error, .. } if !error.outcome_is_unknown() => advice::on(error),
-            Self::Write(error) | Self::Element { error, .. } => advice::on_write(error),
+            Self::Write(error) => advice::on_write(error),
             Self::DuringRebuild { failure, advice, .. } => {
                 // The advice on a write says whether the write may have been applied.
                 let own = failure.advice().unwrap_or_default();

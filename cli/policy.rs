@@ -14,7 +14,7 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 15] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 16] {
     [
         ("n", policy.n.to_string()),
         ("r", policy.r.to_string()),
@@ -27,10 +27,11 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 15] {
         ("durability", output::durability(policy.durability).into()),
         ("key_len_max", policy.key_len_max.to_string()),
         ("value_len_max", policy.value_len_max.to_string()),
-        ("siblings_max", policy.siblings_max.to_string()),
+        ("siblings_max", policy.siblings_limit().to_string()),
         ("ttl", Ttl(policy.ttl_ms).to_string()),
         ("ordered", policy.ordered.to_string()),
         ("type", policy.value_type.to_string()),
+        ("stamp_on_arrival", policy.stamp_on_arrival.to_string()),
     ]
 }
 

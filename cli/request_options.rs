@@ -3,6 +3,7 @@
 use cartwheel::limits::N_MAX;
 use cartwheel::quorum::QuorumKind;
 use cartwheel_client::Remove;
+use cartwheel_client::{Add, Expire, Replace};
 use cartwheel_client::{Context, Delete, DeleteBatch, Get, GetBatch, Increment, Put};
 use cartwheel_http::Ttl;
 use clap::Args;
@@ -65,7 +66,7 @@ pub struct UpdateOptions {
 pub struct Expiry {
     /// Time to live, such as 90s, 30m or 7d, or `never` [default: that of the bucket]
     #[arg(long, value_name = "DURATION")]
-    ttl: Option<Ttl>,
+    pub ttl: Option<Ttl>,
 }
 
 /// Context of an earlier read or write.
@@ -145,13 +146,17 @@ impl ReadOptions {
 }
 
 impl WriteOptions {
+    pub fn replace(&self, request: Replace) -> Replace {
+        with_numbers!(request, self, numbers, w, pw, dw)
+    }
+
     pub fn put(&self, request: Put) -> Put {
         with_numbers!(request, self, numbers, w, pw, dw).context(self.seen.context())
     }
 }
 
 impl UpdateOptions {
-    pub fn put(&self, request: Put) -> Put {
+    pub fn add(&self, request: Add) -> Add {
         with_numbers!(request, self, numbers, w, pw, dw)
     }
 
@@ -162,25 +167,23 @@ impl UpdateOptions {
     pub fn increment(&self, request: Increment) -> Increment {
         with_numbers!(request, self, numbers, w, pw, dw)
     }
-}
 
-impl Expiry {
-    pub fn put(self, request: Put) -> Put {
-        match self.ttl.map(Ttl::duration) {
-            Some(Some(ttl)) => request.ttl(ttl),
-            Some(None) => request.no_expiry(),
-            None => request,
-        }
-    }
-
-    pub fn increment(self, request: Increment) -> Increment {
-        match self.ttl.map(Ttl::duration) {
-            Some(Some(ttl)) => request.ttl(ttl),
-            Some(None) => request.no_expiry(),
-            None => request,
-        }
+    pub fn expire(&self, request: Expire) -> Expire {
+        with_numbers!(request, self, numbers, w, pw, dw)
     }
 }
+
+/// Sets the time to live of an [`Expiry`] on any write of the client library.
+macro_rules! with_expiry {
+    ($request:expr, $expiry:expr) => {
+        match $expiry.ttl.map(cartwheel_http::Ttl::duration) {
+            Some(Some(ttl)) => $request.ttl(ttl),
+            Some(None) => $request.no_expiry(),
+            None => $request,
+        }
+    };
+}
+pub(crate) use with_expiry;
 
 impl RequestOptions {
     pub fn read_batch(&self, request: GetBatch) -> GetBatch {

@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use crate::body::{JSON, Response, response, to_json};
 use crate::problem::Problem;
 use crate::shared::Shared;
-use crate::socket::Socket;
 
 /// The longest JSON body.
 const JSON_LEN_MAX: usize = 64 * 1024;
@@ -22,7 +21,7 @@ pub struct Call<'a> {
     pub shared: &'a Shared,
     pub gateway: &'a Gateway,
     pub caller: Caller,
-    pub socket: &'a Socket,
+    pub has_left: &'a dyn Fn() -> bool,
     pub head: Parts,
     pub body: Option<Incoming>,
     /// The parameters of the path, percent-decoded; empty if the route has none.

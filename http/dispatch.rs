@@ -7,6 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use cartwheel::message::client::{BucketCreate, Login, Password, RequestError};
 use cartwheel::message::hello::Hello;
 use cartwheel::message::{Kind, Message};
+use cartwheel_actors::runtime::HasClosed;
 use cartwheel_actors::runtime::tls::Security;
 use cartwheel_actors::{Caller, Gateway};
 use hyper::body::Incoming;
@@ -23,7 +24,6 @@ use crate::problem::Problem;
 use crate::route::{Action, Route};
 use crate::routes::{ROUTES, with_time};
 use crate::shared::Shared;
-use crate::socket::Socket;
 
 /// The policy of every response but the console's: a stored value runs no script, and has an origin of its own.
 const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
@@ -32,7 +32,7 @@ const SANDBOX: &str = "sandbox; default-src 'none'; frame-ancestors 'none'";
 pub struct Peer {
     pub address: IpAddr,
     pub security: Security,
-    pub socket: Socket,
+    pub has_left: HasClosed,
     /// The connection's last login with its `Authorization` header. Its later requests skip the throttle of logins, where
     /// they would wait behind the wrong passwords of other clients at the same address.
     pub login: RefCell<Option<(Option<HeaderValue>, Caller)>>,
@@ -98,7 +98,7 @@ async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> R
         shared,
         gateway,
         caller,
-        socket: &peer.socket,
+        has_left: &*peer.has_left,
         head,
         body: Some(body),
         bucket,

@@ -20,7 +20,6 @@ mod route;
 mod routes;
 mod server;
 mod shared;
-mod socket;
 mod ttl;
 
 pub use metrics::counters_as_text;

@@ -1,6 +1,7 @@
 //! Errors as `application/problem+json` (RFC 9457).
 
 use cartwheel::message::client::{ErrorKind, RequestError};
+use cartwheel_actors::KeyError;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use schemars::JsonSchema;
@@ -44,11 +45,6 @@ impl Problem {
         self
     }
 
-    /// This error after an earlier round of the write that may have been applied.
-    pub fn in_doubt(self) -> Self {
-        Self { status: StatusCode::SERVICE_UNAVAILABLE.as_u16(), kind: ErrorKind::OutcomeUnknown, ..self }
-    }
-
     /// Whether a write with this error may have been applied.
     pub fn is_in_doubt(&self) -> bool {
         self.kind == ErrorKind::OutcomeUnknown
@@ -74,6 +70,24 @@ impl From<RequestError> for Problem {
             status: status_of(&error).as_u16(),
             detail: error.to_string(),
             kind: error.kind(),
+        }
+    }
+}
+
+impl From<KeyError> for Problem {
+    fn from(error: KeyError) -> Self {
+        match error {
+            KeyError::Request(error) => error.into(),
+            KeyError::InDoubt(error) => Self {
+                status: StatusCode::SERVICE_UNAVAILABLE.as_u16(),
+                kind: ErrorKind::OutcomeUnknown,
+                ..error.into()
+            },
+            KeyError::ClientLeft => Self::new(StatusCode::REQUEST_TIMEOUT, "ClientLeft", error.to_string()),
+            KeyError::Siblings(_) => Self::new(StatusCode::CONFLICT, "Siblings", error.to_string()),
+            KeyError::NotIdempotent => {
+                Self::bad_request("this operation has no Idempotency-Key, since a retry would be applied again")
+            }
         }
     }
 }

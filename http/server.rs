@@ -1,31 +1,25 @@
 //! The listener and thread of the HTTP server.
 
-use std::cell::RefCell;
 use std::io;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cartwheel::admission::{Admitted, ConnectionLimits, Connections, Notices};
-use cartwheel::config::MemoryParts;
-use cartwheel::config::{Config, host_of, listed};
+use cartwheel::admission::ConnectionLimits;
+use cartwheel::config::{Config, MemoryParts, host_of, listed};
 use cartwheel::time::Moment;
-use cartwheel_actors::Gateway;
-use cartwheel_actors::runtime::tls::Tls;
-use cartwheel_actors::runtime::{Clock, MonotonicClock};
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use cartwheel_actors::runtime::{Clock, Listener, Runtime};
+use cartwheel_actors::{Acceptor, Gateway};
 use tokio::sync::oneshot;
 
 use crate::body::BodyBudget;
-use crate::connection::{self, ConnectionState, IDLE_TIMEOUT};
+use crate::connection::{self, IDLE_TIMEOUT};
 use crate::members::Surveys;
 use crate::shared::Shared;
 
-/// The delay after a failed accept, most likely due to exhausted file descriptors.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+/// The name of the server's thread, which no extension can have.
+const THREAD: &str = "(http)";
 
 /// How long open requests may take once the listener is closed. Few requests have a longer timeout.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -37,10 +31,10 @@ const UNUSED_AFTER: Duration = Duration::from_secs(60);
 
 /// A running HTTP server. It stops when this value is dropped.
 pub struct HttpServer {
-    address: SocketAddr,
+    address: String,
     has_tls: bool,
     gateway: Arc<OnceLock<Gateway>>,
-    clock: Arc<MonotonicClock>,
+    clock: Arc<dyn Clock>,
     used: Arc<AtomicU64>,
     /// Takes a sender that the server's thread drops once all connections have ended.
     stop: oneshot::Sender<oneshot::Sender<()>>,
@@ -60,47 +54,53 @@ impl HttpServer {
     }
 
     /// Listens on `listen.http`; `None` if HTTP is off. The node is not ready until [`serve`](Self::serve).
-    pub fn start(config: &Config, memory: MemoryParts, tls: Option<Arc<Tls>>) -> Result<Option<Self>, ListenError> {
-        let start = |address: String| {
-            Self::listen(&address, config, memory, tls).map_err(|cause| ListenError { address, cause })
+    pub async fn start(config: &Config, memory: MemoryParts, runtime: &Runtime) -> Result<Option<Self>, ListenError> {
+        let Some(address) = config.http_address() else {
+            return Ok(None);
         };
-        config.http_address().map(start).transpose()
-    }
-
-    fn listen(address: &str, config: &Config, memory: MemoryParts, tls: Option<Arc<Tls>>) -> io::Result<Self> {
-        let listener = std::net::TcpListener::bind(address)?;
-        listener.set_nonblocking(true)?;
-        let own = ["localhost", host_of(config.public_client()), host_of(address)];
-        let hosts = listed(&config.listen.http_hosts).chain(own).map(str::to_owned).collect();
-        let (node, connections_max) = (config.node.id, Self::connections_max(config.clients.connections_max) as usize);
+        let names = ["localhost", host_of(config.public_client()), host_of(&address)];
+        let hosts = listed(&config.listen.http_hosts).chain(names).map(str::to_owned).collect();
+        let node = config.node.id;
+        let connections_max = Self::connections_max(config.clients.connections_max) as usize;
         let (stop, stopped) = oneshot::channel();
+        let (sender, bound) = oneshot::channel();
+        let Runtime { network, clock, tls, .. } = runtime.clone();
         let server = Self {
-            address: listener.local_addr()?,
+            address,
             has_tls: tls.is_some(),
             gateway: Arc::default(),
-            clock: Arc::new(MonotonicClock::new()),
+            clock: Arc::clone(&clock),
             used: Arc::default(),
             stop,
         };
-        let (gateway, clock, used) = (Arc::clone(&server.gateway), Arc::clone(&server.clock), Arc::clone(&server.used));
+        let (gateway, used, address) = (Arc::clone(&server.gateway), Arc::clone(&server.used), server.address.clone());
         let run = async move || {
+            let bodies = BodyBudget::new(memory.http_bodies());
             let shared = Shared {
                 node,
                 tls,
+                clock,
                 gateway,
                 hosts,
-                bodies: BodyBudget::new(memory.http_bodies()),
+                bodies,
                 surveys: Surveys::default(),
                 used,
                 closed: Default::default(),
             };
-            let acceptor = Acceptor::new(shared, clock, connections_max);
-            if let Err(error) = acceptor.run(listener, stopped).await {
-                tracing::error!(%error, "HTTP has stopped");
+            // The sends fail only if the start was abandoned, which also stops the server.
+            match network.listen(address).await {
+                Ok(listener) => {
+                    let _ = sender.send(Ok(listener.address()));
+                    accept(Rc::new(shared), listener, connections_max, stopped).await;
+                }
+                Err(error) => drop(sender.send(Err(error))),
             }
         };
-        std::thread::Builder::new().name("http".to_owned()).spawn(|| actix_rt::System::new().block_on(run()))?;
-        Ok(server)
+        runtime.shards.run_extension(THREAD, Box::new(move || drop(actix_rt::spawn(run()))));
+        match bound.await.unwrap_or_else(|stopped| Err(io::Error::other(stopped))) {
+            Ok(address) => Ok(Some(Self { address, ..server })),
+            Err(cause) => Err(ListenError { address: server.address, cause }),
+        }
     }
 
     /// Makes the node ready.
@@ -130,86 +130,23 @@ impl HttpServer {
     }
 }
 
-/// Accepts connections. At the limit, a new connection evicts one of the address with the most, as on the client port.
-struct Acceptor {
+/// Serves connections until `stopped`, and then waits for the open ones.
+async fn accept(
     shared: Rc<Shared>,
-    clock: Arc<MonotonicClock>,
-    table: Rc<RefCell<Connections<Arc<ConnectionState>>>>,
+    listener: Box<dyn Listener>,
     connections_max: usize,
-    notices: Notices,
-}
-
-impl Acceptor {
-    fn new(shared: Shared, clock: Arc<MonotonicClock>, connections_max: usize) -> Self {
-        let table = Connections::new(ConnectionLimits { connections_max, idle_timeout: IDLE_TIMEOUT });
-        Self {
-            shared: Rc::new(shared),
-            clock,
-            table: Rc::new(RefCell::new(table)),
-            connections_max,
-            notices: Notices::default(),
+    stopped: oneshot::Receiver<oneshot::Sender<()>>,
+) {
+    let limits = ConnectionLimits { connections_max, idle_timeout: IDLE_TIMEOUT };
+    let acceptor = Acceptor::new("http", Arc::clone(&shared.clock), limits);
+    let serve = |arriving, slot: cartwheel_actors::Slot| {
+        if slot.is_admitted() {
+            actix_rt::spawn(connection::serve(Rc::clone(&shared), arriving, slot));
         }
-    }
-
-    async fn run(
-        mut self,
-        listener: std::net::TcpListener,
-        mut stopped: oneshot::Receiver<oneshot::Sender<()>>,
-    ) -> io::Result<()> {
-        let listener = TcpListener::from_std(listener)?;
-        let stop = loop {
-            tokio::select! {
-                biased;
-                stop = &mut stopped => break stop,
-                accepted = listener.accept() => match accepted {
-                    Ok((stream, address)) => self.take(stream, address),
-                    Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
-                },
-            }
-            // Lets an evicted connection close its file before the next one is opened.
-            tokio::task::yield_now().await;
-        };
-        match stop {
-            Ok(_closed) => self.close(listener.into_std()?).await,
-            Err(_) => Ok(()),
-        }
-    }
-
-    async fn close(&mut self, listener: std::net::TcpListener) -> io::Result<()> {
-        // Closing the listener resets the connections in its backlog, whose clients may have sent a request.
-        let backlog: Vec<_> = std::iter::from_fn(|| listener.accept().ok()).take(self.connections_max).collect();
-        drop(listener);
-        for (stream, address) in backlog {
-            stream.set_nonblocking(true)?;
-            self.take(TcpStream::from_std(stream)?, address);
-        }
-        let _ = self.shared.closed.set(());
-        while Rc::strong_count(&self.shared) > 1 {
-            tokio::time::sleep(CLOSE_POLL).await;
-        }
-        Ok(())
-    }
-
-    fn take(&mut self, stream: TcpStream, address: SocketAddr) {
-        let (state, now) = (Arc::new(ConnectionState::new(Arc::clone(&self.clock))), self.clock.now());
-        let admitted = self.table.borrow_mut().admit(address.ip().into(), Arc::clone(&state), now);
-        let closed = admitted.as_ref().is_some_and(|admitted| admitted.replaced.is_some());
-        if let Some(summary) = self.notices.add(closed.into(), admitted.is_none().into(), now) {
-            tracing::warn!(
-                limit = self.connections_max,
-                closed = summary.closed,
-                refused = summary.refused,
-                "limit of HTTP connections reached"
-            );
-        }
-        let Some(Admitted { id, replaced }) = admitted else {
-            return;
-        };
-        replaced.iter().for_each(|replaced| replaced.evict());
-        let (shared, table) = (Rc::clone(&self.shared), Rc::clone(&self.table));
-        actix_rt::spawn(async move {
-            connection::serve(shared, stream, address.ip(), &state).await;
-            table.borrow_mut().remove(id);
-        });
+    };
+    let _closed = acceptor.run(listener, stopped, serve).await;
+    let _ = shared.closed.set(());
+    while Rc::strong_count(&shared) > 1 {
+        tokio::time::sleep(CLOSE_POLL).await;
     }
 }

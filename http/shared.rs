@@ -7,6 +7,7 @@ use std::time::Duration;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::NodeId;
 use cartwheel_actors::Gateway;
+use cartwheel_actors::runtime::Clock;
 use cartwheel_actors::runtime::tls::Tls;
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep};
@@ -17,6 +18,7 @@ use crate::members::Surveys;
 pub struct Shared {
     pub node: NodeId,
     pub tls: Option<Arc<Tls>>,
+    pub clock: Arc<dyn Clock>,
     /// Set once the node serves.
     pub gateway: Arc<OnceLock<Gateway>>,
     /// The host names under which the API is served without TLS.

@@ -4,6 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use cartwheel::message::client::Expiry;
+
 const NEVER: &str = "never";
 
 /// A time to live in milliseconds; zero is no expiry.
@@ -16,6 +18,10 @@ pub struct Ttl(pub u64);
 pub struct BadTtl;
 
 impl Ttl {
+    pub fn expiry(self) -> Expiry {
+        if self.0 == 0 { Expiry::Never } else { Expiry::After(self.0) }
+    }
+
     /// The time to live; `None` for no expiry.
     pub fn duration(self) -> Option<Duration> {
         (self.0 > 0).then(|| Duration::from_millis(self.0))

@@ -25,6 +25,10 @@ pub enum Feature {
     Expiry,
     /// Conditional writes.
     Conditions,
+    /// Some operations of the typed workload go over HTTP.
+    Http,
+    /// `cluster upgrade`: simulated nodes speak one more protocol version than real ones.
+    Upgrade,
     /// `bucket update`.
     BucketUpdates,
     /// `bucket truncate`.
@@ -92,6 +96,8 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
+const LATER_CHANCES: [(Feature, u64); 2] = [(Http, 50), (Upgrade, 30)];
+
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
 
@@ -102,7 +108,7 @@ pub struct Features(BTreeSet<Feature>);
 impl Feature {
     /// Every feature.
     pub fn all() -> impl Iterator<Item = Self> {
-        let drawn = CHANCES.into_iter().map(|(feature, _)| feature);
+        let drawn = CHANCES.into_iter().chain(LATER_CHANCES).map(|(feature, _)| feature);
         drawn.chain([Recovery]).chain(ALONE).chain(FaultKind::ALL.map(Fault))
     }
 }
@@ -125,6 +131,15 @@ impl Features {
         if let Some(alone) = ALONE.get(dice.below(24) as usize) {
             own.leave_alone(*alone);
         }
+        // Later features have dice of their own, so that a seed keeps its other features.
+        let mut later = Dice::new(seed, "later features");
+        let is_alone = ALONE.iter().any(|alone| own.has(*alone));
+        own.0.extend(
+            LATER_CHANCES
+                .into_iter()
+                .filter(|(_, chance)| later.below(100) < *chance && !is_alone)
+                .map(|(feature, _)| feature),
+        );
         own.resolve();
         own
     }

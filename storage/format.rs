@@ -1,22 +1,22 @@
 //! The store's format version, kept in the name of an empty file. The version must be readable without RocksDB: opening
-//! RocksDB replays logs and writes tables, which could damage a store with a newer format.
+//! RocksDB replays logs and writes tables, which could damage a store of another format.
 
 use std::fs::{self, File};
 use std::path::Path;
 
-use cartwheel::store::STORE_FORMAT;
+use cartwheel::store::{OLDEST_STORE_FORMAT, STORE_FORMAT};
 
 use crate::open_error::OpenError;
 
 pub(crate) const PREFIX: &str = "cartwheel.format-";
 
-/// Refuses a store with a newer format, without changing any file.
+/// Refuses a store with a format that is too old or too new, without changing any file.
 pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
     // An unreadable directory is reported when the store is opened.
     let files = fs::read_dir(path).into_iter().flatten().flatten();
     let formats = files.filter_map(|file| file.file_name().to_str()?.strip_prefix(PREFIX)?.parse().ok());
     match formats.max() {
-        Some(found) if found > STORE_FORMAT => {
+        Some(found) if !(OLDEST_STORE_FORMAT..=STORE_FORMAT).contains(&found) => {
             Err(OpenError::UnknownFormat { path: path.to_owned(), found, supported: STORE_FORMAT })
         }
         _ => Ok(()),

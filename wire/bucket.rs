@@ -39,7 +39,8 @@ pub struct Bucket {
     pub key_len_max: u32,
     /// The largest value, in bytes.
     pub value_len_max: u32,
-    /// The most siblings a put may leave.
+    /// The most siblings a put may leave, or the most elements of a set. Zero is the default of the type: 100, and 1000
+    /// for sets.
     pub siblings_max: u32,
     /// The time to live of a write that sets none, in milliseconds; zero for no expiry.
     pub ttl_ms: u64,
@@ -47,6 +48,10 @@ pub struct Bucket {
     pub ordered: bool,
     /// The type of the values.
     pub value_type: ValueType,
+    /// Whether an HTTP write without `Cartwheel-Time` is stamped on arrival under last-writer-wins. A delayed write may then
+    /// replace a later one.
+    #[serde(default)]
+    pub stamp_on_arrival: bool,
 }
 
 /// What the keys of a bucket hold.
@@ -111,17 +116,18 @@ impl Bucket {
             durability: BucketDurability::Synced,
             key_len_max: limits::KEY_LEN_MAX,
             value_len_max: limits::VALUE_LEN_MAX,
-            siblings_max: limits::SIBLINGS_MAX,
+            siblings_max: 0,
             ttl_ms: 0,
             ordered: false,
             value_type: ValueType::Bytes,
+            stamp_on_arrival: false,
         }
     }
 
     /// Whether two buckets are equal except for their ids.
     pub fn is_policy_of(&self, other: &Self) -> bool {
         let id = self.id;
-        *self == Self { id, ..other.clone() }
+        self.clone().resolved() == Self { id, ..other.clone() }.resolved()
     }
 
     /// Checks a policy against the limits and the number of members. A small cluster is assumed to grow.
@@ -139,14 +145,23 @@ impl Bucket {
         }
         check_range("key_len_max", self.key_len_max, limits::KEY_LEN_CEILING)?;
         check_range("value_len_max", self.value_len_max, limits::VALUE_LEN_CEILING)?;
-        check_range("siblings_max", self.siblings_max, limits::SIBLINGS_CEILING)
+        check_range("siblings_max", self.siblings_limit(), limits::SIBLINGS_CEILING)
     }
 
-    /// This policy with numbers in place of the consistency levels `quorum` and `all`.
+    /// This policy with numbers in place of the consistency levels `quorum` and `all`, and of a default limit.
     #[must_use]
     pub fn resolved(self) -> Self {
         let (r, w) = (self.r.resolved(self.n), self.w.resolved(self.n));
-        Self { r, w, ..self }
+        Self { r, w, siblings_max: self.siblings_limit(), ..self }
+    }
+
+    /// The most siblings, or elements of a set.
+    pub fn siblings_limit(&self) -> u32 {
+        match (self.siblings_max, self.value_type) {
+            (0, ValueType::Set) => limits::SIBLINGS_CEILING,
+            (0, _) => limits::SIBLINGS_MAX,
+            (limit, _) => limit,
+        }
     }
 
     fn check_name(&self) -> Result<(), BucketError> {

@@ -243,6 +243,10 @@ pub enum PlantedBug {
     ServeAnyOrigin = 112,
     /// A draining node tells a client that its requests in flight were not started.
     DrainWithoutWaiting = 134,
+    /// An increment reports the total of its coordinator alone.
+    ReportLocalTotal = 136,
+    /// The gateway replaces no value with a plain overwrite.
+    ReplaceWithoutContext = 137,
     /// A backup reads the owners before hinted handoff and anti-entropy have brought them every write.
     BackUpUnrepaired = 135,
     /// The metadata does not keep the id of a deleted bucket, whose records become orphans.
@@ -263,7 +267,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug with its name.
-    pub const ALL: [(&'static str, Self); 123] = [
+    pub const ALL: [(&'static str, Self); 125] = [
         ("acknowledge-before-write", Self::AcknowledgeBeforeWrite),
         ("ignore-queued-writes", Self::IgnoreQueuedWrites),
         ("reuse-an-origin", Self::ReuseAnOrigin),
@@ -379,6 +383,8 @@ impl PlantedBug {
         ("accept-any-certificate", Self::AcceptAnyCertificate),
         ("serve-any-origin", Self::ServeAnyOrigin),
         ("drain-without-waiting", Self::DrainWithoutWaiting),
+        ("report-local-total", Self::ReportLocalTotal),
+        ("replace-without-context", Self::ReplaceWithoutContext),
         ("back-up-unrepaired", Self::BackUpUnrepaired),
         ("drop-deleted-bucket-ids", Self::DropDeletedBucketIds),
         ("restart-counter-expiry", Self::RestartCounterExpiry),

@@ -247,6 +247,9 @@ pub const LIST_PAGE_TIME: Duration = Duration::from_millis(500);
 /// milliseconds, even a mebibyte from a slow disk. A frozen owner delays each page by this time only once.
 pub const LIST_HEDGE: Duration = Duration::from_millis(100);
 
+/// The most elements of one request on a set. A record keeps as many dedup ids of retried adds.
+pub const ELEMENTS_MAX: usize = RETRIED_DEDUP_IDS_MAX;
+
 /// The most keys in one page of a listing.
 pub const LIST_LIMIT_MAX: u32 = 1000;
 

@@ -99,7 +99,7 @@ impl LayoutAdmin {
 
     async fn without_reply(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
         let asked = nodes.map(|node| async move {
-            let reply = self.peers.call(node, LayoutPull).await;
+            let reply = self.peers.call(node, LayoutPull {}).await;
             reply.is_err().then_some(node)
         });
         join_all(asked).await.into_iter().flatten().collect()

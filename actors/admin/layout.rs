@@ -139,7 +139,7 @@ impl LayoutAdmin {
     }
 
     pub(super) async fn presence(&self, node: NodeId) -> Presence {
-        match self.peers.call(node, LayoutPull).await {
+        match self.peers.call(node, LayoutPull {}).await {
             Ok(_) => Presence::Up,
             Err(_) => self.members.current().presence(node, self.clock.now()),
         }
@@ -205,6 +205,7 @@ impl LayoutAdmin {
             view: ring.layout().view(),
             paused_jobs: ring.job_settings().paused().collect(),
             restoring: ring.restoring().cloned(),
+            version: ring.active_version(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
             draining: ring.decommissioned(gossip.list()).map(|own| own.node).collect(),
@@ -243,5 +244,6 @@ fn describe(member: &Member, ring: &Ring, gossip: &Gossip, now: Moment) -> Clust
         view: profile.progress.view,
         copied: profile.progress.copied,
         has_data: ring.may_have_data(member.node, gossip.list()),
+        versions: published.map(|published| published.profile.versions),
     }
 }

@@ -12,7 +12,9 @@ use cartwheel::message::client::LayoutCancel;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,
 };
+use cartwheel::message::client::{ClusterDescription, ClusterUpgrade};
 use cartwheel::message::layout::LayoutPush;
+use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
 use futures::future::{join, join_all};
@@ -40,6 +42,8 @@ pub struct MetadataAdmin {
     pub layouts: LayoutAdmin,
 
     pub source: LayoutSource,
+    /// The newest protocol version that this node speaks.
+    pub version: u16,
 }
 
 impl MetadataAdmin {
@@ -63,6 +67,8 @@ impl MetadataAdmin {
             let command = own.command_id(change.request, envelope.is_repeated);
             own.on_behalf_of(&envelope).change_bucket(change, command, envelope.wait)
         });
+        let own = self.clone();
+        router.route_command(move |ClusterUpgrade {}, envelope| own.on_behalf_of(&envelope).upgrade(envelope.wait));
         router.route_command(move |BucketCreate { bucket, request }, envelope| {
             let command = self.command_id(request, envelope.is_repeated);
             self.on_behalf_of(&envelope).create(bucket.resolved(), command, envelope.wait)
@@ -70,7 +76,7 @@ impl MetadataAdmin {
     }
 
     pub(super) fn on_behalf_of(&self, envelope: &Envelope) -> Self {
-        Self { layouts: self.layouts.on_behalf_of(envelope), source: self.source.clone() }
+        Self { layouts: self.layouts.on_behalf_of(envelope), ..self.clone() }
     }
 
     /// A command without an id gets one too, by which this node finds out that a rival has completed its proposal.
@@ -125,6 +131,33 @@ impl MetadataAdmin {
         self.revise(wait, |ring| ring.with_command(command, || Ok(ring.with_jobs(change)))).await?;
         let jobs = self.layouts.peers.call(self.layouts.node, Jobs {}).await;
         jobs.map_err(CallError::into_refusal)
+    }
+
+    async fn upgrade(self, wait: Duration) -> Result<ClusterDescription, RequestError> {
+        self.refresh("upgrades").await?;
+        let LayoutAdmin { node, peers, .. } = &self.layouts;
+        let next = |ring: &Ring| {
+            let members = self.layouts.describe().members;
+            // The link to a newer node has only the version of this node.
+            let newest = members
+                .iter()
+                .filter(|member| !member.is_gone())
+                .filter_map(|member| Some(member.versions?.max))
+                .fold(self.version, u16::max);
+            let spoken =
+                |member: NodeId| if member == *node { Some(self.version) } else { peers.link(member)?.version() };
+            let members = members.iter().filter(|member| !member.is_gone());
+            if newest > self.version {
+                let cause = format!(
+                    "version {newest} needs all nodes upgraded, but {node} speaks only version {}",
+                    self.version
+                );
+                return Err(RequestError::LayoutRefused { cause });
+            }
+            ring.with_version(newest, &members.map(|member| (member.node, spoken(member.node))).collect())
+        };
+        self.revise(wait, next).await?;
+        Ok(self.layouts.describe())
     }
 
     /// Fetches the newest layout: an outdated layout could make a change of `subject` look already applied.

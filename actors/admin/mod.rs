@@ -21,7 +21,7 @@ mod users;
 pub use backup::BackupAdmin;
 pub use founding::routes as founding_routes;
 pub use layout::LayoutAdmin;
-pub use list::{ListAdmin, list_page};
+pub use list::ListAdmin;
 pub use metadata::MetadataAdmin;
 pub use ring::routes as ring_routes;
 pub use status::{HostFacts, StatusAdmin};

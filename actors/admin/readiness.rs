@@ -39,7 +39,7 @@ impl LayoutAdmin {
     async fn readiness_of(&self, plan: &PlannedLayout) -> BTreeMap<NodeId, Readiness> {
         let nodes = plan.shares.iter().map(|share| share.node);
         let asked = nodes.map(|node| async move {
-            let reply = self.peers.call_within(node, ReadinessQuery, REPLY_TIMEOUT);
+            let reply = self.peers.call_within(node, ReadinessQuery {}, REPLY_TIMEOUT);
             Some((node, reply.await.ok()?))
         });
         join_all(asked).await.into_iter().flatten().collect()

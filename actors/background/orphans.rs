@@ -26,7 +26,7 @@ impl NodeContext {
         }
         // A node stores records only of buckets that it knows, so the sender may be the first to know a new bucket.
         if let Some(sender) = sender {
-            let Ok(layout) = self.peers.call_within(sender, LayoutPull, REPLY_TIMEOUT).await else {
+            let Ok(layout) = self.peers.call_within(sender, LayoutPull {}, REPLY_TIMEOUT).await else {
                 return gone;
             };
             unknown.retain(|id| layout.epoch.metadata.buckets.iter().all(|bucket| bucket.id != *id));

@@ -10,7 +10,9 @@ use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::limits::MESSAGE_LEN_MAX;
 use cartwheel::membership::PeerAddresses;
 use cartwheel::message::clock::ClockQuery;
+use cartwheel::message::encode_as;
 use cartwheel::message::frame::HEADER_LEN;
+use cartwheel::message::hello::VersionRange;
 use cartwheel::message::{Kind, Message, encode};
 use cartwheel::node::{ClusterId, IncarnationId, NodeId, StoreId};
 use tokio::sync::{Notify, oneshot};
@@ -30,10 +32,11 @@ pub struct PeerIdentity {
     pub address: String,
     /// The settings that all nodes must share.
     pub settings: FixedSettings,
+    pub versions: VersionRange,
 }
 
 impl PeerIdentity {
-    pub fn new(config: &Config, store: StoreId, incarnation: IncarnationId) -> Self {
+    pub fn new(config: &Config, store: StoreId, incarnation: IncarnationId, versions: VersionRange) -> Self {
         Self {
             cluster: config.cluster.id,
             node: config.node.id,
@@ -41,6 +44,7 @@ impl PeerIdentity {
             incarnation,
             address: config.bridge_address().to_owned(),
             settings: config.fixed_settings(),
+            versions,
         }
     }
 }
@@ -81,6 +85,8 @@ pub(super) struct Connected {
     pub calls: PendingCalls,
     /// The incarnation of the peer.
     pub incarnation: IncarnationId,
+    /// The newest protocol version that both nodes speak.
+    pub version: u16,
 }
 
 impl Link {
@@ -168,11 +174,16 @@ impl Link {
         self.connected().as_ref().map(|own| own.incarnation)
     }
 
+    /// The newest protocol version that both nodes speak, if the link is up.
+    pub fn version(&self) -> Option<u16> {
+        self.connected().as_ref().map(|connected| connected.version)
+    }
+
     /// Whether the peer still replies. The timeout is half the handshake timeout, because a handshake waits for the
     /// result.
     pub async fn is_responsive(&self) -> bool {
         let wait = self.options.connect_timeout / 2;
-        let reply = self.call(ClockQuery::KIND, encode(&ClockQuery), wait).await;
+        let reply = self.call(ClockQuery::KIND, encode_as(ClockQuery::KIND, &ClockQuery {}), wait).await;
         matches!(reply, Ok(_) | Err(CallError::Refused(_)))
     }
 
@@ -185,7 +196,7 @@ impl Link {
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         self.outstanding.fetch_add(1, Ordering::Relaxed);
         // A connection that has ended needs no probe.
-        let _ = outbox.push(&request_frame(ClockQuery::KIND, call, 0, encode(&ClockQuery)));
+        let _ = outbox.push(&request_frame(ClockQuery::KIND, call, 0, encode_as(ClockQuery::KIND, &ClockQuery {})));
     }
 
     /// Closes the connection to an incarnation that does not reply.

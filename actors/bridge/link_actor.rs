@@ -11,7 +11,7 @@ use cartwheel::failure::{Look, Silence};
 use cartwheel::limits::CHUNK_LEN;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, Welcome};
+use cartwheel::message::hello::{Hello, PeerKind, Welcome};
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
 use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
@@ -141,6 +141,14 @@ impl LinkTask {
                 LinkError::Refused(error @ RequestError::DuplicateNode { .. }) => {
                     (self.parts.fatal)(&error.to_string());
                 }
+                LinkError::Refused(RequestError::UnsupportedVersion { offered, supported })
+                    if offered.max < supported.min =>
+                {
+                    let (spoken, needed) = (offered.max, supported.min);
+                    (self.parts.fatal)(&format!(
+                        "this program speaks protocol versions up to {spoken}, and the cluster needs version {needed}: upgrade this node"
+                    ));
+                }
                 LinkError::Refused(error @ RequestError::ForceRemoved { .. }) => {
                     (self.parts.force_removed)(self.link.peer, error);
                 }
@@ -181,7 +189,7 @@ impl LinkTask {
         let mut stream = self.parts.runtime.connect(address, Some(self.link.peer)).await?;
         let own = &self.link.identity;
         let hello = Hello {
-            versions: PROTOCOL_VERSIONS,
+            versions: own.versions,
             cluster: Some(own.cluster.0.to_be_bytes().to_vec()),
             peer_kind: PeerKind::Node {
                 node: own.node,
@@ -228,6 +236,7 @@ impl LinkTask {
             outbox: Arc::clone(&outbox),
             calls: PendingCalls::default(),
             incarnation: welcome.incarnation,
+            version: welcome.version,
         });
         if !self.link.reached(address) {
             // The link was closed or redirected while connecting.

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::{Message, decode, encode};
+use cartwheel::message::{Message, Sender, decode, decode_exact, encode_as};
 use cartwheel::node::NodeId;
 
 use super::call_error::CallError;
@@ -87,8 +87,10 @@ impl Peers {
         }
         let link = self.link(node);
         let link = link.ok_or(CallError::Unreachable { peer: node })?;
-        let body: Bytes = link.call(M::KIND, encode(&message), wait).await?;
-        decode(M::KIND, &body).map_err(CallError::Malformed)
+        let body: Bytes = link.call(M::KIND, encode_as(M::KIND, &message), wait).await?;
+        // This node would store or pass on a layout or a member without the fields that it does not know.
+        let is_internal = M::KIND.entry().is_some_and(|entry| entry.sender == Sender::Node);
+        if is_internal { decode_exact(M::KIND, &body) } else { decode(M::KIND, &body) }.map_err(CallError::Malformed)
     }
 }
 
@@ -108,7 +110,7 @@ mod tests {
         let own = NodeId(1);
         let peers = Peers::new(own, Snapshot::new(ShardLinks::new()));
         peers.handle_locally(router);
-        let asked = tokio::time::timeout(2 * CALL_TIMEOUT, peers.call(own, ClockQuery)).await;
+        let asked = tokio::time::timeout(2 * CALL_TIMEOUT, peers.call(own, ClockQuery {})).await;
         let (peer, wait) = (own, CALL_TIMEOUT);
         let expected = CallError::TimedOut { peer, wait };
         assert_eq!(asked.expect("it ends").unwrap_err(), expected);
@@ -121,11 +123,11 @@ mod tests {
         let own = NodeId(1);
         let peers = Peers::new(own, Snapshot::new(ShardLinks::new()));
         peers.handle_locally(router);
-        let reading = peers.call(own, ClockQuery).await.unwrap();
+        let reading = peers.call(own, ClockQuery {}).await.unwrap();
         assert_eq!(reading.wall_ms, 7);
         let peers = peers.for_extensions();
         for node in [own, NodeId(2)] {
-            let refused = peers.call(node, ClockQuery).await.unwrap_err();
+            let refused = peers.call(node, ClockQuery {}).await.unwrap_err();
             let kind = ClockQuery::KIND;
             assert_eq!(refused, CallError::NotOfExtensions { kind });
             let unknown = RequestError::UnknownKind { kind: kind.0 };

@@ -9,7 +9,7 @@ use actix::{Actor, Addr, Context, Handler};
 use bytes::Bytes;
 use cartwheel::auth::Authority;
 use cartwheel::message::client::RequestError;
-use cartwheel::message::{Kind, Message, decode, encode, encode_as};
+use cartwheel::message::{Kind, Message, decode, decode_exact, encode, encode_as};
 use cartwheel::node::NodeId;
 use futures::future::LocalBoxFuture;
 
@@ -176,16 +176,14 @@ where
     }
 
     fn encoded(&self, kind: Kind, body: Bytes, envelope: Envelope) -> Reply<Bytes> {
-        match decode::<M>(kind, &body) {
+        let decoded = if kind.has_named_fields() { decode_exact::<M>(kind, &body) } else { decode(kind, &body) };
+        match decoded {
             Ok(message) => {
                 let len = Some(body.len());
                 let reply = (self.handle)(message, Envelope { len, ..envelope });
                 Box::pin(async move { Ok(encode_as(kind, &reply.await?)) })
             }
-            Err(error) => {
-                let (kind, cause) = (kind.0, error.cause);
-                Box::pin(async move { Err(RequestError::Malformed { kind, cause }) })
-            }
+            Err(error) => Box::pin(async move { Err(RequestError::malformed(error)) }),
         }
     }
 }

@@ -75,7 +75,7 @@ impl ClockWatch {
     async fn ask(&self, peer: NodeId) -> Option<(NodeId, ClockExchange)> {
         let asked = self.clock.now();
         // A peer that is down is measured again in the next round.
-        let ClockReading { wall_ms, verified_ms } = self.peers.call(peer, ClockQuery).await.ok()?;
+        let ClockReading { wall_ms, verified_ms } = self.peers.call(peer, ClockQuery {}).await.ok()?;
         let exchange = ClockExchange {
             asked,
             answered: self.clock.now(),

@@ -17,5 +17,5 @@ pub fn first_ring(config: &Config) -> Ring {
     });
     let members: Vec<LayoutMember> = members.collect();
     let layout = Layout::first(members, config.ring.partition_bits());
-    Ring::new(Arc::new(layout), [Bucket::default_bucket(N_DEFAULT)])
+    Ring::new(Arc::new(layout), [Bucket::default_bucket(N_DEFAULT).resolved()])
 }

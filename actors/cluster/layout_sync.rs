@@ -91,7 +91,7 @@ impl LayoutSource {
 
     /// Fetches the layout of a peer, which includes all buckets that the peer knows.
     async fn fetch(&self, peer: NodeId) -> Result<(), CallError> {
-        let state = self.peers.call(peer, LayoutPull).await?;
+        let state = self.peers.call(peer, LayoutPull {}).await?;
         let is_news = {
             let ring = self.ring.read();
             let own = ring.layout().state();

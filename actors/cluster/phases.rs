@@ -99,7 +99,7 @@ impl Phases {
     }
 
     async fn pull(&self, node: NodeId) -> Option<LayoutState> {
-        match self.peers.call(node, LayoutPull).await {
+        match self.peers.call(node, LayoutPull {}).await {
             Ok(state) => {
                 let ring = self.ring.read();
                 let own = ring.layout().state();

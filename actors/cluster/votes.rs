@@ -9,7 +9,7 @@ use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
 use cartwheel::layout::{Epoch, LayoutState, Revision};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::{LayoutAccept, LayoutPrepare};
-use cartwheel::message::{Kind, decode, encode};
+use cartwheel::message::{decode_stored, encode_stored};
 use cartwheel::node::NodeId;
 use cartwheel::store::StoreError;
 
@@ -27,7 +27,7 @@ impl RingActor {
     }
 
     pub(super) fn stored_vote(&self) -> Result<EpochVote, StoreError> {
-        let vote = read_metadata(&*self.store, VOTE_KEY, "vote", |vote| decode(Kind(0), vote))?;
+        let vote = read_metadata(&*self.store, VOTE_KEY, "vote", |vote| decode_stored(vote))?;
         Ok(vote.unwrap_or_default())
     }
 
@@ -49,7 +49,7 @@ impl RingActor {
         if !failpoints::is_planted(PlantedBug::CommitTwice) {
             self.vote = (after, unsaved.vote().clone());
         }
-        let saved = self.save(Bytes::from_static(VOTE_KEY), encode(&self.vote));
+        let saved = self.save(Bytes::from_static(VOTE_KEY), encode_stored(&self.vote));
         Box::pin(async move { saved.await.map(|()| Ok(unsaved.saved().1)) })
     }
 }

@@ -19,6 +19,7 @@ use cartwheel::admission::{ConnectionLimits, ListenerKind};
 use cartwheel::config::{Config, is_loopback_by_name};
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::membership::{Bootstrap, StartAs};
+use cartwheel::message::hello::VersionRange;
 use cartwheel::node::StoreId;
 use parts::{Mailboxes, NodeParts};
 
@@ -26,8 +27,7 @@ use crate::HostFacts;
 use crate::cluster::{Decommission, Members, reason_of_loss};
 use crate::extension::{Extension, Registered};
 use crate::runtime::{Listener, Runtime};
-use crate::server::{Acceptor, Gateway, Services, VitalSources};
-use crate::server::{Drain, Stage};
+use crate::server::{Drain, Gateway, Stage, accept_frames};
 use crate::supervision::Supervision;
 
 pub use start_error::StartError;
@@ -47,6 +47,8 @@ pub struct NodeOptions {
     pub record_cache_bytes: u64,
     /// Actors of other crates, in the order in which they start.
     pub extensions: Vec<Extension>,
+    /// The protocol versions that the node speaks: the default, except in tests of upgrades.
+    pub versions: VersionRange,
     /// Facts of the machine, for the status.
     pub host: Arc<dyn HostFacts>,
     /// Called when the node can't continue: its store has failed, or the restart budget of an actor is
@@ -98,6 +100,9 @@ impl Node {
 /// down must not keep this node from serving.
 const BUCKETS_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The most key requests in flight through [`Node::gateway`].
+const GATEWAY_REQUESTS_MAX: usize = 1024;
+
 /// Starts a node on the caller's event loop. That event loop must keep running.
 pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     if let Some(reason) = reason_of_loss(&*options.runtime.store)? {
@@ -106,6 +111,10 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     let extensions = Registered::check(&options.extensions, &options.config)?;
     let mailboxes = Mailboxes::new(options.shards);
     let parts = NodeParts::new(options, &mailboxes, &extensions)?;
+    let (active, spoken) = (parts.ring.read().active_version(), parts.options.versions);
+    if !(spoken.min..=spoken.max).contains(&active) {
+        return Err(StartError::Version { active, spoken });
+    }
     let start_as = parts.decide_start()?;
     parts.start_actors(mailboxes).await?;
     if start_as == StartAs::Founder {
@@ -130,13 +139,8 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     let client_address = client.address();
     parts.services.drain.enter(Stage::Serving);
     parts.accept(client, ListenerKind::Client);
-    let sources = VitalSources {
-        store: Arc::downgrade(&parts.options.runtime.store),
-        started: parts.options.runtime.clock.now(),
-        proven: parts.background.published.proven.clone(),
-    };
     Ok(Node {
-        gateway: Gateway::new(Arc::clone(&parts.services), sources),
+        gateway: parts.gateway(GATEWAY_REQUESTS_MAX),
         drain: Arc::clone(&parts.services.drain),
         client_address,
         bridge_address,
@@ -175,8 +179,7 @@ impl NodeParts {
             ListenerKind::Bridge => BRIDGE_CONNECTIONS_MAX,
         };
         let limits = ConnectionLimits { connections_max, idle_timeout: millis(clients.idle_timeout_ms) };
-        let services: &Arc<Services> = &self.services;
-        Acceptor::new(services, &self.options.runtime.shards, listener_kind, limits).start(listener);
+        accept_frames(&self.services, &self.options.runtime.shards, listener, listener_kind, limits);
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::config::Config;
 use cartwheel::hints::{HintCounts, HintQuota};
+use cartwheel::limits::EXTENSION_REQUESTS_MAX;
 use cartwheel::limits::UNFINISHED_SHARE_BYTES;
 use cartwheel::membership::{Member, MemberList};
 use cartwheel::node::{IncarnationId, ShardId};
@@ -28,6 +29,7 @@ use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers,
 use crate::runtime::{Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::UserSource;
 use crate::server::{Authenticator, Services};
+use crate::server::{Gateway, VitalSources};
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
 use crate::wire::ByteBudget;
@@ -88,7 +90,7 @@ impl NodeParts {
     pub fn new(options: NodeOptions, mailboxes: &Mailboxes, extensions: &Registered) -> Result<Self, StartError> {
         let config = &options.config;
         let incarnation = IncarnationId(options.runtime.entropy.fork().next_u64());
-        let identity = PeerIdentity::new(config, options.store, incarnation);
+        let identity = PeerIdentity::new(config, options.store, incarnation, options.versions);
         let ring = Snapshot::new(first_ring(config));
         let links = Links::new(options.shards);
         let peers = Peers::new(identity.node, links.lane(ShardId(0)).clone());
@@ -168,16 +170,25 @@ impl NodeParts {
         }
     }
 
+    /// A gateway with its own credits for requests in flight.
+    pub fn gateway(&self, credits: usize) -> Gateway {
+        let runtime = &self.options.runtime;
+        let sources = VitalSources {
+            store: Arc::downgrade(&runtime.store),
+            started: runtime.clock.now(),
+            proven: self.background.published.proven.clone(),
+        };
+        Gateway::new(Arc::clone(&self.services), sources, Arc::clone(&runtime.entropy), credits)
+    }
+
     /// Builds the `NodeHandle` for the extension that owns `store`.
     pub fn handle(&self, store: ExtensionStore) -> NodeHandle {
         let entropy = Arc::clone(&self.options.runtime.entropy);
-        let secret = self.options.config.cluster.secret.clone();
-        let shards = Arc::clone(&self.services.shards);
         NodeHandle {
             node: self.services.identity.node,
             ring: self.ring.clone(),
             store,
-            data: Data::new(shards, self.peers.clone(), Arc::clone(&entropy), secret),
+            data: Data::new(self.gateway(EXTENSION_REQUESTS_MAX)),
             clock: Arc::clone(&self.options.runtime.clock),
             peers: self.peers.clone().for_extensions(),
             entropy,
@@ -187,7 +198,7 @@ impl NodeParts {
 
 fn members(options: &NodeOptions, incarnation: IncarnationId, mailboxes: &Mailboxes) -> Result<Members, StoreError> {
     let now = options.runtime.clock.now();
-    let mut gossip = first_gossip(&options.config, incarnation, now);
+    let mut gossip = first_gossip(&options.config, options.versions, incarnation, now);
     gossip.merge(stored_members(options)?);
     Ok(Members { snapshot: Snapshot::new(gossip), actor: mailboxes.gossip.address() })
 }

@@ -86,6 +86,7 @@ impl Routes<'_> {
     fn buckets(&self, layouts: LayoutAdmin) -> MetadataAdmin {
         MetadataAdmin {
             layouts,
+            version: self.identity.versions.max,
             source: LayoutSource {
                 peers: self.peers.clone(),
                 ring: self.shards.ring.clone(),

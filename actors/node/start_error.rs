@@ -1,6 +1,7 @@
 //! Errors of starting a node.
 
 use cartwheel::membership::BootstrapError;
+use cartwheel::message::hello::VersionRange;
 use cartwheel::store::StoreError;
 
 use crate::bridge::MissingHandler;
@@ -21,6 +22,10 @@ pub enum StartError {
     /// The node was force-removed.
     #[error("{0}")]
     ForceRemoved(String),
+    #[error(
+        "cluster version {active} is active, and this program speaks versions {spoken}: start a program that speaks version {active}"
+    )]
+    Version { active: u16, spoken: VersionRange },
     /// The store can't be read.
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -28,7 +28,7 @@ pub(crate) use completions::{Completions, Sink};
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};
 pub(crate) use metadata::read_metadata;
-pub use network::{Arriving, Listener, Network, Stream, TcpNetwork};
+pub use network::{Arriving, HasClosed, Listener, Network, Stream, TcpNetwork};
 pub(crate) use passwords::Passwords;
 pub(crate) use range_reader::{RangeReader, StoreReader};
 pub use shards::{ArbiterShards, LocalShards, Shards};

@@ -1,12 +1,21 @@
 //! Network access: listeners, connections, streams.
 
+use std::cell::RefCell;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::os::fd::AsFd;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use socket2::{SockRef, TcpKeepalive};
+use tokio::io::ReadBuf;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::tcp::OwnedReadHalf;
 use tokio::net::{TcpListener, TcpStream};
 
 /// The kernel sends TCP keepalives on an accepted connection after this idle time. A node sends only replies on such a
@@ -29,7 +38,15 @@ pub trait Listener {
 
     /// The bound address. If port 0 was requested, the address has the port that the kernel assigned.
     fn address(&self) -> String;
+
+    /// Stops listening, and returns at most this many connections of the backlog, which closing would reset.
+    fn close(self: Box<Self>, _connections_max: usize) -> Vec<Box<dyn Arriving>> {
+        Vec::new()
+    }
 }
+
+/// Tells whether the client has closed its connection, without reading from it.
+pub type HasClosed = Box<dyn Fn() -> bool>;
 
 /// An accepted connection, not yet attached to a shard.
 pub trait Arriving: Send {
@@ -37,6 +54,12 @@ pub trait Arriving: Send {
 
     /// Attaches the connection to the calling shard's event loop.
     fn attach(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>>;
+
+    /// Like `attach`, for a server that must not start a write once its client has left.
+    fn attach_watched(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<(Box<dyn Stream>, HasClosed)>> {
+        let stream = self.attach();
+        Box::pin(async { Ok((stream.await?, Box::new(|| false) as HasClosed)) })
+    }
 }
 
 /// TCP with Nagle's algorithm disabled.
@@ -71,6 +94,16 @@ impl Listener for TcpListener {
     fn address(&self) -> String {
         self.local_addr().map_or_else(|_| String::new(), |address| address.to_string())
     }
+
+    fn close(self: Box<Self>, connections_max: usize) -> Vec<Box<dyn Arriving>> {
+        // Ask the kernel: tokio may not have seen the last connections yet.
+        let Ok(listener) = self.into_std() else {
+            return Vec::new();
+        };
+        let backlog = std::iter::from_fn(|| listener.accept().ok()).take(connections_max);
+        let backlog = backlog.filter(|(stream, _)| stream.set_nonblocking(true).and(stream.set_nodelay(true)).is_ok());
+        backlog.map(|(stream, _)| Box::new(stream) as Box<dyn Arriving>).collect()
+    }
 }
 
 fn configured(accepted: TcpStream) -> io::Result<std::net::TcpStream> {
@@ -90,6 +123,46 @@ impl Arriving for std::net::TcpStream {
     fn attach(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let stream = TcpStream::from_std(*self);
         Box::pin(async move { Ok(Box::new(stream?) as Box<dyn Stream>) })
+    }
+
+    fn attach_watched(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<(Box<dyn Stream>, HasClosed)>> {
+        Box::pin(async {
+            let (read, write) = TcpStream::from_std(*self)?.into_split();
+            let read = Watched(Rc::new(RefCell::new(read)));
+            let watched = read.clone();
+            Ok((
+                Box::new(tokio::io::join(read, write)) as Box<dyn Stream>,
+                Box::new(move || watched.has_closed()) as HasClosed,
+            ))
+        })
+    }
+}
+
+/// The event of a FIN, which is reported even behind unread bytes such as the closing alert of TLS.
+#[cfg(target_os = "linux")]
+const CLOSED: PollFlags = PollFlags::from_bits_retain(nix::libc::POLLRDHUP);
+#[cfg(not(target_os = "linux"))]
+const CLOSED: PollFlags = PollFlags::POLLHUP;
+
+#[derive(Clone)]
+struct Watched(Rc<RefCell<OwnedReadHalf>>);
+
+impl Watched {
+    /// The kernel is asked, because the readiness that tokio has cached may be older than a pause of this process.
+    fn has_closed(&self) -> bool {
+        let read = self.0.borrow();
+        loop {
+            match poll(&mut [PollFd::new(read.as_ref().as_fd(), CLOSED)], PollTimeout::ZERO) {
+                Err(Errno::EINTR) => {}
+                events => return events != Ok(0),
+            }
+        }
+    }
+}
+
+impl AsyncRead for Watched {
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.0.borrow_mut()).poll_read(context, buffer)
     }
 }
 

@@ -17,8 +17,7 @@ fn check_items(frame: &Frame) -> Result<(), RequestError> {
         return Ok(());
     }
     let counted = decode(frame.kind, &frame.body);
-    let CountedBatch { items } =
-        counted.map_err(|error| RequestError::Malformed { kind: frame.kind.0, cause: error.cause })?;
+    let CountedBatch { items } = counted.map_err(RequestError::malformed)?;
     check_len(items.len())
 }
 
@@ -39,7 +38,7 @@ pub fn key_requests(frame: &Frame) -> Result<Vec<KeyRequest>, RequestError> {
         PutBatch::KIND => decode(kind, body).map(|PutBatch { items }| items.into_iter().map(KeyRequest::Put).collect()),
         _ => decode(kind, body).map(|DeleteBatch { items }| items.into_iter().map(KeyRequest::Delete).collect()),
     };
-    let key_requests = key_requests.map_err(|error| RequestError::Malformed { kind: kind.0, cause: error.cause })?;
+    let key_requests = key_requests.map_err(RequestError::malformed)?;
     check_len(key_requests.len())?;
     Ok(key_requests)
 }

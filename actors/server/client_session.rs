@@ -100,7 +100,7 @@ impl Session {
                     () = dismiss(&self.outbox, &last, &mut reader, write) => {}
                 }
             }
-            None if drain.is_closing(ListenerKind::Client) => {
+            None if drain.is_closing(ListenerKind::Client) || self.has_lost_its_login() => {
                 end_session(self.node(), &self.outbox, &mut reader, write).await
             }
             None => self.end_replaced(write).await,
@@ -138,7 +138,16 @@ impl Session {
         }
     }
 
+    fn has_lost_its_login(&self) -> bool {
+        self.services.auth.has_ended(&self.caller)
+    }
+
     fn take(&self, frames: &mut Vec<Frame>) {
+        if self.has_lost_its_login() {
+            // The session ends as in a drain, so that the client logs in again, perhaps with a new password.
+            frames.clear();
+            return self.state.replace();
+        }
         self.state.active(self.services.shards.clock.now());
         let view = self.services.shards.ring.read().layout().view();
         self.outbox.set_epoch(view.epoch);

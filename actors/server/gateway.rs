@@ -1,8 +1,10 @@
-//! A node's requests for servers of other protocols, such as HTTP: the same messages, limits and permissions as on the
-//! client port, without frames.
+//! A node's requests for extensions, and for servers of other protocols such as HTTP: the same messages, limits and
+//! permissions as on the client port, without frames.
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,34 +12,69 @@ use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::message::client::{ALL_BUCKETS, ClientReply, Grant, Login, RequestError, Role};
+use cartwheel::message::encode_as;
 use cartwheel::message::{Kind, Message, decode, encode};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 use cartwheel::version::ConflictRule;
 use cartwheel::version::Context;
+use cartwheel::version::{ContextSecret, RequestId};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::{Semaphore, oneshot};
 
+use super::key_call::KeyCall;
 use super::vitals::VitalSources;
 use super::{Services, Vitals};
 use crate::bridge::CallError;
+use crate::runtime::EntropySource;
 use crate::runtime::tls::Security;
 use crate::server::Caller;
 use crate::wire::ReplyTo;
-
-/// The most key requests in flight. A request keeps its credit until it ends, even if its client has left.
-const REQUESTS_MAX: usize = 1024;
 
 #[derive(Clone)]
 pub struct Gateway {
     services: Arc<Services>,
     sources: VitalSources,
+    /// A key request keeps its credit until it ends, even if its client has left.
     credits: Arc<Semaphore>,
+    ids: Arc<RequestIds>,
+}
+
+/// Request ids that count up from a random number: the system's entropy is too slow for every write.
+struct RequestIds {
+    entropy: Arc<dyn EntropySource>,
+    first: OnceLock<u128>,
+    drawn: AtomicU64,
 }
 
 impl Gateway {
-    pub(crate) fn new(services: Arc<Services>, sources: VitalSources) -> Self {
-        Self { services, sources, credits: Arc::new(Semaphore::new(REQUESTS_MAX)) }
+    pub(crate) fn new(
+        services: Arc<Services>,
+        sources: VitalSources,
+        entropy: Arc<dyn EntropySource>,
+        credits: usize,
+    ) -> Self {
+        let ids = Arc::new(RequestIds { entropy, first: OnceLock::new(), drawn: AtomicU64::new(0) });
+        Self { services, sources, credits: Arc::new(Semaphore::new(credits)), ids }
+    }
+
+    /// Begins an operation on a key. A timeout of zero is the node's default.
+    pub fn key<'a>(&'a self, caller: &'a Caller, bucket: &str, key: Bytes, timeout_ms: u32) -> KeyCall<'a> {
+        KeyCall::new(self, caller, bucket.to_owned(), key, self.services.shards.time_limit(timeout_ms))
+    }
+
+    pub(super) fn request_id(&self) -> RequestId {
+        let first = self.ids.first.get_or_init(|| self.ids.entropy.fork().next_u128());
+        RequestId::new(first.wrapping_add(self.ids.drawn.fetch_add(1, Ordering::Relaxed).into()))
+    }
+
+    pub(crate) fn credit(&self) -> Result<OwnedSemaphorePermit, RequestError> {
+        Arc::clone(&self.credits).try_acquire_owned().map_err(|_| RequestError::overloaded())
+    }
+
+    pub(crate) fn secret(&self) -> &ContextSecret {
+        &self.services.secret
     }
 
     pub fn node(&self) -> NodeId {
@@ -47,11 +84,6 @@ impl Gateway {
     /// The cluster time, from which writes are stamped.
     pub fn time(&self) -> WallTime {
         self.services.cluster_clock.now()
-    }
-
-    /// The timeout of a request whose `timeout_ms` is zero.
-    pub fn default_timeout(&self) -> Duration {
-        self.services.shards.time_limit(0)
     }
 
     /// The policy of a bucket. A node that lacks the bucket asks its peers before it returns `UnknownBucket`, or
@@ -117,7 +149,7 @@ impl Gateway {
         message: &M,
         timeout_ms: u32,
     ) -> Result<M::Reply, RequestError> {
-        let reply = self.services.handle_client(caller, M::KIND, encode(message), timeout_ms, true).await?;
+        let reply = self.services.handle_client(caller, M::KIND, encode_as(M::KIND, message), timeout_ms, true).await?;
         decode(M::KIND, &reply).map_err(RequestError::bad_reply)
     }
 
@@ -140,7 +172,7 @@ impl Gateway {
     }
 
     /// Sends a get, put or delete to its coordinator. `repeated` says that an earlier attempt may have been applied.
-    pub async fn request(
+    pub(super) async fn request(
         &self,
         caller: &Caller,
         key_request: KeyRequest,
@@ -152,8 +184,7 @@ impl Gateway {
         // This may be the first attempt, which must not be acknowledged if it has lost: the caller must see `Outranked`.
         let is_lww = |ring: &Ring| ring.bucket(key_request.bucket()).is_ok_and(|own| own.conflict == ConflictRule::Lww);
         let repeated = repeated && !is_lww(&self.services.shards.ring.read());
-        let credit = Arc::clone(&self.credits).try_acquire_owned();
-        let credit = credit.map_err(|_| RequestError::overloaded())?;
+        let credit = self.credit()?;
         let ((sender, reply), shards, node) = (oneshot::channel(), &self.services.shards, self.node());
         let mut requests = shards.requests();
         requests.push(ClientRequest {

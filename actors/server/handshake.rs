@@ -5,34 +5,76 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use cartwheel::admission::ConnectionLimits;
 use cartwheel::admission::{Admission, HandshakeCheck, ListenerKind, admission, read_hello};
+use cartwheel::limits::CONNECTIONS_CLOSING_MAX;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, PeerKind, Welcome};
 use cartwheel::message::{Message, encode_as};
+use cartwheel::node::ShardId;
 use cartwheel::node::{IncarnationId, NodeId};
 use tokio::io::{ReadHalf, WriteHalf};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
+use super::accept::Acceptor;
 use super::client_session::serve_client;
 use super::connection_state::ConnectionState;
 use super::drain::stopping;
 use super::peer_session::serve_peer;
+use super::refusals::refuse;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse_with};
 use super::services::Services;
 use crate::runtime::Stream;
 use crate::runtime::tls::{Accepted, Security};
+use crate::runtime::{Listener, Shards};
 use crate::server::Caller;
 use crate::wire::{FrameReader, ReadError, reply_frame, send};
 
 /// The timeout for a connection's TLS handshake, `Hello` and login together.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The most refused connections that are being sent an error at once. Further connections are closed without an error,
+/// so that refusals never hold up the accept loop.
+const REFUSALS_MAX: usize = CONNECTIONS_CLOSING_MAX / 2;
+
 type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 
+/// Accepts connections of the framed protocol while the caller's event loop runs, and spreads them over the shards.
+pub fn accept_frames(
+    services: &Arc<Services>,
+    shards: &Arc<dyn Shards>,
+    listener: Box<dyn Listener>,
+    listener_kind: ListenerKind,
+    limits: ConnectionLimits,
+) {
+    let acceptor = Acceptor::new(listener_kind.name(), Arc::clone(&services.shards.clock), limits);
+    let (services, shards) = (Arc::clone(services), Arc::clone(shards));
+    let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+    let mut turns = (0..services.shards.shards().max(1)).cycle();
+    actix_rt::spawn(acceptor.run(listener, std::future::pending::<()>(), move |arriving, slot| {
+        let shard = ShardId(turns.next().unwrap_or(0));
+        let Ok(refusal) = (!slot.is_admitted()).then(|| Arc::clone(&refusals).try_acquire_owned()).transpose() else {
+            return;
+        };
+        let services = Arc::clone(&services);
+        let run = async move || {
+            let address = arriving.address();
+            match arriving.attach().await {
+                Ok(stream) if refusal.is_some() => refuse(&services, listener_kind, stream, address).await,
+                Ok(stream) => serve(services, stream, address, listener_kind, Arc::clone(&slot.state)).await,
+                Err(error) => tracing::debug!(%error, "connection closed before it was served"),
+            }
+            drop((slot, refusal));
+        };
+        shards.run(shard, Box::new(move || drop(actix_rt::spawn(run()))));
+    }));
+}
+
 /// Serves a connection until the connection ends.
-pub async fn serve(
+async fn serve(
     services: Arc<Services>,
     stream: Box<dyn Stream>,
     address: IpAddr,
@@ -159,6 +201,7 @@ fn check_hello(
         layout: ring.layout(),
         members: gossip.list(),
         settings: &services.identity.settings,
+        versions: services.identity.versions,
     };
     check.check(first, listener_kind)
 }

@@ -111,6 +111,9 @@ impl Services {
         envelope: Envelope,
         len_max: usize,
     ) -> Result<Bytes, RequestError> {
+        if let Some(entry) = kind.entry() {
+            self.shards.ring.read().require_version(entry.since, entry.name)?;
+        }
         let wait = envelope.wait;
         let handled = tokio::time::timeout(wait, self.router.encoded(kind, body, envelope)).await;
         let outcome = handled.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)));

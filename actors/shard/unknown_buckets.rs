@@ -117,7 +117,7 @@ mod tests {
             key: Bytes::from(vec![0; len]),
             context: Bytes::new(),
             options: QuorumOptions::default(),
-            element: None,
+            part: None,
         };
         let request = ClientRequest {
             client: ReplyTo::local(NodeId(1), sender, credit),

@@ -89,7 +89,7 @@ struct Create {
     #[arg(long, value_name = "BYTES")]
     value_len_max: Option<u32>,
     /// Maximum number of siblings after a put, or of elements of a set [default: 100, and 1000 for sets]
-    #[arg(long, value_name = "NUMBER")]
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, i64::from(SIBLINGS_CEILING)))]
     siblings_max: Option<u32>,
     /// Time to live of the writes that set none, such as 90s, 30m or 7d
     #[arg(long, value_name = "DURATION", default_value = "never")]
@@ -100,6 +100,9 @@ struct Create {
     /// Type of the values; can't be changed later
     #[arg(long = "type", value_name = "TYPE", value_enum, default_value_t = Type::Bytes)]
     value_type: Type,
+    /// With --conflict lww: take HTTP writes without the header Cartwheel-Time; a delayed write may replace a later one
+    #[arg(long)]
+    stamp_on_arrival: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -200,10 +203,6 @@ impl Create {
             Some(n) => Policy::default_bucket(n),
             None => default_policy(&self.name),
         };
-        let siblings_max = match self.value_type {
-            Type::Set => SIBLINGS_CEILING,
-            Type::Bytes | Type::Counter => default.siblings_max,
-        };
         Policy {
             name: self.name,
             r: self.r.unwrap_or(default.r),
@@ -216,10 +215,11 @@ impl Create {
             durability: self.durability.into(),
             key_len_max: self.key_len_max.unwrap_or(default.key_len_max),
             value_len_max: self.value_len_max.unwrap_or(default.value_len_max),
-            siblings_max: self.siblings_max.unwrap_or(siblings_max),
+            siblings_max: self.siblings_max.unwrap_or(0),
             ttl_ms: self.ttl.0,
             ordered: self.ordered,
             value_type: self.value_type.into(),
+            stamp_on_arrival: self.stamp_on_arrival,
             ..default
         }
         .resolved()

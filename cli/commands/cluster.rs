@@ -86,6 +86,11 @@ enum Action {
     /// Cancelling needs a majority of the old members, and none of the new members. Cancelling is refused once the new
     /// owners have received all data.
     Cancel,
+    /// Activate the newest version, once every node runs a program that speaks it
+    ///
+    /// Until then the features of that version are refused, and any node can be rolled back. Afterwards an older program
+    /// refuses to start. Every node has to be up.
+    Upgrade,
 }
 
 #[derive(Debug, Args)]
@@ -209,6 +214,7 @@ impl Cluster {
                     show_plan(&client, &plan, format).await
                 }
                 Action::Commit(commit) => commit.run(target, &client, format).await,
+                Action::Upgrade => show(client.upgrade_cluster().await?).await,
                 Action::Cancel => show(client.cancel_layout().await?).await,
             }
         })
@@ -304,14 +310,22 @@ async fn show(
     Ok(output::show(format, &cluster, cluster_as_text)?)
 }
 
-const HEADINGS: [&str; 8] = ["node", "state", "up", "clients", "nodes", "zone", "capacity", "epoch"];
+const HEADINGS: [&str; 9] = ["node", "state", "up", "clients", "nodes", "zone", "capacity", "epoch", "version"];
 
 fn cluster_as_text(cluster: &ClusterDescription) -> String {
     let mut table = output::table(&HEADINGS);
     for member in &cluster.members {
         table.add_row(cells(member));
     }
-    format!("{}\n{table}", progress(cluster))
+    let is_newer = |member: &ClusterMember| member.versions.is_some_and(|versions| versions.max > cluster.version);
+    let mut text = format!("{}\n{table}", progress(cluster));
+    if cluster.members.iter().any(is_newer) {
+        text += &format!(
+            "\nVersion {} is active. Once all nodes are upgraded, run `cartwheel cluster upgrade`.",
+            cluster.version
+        );
+    }
+    text
 }
 
 fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
@@ -325,6 +339,7 @@ fn cells(member: &ClusterMember) -> [String; HEADINGS.len()] {
         with_staged(or_dash(&member.zone), member.staged_zone.as_deref().map(or_dash)),
         with_staged(member.capacity, member.staged_capacity),
         member.view.epoch.to_string(),
+        member.versions.map_or("-".to_owned(), |versions| versions.max.to_string()),
     ]
 }
 

@@ -6,6 +6,8 @@ use clap::{Args, Subcommand};
 
 use crate::arguments::Target;
 use crate::failure::Failure;
+use crate::output::{self, Format};
+use crate::request_options::with_expiry;
 use crate::request_options::{Expiry, UpdateOptions};
 use crate::{connection, tokens};
 
@@ -20,7 +22,7 @@ pub struct Counter {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Add a number; with --ttl the whole counter expires that long after its first increment
+    /// Add a number, and print the total; with --ttl the whole counter expires that long after its first increment
     ///
     /// An increment that may have been applied is not retried: the command fails, and says so.
     Add(Add),
@@ -42,13 +44,13 @@ struct Add {
 }
 
 impl Counter {
-    pub fn run(self, target: &Target) -> Result<(), Failure> {
+    pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let Action::Add(add) = self.action;
-        connection::block_on(async {
+        let counted = connection::block_on(async {
             let bucket = target.connect().await?.bucket(&add.bucket);
             let request = bucket.counter(tokens::word(add.key.clone())).add(add.number);
-            let request = add.options.increment(add.expiry.increment(request));
-            request.send().await.map(drop).map_err(Failure::Write)
-        })
+            add.options.increment(with_expiry!(request, add.expiry)).await.map_err(Failure::Write)
+        })?;
+        Ok(output::show(format, &serde_json::json!({ "total": counted.total }), |_| counted.total.to_string())?)
     }
 }

@@ -88,7 +88,7 @@ impl Delete {
             Some(given) => given,
             None => self.read(&bucket, &key).await?,
         };
-        let mut request = self.options.delete(bucket.delete(key, context));
+        let mut request = self.options.delete(bucket.delete(key).context(context));
         if self.if_unchanged {
             request = request.if_unchanged();
         }

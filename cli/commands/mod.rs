@@ -11,6 +11,7 @@ mod counter;
 mod counters;
 mod delete;
 mod dev;
+mod expire;
 mod explain;
 mod export;
 mod get;
@@ -47,6 +48,7 @@ pub enum Command {
     Get(OnCluster<get::Get>),
     Put(OnCluster<put::Put>),
     Delete(OnCluster<delete::Delete>),
+    Expire(OnCluster<expire::Expire>),
     List(OnCluster<list::List>),
     Set(OnCluster<set::Set>),
     Counter(OnCluster<counter::Counter>),
@@ -76,8 +78,8 @@ impl Command {
     /// Whether the command is useless without standard output.
     fn is_for_output(&self, format: Option<Format>) -> bool {
         match self {
-            Self::Serve(_) | Self::Dev(_) | Self::Set(_) | Self::Counter(_) => false,
-            Self::Put(_) | Self::Delete(_) | Self::Import(_) => format.is_some(),
+            Self::Serve(_) | Self::Dev(_) | Self::Expire(_) | Self::Counter(_) => false,
+            Self::Put(_) | Self::Delete(_) | Self::Set(_) | Self::Import(_) => format.is_some(),
             Self::Export(on) => format.is_some() || on.command.is_to_stream(),
             _ => true,
         }
@@ -95,9 +97,10 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Get(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Put(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Delete(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Expire(on) => with_rebuilds(on.command.run(&on.target), &on.target),
         Command::List(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
-        Command::Set(on) => with_rebuilds(on.command.run(&on.target), &on.target),
-        Command::Counter(on) => with_rebuilds(on.command.run(&on.target), &on.target),
+        Command::Set(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Counter(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Backup(on) => on.command.run(&on.target, format),

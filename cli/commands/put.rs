@@ -14,14 +14,16 @@ use serde::Serialize;
 use crate::arguments::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
+use crate::request_options::with_expiry;
 use crate::request_options::{Expiry, WriteOptions};
 use crate::usage_error::UsageError;
 use crate::{connection, standard_streams, tokens};
 
 /// Write a value
 ///
-/// Without --context (the vector clock from `get`), existing values are kept as siblings, so that no write is lost; in
-/// a bucket with `conflict` lww they are replaced. With -o json: {"context":TOKEN}, a context that covers the new value
+/// Without --replace or --context (the vector clock from `get`), existing values are kept as siblings, so that no write
+/// is lost; in a bucket with `conflict` lww they are replaced.
+/// With -o json: {"context":TOKEN}, a context that covers the new value
 /// and the replaced values.
 #[derive(Debug, Args)]
 pub struct Put {
@@ -38,6 +40,9 @@ pub struct Put {
     /// Media type stored with the value
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
+    /// Overwrite: replace all values of the key, without a context
+    #[arg(long, conflicts_with_all = ["context", "if_absent"])]
+    replace: bool,
     /// Write only if the key has no value; else the exit code is 3
     ///
     /// Of many racing puts exactly one wins in a healthy cluster. Across a network partition two may win and become
@@ -73,17 +78,19 @@ impl Put {
     async fn write(&self, target: &Target, value: Bytes) -> Result<Written, Failure> {
         let client = target.connect().await?;
         let key = tokens::word(self.key.clone());
-        let mut request = client.bucket(&self.bucket).put(key, value);
-        if let Some(content_type) = &self.content_type {
-            request = request.content_type(content_type);
+        let (bucket, content_type) = (client.bucket(&self.bucket), self.content_type.clone().unwrap_or_default());
+        if self.replace {
+            let request = bucket.replace(key, value).content_type(content_type);
+            return self.options.replace(with_expiry!(request, self.expiry)).await.map_err(Failure::Write);
         }
+        let mut request = bucket.put(key, value).content_type(content_type);
         if self.if_absent {
             request = request.if_absent();
         }
         if self.if_unchanged {
             request = request.if_unchanged();
         }
-        let written = self.options.put(self.expiry.put(request)).send().await;
+        let written = self.options.put(with_expiry!(request, self.expiry)).send().await;
         written.map_err(Failure::Write)
     }
 

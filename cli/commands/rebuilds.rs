@@ -31,9 +31,7 @@ fn lacks_owners(failure: &Failure) -> bool {
     let lacked =
         |attempt: &Attempt| matches!(attempt.cause, AttemptError::Refused(RequestError::QuorumUnreachable { .. }));
     match failure {
-        Failure::Request(error) | Failure::Write(error) | Failure::Element { error, .. } => {
-            error.attempts().iter().any(lacked)
-        }
+        Failure::Request(error) | Failure::Write(error) => error.attempts().iter().any(lacked),
         Failure::Incomplete { .. } => true,
         _ => false,
     }

@@ -61,6 +61,14 @@ enum Command {
     Passwd {
         /// The user's name
         name: String,
+        /// Keep the present password and its logins valid until `drop-old-password`, so that services can switch one by one
+        #[arg(long)]
+        keep_old: bool,
+    },
+    /// Drop the password that `passwd --keep-old` has kept, and end its logins
+    DropOldPassword {
+        /// The user's name
+        name: String,
     },
     /// Delete a user, and end the user's logins
     Delete {
@@ -104,7 +112,9 @@ impl Command {
             }
             Self::Grant { name, role, bucket } => (UserEdit::Grant(grant(role, bucket)), name),
             Self::Revoke { name, bucket } => (UserEdit::Revoke { bucket: or_all(bucket) }, name),
-            Self::Passwd { name } => (UserEdit::Password(new_password(&name)?), name),
+            Self::DropOldPassword { name } => (UserEdit::DropOldPassword, name),
+            Self::Passwd { name, keep_old: true } => (UserEdit::AddPassword(new_password(&name)?), name),
+            Self::Passwd { name, .. } => (UserEdit::Password(new_password(&name)?), name),
             Self::Delete { name } => (UserEdit::Delete, name),
         };
         Ok(Some((name, change)))
@@ -130,10 +140,15 @@ fn as_text(users: &[UserDescription]) -> String {
         return "This cluster has no TLS, and so no users: every client is an admin.".to_owned();
     }
     let mut table = output::table(&["user", "login", "roles"]);
-    for UserDescription { name, has_password, grants } in users {
+    for UserDescription { name, has_password, has_old_password, grants } in users {
         let roles: Vec<String> = grants.iter().map(|Grant { bucket, role }| format!("{role} on {bucket}")).collect();
         let roles = if roles.is_empty() { "monitoring only".to_owned() } else { roles.join(", ") };
-        table.add_row([name.as_str(), if *has_password { "password" } else { "certificate" }, &roles]);
+        let login = match (has_password, has_old_password) {
+            (_, true) => "two passwords",
+            (true, _) => "password",
+            _ => "certificate",
+        };
+        table.add_row([name.as_str(), login, &roles]);
     }
     table.trim_fmt()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cartwheel_backup::increments;
-use cartwheel_client::{Error, QuorumKind, ValueType};
+use cartwheel_client::{Error, QuorumKind};
 
 use super::item::time_of;
 use super::writer::Writer;
@@ -27,7 +27,7 @@ impl Writer {
             self.bucket.set(&item.key).remove(element).await?;
         }
         for element in wanted.values() {
-            element.clone().put(&self.bucket, &item.key, ValueType::Set).await?;
+            element.clone().add_to(&self.bucket, &item.key).await?;
         }
         Ok(!held.is_empty() || !wanted.is_empty())
     }
@@ -44,7 +44,7 @@ impl Writer {
         }
         // A counter keeps the expiry of its first increment.
         if values.pop_if(|held| !value.expires_as(held, self.has_ttl)).is_some() {
-            self.bucket.delete(key, object.context).w(QuorumKind::All).strict().await?;
+            self.bucket.delete(key).context(object.context).w(QuorumKind::All).strict().await?;
         }
         let (held, wanted) = (total(&values), i128::from(wanted));
         if held == Some(wanted) {

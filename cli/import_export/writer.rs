@@ -61,7 +61,7 @@ impl Writer {
             Held::Other(context) => context,
         };
         for value in item.values {
-            let put = value.put(&self.bucket, &item.key, ValueType::Bytes);
+            let put = value.put(&self.bucket, &item.key);
             // Only the first put replaces the old values: the later puts must become siblings of the first.
             put.context(std::mem::take(&mut context)).send().await?;
         }

@@ -2,8 +2,10 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_wire::message::client::Expiry;
 use cartwheel_wire::message::client::{Locate, Located, Tombstone, TombstoneDescription};
 use futures::stream::BoxStream;
 
@@ -15,8 +17,8 @@ use crate::delete::Delete;
 use crate::error::Error;
 use crate::get::Get;
 use crate::list::List;
-use crate::object::Context;
 use crate::put::Put;
+use crate::replace::{Expire, Replace};
 use crate::scan::Scan;
 use crate::set::Set;
 use crate::shared::Target;
@@ -45,7 +47,7 @@ impl Bucket {
         &self.client
     }
 
-    fn target(&self) -> Target {
+    pub(crate) fn target(&self) -> Target {
         Target { shared: Arc::clone(self.client.shared()), bucket: Arc::clone(&self.name) }
     }
 
@@ -61,7 +63,7 @@ impl Bucket {
 
     /// This bucket with values in an encoding of your own.
     pub fn typed<C>(&self, codec: C) -> Typed<C> {
-        Typed { bucket: self.clone(), codec, ttl: None }
+        Typed { bucket: self.clone(), codec, expiry: None, is_conditional: false }
     }
 
     /// Reads a key, merges its siblings, changes the value, and replaces what was read: see [`Typed::update`]. The new
@@ -76,16 +78,30 @@ impl Bucket {
     }
 
     /// Writes a value. Without a [context](Put::context) it becomes a sibling: to change a value, use
-    /// [`update`](Self::update).
+    /// [`replace`](Self::replace) or [`update`](Self::update).
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Put {
         let key = Bytes::copy_from_slice(key.as_ref());
         Put::new(self.target(), key, value.into())
     }
 
-    /// Deletes the values that the context covers.
-    pub fn delete(&self, key: impl AsRef<[u8]>, context: impl Into<Context>) -> Delete {
-        let key = Bytes::copy_from_slice(key.as_ref());
-        Delete::new(self.target(), key, context.into())
+    /// Overwrites a key: the value replaces all values that the key has.
+    pub fn replace(&self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Replace {
+        Replace::new(self.target(), Bytes::copy_from_slice(key.as_ref()), value.into())
+    }
+
+    /// Deletes a key, or the values that a [context](Delete::context) covers.
+    pub fn delete(&self, key: impl AsRef<[u8]>) -> Delete {
+        Delete::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
+    }
+
+    /// Gives the value of a key a new time to live, from now.
+    pub fn expire(&self, key: impl AsRef<[u8]>, ttl: Duration) -> Expire {
+        Expire::new(self.target(), Bytes::copy_from_slice(key.as_ref()), crate::options::after(ttl))
+    }
+
+    /// Removes the expiry of a key's value.
+    pub fn persist(&self, key: impl AsRef<[u8]>) -> Expire {
+        Expire::new(self.target(), Bytes::copy_from_slice(key.as_ref()), Expiry::Never)
     }
 
     /// Reads several keys, independently.

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use cartwheel_wire::entropy::Entropy;
 use cartwheel_wire::limits::CLIENT_NAME_LEN_MAX;
-use cartwheel_wire::message::client::{Login, Password};
 use cartwheel_wire::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind};
 use cartwheel_wire::node::ClusterId;
 
 use crate::Tls;
 use crate::client::Client;
 use crate::connect::{Connect, TcpConnect};
+use crate::connection::Credentials;
 use crate::connection::Handshake;
 use crate::entropy::{SharedEntropy, SystemEntropy};
 use crate::error::Error;
@@ -44,7 +44,7 @@ pub struct ClientBuilder {
     retries: u32,
     name: String,
     cluster: Option<ClusterId>,
-    login: Option<Login>,
+    login: Option<Credentials>,
     connect: Arc<dyn Connect>,
     entropy: Option<Box<dyn Entropy + Send>>,
 }
@@ -145,8 +145,18 @@ impl ClientBuilder {
     }
 
     /// Logs in with a password. [`build`](Self::build) refuses to send a password without TLS.
-    pub fn login(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
-        self.login = Some(Login { user: user.into(), password: Password(password.into()) });
+    pub fn login(self, user: impl Into<String>, password: impl Into<String>) -> Self {
+        let login = (user.into(), password.into());
+        self.login_with(move || std::future::ready(Ok(login.clone())))
+    }
+
+    /// Like [`login`](Self::login), with a callback that returns user and password for each new connection. After a change of
+    /// the password the client connects again, and so needs no restart.
+    pub fn login_with<F>(mut self, credentials: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = std::io::Result<(String, String)>> + Send + 'static,
+    {
+        self.login = Some(Credentials(Box::new(move || Box::pin(credentials()))));
         self
     }
 
@@ -193,7 +203,8 @@ impl ClientBuilder {
             retries: self.retries,
             handshake: Arc::new(Handshake {
                 clock: WriteClock::default(),
-                hello: hello(self.name, self.cluster, self.login),
+                hello: hello(self.name, self.cluster),
+                credentials: self.login,
                 patience: self.connect_timeout,
             }),
             connect: self.connect,
@@ -202,12 +213,12 @@ impl ClientBuilder {
     }
 }
 
-fn hello(mut name: String, cluster: Option<ClusterId>, login: Option<Login>) -> Hello {
+fn hello(mut name: String, cluster: Option<ClusterId>) -> Hello {
     name.truncate(name.floor_char_boundary(CLIENT_NAME_LEN_MAX));
     Hello {
         versions: PROTOCOL_VERSIONS,
         cluster: cluster.map(|cluster| cluster.0.to_be_bytes().to_vec()),
         peer_kind: PeerKind::Client(name),
-        login,
+        login: None,
     }
 }

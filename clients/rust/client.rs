@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use cartwheel_wire::bucket::Bucket as BucketPolicy;
 use cartwheel_wire::layout::EpochRecord;
 use cartwheel_wire::message::Message;
+use cartwheel_wire::message::client::ClusterUpgrade;
 use cartwheel_wire::message::client::{
     BucketChange, BucketCreate, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate, Cluster,
     ClusterDescription, Counters, CountersDescription, Hints, HintsDescription, Jobs, JobsChange, LayoutCancel,
@@ -32,6 +33,17 @@ impl Client {
     /// Creates a builder.
     pub fn builder() -> ClientBuilder {
         ClientBuilder::new()
+    }
+
+    /// Connects to the cluster of a URL, such as `cartwheel://10.0.0.1,10.0.0.2`: see [`ClientBuilder::url`].
+    pub async fn from_url(url: &str) -> Result<Self, Error> {
+        Self::builder().url(url)?.build().await
+    }
+
+    /// Connects to the URL in the environment variable `CARTWHEEL_URL`, or to `cartwheel://127.0.0.1` if that is unset.
+    pub async fn from_env() -> Result<Self, Error> {
+        let url = std::env::var_os("CARTWHEEL_URL").unwrap_or_else(|| "cartwheel://127.0.0.1".into());
+        Self::from_url(&url.to_string_lossy()).await
     }
 
     /// Opens the connections and waits until the first is established.
@@ -137,6 +149,11 @@ impl Client {
     /// Returns the members and the progress of a layout change, as seen by the node that replies.
     pub async fn cluster(&self) -> Result<ClusterDescription, Error> {
         self.ask(&Cluster {}).await
+    }
+
+    /// Activates the newest protocol version, once every node speaks it. No node can be rolled back afterwards.
+    pub async fn upgrade_cluster(&self) -> Result<ClusterDescription, Error> {
+        self.ask(&ClusterUpgrade {}).await
     }
 
     /// Stages a join or a decommission for the next layout, or force-removes a member at once.

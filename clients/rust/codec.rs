@@ -43,7 +43,8 @@ impl<T: Serialize + DeserializeOwned> Codec for Json<T> {
 }
 
 /// Values as they are stored.
-pub(crate) struct Raw;
+#[derive(Clone, Debug)]
+pub struct Raw;
 
 impl Codec for Raw {
     type Value = Bytes;

@@ -18,6 +18,12 @@ pub enum ConnectionError {
         /// The error of the operating system.
         source: io::Error,
     },
+    /// The callback for user and password has failed.
+    #[error("can't get the credentials: {source}")]
+    Credentials {
+        /// The error of the callback.
+        source: io::Error,
+    },
     /// The TLS handshake failed: one side does not trust the other's certificate, or the node has no TLS.
     #[error("TLS handshake failed: {cause}")]
     Tls {

@@ -1,16 +1,16 @@
 //! Handle for one key of a bucket of counters.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{QuorumOptions, Update};
+use cartwheel_wire::message::client::{Expiry, Operation, QuorumOptions};
 
 use crate::error::Error;
 use crate::get::Get;
+use crate::key_call::KeyCall;
 use crate::object::Written;
-use crate::options::{awaited, write_options};
-use crate::put::Put;
+use crate::options::{awaited, expiry_options, write_options};
 use crate::shared::Target;
 
 /// A signed 64-bit counter, whose concurrent increments all count.
@@ -27,13 +27,26 @@ pub struct Counter {
 #[derive(Clone, Debug)]
 #[must_use = "nothing is written until it is awaited"]
 pub struct Increment {
-    put: Put,
+    counter: Counter,
+    operation: Operation,
+    expiry: Option<Expiry>,
     options: QuorumOptions,
     timeout: Option<Duration>,
 }
 
 write_options!(Increment);
-awaited!(Increment => Result<Written, Error>);
+expiry_options!(Increment: "a new counter, which expires as a whole");
+awaited!(Increment => Result<Incremented, Error>);
+
+/// An acknowledged increment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incremented {
+    /// The total with this increment, as a read quorum saw it, capped at the range of `i64`. Concurrent increments may
+    /// get the same total.
+    pub total: i64,
+    /// The context and the explain events.
+    pub written: Written,
+}
 
 impl Counter {
     pub(crate) fn new(target: Target, key: Bytes) -> Self {
@@ -42,18 +55,17 @@ impl Counter {
 
     /// Adds a number, which may be negative.
     pub fn add(&self, delta: i64) -> Increment {
-        let (target, key) = (self.target.clone(), self.key.clone());
-        Increment {
-            put: Put::of_update(target, key, Bytes::new(), Update::Increment(delta)),
-            options: QuorumOptions::default(),
-            timeout: None,
-        }
+        self.increment(Operation::Increment(delta))
     }
 
-    /// Merges the encoded increments of a lost node, as `cartwheel salvage` does.
+    /// Merges the encoded increments of a lost node, as `cartwheel salvage` does. The result has no total.
     #[doc(hidden)]
-    pub fn merge(&self, increments: Bytes) -> Put {
-        Put::of_update(self.target.clone(), self.key.clone(), increments, Update::MergeIncrements)
+    pub fn merge(&self, increments: Bytes) -> Increment {
+        self.increment(Operation::MergeIncrements(increments))
+    }
+
+    fn increment(&self, operation: Operation) -> Increment {
+        Increment { counter: self.clone(), operation, expiry: None, options: QuorumOptions::default(), timeout: None }
     }
 
     /// Reads the total; zero if the key does not exist.
@@ -71,26 +83,10 @@ impl Counter {
 }
 
 impl Increment {
-    /// Sets the time to live. A counter expires as a whole, this long after its first increment.
-    pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.put = self.put.ttl(ttl);
-        self
-    }
-
-    /// Sets the time at which a new counter expires, in place of a time to live.
-    pub fn expires_at(mut self, time: SystemTime) -> Self {
-        self.put = self.put.expires_at(time);
-        self
-    }
-
-    /// Keeps a new counter even if its bucket has a time to live.
-    pub fn no_expiry(mut self) -> Self {
-        self.put = self.put.no_expiry();
-        self
-    }
-
     /// Sends the increment, like `.await` but without its allocation.
-    pub async fn send(self) -> Result<Written, Error> {
-        self.put.with_options(self.options, self.timeout).send().await
+    pub async fn send(self) -> Result<Incremented, Error> {
+        let call = KeyCall::begin(self.counter.target, self.counter.key, self.options, self.timeout);
+        let (written, total) = call.put(self.operation, self.expiry).await?;
+        Ok(Incremented { total: total.unwrap_or(0), written })
     }
 }

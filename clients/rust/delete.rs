@@ -3,24 +3,25 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Condition, Delete as DeleteMessage, Deleted, QuorumOptions};
+use cartwheel_wire::message::client::{Condition, Part, QuorumOptions};
 use cartwheel_wire::version::{RequestId, write_id};
 
 use crate::error::Error;
+use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
 use crate::options::{awaited, write_options};
 use crate::shared::Target;
 
 /// A delete request. Await it, or call [`send`](Self::send).
 ///
-/// A delete removes exactly the values that its context covers: a value written later survives. In a last-writer-wins
-/// bucket, a delete with an empty context removes the current value.
+/// Without a [context](Self::context), a delete reads the key once, and removes the values that it has found. A
+/// concurrent write survives. [`Written::found`] counts the values.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is deleted until it is awaited"]
 pub struct Delete {
     target: Target,
     key: Bytes,
-    context: Context,
+    context: Option<Context>,
     request_id: Option<RequestId>,
     condition: Option<Condition>,
     options: QuorumOptions,
@@ -31,11 +32,11 @@ write_options!(Delete);
 awaited!(Delete => Result<Written, Error>);
 
 impl Delete {
-    pub(crate) fn new(target: Target, key: Bytes, context: Context) -> Self {
+    pub(crate) fn new(target: Target, key: Bytes) -> Self {
         Self {
             target,
             key,
-            context,
+            context: None,
             request_id: None,
             condition: None,
             options: QuorumOptions::default(),
@@ -43,8 +44,15 @@ impl Delete {
         }
     }
 
-    /// Sets the id of the delete: see [`Put::request_id`](crate::Put::request_id). Repeating a delete with the same
-    /// context is safe. Without a context, a late retry also removes values written after the first attempt.
+    /// Removes exactly the values that this context covers, without a read. In a last-writer-wins bucket, a delete with
+    /// an empty context removes the current value.
+    pub fn context(mut self, context: impl Into<Context>) -> Self {
+        self.context = Some(context.into());
+        self
+    }
+
+    /// Sets the id of a delete with a context: see [`Put::request_id`](crate::Put::request_id). Repeating a delete with
+    /// the same context is safe. Without a context, a second request removes the values that it finds, whatever its id.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);
         self
@@ -52,6 +60,9 @@ impl Delete {
 
     /// Deletes only if the key has a value, and the context covers all its values: see
     /// [`Put::if_absent`](crate::Put::if_absent) for the promise.
+    ///
+    /// Without a context, the delete reads again until the condition holds or the key has no value. Such a delete can't be
+    /// undone by a concurrent [`expire`](crate::Bucket::expire) or conditional update.
     pub fn if_unchanged(mut self) -> Self {
         self.condition = Some(Condition::Unchanged);
         self
@@ -59,25 +70,16 @@ impl Delete {
 
     /// Sends the delete, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
-        let repeated = self.request_id.is_some();
-        let exchange = self.target.exchange();
-        let mut message = DeleteMessage {
-            bucket: self.target.bucket.to_string(),
-            key: self.key,
-            context: self.context.to_bytes(),
-            request: self.target.new_request_id(),
-            options: self.options,
-            issued: exchange.clock().issue(),
-            condition: self.condition,
-        };
-        if let Some(given) = self.request_id {
-            message.request = write_id::of_delete(given, &message);
+        let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
+        if let Some(context) = self.context {
+            call.given = self.request_id.map(|id| (id, true));
+            return call.delete(context.to_bytes(), self.condition, write_id::of_delete).await;
         }
-        let time = self.target.time(self.timeout);
-
-        let owners = exchange.owners(&message.bucket, &message.key);
-        let deleted = exchange.write(message, owners, repeated, time);
-        let (Deleted { context, explain }, route) = deleted.await?;
-        Ok(Written::new(context, explain, route.is_in_doubt()))
+        loop {
+            match call.delete_part(Part::Head, self.condition, write_id::of_delete).await {
+                Err(error) if call.starts_again(&error).await => {}
+                outcome => return outcome,
+            }
+        }
     }
 }

@@ -74,6 +74,9 @@ pub enum Error {
         /// The partitions.
         partitions: Vec<u16>,
     },
+    /// A connection URL is invalid.
+    #[error(transparent)]
+    Url(#[from] crate::UrlError),
     /// The builder has no endpoints.
     #[error("no endpoints: at least one is required")]
     NoEndpoints,
@@ -118,9 +121,11 @@ impl Error {
             Self::BadAnswer { .. } => ErrorKind::RetryElsewhere,
             Self::IncompleteListing { .. } => ErrorKind::Retry,
             Self::Conflict(_) => ErrorKind::Conflict,
-            Self::RequestTooLong { .. } | Self::Codec { .. } | Self::NoEndpoints | Self::LoginWithoutTls => {
-                ErrorKind::FixRequest
-            }
+            Self::RequestTooLong { .. }
+            | Self::Codec { .. }
+            | Self::Url(_)
+            | Self::NoEndpoints
+            | Self::LoginWithoutTls => ErrorKind::FixRequest,
         }
     }
 

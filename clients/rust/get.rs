@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Get as GetMessage, QuorumOptions};
+use cartwheel_wire::message::client::QuorumOptions;
 
 use crate::error::Error;
+use crate::key_call::KeyCall;
 use crate::object::{Context, Object};
 use crate::options::{awaited, read_options};
 use crate::shared::Target;
@@ -37,18 +38,7 @@ impl Get {
 
     /// Sends the read, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Object, Error> {
-        let message = GetMessage {
-            bucket: self.target.bucket.to_string(),
-            key: self.key,
-            context: self.context.to_bytes(),
-            options: self.options,
-            element: None,
-        };
-        let time = self.target.time(self.timeout);
-        let exchange = self.target.exchange();
-        let owners = exchange.owners(&message.bucket, &message.key);
-        let got = exchange.ask_with_route(&message, owners, false, time);
-        let (got, _) = got.await?;
-        Ok(got.into())
+        let call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
+        Ok(call.get(self.context.to_bytes(), None).await?.into())
     }
 }

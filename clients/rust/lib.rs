@@ -8,7 +8,8 @@
 //!
 //! - Few connections carry many requests in flight, with replies in any order. A [`Client`] is cheap to
 //!   clone and meant to be shared.
-//! - Expiry ([`Put::ttl`]), conditional writes ([`Put::if_absent`]), keys in order ([`Bucket::scan`]), and values that
+//! - Plain overwrites and deletes ([`Bucket::replace`], [`Bucket::delete`]), and read-modify-write ([`Typed::update`]).
+//! - Expiry ([`Put::ttl`], [`Bucket::expire`]), conditional writes ([`Put::if_absent`]), keys in order ([`Bucket::scan`]), and values that
 //!   merge by themselves ([`Set`], [`Counter`]).
 //! - TLS, and logins by password or certificate: [`ClientBuilder::tls`], [`ClientBuilder::login`].
 //! - Every request ends before its deadline, with a reply or a typed [`Error`].
@@ -49,7 +50,6 @@
 //!
 //! - *Siblings.* Values that no known write has replaced are returned together. Only the application can
 //!   merge them: [`Typed::update`] takes the function that does.
-//!   The client never writes with a context whose values have not been read.
 //! - *Caching.* Every read is a request.
 //!
 //! # Simulation
@@ -79,6 +79,7 @@ mod exchange;
 mod follow;
 mod get;
 mod health;
+mod key_call;
 mod lanes;
 mod list;
 mod object;
@@ -86,6 +87,7 @@ mod options;
 mod pauses;
 mod pool;
 mod put;
+mod replace;
 mod restamping;
 mod route;
 mod scan;
@@ -95,6 +97,7 @@ mod shared;
 mod time_limit;
 mod tls;
 mod typed;
+mod url;
 mod write_clock;
 
 pub use attempt::{Attempt, AttemptError};
@@ -104,15 +107,17 @@ pub use builder::ClientBuilder;
 pub use client::Client;
 pub use connect::{Connect, Streams, TcpConnect};
 pub use connection_error::{BadAnswer, ConnectionError};
-pub use counter::{Counter, Increment};
+pub use counter::{Counter, Increment, Incremented};
 pub use delete::Delete;
 pub use error::Error;
 pub use get::Get;
 pub use list::{List, Page};
 pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
+pub use replace::{Expire, Replace};
 pub use scan::{Scan, ScanPage};
-pub use set::{Remove, Set};
+pub use set::{Add, Remove, Set};
+pub use url::UrlError;
 
 pub use bytes::Bytes;
 pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};
@@ -130,7 +135,7 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cartwheel_wire::membership::MemberState;
 pub use cartwheel_wire::message::Message;
 pub use cartwheel_wire::message::client::{
-    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, Grant, Password, Role, UserDescription, UserEdit,
+    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, Expiry, Grant, Password, Role, UserDescription, UserEdit,
 };
 pub use cartwheel_wire::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange, MemberShare,
@@ -150,7 +155,7 @@ pub use cartwheel_wire::quorum::NoQuorumKind;
 pub use cartwheel_wire::quorum::QuorumKind;
 pub use cartwheel_wire::store::DiskUsage;
 pub use cartwheel_wire::version::{Attributes, ConflictRule, ContextError, Dot, Origin, RequestId};
-pub use codec::{Codec, CodecError, Json};
+pub use codec::{Codec, CodecError, Json, Raw};
 pub use futures::future::BoxFuture;
 pub use futures::stream::BoxStream;
 pub use tls::{Tls, TlsError};

@@ -123,14 +123,16 @@ pub struct Written {
     pub context: Context,
     /// Explain events, if requested.
     pub explain: Option<Box<Explain>>,
+    /// The values or elements that a delete or a remove has found, or the elements of an add that the set had already. It
+    /// is what the replicas of one quorum knew, so two racing deletes may both find a value.
+    pub found: usize,
     /// Whether an earlier attempt of this write may have been applied too. The two attempts are separate versions until
     /// both reach the same replica.
     pub in_doubt: bool,
 }
 
 impl Written {
-    pub(crate) fn new(context: Bytes, explain: Option<Box<Explain>>, in_doubt: bool) -> Self {
-        let context = Context(context);
-        Self { context, explain, in_doubt }
+    pub(crate) fn new(context: Bytes, explain: Option<Box<Explain>>, found: u32, in_doubt: bool) -> Self {
+        Self { context: Context(context), explain, found: found as usize, in_doubt }
     }
 }

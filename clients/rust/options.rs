@@ -1,5 +1,9 @@
 //! Options common to all request builders.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use cartwheel_wire::message::client::Expiry;
+
 /// Implements the methods for timeout, explain and quorum numbers.
 macro_rules! request_options {
     ($builder:ident: $kind:ident: $kind_doc:literal, $($number:ident: $doc:literal),*) => {
@@ -71,6 +75,44 @@ macro_rules! write_options {
     };
 }
 
+/// Implements the expiry of a write. The text says what expires.
+macro_rules! expiry_options {
+    ($builder:ident: $what:literal) => {
+        impl $builder {
+            #[doc = concat!("Sets the time to live of ", $what, ", at least a millisecond. The default is that of the bucket.")]
+            pub fn ttl(mut self, ttl: std::time::Duration) -> Self {
+                self.expiry = Some($crate::options::after(ttl));
+                self
+            }
+
+            /// Sets the time of the expiry, as [`Value::expires`](crate::Value::expires) gives it, in place of a time to
+            /// live. With a time in the past, the write replaces values as usual, and is never seen itself.
+            pub fn expires_at(mut self, time: std::time::SystemTime) -> Self {
+                self.expiry = Some($crate::options::at(time));
+                self
+            }
+
+            /// Sets no expiry, even if the bucket has a time to live.
+            pub fn no_expiry(mut self) -> Self {
+                self.expiry = Some(cartwheel_wire::message::client::Expiry::Never);
+                self
+            }
+        }
+    };
+}
+
+pub(crate) fn after(ttl: Duration) -> Expiry {
+    Expiry::After(millis(ttl))
+}
+
+pub(crate) fn at(time: SystemTime) -> Expiry {
+    Expiry::At(millis(time.duration_since(UNIX_EPOCH).unwrap_or_default()))
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX).max(1)
+}
+
 /// Implements `IntoFuture` for a request builder.
 macro_rules! awaited {
     ($builder:ident => $output:ty) => {
@@ -85,4 +127,4 @@ macro_rules! awaited {
     };
 }
 
-pub(crate) use {awaited, read_options, request_options, write_options};
+pub(crate) use {awaited, expiry_options, read_options, request_options, write_options};

@@ -1,19 +1,21 @@
 //! Put request.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Condition, Put as PutMessage, PutDone, QuorumOptions, Update};
-use cartwheel_wire::version::{Attributes, RequestId, write_id};
+use cartwheel_wire::message::client::{Condition, Expiry, Operation, QuorumOptions, Store};
+use cartwheel_wire::version::{Attributes, RequestId};
 
 use crate::error::Error;
+use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
-use crate::options::{awaited, write_options};
+use crate::options::{awaited, expiry_options, write_options};
 use crate::shared::Target;
 
 /// A put request. Await it, or call [`send`](Self::send).
 ///
-/// A put without a context replaces nothing: the new value becomes a sibling of the existing values.
+/// A put without a context replaces nothing: the new value becomes a sibling of the existing values. For a plain
+/// overwrite, use [`Bucket::replace`](crate::Bucket::replace).
 #[derive(Clone, Debug)]
 #[must_use = "nothing is written until it is awaited"]
 pub struct Put {
@@ -24,15 +26,14 @@ pub struct Put {
     attributes: Attributes,
     request_id: Option<RequestId>,
     first_attempt: bool,
-    ttl_ms: Option<u64>,
-    expires_ms: Option<u64>,
+    expiry: Option<Expiry>,
     condition: Option<Condition>,
-    update: Option<Update>,
     options: QuorumOptions,
     timeout: Option<Duration>,
 }
 
 write_options!(Put);
+expiry_options!(Put: "the value");
 awaited!(Put => Result<Written, Error>);
 
 impl Put {
@@ -45,42 +46,11 @@ impl Put {
             attributes: Attributes::default(),
             request_id: None,
             first_attempt: false,
-            ttl_ms: None,
-            expires_ms: None,
+            expiry: None,
             condition: None,
-            update: None,
             options: QuorumOptions::default(),
             timeout: None,
         }
-    }
-
-    /// An operation on a set or a counter.
-    pub(crate) fn of_update(target: Target, key: Bytes, value: Bytes, update: Update) -> Self {
-        Self { update: Some(update), ..Self::new(target, key, value) }
-    }
-
-    /// Replaces the quorum options and the timeout.
-    pub(crate) fn with_options(self, options: QuorumOptions, timeout: Option<Duration>) -> Self {
-        Self { options, timeout, ..self }
-    }
-
-    /// Sets the time to live, at least a millisecond. By default a value has the time to live of its bucket.
-    pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.ttl_ms = Some(ttl_ms(ttl));
-        self
-    }
-
-    /// Sets the time at which the value expires, as [`Value::expires`](crate::Value::expires) gives it, in place of a time
-    /// to live. With a time in the past, the put replaces values as usual, and its own value is never seen.
-    pub fn expires_at(mut self, time: SystemTime) -> Self {
-        self.expires_ms = Some(ttl_ms(time.duration_since(UNIX_EPOCH).unwrap_or_default()));
-        self
-    }
-
-    /// Keeps the value until it is replaced or deleted, even if its bucket has a time to live.
-    pub fn no_expiry(mut self) -> Self {
-        self.ttl_ms = Some(0);
-        self
     }
 
     /// Writes only if the key has no value; otherwise the put fails with
@@ -152,37 +122,16 @@ impl Put {
 
     /// Sends the put, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
-        let repeated = self.request_id.is_some() && !self.first_attempt;
-        let exchange = self.target.exchange();
-        let mut message = PutMessage {
-            bucket: self.target.bucket.to_string(),
-            key: self.key,
+        let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
+        call.given = self.request_id.map(|id| (id, !self.first_attempt));
+        let store = Store {
             value: self.value,
-            context: self.context.to_bytes(),
-            request: self.target.new_request_id(),
             attributes: boxed(self.attributes),
-            options: self.options,
-            issued: exchange.clock().issue(),
-            ttl_ms: self.ttl_ms,
+            context: self.context.to_bytes(),
             condition: self.condition,
-            update: self.update,
-            expires_ms: self.expires_ms,
         };
-        if let Some(given) = self.request_id {
-            message.request = write_id::of_put(given, &message);
-        }
-        let time = self.target.time(self.timeout);
-
-        let owners = exchange.owners(&message.bucket, &message.key);
-        let put = exchange.write(message, owners, repeated, time);
-        let (PutDone { context, explain }, route) = put.await?;
-        Ok(Written::new(context, explain, route.is_in_doubt()))
+        Ok(call.put(Operation::Store(store), self.expiry).await?.0)
     }
-}
-
-/// A time to live in milliseconds. The result is never zero, which would mean no expiry.
-pub(crate) fn ttl_ms(ttl: Duration) -> u64 {
-    u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX).max(1)
 }
 
 /// Boxes the attributes for the put message; `None` if they are empty.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cartwheel_wire::message::Message;
+use cartwheel_wire::message::client::Operation;
 use cartwheel_wire::message::client::{Delete, Put, RequestError};
 use cartwheel_wire::version::Issued;
 
@@ -16,7 +17,7 @@ pub(crate) const RESTAMPS_MAX: u32 = 4;
 
 /// A put or a delete.
 pub(crate) trait Stamped {
-    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes);
+    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, Option<&mut Bytes>);
 
     /// Gives the write a new timestamp if the node's refusal asks for one, and returns whether it did. `in_doubt` means
     /// that an earlier attempt may have been applied.
@@ -36,7 +37,10 @@ pub(crate) trait Stamped {
             RequestError::Outranked { context, time_ms } => {
                 // The client's estimate of the cluster time may be too early, so update the estimate.
                 clock.observe(*time_ms);
-                (issued.is_final, *own) = (true, context.clone())
+                issued.is_final = true;
+                if let Some(own) = own {
+                    own.clone_from(context);
+                }
             }
             _ => return false,
         }
@@ -45,14 +49,18 @@ pub(crate) trait Stamped {
 }
 
 impl Stamped for Put {
-    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes) {
-        (&mut self.issued, &mut self.context)
+    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, Option<&mut Bytes>) {
+        let context = match &mut self.operation {
+            Operation::Store(store) => Some(&mut store.context),
+            _ => None,
+        };
+        (&mut self.issued, context)
     }
 }
 
 impl Stamped for Delete {
-    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, &mut Bytes) {
-        (&mut self.issued, &mut self.context)
+    fn stamp_and_context(&mut self) -> (&mut Option<Issued>, Option<&mut Bytes>) {
+        (&mut self.issued, Some(&mut self.context))
     }
 }
 

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Delete as DeleteMessage, Deleted, Get as GetMessage, QuorumOptions, Update};
+use cartwheel_wire::message::client::{Delete, Expiry, Operation, Part, QuorumOptions};
 use cartwheel_wire::version::{RequestId, write_id};
 
 use crate::error::Error;
 use crate::get::Get;
+use crate::key_call::KeyCall;
 use crate::object::Written;
-use crate::options::{awaited, write_options};
-use crate::put::Put;
+use crate::options::{awaited, expiry_options, write_options};
 use crate::shared::Target;
 
 /// An observed-remove set: concurrent changes merge by themselves, and an add wins over a concurrent remove.
 ///
-/// To empty a set, [`get`](crate::Bucket::get) its key and [`delete`](crate::Bucket::delete) it with that context.
+/// To empty a set, [`delete`](crate::Bucket::delete) its key.
 #[derive(Clone, Debug)]
 pub struct Set {
     target: Target,
@@ -27,21 +27,43 @@ impl Set {
         Self { target, key }
     }
 
-    /// Adds an element. A [time to live](Put::ttl) applies to this element alone.
-    pub fn add(&self, element: impl AsRef<[u8]>) -> Put {
-        let element = Bytes::copy_from_slice(element.as_ref());
-        Put::of_update(self.target.clone(), self.key.clone(), element, Update::Add)
+    /// Adds an element.
+    pub fn add(&self, element: impl AsRef<[u8]>) -> Add {
+        self.add_all([element])
+    }
+
+    /// Adds 1 to 256 elements in one write: all of them, or none.
+    pub fn add_all<E: AsRef<[u8]>>(&self, elements: impl IntoIterator<Item = E>) -> Add {
+        Add {
+            set: self.clone(),
+            elements: copied(elements),
+            request_id: None,
+            expiry: None,
+            options: QuorumOptions::default(),
+            timeout: None,
+        }
     }
 
     /// Removes an element. Removing an element that the set lacks succeeds.
     pub fn remove(&self, element: impl AsRef<[u8]>) -> Remove {
+        self.remove_all([element])
+    }
+
+    /// Removes 1 to 256 elements in one write.
+    pub fn remove_all<E: AsRef<[u8]>>(&self, elements: impl IntoIterator<Item = E>) -> Remove {
         Remove {
             set: self.clone(),
-            element: Bytes::copy_from_slice(element.as_ref()),
+            elements: copied(elements),
             request_id: None,
             options: QuorumOptions::default(),
             timeout: None,
         }
+    }
+
+    /// Whether the set has an element.
+    pub async fn contains(&self, element: impl AsRef<[u8]>) -> Result<bool, Error> {
+        let call = KeyCall::begin(self.target.clone(), self.key.clone(), QuorumOptions::default(), None);
+        Ok(!call.get(Bytes::new(), Some(Part::Elements(copied([element])))).await?.values.is_empty())
     }
 
     /// Reads the elements in byte order. For other read options, [`get`](crate::Bucket::get) the key: its values are
@@ -52,15 +74,50 @@ impl Set {
     }
 }
 
-/// The removal of an element from a set. Await it, or call [`send`](Self::send).
+fn copied<E: AsRef<[u8]>>(elements: impl IntoIterator<Item = E>) -> Vec<Bytes> {
+    elements.into_iter().map(|element| Bytes::copy_from_slice(element.as_ref())).collect()
+}
+
+/// An add to a set. Await it, or call [`send`](Self::send). [`Written::found`] counts the elements that the set had.
+#[derive(Clone, Debug)]
+#[must_use = "nothing is written until it is awaited"]
+pub struct Add {
+    set: Set,
+    elements: Vec<Bytes>,
+    request_id: Option<RequestId>,
+    expiry: Option<Expiry>,
+    options: QuorumOptions,
+    timeout: Option<Duration>,
+}
+
+write_options!(Add);
+expiry_options!(Add: "these elements");
+awaited!(Add => Result<Written, Error>);
+
+impl Add {
+    /// Sets the id of the add, for retries of your own: see [`Put::request_id`](crate::Put::request_id).
+    pub fn request_id(mut self, id: RequestId) -> Self {
+        self.request_id = Some(id);
+        self
+    }
+
+    /// Sends the add, like `.await` but without its allocation.
+    pub async fn send(self) -> Result<Written, Error> {
+        let mut call = KeyCall::begin(self.set.target, self.set.key, self.options, self.timeout);
+        call.given = self.request_id.map(|id| (id, true));
+        Ok(call.put(Operation::Add(self.elements), self.expiry).await?.0)
+    }
+}
+
+/// The removal of elements from a set. Await it, or call [`send`](Self::send).
 ///
-/// A remove reads the element's adds once, and then deletes exactly these, so none of its retries takes a later add. It
+/// A remove reads the elements' adds once, and then deletes exactly these, so none of its retries takes a later add. It
 /// fails with [`NoOwnerReplied`](crate::RequestError::NoOwnerReplied) while all owners of the key are down.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is removed until it is awaited"]
 pub struct Remove {
     set: Set,
-    element: Bytes,
+    elements: Vec<Bytes>,
     request_id: Option<RequestId>,
     options: QuorumOptions,
     timeout: Option<Duration>,
@@ -70,7 +127,7 @@ write_options!(Remove);
 awaited!(Remove => Result<Written, Error>);
 
 impl Remove {
-    /// Sets the id of the remove, for retries of your own: see [`Put::request_id`]. Without an id, each remove takes the
+    /// Sets the id of the remove, for retries of your own: see [`Put::request_id`](crate::Put::request_id). Without an id, each remove takes the
     /// adds that it finds.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);
@@ -79,31 +136,9 @@ impl Remove {
 
     /// Sends the remove, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
-        let Set { target, key } = self.set;
-        let (bucket, exchange, time) = (target.bucket.to_string(), target.exchange(), target.time(self.timeout));
-        let owners = exchange.owners(&bucket, &key);
-        let request = self.request_id.map(|given| write_id::of_remove(given, &bucket, &key, &self.element));
-        let get = GetMessage {
-            bucket,
-            key,
-            context: Bytes::new(),
-            options: self.options.for_read(),
-            element: Some(self.element),
-        };
-        let (got, _) = exchange.ask_with_route(&get, owners, false, time).await?;
-        if got.values.is_empty() && request.is_none() {
-            return Ok(Written::new(got.context, got.explain, false));
-        }
-        let delete = DeleteMessage {
-            bucket: get.bucket,
-            key: get.key,
-            context: got.context,
-            request: request.unwrap_or_else(|| target.new_request_id()),
-            options: self.options,
-            issued: exchange.clock().issue(),
-            condition: None,
-        };
-        let (Deleted { context, explain }, route) = exchange.write(delete, owners, request.is_some(), time).await?;
-        Ok(Written::new(context, explain, route.is_in_doubt()))
+        let mut call = KeyCall::begin(self.set.target, self.set.key, self.options, self.timeout);
+        call.given = self.request_id.map(|id| (id, true));
+        let id = |given, delete: &Delete| write_id::of_remove(given, &delete.bucket, &delete.key, &self.elements);
+        call.delete_part(Part::Elements(self.elements.clone()), None, id).await
     }
 }

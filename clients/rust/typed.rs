@@ -3,8 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_wire::message::client::{Condition, Expiry, Operation, QuorumOptions, Store};
+use cartwheel_wire::version::Attributes;
 
 use crate::codec::Codec;
+use crate::key_call::KeyCall;
+use crate::options::after;
+use crate::put::boxed;
 use crate::{Bucket, Conflict, Context, Error, RequestError, Sibling, Written};
 
 /// The most rounds of one update. Each round merges up to a whole reply of siblings.
@@ -15,7 +20,8 @@ const ROUNDS_MAX: usize = 32;
 pub struct Typed<C> {
     pub(crate) bucket: Bucket,
     pub(crate) codec: C,
-    pub(crate) ttl: Option<Duration>,
+    pub(crate) expiry: Option<Expiry>,
+    pub(crate) is_conditional: bool,
 }
 
 /// The decoded values of a key.
@@ -44,9 +50,24 @@ pub struct Updated<T> {
 }
 
 impl<C: Codec> Typed<C> {
-    /// Sets the [time to live](crate::Put::ttl) of the values that [`put`](Self::put) and [`update`](Self::update) write.
+    /// Sets the [time to live](crate::Put::ttl) of the values that are written. By default [`update`](Self::update) keeps
+    /// the expiry of its key, and other writes have the time to live of the bucket.
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.ttl = Some(ttl);
+        self.expiry = Some(after(ttl));
+        self
+    }
+
+    /// Writes values that never expire.
+    pub fn no_expiry(mut self) -> Self {
+        self.expiry = Some(Expiry::Never);
+        self
+    }
+
+    /// Makes [`update`](Self::update) write only if the key is unchanged since its read, and otherwise start again until the
+    /// client's timeout. No change is then lost or made a sibling in a healthy cluster: see
+    /// [`Put::if_absent`](crate::Put::if_absent) for the promise.
+    pub fn conditional(mut self) -> Self {
+        self.is_conditional = true;
         self
     }
 
@@ -69,72 +90,87 @@ impl<C: Codec> Typed<C> {
         value: &C::Value,
         context: impl Into<Context>,
     ) -> Result<Written, Error> {
-        let bytes = self.codec.encode(value).map_err(|cause| Error::Codec { cause: cause.into() })?;
-        let put = self.bucket.put(key, bytes).context(context);
-        let put = put.content_type(C::CONTENT_TYPE);
-        match self.ttl {
-            Some(ttl) => put.ttl(ttl).await,
-            None => put.await,
-        }
+        self.store(&self.call(key.as_ref()), value, context.into().to_bytes(), None, self.expiry).await
+    }
+
+    /// Overwrites a key: see [`Bucket::replace`].
+    pub async fn replace(&self, key: impl AsRef<[u8]>, value: &C::Value) -> Result<Written, Error> {
+        let mut replace = self.bucket.replace(key, self.encode(value)?).content_type(C::CONTENT_TYPE);
+        replace.expiry = self.expiry;
+        replace.await
     }
 
     /// Reads a key, merges its siblings, changes the value, and replaces what was read (Voldemort's `applyUpdate`).
     ///
     /// `resolve` gets two or more siblings, in any order. `change` gets `None` for a missing key. Both run again if the
-    /// write is refused for a conflict, but never after a write that may have been applied. An update is not atomic:
-    /// two concurrent updates become siblings, which the next update merges.
+    /// write is refused for a conflict, but never after a write that may have been applied. Unless the update is
+    /// [conditional](Self::conditional), two concurrent updates become siblings, which the next update merges.
     pub async fn update(
         &self,
         key: impl AsRef<[u8]>,
         mut resolve: impl FnMut(Vec<C::Value>) -> C::Value,
         mut change: impl FnMut(Option<C::Value>) -> C::Value,
     ) -> Result<Updated<C::Value>, Error> {
-        let key = key.as_ref();
-        let mut merge = |mut values: Vec<C::Value>| {
-            if values.len() > 1 { Some(resolve(values)) } else { values.pop() }
+        let mut call = self.call(key.as_ref());
+        call.options.strict = self.is_conditional;
+        let mut merge = |siblings: &[Sibling]| {
+            let mut values = self.decode(siblings.iter().map(|sibling| sibling.value.clone()))?;
+            Ok::<_, Error>(if values.len() > 1 { Some(resolve(values)) } else { values.pop() })
         };
         let (mut refused, mut rounds) = (None, 1..ROUNDS_MAX);
         loop {
-            let error = match self.round(key, refused.take(), &mut merge, &mut change).await {
-                Err(error) if !error.outcome_is_unknown() && rounds.next().is_some() => error,
-                outcome => return outcome,
+            let read = match refused.take() {
+                Some(siblings) => Ok(siblings),
+                None => call.get(Bytes::new(), None).await.map(|got| (got.values, got.context)),
             };
-            match error.refusal() {
+            let error = match read {
+                Ok((siblings, context)) => {
+                    let value = change(merge(&siblings)?);
+                    let condition = if siblings.is_empty() { Condition::Absent } else { Condition::Unchanged };
+                    let expiry = self.expiry.or(Expiry::kept(&siblings));
+                    match self.store(&call, &value, context, self.is_conditional.then_some(condition), expiry).await {
+                        Ok(Written { context, .. }) => return Ok(Updated { value, context }),
+                        Err(error) => error,
+                    }
+                }
+                Err(error) => error,
+            };
+            if call.starts_again(&error).await {
+                continue;
+            }
+            match error.refusal().filter(|_| !error.outcome_is_unknown() && rounds.next().is_some()) {
                 // The coordinator may have siblings that a read would miss.
                 Some(RequestError::TooManySiblings { values, context, .. }) => {
-                    refused = Some(self.siblings(values, context)?)
+                    refused = Some((values.clone(), context.clone()))
                 }
                 Some(RequestError::RecordTooLarge { values, context, .. }) => {
-                    let TypedObject { values, context } = self.siblings(values, context)?;
-                    self.put(key, &merge(values).ok_or(error)?, context).await?;
+                    let Some(merged) = merge(values)? else { return Err(error) };
+                    self.store(&call, &merged, context.clone(), None, self.expiry.or(Expiry::kept(values))).await?;
                 }
-                // Another client has just created the key, in a bucket that refuses conflicts.
-                Some(RequestError::ContextRequired) => {}
                 _ => return Err(error),
             }
         }
     }
 
-    /// Changes the siblings of a refusal, or else the values that a read returns.
-    async fn round(
-        &self,
-        key: &[u8],
-        refused: Option<TypedObject<C::Value>>,
-        merge: &mut impl FnMut(Vec<C::Value>) -> Option<C::Value>,
-        change: &mut impl FnMut(Option<C::Value>) -> C::Value,
-    ) -> Result<Updated<C::Value>, Error> {
-        let TypedObject { values, context } = match refused {
-            Some(object) => object,
-            None => self.get(key).await?,
-        };
-        let value = change(merge(values));
-        let Written { context, .. } = self.put(key, &value, context).await?;
-        Ok(Updated { value, context })
+    fn call(&self, key: &[u8]) -> KeyCall {
+        KeyCall::begin(self.bucket.target(), Bytes::copy_from_slice(key), QuorumOptions::default(), None)
     }
 
-    fn siblings(&self, siblings: &[Sibling], context: &Bytes) -> Result<TypedObject<C::Value>, Error> {
-        let values = self.decode(siblings.iter().map(|sibling| sibling.value.clone()))?;
-        Ok(TypedObject { values, context: Context::from_bytes(context.clone()) })
+    async fn store(
+        &self,
+        call: &KeyCall,
+        value: &C::Value,
+        context: Bytes,
+        condition: Option<Condition>,
+        expiry: Option<Expiry>,
+    ) -> Result<Written, Error> {
+        let attributes = boxed(Attributes { content_type: C::CONTENT_TYPE.to_owned(), metadata: Vec::new() });
+        let store = Store { value: self.encode(value)?, attributes, context, condition };
+        Ok(call.put(Operation::Store(store), expiry).await?.0)
+    }
+
+    fn encode(&self, value: &C::Value) -> Result<Bytes, Error> {
+        self.codec.encode(value).map_err(|cause| Error::Codec { cause: cause.into() })
     }
 
     fn decode(&self, values: impl Iterator<Item = Bytes>) -> Result<Vec<C::Value>, Error> {

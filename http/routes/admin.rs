@@ -1,6 +1,7 @@
 //! The admin API: the messages of docs/ADMIN_PROTOCOL.md as JSON.
 
 use cartwheel::message::Message;
+use cartwheel::message::client::ClusterUpgrade;
 use cartwheel::message::client::{
     BucketCreate, BucketDescription, BucketList, Cluster, Counters, Grant, Hints, Jobs, JobsChange, LayoutCancel,
     LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow, Ring, Status,
@@ -74,6 +75,7 @@ pub fn commands() -> Vec<Route> {
         command::<LayoutStage>("/api/v1/cluster/stage", "Stage a replacement, a capacity or a zone"),
         command::<LayoutCommit>("/api/v1/cluster/commit", "Commit the staged changes, and start the rebalance"),
         command::<LayoutCancel>("/api/v1/cluster/cancel", "Cancel the layout change"),
+        command::<ClusterUpgrade>("/api/v1/cluster/upgrade", "Activate the newest version that all nodes speak"),
         command::<JobsChange>("/api/v1/jobs", "Pause, resume or throttle a kind of job"),
         command::<UserChange>("/api/v1/users", "Add, change or delete a user"),
         route::<RepairNow>(Method::POST, "/api/v1/repair", "Start anti-entropy on each member", repair)

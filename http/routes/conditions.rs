@@ -1,13 +1,12 @@
 //! The conditions of a write, and the context that it replaces.
 
 use bytes::Bytes;
-use cartwheel::message::client::{Condition, Get, Got, QuorumOptions, RequestError};
+use cartwheel::message::client::{Condition, Got, Part, RequestError};
+use cartwheel_actors::KeyCall;
 use hyper::{Method, StatusCode};
 
 use super::contexts::{CONTEXT, GivenContext, ReadContext, TAG_LEN_MAX, original_tag};
-use super::keys::{IF_NONE_MATCH, fetch};
-use super::options::KeyQuery;
-use super::timeout::Timeout;
+use super::keys::IF_NONE_MATCH;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::Route;
@@ -29,8 +28,7 @@ pub fn described(route: Route) -> Route {
 /// The condition of a put or a delete, and its context.
 pub async fn condition_and_context(
     call: &Call<'_>,
-    query: &KeyQuery,
-    timeout: &mut Timeout,
+    key_call: &mut KeyCall<'_>,
 ) -> Result<(Option<Condition>, Bytes), Problem> {
     let given = GivenContext::of(call)?;
     let (condition, given) = match (call.header(IF_MATCH)?, call.header(IF_NONE_MATCH)?) {
@@ -42,7 +40,7 @@ pub async fn condition_and_context(
             ));
         }
         (Some("*"), None) => {
-            let got = read(call, query, timeout).await?;
+            let got = read(key_call).await?;
             if got.values.is_empty() {
                 return Err(RequestError::ConditionFailed { exists: false }.into());
             }
@@ -55,8 +53,8 @@ pub async fn condition_and_context(
     };
     match given {
         GivenContext::Whole(context) => Ok((condition, context)),
-        GivenContext::Digest(given) => match read(call, query, timeout).await? {
-            got if ReadContext::new(call, &query.key(call)?, &got.context).digest() == given => {
+        GivenContext::Digest(given) => match read(key_call).await? {
+            got if ReadContext::new(call, key_call.key(), &got.context).digest() == given => {
                 Ok((condition, got.context))
             }
             got if condition.is_some() => Err(RequestError::ConditionFailed { exists: !got.values.is_empty() }.into()),
@@ -84,8 +82,9 @@ fn context_in(tag: &str, header: &GivenContext) -> Result<GivenContext, Problem>
     }
 }
 
-async fn read(call: &Call<'_>, query: &KeyQuery, timeout: &mut Timeout) -> Result<Got, Problem> {
-    let options = QuorumOptions { strict: true, ..query.options().for_read() };
-    let get = Get { bucket: call.bucket.clone(), key: query.key(call)?, context: Bytes::new(), options, element: None };
-    Ok(timeout.spend(|ms| fetch(call, get, ms)).await?.0)
+async fn read(key_call: &mut KeyCall<'_>) -> Result<Got, RequestError> {
+    let is_strict = std::mem::replace(&mut key_call.options.strict, true);
+    let got = key_call.get(Bytes::new(), Some(Part::Head)).await;
+    key_call.options.strict = is_strict;
+    got
 }

@@ -14,7 +14,7 @@ pub fn parse_parameters(text: &str) {
     if let Some(Ok(uri)) = lines.next().map(str::parse::<Uri>) {
         std::hint::black_box(ROUTES.iter().filter_map(|route| route.parameters(uri.path())).count());
         let query = serde_urlencoded::from_str::<KeyQuery>(uri.query().unwrap_or_default());
-        let _ = query.map(|query| query.ttl_ms());
+        let _ = query.map(|query| query.expiry());
     }
     let headers = [AUTHORIZATION, HOST, ORIGIN].into_iter().zip(&mut lines);
     let headers: HeaderMap = headers.filter_map(|(name, line)| Some((name, line.parse().ok()?))).collect();

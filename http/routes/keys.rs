@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::ValueType;
-use cartwheel::coordination::KeyRequest;
 use cartwheel::message::Message;
+use cartwheel::message::client::Part;
 use cartwheel::message::client::{Get, Got, Locate, Located, QuorumOptions, RequestError, Sibling};
 use cartwheel::quorum::QuorumKind;
+use cartwheel_actors::KeyCall;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 
@@ -75,14 +76,15 @@ async fn get(call: &Call<'_>, query: &KeyQuery, explain: bool) -> Result<(Got, b
         GivenContext::Digest(_) if options.r == QuorumKind::All => (Bytes::new(), options),
         GivenContext::Digest(_) => (Bytes::new(), QuorumOptions { r: QuorumKind::Quorum, strict: true, ..options }),
     };
-    let get = Get { bucket: call.bucket.clone(), key: query.key(call)?, context, options, element: None };
-    fetch(call, get, query.timeout_ms).await
+    let mut key_call = query.begin(call)?;
+    key_call.options = options;
+    fetch(&mut key_call, context, query.element.clone().map(|element| Part::Elements(vec![element.into()]))).await
 }
 
 /// Sends a get. A record that is too large for one reply gives some of its siblings, and true.
-pub async fn fetch(call: &Call<'_>, get: Get, timeout_ms: u32) -> Result<(Got, bool), Problem> {
-    match call.gateway.request(&call.caller, KeyRequest::Get(get), false, timeout_ms).await {
-        Ok(reply) => Ok((reply.into_got().map_err(RequestError::bad_reply)?, false)),
+pub async fn fetch(key_call: &mut KeyCall<'_>, context: Bytes, part: Option<Part>) -> Result<(Got, bool), Problem> {
+    match key_call.get(context, part).await {
+        Ok(got) => Ok((got, false)),
         Err(RequestError::RecordTooLarge { values, context, .. }) => {
             Ok((Got { values, context, explain: None, from_fallbacks: false }, true))
         }

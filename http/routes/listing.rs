@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use cartwheel::limits::LIST_LIMIT_MAX;
 use cartwheel::message::Message;
-use cartwheel::message::client::{Get, List, QuorumOptions, Scan, Scanned};
+use cartwheel::message::client::{List, Scan, Scanned};
 use futures::future::try_join_all;
 use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
@@ -135,14 +135,10 @@ async fn page(call: &Call<'_>, query: &ListQuery) -> Result<Scanned, Problem> {
 async fn with_values(call: &Call<'_>, keys: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Values>), Problem> {
     let (mut found, mut values, mut len) = (Vec::new(), Vec::new(), 0);
     for keys in keys.chunks(GETS_AT_ONCE) {
-        let gets = keys.iter().map(|key| Get {
-            bucket: call.bucket.clone(),
-            key: key.clone(),
-            context: Bytes::new(),
-            options: QuorumOptions::default(),
-            element: None,
-        });
-        let replies = try_join_all(gets.map(|get| fetch(call, get, 0))).await?;
+        let get = async |key: &Bytes| {
+            fetch(&mut call.gateway.key(&call.caller, &call.bucket, key.clone(), 0), Bytes::new(), None).await
+        };
+        let replies = try_join_all(keys.iter().map(get)).await?;
         for (key, (got, has_more)) in keys.iter().zip(replies) {
             len += got.values.iter().map(|sibling| sibling.value.len()).sum::<usize>();
             if has_more || len > VALUES_LEN_MAX {

@@ -12,7 +12,6 @@ mod keys;
 mod listing;
 mod new_bucket;
 mod options;
-mod timeout;
 mod updates;
 mod values;
 mod writes;

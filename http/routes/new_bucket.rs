@@ -1,7 +1,7 @@
 //! The policy of a new bucket, with defaults.
 
 use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
-use cartwheel::limits::{N_DEFAULT, SIBLINGS_CEILING};
+use cartwheel::limits::N_DEFAULT;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
 use schemars::JsonSchema;
@@ -27,16 +27,13 @@ pub struct NewBucket {
     ttl_ms: Option<u64>,
     ordered: Option<bool>,
     value_type: Option<ValueType>,
+    stamp_on_arrival: Option<bool>,
 }
 
 impl NewBucket {
     pub fn policy(self) -> Bucket {
         let default = Bucket::default_bucket(self.n.unwrap_or(N_DEFAULT));
         let value_type = self.value_type.unwrap_or(default.value_type);
-        let siblings_max = match value_type {
-            ValueType::Set => SIBLINGS_CEILING,
-            ValueType::Bytes | ValueType::Counter => default.siblings_max,
-        };
         Bucket {
             name: self.name,
             r: self.r.unwrap_or(default.r),
@@ -49,10 +46,11 @@ impl NewBucket {
             durability: self.durability.unwrap_or(default.durability),
             key_len_max: self.key_len_max.unwrap_or(default.key_len_max),
             value_len_max: self.value_len_max.unwrap_or(default.value_len_max),
-            siblings_max: self.siblings_max.unwrap_or(siblings_max),
+            siblings_max: self.siblings_max.unwrap_or(default.siblings_max),
             ttl_ms: self.ttl_ms.unwrap_or(default.ttl_ms),
             ordered: self.ordered.unwrap_or(default.ordered),
             value_type,
+            stamp_on_arrival: self.stamp_on_arrival.unwrap_or(default.stamp_on_arrival),
             ..default
         }
     }

@@ -2,9 +2,12 @@
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
+use cartwheel::message::client::Expiry;
 use cartwheel::message::client::QuorumOptions;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::time::WallTime;
+use cartwheel_actors::KeyCall;
+use hyper::Method;
 use hyper::header::HeaderName;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -41,6 +44,10 @@ pub struct KeyQuery {
     pub timeout_ms: u32,
     /// The time to live of a write, such as `30m`, or `never`. The default is that of the bucket.
     ttl: Option<String>,
+    /// For a PUT: replace all values of the key, without a context.
+    pub replace: bool,
+    /// For a GET of a set: read only this element, and answer 404 if the set lacks it.
+    pub element: Option<String>,
     /// The encoding of the key in the path, for keys such as `..`, which clients remove from a path.
     encoding: Option<Encoding>,
 }
@@ -66,10 +73,20 @@ impl KeyQuery {
         }
     }
 
-    pub fn ttl_ms(&self) -> Result<Option<u64>, Problem> {
-        let ttl = self.ttl.as_deref().map(str::parse::<Ttl>).transpose();
-        let ttl = ttl.map_err(|error| Problem::bad_request(error.to_string()))?;
-        Ok(ttl.map(|ttl| ttl.0))
+    pub fn expiry(&self) -> Result<Option<Expiry>, Problem> {
+        self.ttl.as_deref().map(expiry).transpose()
+    }
+
+    /// The operation on the key of the path, with these options.
+    pub fn begin<'a>(&self, call: &'a Call<'_>) -> Result<KeyCall<'a>, Problem> {
+        let (is_put, is_read) = (call.head.method == Method::PUT, call.head.method.is_safe());
+        if self.replace && !is_put || self.element.is_some() && !is_read {
+            return Err(Problem::bad_request("`replace` is a parameter of PUT, and `element` of GET"));
+        }
+        let mut key_call = call.gateway.key(&call.caller, &call.bucket, self.key(call)?, self.timeout_ms);
+        key_call.options = self.options();
+        key_call.has_left = Some(call.has_left);
+        Ok(key_call)
     }
 
     pub fn key(&self, call: &Call<'_>) -> Result<Bytes, Problem> {
@@ -78,6 +95,10 @@ impl KeyQuery {
             None => Ok(call.key.clone()),
         }
     }
+}
+
+pub fn expiry(ttl: &str) -> Result<Expiry, Problem> {
+    ttl.parse().map(Ttl::expiry).map_err(|error| Problem::bad_request(error.to_string()))
 }
 
 pub fn decoded(engine: &impl Engine, text: &[u8], name: &str) -> Result<Bytes, Problem> {

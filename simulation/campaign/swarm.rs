@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::try_join;
 
 use super::policies::policies;
+use crate::clients::HTTP_PORT;
 use crate::clients::{ClientResult, Cluster, RetryPolicy, TypedLoad, WriteJournal, operate, work};
 use crate::convergence::Alone;
 use crate::dice::Dice;
@@ -77,6 +78,7 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
     // With few partitions, some hold several keys, and a listing takes no more than its share of a run.
     let partitions = if features.has(Feature::ManyPartitions) { 256 } else { 1 << dice.between(1, 6) };
     let (has_gc, gossips_fast) = (features.has(Feature::TombstoneGc), needs_a_spare || dice.one_in(2));
+    let has_http = features.has(Feature::Http);
     let mut simulation = Simulation::from_seed(seed)
         .nodes(nodes)
         .joining(needs_a_spare.into())
@@ -85,6 +87,9 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
         .step(millis(2 << dice.below(3)))
         .configure(move |config| {
             config.ring.partitions = partitions;
+            if has_http {
+                config.listen.http = format!("0.0.0.0:{HTTP_PORT}");
+            }
             if gossips_fast {
                 config.gossip.round_ms = GOSSIP_MS;
             }

@@ -111,9 +111,11 @@ impl<'a> TypedKey<'a> {
         let Some(name) = &item.adds else {
             return false;
         };
+        let reads_until = if taker.is_over_http { taker.span.acknowledged() } else { taker.span.ended };
         match &taker.takes {
             Takes::Nothing => false,
-            Takes::Element(element) => element == name && item.span.asked <= taker.span.ended,
+            Takes::All => !std::ptr::eq(taker, item) && item.span.asked <= reads_until,
+            Takes::Element(element) => element == name && item.span.asked <= reads_until,
             Takes::Read(read) => {
                 let read = &self.history.typed_reads[*read];
                 item.span.asked <= read.span.ended && has(read, name)
@@ -129,6 +131,7 @@ impl<'a> TypedKey<'a> {
         let follows = |span: Span, sees| must_see(span, sees, item.write) && self.is_same(item.id, taker.id, span);
         match &taker.write.takes {
             Takes::Nothing | Takes::Older => false,
+            Takes::All => follows(taker.write.span, self.sees(taker.write.span, taker.write.is_strict)),
             Takes::Element(element) => {
                 let span = taker.write.span;
                 element == name && follows(span, self.sees(span, taker.write.is_strict))
@@ -187,20 +190,22 @@ impl<'a> TypedKey<'a> {
                     violations.extend(names.iter().filter_map(|name| self.wrongly_shown(read, id, Some(name))));
                 }
                 Shows::Something => violations.extend(self.wrongly_shown(read, id, None)),
-                Shows::AtMost(_) => {}
+                Shows::One(name, true) => violations.extend(self.wrongly_shown(read, id, Some(name))),
+                Shows::AtMost(_) | Shows::One(_, false) => {}
             }
         }
         violations
     }
 
     fn missed(&self, read: &TypedRead, id: Option<BucketId>) -> Vec<Violation> {
-        let (Shows::Items(shown) | Shows::AtMost(shown)) = &read.shows else {
-            return Vec::new();
+        let is_missing = |name: &&str| match &read.shows {
+            Shows::Items(shown) | Shows::AtMost(shown) => !shown.iter().any(|shown| shown == name),
+            Shows::One(asked, is_there) => asked == name && !is_there,
+            Shows::Something => false,
         };
         let sees = self.sees_of(read);
         let due = self.items().filter(|(_, item)| self.is_due(item, read.span, sees, id));
-        let missed: BTreeSet<&str> =
-            due.map(|(name, _)| name).filter(|name| !shown.iter().any(|own| own == name)).collect();
+        let missed: BTreeSet<&str> = due.map(|(name, _)| name).filter(is_missing).collect();
         let violation = |name: &str| {
             let (key, value) = (self.key.clone(), name.to_owned());
             match sees {

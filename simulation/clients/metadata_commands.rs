@@ -41,6 +41,7 @@ impl MetadataCommands<'_> {
             key_len_max: Some(KEY_LEN_CEILING),
             value_len_max: Some(value_len_max as u32),
             siblings_max: Some(*dice.pick(&[5, 100])),
+            stamp_on_arrival: Some(dice.one_in(2)),
             ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));
@@ -92,6 +93,10 @@ impl MetadataCommands<'_> {
             JobChange::Unthrottle => ("command: jobs unthrottle", Setting::Limit(kind), Setting::ABSENT),
         };
         self.record(what, Some((setting, value)), None, self.client.change_jobs(kind, change)).await;
+    }
+
+    pub(super) async fn upgrade(&self) {
+        self.record("command: upgrade", Some((Setting::Version, Some(2))), None, self.client.upgrade_cluster()).await;
     }
 
     /// A number that no other command has.

@@ -5,6 +5,7 @@ mod auditor;
 mod backups;
 mod cluster;
 mod final_reads;
+mod http_client;
 mod incarnations;
 mod journal;
 mod layout_commands;
@@ -22,6 +23,7 @@ mod writing;
 
 pub(crate) use auditor::{AUDITOR, Auditor, heal_always};
 pub use cluster::{ClientResult, Cluster};
+pub(crate) use http_client::HTTP_PORT;
 pub(crate) use incarnations::{ClientCode, Incarnations, Killer, drop_remaining_tasks};
 pub use journal::WriteJournal;
 pub use layout_commands::{change_layouts, change_member};

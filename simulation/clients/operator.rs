@@ -21,7 +21,7 @@ use crate::feature::{Feature, Features};
 use crate::simulation::{millis, secs};
 
 /// The features that are commands, each with the longest time between two of an operator's commands.
-const COMMANDS: [(Feature, Duration); 8] = [
+const COMMANDS: [(Feature, Duration); 9] = [
     (Feature::BucketUpdates, millis(600)),
     (Feature::Truncations, secs(6)),
     (Feature::BucketDeletions, secs(8)),
@@ -30,6 +30,7 @@ const COMMANDS: [(Feature, Duration); 8] = [
     (Feature::Inspection, secs(2)),
     (Feature::LayoutChanges, secs(2)),
     (Feature::Cancel, secs(6)),
+    (Feature::Upgrade, secs(4)),
 ];
 
 /// The operators for each kind of command.
@@ -110,6 +111,7 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
         Feature::JobSettings => commands.change_any_job(dice).await,
         Feature::Inspection => inspect(cluster, client).await,
         Feature::Cancel => cancel().await,
+        Feature::Upgrade => commands.upgrade().await,
         _ => {
             // A change can be cancelled only for some rounds of gossip.
             if change_layout(cluster, client, dice).await.is_some() && features.has(Feature::Cancel) && dice.one_in(2) {

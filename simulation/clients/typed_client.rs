@@ -16,6 +16,20 @@ pub(super) struct TypedClient {
     client: Client,
 }
 
+/// An operation that needs no context.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Plain {
+    Replace(String),
+    Delete,
+    Expire,
+    Add(Vec<String>),
+    Remove(Vec<String>),
+    Increment(i64),
+}
+
+/// An acknowledged write, with its total if it is an increment.
+pub(super) type Done = (Written, Option<i64>);
+
 impl TypedWrite {
     /// A write that does nothing yet.
     pub(super) fn to(key: &BucketKey, is_strict: bool) -> Self {
@@ -27,6 +41,7 @@ impl TypedWrite {
             ttl: (NEVER, NEVER),
             condition: None,
             is_strict,
+            is_over_http: false,
             is_retried: true,
             is_informed: false,
             context: Bytes::new(),
@@ -92,29 +107,80 @@ impl TypedClient {
         true
     }
 
-    /// Records a write while it is sent. A killed client leaves its outcome unknown.
-    pub(super) async fn write(&self, mut write: TypedWrite, request: impl IntoFuture<Output = Result<Written, Error>>) {
-        let history = &self.cluster.history;
-        write.span = Span::begin(self.cluster.now());
-        history.borrow_mut().typed_keys.insert(write.key.clone());
-        let index = history.borrow().typed_writes.len();
-        history.borrow_mut().typed_writes.push(write.clone());
-        let result = request.await;
-        write.span.end(self.cluster.now(), &result);
-        if let Ok(written) = &result {
-            let explain = written.explain.as_deref();
-            write.context = Bytes::copy_from_slice(written.context.as_bytes());
-            write.is_retried = written.in_doubt || explain.is_some_and(|explain| explain.forwarded_by.is_some());
-            write.is_informed = explain.is_some_and(is_informed);
-            self.cluster.happened(name_of(&write));
+    /// Whether a set has an element. The library reads with the quorum of the bucket.
+    pub(super) async fn contains(&self, key: &BucketKey, element: String) {
+        let sees = if self.cluster.nodes() <= 3 { Sees::StrictWrites } else { Sees::Nothing };
+        if let (span, Ok(is_there)) = self.timed(self.bucket(key).set(&*key.key).contains(&element)).await {
+            self.read(key, span, (Shows::One(element, is_there), sees), &Context::default());
         }
-        self.note_condition(&write, &result);
-        let outcome = result.map_or_else(|error| error.to_string(), |_| "ok".to_owned());
-        let TypedWrite { key, adds, takes, ttl, condition, span, is_strict, .. } = &write;
-        let ttl = Some(ttl.0).filter(|ttl| *ttl != NEVER);
-        let since = span.asked.as_micros();
-        self.cluster.note(&format!("since {since}: {key} adds {adds:?} takes {takes:?} ttl {ttl:?} if {condition:?} strict {is_strict}: {outcome}"));
-        history.borrow_mut().typed_writes[index] = write;
+    }
+
+    pub(super) async fn write(&self, write: TypedWrite, request: impl IntoFuture<Output = Result<Written, Error>>) {
+        self.write_all(vec![write], async { Ok(Some((request.await?, None))) }).await;
+    }
+
+    /// Records a request as one write for each of its elements, while it is sent. A killed client leaves its outcome
+    /// unknown. A result of `None` has written nothing.
+    pub(super) async fn write_all(
+        &self,
+        mut writes: Vec<TypedWrite>,
+        request: impl Future<Output = Result<Option<Done>, Error>>,
+    ) {
+        let history = &self.cluster.history;
+        let first = history.borrow().typed_writes.len();
+        for write in &mut writes {
+            write.span = Span::begin(self.cluster.now());
+            history.borrow_mut().typed_keys.insert(write.key.clone());
+            history.borrow_mut().typed_writes.push(write.clone());
+        }
+        let result = request.await.and_then(|done| done.ok_or(Error::NoEndpoints));
+        let total = result.as_ref().ok().and_then(|(_, total)| *total);
+        let (result, elements) = (result.map(|(written, _)| written), writes.len());
+        for (index, mut write) in (first..).zip(writes) {
+            write.span.end(self.cluster.now(), &result);
+            if let Ok(written) = &result {
+                let explain = written.explain.as_deref();
+                write.context = Bytes::copy_from_slice(written.context.as_bytes());
+                write.is_retried = written.in_doubt || explain.is_some_and(|explain| explain.forwarded_by.is_some());
+                write.is_informed = explain.is_some_and(is_informed);
+                self.cluster.happened(name_of(&write));
+                self.note_result(&write, (written.found, elements), total, &written.context);
+            }
+            self.note_condition(&write, &result);
+            let outcome = result.as_ref().map_or_else(ToString::to_string, |_| "ok".to_owned());
+            let TypedWrite { key, adds, takes, ttl, condition, span, is_strict, is_over_http, .. } = &write;
+            let ttl = Some(ttl.0).filter(|ttl| *ttl != NEVER);
+            let since = span.asked.as_micros();
+            self.cluster.note(&format!("since {since}: {key} adds {adds:?} takes {takes:?} ttl {ttl:?} if {condition:?} strict {is_strict} http {is_over_http}: {outcome}"));
+            history.borrow_mut().typed_writes[index] = write;
+        }
+    }
+
+    /// The result of an add, a remove or an increment is a read. `found` of its elements were in the set.
+    fn note_result(
+        &self,
+        write: &TypedWrite,
+        (found, elements): (usize, usize),
+        total: Option<i64>,
+        context: &Context,
+    ) {
+        let one = |element: &String| (found == 0 || found == elements).then(|| Shows::One(element.clone(), found > 0));
+        let (shows, has_quorum) = match (&write.takes, &write.adds, total) {
+            // An increment may have expired at once.
+            (_, _, Some(0)) => (Some(Shows::Items(Vec::new())), write.is_informed),
+            (_, _, Some(total)) => {
+                (Some(Shows::Items(items_of(&write.key, [total.to_string().into()].iter()))), write.is_informed)
+            }
+            (Takes::Element(element), ..) => (one(element), true),
+            (_, Some(element), _) if TypedBucket::of(&write.key) == Some(TypedBucket::Sets) && !write.is_retried => {
+                (one(element), write.is_informed)
+            }
+            _ => (None, false),
+        };
+        let sees = if write.is_strict && has_quorum { Sees::StrictWrites } else { Sees::Nothing };
+        if let Some(shows) = shows {
+            self.read(&write.key, write.span, (shows, sees), context);
+        }
     }
 
     /// The outcome of a condition is a strict read.
@@ -176,6 +242,8 @@ fn is_informed(explain: &Explain) -> bool {
 
 fn name_of(write: &TypedWrite) -> &'static str {
     match (TypedBucket::of(&write.key), &write.takes, &write.adds) {
+        (_, Takes::All, None) => "a plain delete",
+        (_, Takes::All, Some(_)) => "a plain overwrite",
         (Some(TypedBucket::Sets), Takes::Element(_), _) => "a remove from a set",
         (Some(TypedBucket::Sets), _, Some(_)) => "an add to a set",
         (Some(TypedBucket::Sets), _, None) => "a delete of a set",

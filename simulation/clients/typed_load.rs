@@ -36,6 +36,7 @@ impl TypedLoad {
             short_ttl,
             bucket_ttl: short_ttl.filter(|_| dice.one_in(2)),
             has_updates: features.has(Feature::BucketUpdates),
+            has_http: features.has(Feature::Http),
             has_conditions: features.has(Feature::Conditions),
             rest_ms_max: *dice.pick(&[30, 100, 300]),
             until,

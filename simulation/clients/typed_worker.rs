@@ -1,12 +1,18 @@
 //! A client of sets, counters, expiry, conditions and scans. It works on few keys and elements, so that clients collide.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use cartwheel::message::client::Condition;
 use cartwheel_client::Context;
+use cartwheel_client::{Error, Written};
+use futures::future::LocalBoxFuture;
+use futures::{FutureExt, TryFutureExt};
 
 use super::cluster::Cluster;
+use super::http_client;
 use super::typed_client::TypedClient;
+use super::typed_client::{Done, Plain};
 use super::work::RetryPolicy;
 use crate::dice::Dice;
 use crate::history::{BucketKey, NEVER, START, Sees, Takes, TypedBucket, TypedWrite};
@@ -17,6 +23,9 @@ const LONG_TTL: Duration = secs(600);
 
 /// The increments of one counter: each is another bit of a signed 64-bit total.
 const INCREMENTS_MAX: usize = 60;
+
+/// The key whose expiry changes. All its values are this text too, since an expiry changes whichever value it finds.
+const SESSION: &str = "session";
 
 /// The parameters of the typed workload.
 #[derive(Clone, Debug)]
@@ -29,6 +38,7 @@ pub(super) struct Workload {
     /// Whether operators switch the time to live of buckets on and off.
     pub(super) has_updates: bool,
     pub(super) has_conditions: bool,
+    pub(super) has_http: bool,
     pub(super) rest_ms_max: u64,
     pub(super) until: Duration,
 }
@@ -99,19 +109,35 @@ impl TypedWorker<'_> {
         let (bucket, slot) = (*self.dice.pick(&self.load.buckets), self.dice.below(2));
         let key = match bucket {
             TypedBucket::Counters => self.counter(slot).0,
-            TypedBucket::Files => BucketKey::new(bucket.name(), self.dice.pick::<&str>(&["a/1", "a/2", "b/1", "cc"])),
+            TypedBucket::Files => {
+                BucketKey::new(bucket.name(), self.dice.pick::<&str>(&["a/1", "a/2", "b/1", "cc", SESSION]))
+            }
             TypedBucket::Sets | TypedBucket::Cache => BucketKey::new(bucket.name(), &format!("key-{slot}")),
         };
         match (self.dice.below(40), bucket) {
             (0, _) => _ = self.client.list(&key, Sees::StrictWrites, Some(self.dice)).await,
             (1..16, _) => _ = self.get(&key).await,
-            (16..18, _) => self.delete(&key).await,
-            (18..28, TypedBucket::Sets) => self.remove(&key).await,
-            (_, TypedBucket::Sets) => {
+            (16, _) => self.plain(&key, Plain::Delete, Ttl::OfBucket).await,
+            (choice, _) if *key.key == *SESSION => {
+                let (ttl, plain) =
+                    (self.ttl(), if choice < 26 { Plain::Replace(SESSION.to_owned()) } else { Plain::Expire });
+                self.plain(&key, plain, ttl).await;
+            }
+            (17, _) => self.delete(&key).await,
+            (18..20, TypedBucket::Sets) => {
                 let element = self.element();
-                self.add(&key, &element).await;
+                self.client.contains(&key, element).await;
+            }
+            (20..29, TypedBucket::Sets) => self.remove(&key).await,
+            (_, TypedBucket::Sets) => {
+                let (ttl, elements) = (self.ttl(), self.elements());
+                self.plain(&key, Plain::Add(elements), ttl).await;
             }
             (_, TypedBucket::Counters) => self.increment(slot).await,
+            (36.., _) => {
+                let (ttl, value) = (self.ttl(), self.value());
+                self.plain(&key, Plain::Replace(value), ttl).await;
+            }
             (18..24, TypedBucket::Files) => self.delete(&key).await,
             (_, TypedBucket::Files) => self.put_file(&key).await,
             (_, TypedBucket::Cache) => {
@@ -143,7 +169,7 @@ impl TypedWorker<'_> {
         let Some((mut write, context)) = self.observe(key).await else {
             return;
         };
-        let mut delete = with_options!(self, write, self.client.bucket(key).delete(&*key.key, context));
+        let mut delete = with_options!(self, write, self.client.bucket(key).delete(&*key.key).context(context));
         if TypedBucket::of(key) == Some(TypedBucket::Files) && self.is_conditional() {
             (write.condition, write.is_strict) = (Some(Condition::Unchanged), true);
             delete = delete.if_unchanged();
@@ -162,7 +188,7 @@ impl TypedWorker<'_> {
     }
 
     async fn put(&mut self, mut write: TypedWrite, context: Context) {
-        let value = format!("value-{}", self.cluster.history.borrow().typed_writes.len());
+        let value = self.value();
         let put = self.client.bucket(&write.key).put(&*write.key.key, value.clone());
         let put = with_ttl!(self, write, self.ttl(), put.context(context).content_type("text/plain"));
         let put = match write.condition {
@@ -174,20 +200,74 @@ impl TypedWorker<'_> {
         self.client.write(write, put).await;
     }
 
-    async fn add(&mut self, key: &BucketKey, element: &str) {
-        let mut write = TypedWrite { adds: Some(element.to_owned()), ..self.write_to(key) };
-        let add = with_ttl!(self, write, self.ttl(), self.client.bucket(key).set(&*key.key).add(element));
-        self.client.write(write, add).await;
+    fn value(&self) -> String {
+        format!("value-{}", self.cluster.history.borrow().typed_writes.len())
     }
 
-    /// Often adds the element again at once, while an earlier attempt of the remove may still be on its way.
+    /// Often adds the elements again at once, while an earlier attempt of the remove may still be on its way.
     async fn remove(&mut self, key: &BucketKey) {
-        let element = self.element();
-        let write = TypedWrite { takes: Takes::Element(element.clone()), ..self.write_to(key) };
-        let remove = with_options!(self, write, self.client.bucket(key).set(&*key.key).remove(&element));
-        self.client.write(write, remove).await;
+        let elements = self.elements();
+        self.plain(key, Plain::Remove(elements.clone()), Ttl::OfBucket).await;
         if self.dice.one_in(2) {
-            self.add(key, &element).await;
+            let ttl = self.ttl();
+            self.plain(key, Plain::Add(elements), ttl).await;
+        }
+    }
+
+    /// Sends an operation through the library or over HTTP.
+    async fn plain(&mut self, key: &BucketKey, plain: Plain, ttl: Ttl) {
+        let ttl = if matches!((&plain, ttl), (Plain::Expire, Ttl::OfBucket)) { Ttl::Never } else { ttl };
+        let is_over_http = self.load.has_http && self.dice.one_in(3);
+        let write = TypedWrite { is_over_http, ttl: self.bounds(ttl), ..self.write_to(key) };
+        let writes = writes_of(&write, &plain);
+        if !is_over_http {
+            let request = self.request(write, plain, ttl);
+            return self.client.write_all(writes, request).await;
+        }
+        let ttl = match ttl {
+            Ttl::OfBucket => None,
+            Ttl::Own(ttl) => Some(format!("{}ms", ttl.as_millis())),
+            Ttl::Never => Some("never".to_owned()),
+        };
+        let (node, timeout) = (*self.dice.pick(&self.cluster.serving()), self.timeout());
+        self.client.write_all(writes, http_client::send(self.cluster, node, (&write, &plain), ttl, timeout)).await;
+    }
+
+    fn request(
+        &mut self,
+        mut write: TypedWrite,
+        plain: Plain,
+        ttl: Ttl,
+    ) -> LocalBoxFuture<'static, Result<Option<Done>, Error>> {
+        let (bucket, key) = (self.client.bucket(&write.key), write.key.key.to_string());
+        let done = |written: Result<Written, Error>| written.map(|written| Some((written, None)));
+        match plain {
+            Plain::Replace(value) => {
+                with_ttl!(self, write, ttl, bucket.replace(key, value)).send().map(done).boxed_local()
+            }
+            Plain::Delete if self.is_conditional() => {
+                with_options!(self, write, bucket.delete(key).if_unchanged()).send().map(done).boxed_local()
+            }
+            Plain::Delete => with_options!(self, write, bucket.delete(key)).send().map(done).boxed_local(),
+            Plain::Add(elements) => {
+                with_ttl!(self, write, ttl, bucket.set(key).add_all(elements)).send().map(done).boxed_local()
+            }
+            Plain::Remove(elements) => {
+                with_options!(self, write, bucket.set(key).remove_all(elements)).send().map(done).boxed_local()
+            }
+            Plain::Increment(delta) => {
+                let increment = with_ttl!(self, write, ttl, bucket.counter(key).add(delta));
+                increment.send().map_ok(|counted| Some((counted.written, Some(counted.total)))).boxed_local()
+            }
+            Plain::Expire => {
+                self.cluster.happened("a change of an expiry");
+                let expire = if let Ttl::Own(ttl) = ttl { bucket.expire(key, ttl) } else { bucket.persist(key) };
+                let written = Written { context: Context::default(), explain: None, found: 1, in_doubt: true };
+                with_options!(self, write, expire)
+                    .send()
+                    .map_ok(|was_found| was_found.then_some((written, None)))
+                    .boxed_local()
+            }
         }
     }
 
@@ -199,10 +279,7 @@ impl TypedWorker<'_> {
             (Some(short), 0) => Ttl::Own(short),
             (Some(_), _) => *self.dice.pick(&[Ttl::Own(LONG_TTL), Ttl::Never]),
         };
-        let mut write = TypedWrite { adds: Some(bit.to_string()), ..self.write_to(&key) };
-        let delta = if slot == 0 { 1 << bit } else { -(1 << bit) };
-        let increment = with_ttl!(self, write, ttl, self.client.bucket(&key).counter(&*key.key).add(delta));
-        self.client.write(write, increment).await;
+        self.plain(&key, Plain::Increment(if slot == 0 { 1 << bit } else { -(1 << bit) }), ttl).await;
     }
 
     /// The key of a slot's current counter, and its first unused bit.
@@ -232,6 +309,11 @@ impl TypedWorker<'_> {
         format!("{}-{}", self.dice.pick::<&str>(&["milk", "eggs", "tea"]), self.cluster.now().as_secs() / 3)
     }
 
+    fn elements(&mut self) -> Vec<String> {
+        let count = if self.dice.one_in(4) { 3 } else { 1 };
+        Vec::from_iter(BTreeSet::from_iter((0..count).map(|_| self.element())))
+    }
+
     fn ttl(&mut self) -> Ttl {
         let choices = |short| [Ttl::OfBucket, Ttl::Own(short), Ttl::Own(LONG_TTL), Ttl::Never];
         self.load.short_ttl.map_or(Ttl::OfBucket, |short| *self.dice.pick(&choices(short)))
@@ -251,5 +333,19 @@ impl TypedWorker<'_> {
             RetryPolicy::Patient => secs(5),
             RetryPolicy::Hasty => millis(self.dice.between(50, 800)),
         }
+    }
+}
+
+/// What an operation adds and takes: one write for each of its elements.
+fn writes_of(write: &TypedWrite, plain: &Plain) -> Vec<TypedWrite> {
+    let all = if TypedBucket::of(&write.key) == Some(TypedBucket::Cache) { Takes::Older } else { Takes::All };
+    let of = |adds: Option<&str>, takes| TypedWrite { adds: adds.map(str::to_owned), takes, ..write.clone() };
+    match plain {
+        Plain::Replace(value) => vec![of(Some(value), all)],
+        Plain::Delete => vec![of(None, all)],
+        Plain::Expire => vec![of(Some(SESSION), all)],
+        Plain::Add(elements) => elements.iter().map(|element| of(Some(element), Takes::Nothing)).collect(),
+        Plain::Remove(elements) => elements.iter().map(|element| of(None, Takes::Element(element.clone()))).collect(),
+        Plain::Increment(delta) => vec![of(Some(&delta.trailing_zeros().to_string()), Takes::Nothing)],
     }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::config::Config;
+use cartwheel::config::MemoryParts;
 use cartwheel::membership::Bootstrap;
+use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::store::Identity;
 use cartwheel::version::ContextSecret;
@@ -13,6 +15,7 @@ use cartwheel_actors::HostFacts;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{NodeOptions, StartError, start};
 use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy};
+use cartwheel_http::HttpServer;
 use toml::Table;
 
 use super::addresses::{Addresses, CLIENT_PORT};
@@ -143,6 +146,8 @@ async fn run(around: NodeEnvironment) -> turmoil::Result {
     let mut dice = Dice::new(around.seed, &format!("{life} cache"));
     let cache = CACHE_BYTES_MAX * dice.below(2);
     let options = options(&around, seed_of(around.seed, &life), cache)?;
+    let memory = MemoryParts { record_cache: 0, block_cache: 0, memtable: 0 };
+    let http = HttpServer::start(&options.config, memory, &options.runtime).await?;
     let started = match start(options).await {
         Err(StartError::ForceRemoved(reason)) => {
             around.exited_nodes.add(around.node, &reason);
@@ -150,13 +155,19 @@ async fn run(around: NodeEnvironment) -> turmoil::Result {
         }
         started => started?,
     };
+    http.iter().for_each(|http| http.serve(started.gateway.clone()));
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));
     tokio::select! {
-        biased;
-        () = around.machine.stop.notified() => started.drain().await,
-        ended = inject_panics(&started, &life, &around) => return ended,
+            biased;
+            () = around.machine.stop.notified() => {
+    if let Some(http) = http {
+    http.close().await;
     }
+    started.drain().await;
+    }
+            ended = inject_panics(&started, &life, &around) => return ended,
+        }
     around.exited_nodes.add(around.node, DRAINED);
     std::future::pending().await
 }
@@ -189,6 +200,8 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
         record_cache_bytes,
         host: Arc::new(NoFacts),
         fatal: Arc::new(move |reason| exited_nodes.add(node, reason)),
+        // The further version has no features.
+        versions: VersionRange { max: PROTOCOL_VERSIONS.max + 1, ..PROTOCOL_VERSIONS },
     })
 }
 
@@ -226,7 +239,7 @@ pub fn config(node: u64, founding: u64) -> turmoil::Result<Config> {
     let text = format!(
         "[node]\nid = {}\ndata_dir = \"unused\"\n{own}\n\
          [cluster]\nid = \"{}\"\nsecret = \"{secret}\"\n\
-         members = [{members}]\n[listen]\ninsecure = true\n\
+         members = [{members}]\n[listen]\ninsecure = true\nhttp = \"off\"\n\
          [links]\nidle_timeout_ms = 1000\n[storage]\nkind = \"memory\"\n\
          [supervision]\nrestarts_max = 1000\n",
         NodeId(node).0,

@@ -20,6 +20,8 @@ pub enum Setting {
     Paused(JobKind),
     /// The rate limit of a job.
     Limit(JobKind),
+    /// The active cluster version, once it has risen.
+    Version,
 }
 
 impl Setting {
@@ -37,6 +39,7 @@ impl Setting {
                 let role = metadata.users.get(name)?.roles.get(GRANTED_BUCKET);
                 Some(role.map_or(0, |role| *role as u64 + 1))
             }
+            Self::Version => Some(metadata.version.into()).filter(|version| *version > 1),
             Self::Paused(kind) => metadata.jobs.of(kind).is_paused.then_some(1),
             Self::Limit(kind) => metadata.jobs.of(kind).limit.map(u64::from),
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::limits::N_DEFAULT;
+use cartwheel::limits::SIBLINGS_MAX;
 use cartwheel::message::client::Condition;
 use cartwheel::version::ConflictRule;
 
@@ -56,6 +57,8 @@ impl TypedBucket {
             },
             conflict: if self == Self::Cache { ConflictRule::Lww } else { ConflictRule::Siblings },
             ordered: self == Self::Files,
+            stamp_on_arrival: self == Self::Cache,
+            siblings_max: SIBLINGS_MAX,
             ttl_ms: ttl.map_or(0, |ttl| ttl.as_millis() as u64),
             ..Bucket::default_bucket(N_DEFAULT)
         }
@@ -79,6 +82,8 @@ pub struct TypedWrite {
     pub condition: Option<Condition>,
     /// Whether only owners have counted for its quorum.
     pub is_strict: bool,
+    /// Whether a node reads on its behalf, even after its client has stopped waiting.
+    pub is_over_http: bool,
     /// Whether it may have reached several coordinators.
     pub is_retried: bool,
     /// Whether no replica has failed before it had replies from a read quorum.
@@ -94,6 +99,8 @@ pub enum Takes {
     Nothing,
     /// The adds of one element of a set.
     Element(String),
+    /// All items that the write finds when it reads its key.
+    All,
     /// The items that the read with this index has shown: the write has its context.
     Read(usize),
     /// All items with an older stamp.
@@ -122,6 +129,8 @@ pub enum Shows {
     Items(Vec<String>),
     /// No items but these.
     AtMost(Vec<String>),
+    /// Whether this one item is there.
+    One(String, bool),
     /// At least one item.
     Something,
 }

@@ -19,7 +19,7 @@ const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
 
 impl Wires {
     /// Connects a host to an address, which is `host:port`.
-    pub(super) async fn connect(&self, from: &str, address: &str) -> io::Result<Wire> {
+    pub(crate) async fn connect(&self, from: &str, address: &str) -> io::Result<Wire> {
         let (to, port) = address.rsplit_once(':').unwrap_or((address, ""));
         let port = (turmoil::lookup(to), port.parse().unwrap_or_default());
         let mut attempt = Attempt { wires: self, from, to, ended: false };

@@ -14,7 +14,7 @@ use cartwheel::message::{Access, decode};
 use serde_json::Value;
 use tokio::io::AsyncWrite;
 
-/// The names of the messages that were sent, and paths into the writes among them, such as `Put.condition.Absent`.
+/// The names of the messages that were sent, and paths into the writes among them, such as `Put.expiry.Never`.
 /// A path is false if its field was always empty.
 type Sent = BTreeMap<String, bool>;
 
@@ -55,7 +55,7 @@ impl Tap {
 }
 
 macro_rules! decoders {
-    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident $permission:ident;)* } nodes $nodes:tt) => {
+    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* } nodes $nodes:tt) => {
         fn body_of(frame: &Frame) -> Option<Value> {
             match frame.kind.0 {
                 $($number => serde_json::to_value(decode::<$message>(frame.kind, &frame.body).ok()?).ok(),)*

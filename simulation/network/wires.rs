@@ -207,7 +207,7 @@ impl Cut {
 }
 
 /// One end of a connection.
-pub(super) struct Wire {
+pub(crate) struct Wire {
     stream: TcpStream,
     cut: Arc<Cut>,
 }

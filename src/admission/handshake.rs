@@ -7,7 +7,7 @@ use crate::limits::CLIENT_NAME_LEN_MAX;
 use crate::membership::MemberList;
 use crate::message::client::RequestError;
 use crate::message::frame::{Flags, Frame};
-use crate::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind};
+use crate::message::hello::{Hello, PeerKind, VersionRange};
 use crate::message::{Message, decode};
 use crate::node::{ClusterId, NodeId};
 
@@ -39,6 +39,8 @@ pub struct HandshakeCheck<'a> {
     pub members: &'a MemberList,
     /// The settings that all nodes must share.
     pub settings: &'a FixedSettings,
+    /// The protocol versions that this node speaks.
+    pub versions: VersionRange,
 }
 
 /// Whether a node was force-removed and must stop: under its old layout the node would acknowledge writes that no
@@ -53,14 +55,17 @@ pub fn read_hello(first: &Frame) -> Result<Hello, RequestError> {
     if first.kind != Hello::KIND || first.flags != Flags::REQUEST {
         return Err(RequestError::HelloExpected);
     }
-    decode(first.kind, &first.body).map_err(|error| RequestError::Malformed { kind: first.kind.0, cause: error.cause })
+    decode(first.kind, &first.body).map_err(RequestError::malformed)
 }
 
 impl HandshakeCheck<'_> {
     /// Returns the sender of a valid `Hello` and the protocol version, or the error to reply with.
     pub fn check(&self, first: &Frame, listener_kind: ListenerKind) -> Result<(PeerKind, u16), RequestError> {
         let hello = read_hello(first)?;
-        let (offered, supported) = (hello.versions, PROTOCOL_VERSIONS);
+        let (offered, mut supported) = (hello.versions, self.versions);
+        if listener_kind == ListenerKind::Bridge {
+            supported.min = supported.min.max(self.layout.state().epoch.metadata.version);
+        }
         let version = supported.negotiate(offered).ok_or(RequestError::UnsupportedVersion { offered, supported })?;
         check_lengths(&hello)?;
         self.check_cluster(hello.cluster.as_deref())?;
@@ -155,6 +160,7 @@ mod tests {
     use crate::membership::{self, Life, MemberState, Profile, ProfileVersion, PublishedProfile};
     use crate::message::client::Status;
     use crate::message::encode;
+    use crate::message::hello::PROTOCOL_VERSIONS;
     use crate::message::hello::RebuildState;
     use crate::node::{IncarnationId, StoreId};
     use crate::version::SecretDigest;
@@ -175,7 +181,7 @@ mod tests {
 
     fn check_in(layout: &Layout, first: &Frame, listener_kind: ListenerKind) -> Result<PeerKind, RequestError> {
         let (node, cluster, settings) = (NodeId(1), ClusterId(7), &settings());
-        HandshakeCheck { node, cluster, layout, members: &members(), settings }
+        HandshakeCheck { node, cluster, layout, members: &members(), settings, versions: PROTOCOL_VERSIONS }
             .check(first, listener_kind)
             .map(|(peer_kind, _)| peer_kind)
     }

@@ -38,7 +38,7 @@ impl Users {
             (UserEdit::Password(_), _) if self.is_last_certificate_admin(name) => Err(bad(format!(
                 "{name} is the only admin who logs in by certificate, and so the way in if passwords are lost: add another user with a password"
             ))),
-            (UserEdit::Password(password), _) => check_password(password).map(Some),
+            (UserEdit::Password(password) | UserEdit::AddPassword(password), _) => check_password(password).map(Some),
             (UserEdit::Grant(Grant { bucket, role }), Some(user))
                 if bucket != ALL_BUCKETS
                     && user.roles.get(ALL_BUCKETS).is_some_and(|all| all != role && all.includes(*role)) =>
@@ -47,7 +47,7 @@ impl Users {
             }
             (UserEdit::Grant(grant), _) => check_grant(grant).map(|()| None),
             (UserEdit::Revoke { bucket }, Some(user)) => check_revocation(name, user, bucket).map(|()| None),
-            (UserEdit::Delete, _) => Ok(None),
+            (UserEdit::Delete | UserEdit::DropOldPassword, _) => Ok(None),
         }
     }
 
@@ -68,7 +68,7 @@ impl Users {
             let change = UserEdit::Add { password: None, grants: grants.clone() };
             self.check(&UserChange { name: name.clone(), change, request: 0 })?;
             password.iter().try_for_each(|hash| check_hash(name, hash))?;
-            let user = User { password: password.clone(), since, roles: roles(grants) };
+            let user = User::new(password.clone(), since, roles(grants));
             self.0.entry(name.clone()).or_insert(user);
         }
         self.check_limits()
@@ -113,7 +113,7 @@ impl HashedChange {
         let UserChange { name, change, .. } = &self.change;
         match (change, users.get_mut(name)) {
             (UserEdit::Add { grants, .. }, None) => {
-                users.insert(name.clone(), User { password: self.hash.clone(), since, roles: roles(grants) });
+                users.insert(name.clone(), User::new(self.hash.clone(), since, roles(grants)));
             }
             // The salt makes a hash unique to its request.
             (UserEdit::Add { grants, .. }, Some(user)) if user.password == self.hash && user.roles == roles(grants) => {
@@ -121,8 +121,21 @@ impl HashedChange {
             (UserEdit::Add { .. }, Some(_)) => return Err(bad(format!("{name} exists already"))),
             (UserEdit::Delete, _) => drop(users.remove(name)),
             (_, None) => return Err(missing(name)),
-            (UserEdit::Password(_), Some(user)) if user.password == self.hash => {}
-            (UserEdit::Password(_), Some(user)) => (user.password, user.since) = (self.hash.clone(), since),
+            (UserEdit::Password(_) | UserEdit::AddPassword(_), Some(user)) if user.password == self.hash => {}
+            (UserEdit::Password(_), Some(user)) => *user = User::new(self.hash.clone(), since, user.roles.clone()),
+            (UserEdit::AddPassword(_), Some(User { password: None, .. })) => {
+                return Err(bad(format!("{name} logs in with a certificate, and has no password to keep")));
+            }
+            (UserEdit::AddPassword(_), Some(User { old_password: Some(_), .. })) => {
+                return Err(bad(format!(
+                    "{name} has two passwords: first run `cartwheel user drop-old-password {name}`"
+                )));
+            }
+            (UserEdit::AddPassword(_), Some(user)) => {
+                user.old_password = user.passwords().pop();
+                (user.password, user.since) = (self.hash.clone(), since);
+            }
+            (UserEdit::DropOldPassword, Some(user)) => user.old_password = None,
             (UserEdit::Grant(Grant { bucket, role }), Some(user)) => {
                 user.roles.insert(bucket.clone(), *role);
             }

@@ -24,7 +24,7 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
         _ => return Ok(None),
     };
-    bucket.map(Some).map_err(|error| RequestError::Malformed { kind: kind.0, cause: error.cause })
+    bucket.map(Some).map_err(RequestError::malformed)
 }
 
 /// An administrative command with its arguments, on one line and without passwords. `None` for a query,

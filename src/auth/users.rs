@@ -16,11 +16,22 @@ pub struct User {
     pub password: Option<PasswordHash>,
     /// The metadata revision that added the user or set the password. Logins from before that revision have ended.
     pub since: u32,
+    /// The previous password with its `since`, while it is valid too.
+    pub old_password: Option<(PasswordHash, u32)>,
     /// Roles by the name of the bucket, or by `*`.
     pub roles: BTreeMap<String, Role>,
 }
 
 impl User {
+    pub(super) fn new(password: Option<PasswordHash>, since: u32, roles: BTreeMap<String, Role>) -> Self {
+        Self { password, since, old_password: None, roles }
+    }
+
+    /// The valid passwords, newest first, each with the `since` of its logins.
+    pub fn passwords(&self) -> Vec<(PasswordHash, u32)> {
+        self.password.clone().map(|hash| (hash, self.since)).into_iter().chain(self.old_password.clone()).collect()
+    }
+
     pub(super) fn has(&self, role: Role, bucket: &str) -> bool {
         let granted = |bucket| self.roles.get(bucket).is_some_and(|own| own.includes(role));
         granted(ALL_BUCKETS) || granted(bucket)
@@ -41,7 +52,7 @@ impl Default for Users {
     /// A new cluster has the user `admin`, who logs in with a client certificate.
     fn default() -> Self {
         let roles = BTreeMap::from([(ALL_BUCKETS.to_owned(), Role::Admin)]);
-        let admin = User { password: None, since: 0, roles };
+        let admin = User::new(None, 0, roles);
         Self(BTreeMap::from([(Self::FIRST.to_owned(), admin)]))
     }
 }
@@ -58,6 +69,7 @@ impl Users {
         let describe = |(name, user): (&String, &User)| UserDescription {
             name: name.clone(),
             has_password: user.password.is_some(),
+            has_old_password: user.old_password.is_some(),
             grants: user.grants(),
         };
         self.0.iter().map(describe).collect()
@@ -110,7 +122,9 @@ impl Users {
     }
 
     fn logged_in(&self, name: &str, since: u32) -> Result<&User, RequestError> {
-        let user = self.get(name).filter(|user| user.since == since);
+        let user = self
+            .get(name)
+            .filter(|user| user.since == since || user.old_password.as_ref().is_some_and(|old| old.1 == since));
         user.ok_or_else(|| RequestError::Unauthenticated {
             cause: format!("{name} was deleted, or has a new password: log in again"),
         })

@@ -19,7 +19,7 @@ use crate::layout::{Epoch, EpochRecord, FormerMember, MemberEvent, Phase, View};
 use crate::limits::EPOCHS_KEPT_MAX;
 use crate::membership::{Member, MemberList, MemberState};
 use crate::message::client::RequestError;
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::NodeId;
 use crate::ring::Ring;
 
@@ -37,11 +37,11 @@ impl ChangeVote {
     pub const KEY: &'static [u8] = b"change-vote";
 
     pub fn to_bytes(&self) -> Bytes {
-        encode(self)
+        encode_stored(self)
     }
 
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
-        decode(Kind(0), bytes)
+        decode_stored(bytes)
     }
 
     /// Whether a node that has cast this vote, and has the view `own`, may cast `wanted`. A node may repeat its vote.

@@ -13,6 +13,7 @@ mod removal;
 mod removal_checker;
 mod restore;
 mod stage;
+mod upgrade;
 mod voter;
 mod warnings;
 

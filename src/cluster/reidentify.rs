@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::fixed_settings::{FixedSettings, SettingConflict};
 use crate::layout::{Epoch, LayoutState};
 use crate::membership::{Member, MemberList};
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::{ClusterId, NodeId};
 use crate::store::{Batch, Family, Identity, IdentityError, StoreError};
 
@@ -43,7 +43,7 @@ pub fn reidentify(
     if let Some(stored) = read(MemberList::KEY)? {
         let mut members = MemberList::parse(&stored)?;
         members.iter_mut().for_each(|member| readdress_member(member, config));
-        put(MemberList::KEY, encode(&members));
+        put(MemberList::KEY, encode_stored(&members));
     }
     if let Some(stored) = read(LayoutState::KEY)? {
         let mut layout = LayoutState::parse(&stored)?;
@@ -53,9 +53,9 @@ pub fn reidentify(
     }
     // An accepted layout may be chosen later, so the vote is kept, with new addresses.
     if let Some(stored) = read(VOTE_KEY)? {
-        let mut vote: EpochVote = decode(Kind(0), &stored)?;
+        let mut vote: EpochVote = decode_stored(&stored)?;
         vote.1.values_mut().for_each(|epoch| readdress_epoch(epoch, config));
-        put(VOTE_KEY, encode(&vote));
+        put(VOTE_KEY, encode_stored(&vote));
     }
     Ok(batch)
 }

@@ -368,7 +368,7 @@ impl<C> Coordinator<C> {
         let (key_request, repeated) = (request.key_request, request.repeated);
         self.insert(common, now, effects, |step| match work {
             Work::Read(seen) => State::Read(Box::new(Read::start(seen.history, Wanted::of(key_request), step))),
-            Work::Write(write) if write.is_increment() => State::Read(Box::new(Read::start_for(write, step))),
+            Work::Write(write) if write.is_update() => State::Read(Box::new(Read::start_for(write, step))),
             Work::Write(write) => State::Write(Write::start(write, repeated, step)),
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),

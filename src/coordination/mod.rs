@@ -16,6 +16,7 @@
 //! that replica is in flight. After replying to the client, an operation stays until none of its requests is in flight:
 //! late replies still trigger read repair, and credits are released exactly once.
 
+mod client_write;
 mod corrupt_repair;
 mod counting;
 mod deadline;
@@ -46,7 +47,7 @@ mod slab;
 mod stamping;
 mod step;
 mod stopwatch;
-mod terms;
+
 mod write;
 
 pub use deadline::{check_forwarded_write, time_to_answer};

@@ -1,12 +1,13 @@
 //! The plan of a request, and all checks that can refuse it before it has any effect.
 
+use super::client_write::{check_elements, client_write};
 use super::machine::Coordinator;
 use super::request::{ClientRequest, KeyRequest};
-use super::terms::terms_of;
-use crate::bucket::ValueType;
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::{ATTRIBUTES_LEN_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX};
-use crate::message::client::{Delete, Get, Put, QuorumOptions, RequestError};
+use crate::limits::{OPERATION_BYTES_MAX, OPERATIONS_MAX};
+use crate::message::Message;
+use crate::message::client::Part;
+use crate::message::client::{Get, QuorumOptions, RequestError};
 use crate::node::NodeId;
 use crate::quorum::{Places, Quorum, QuorumKind, Zones};
 use crate::replica::ClientWrite;
@@ -175,21 +176,14 @@ impl<C> Coordinator<C> {
         target: &Target,
         (wall, time): (WallTime, WallTime),
     ) -> Result<Work, RequestError> {
-        let mut write = match &request.key_request {
-            KeyRequest::Get(Get { element: Some(_), .. }) if target.bucket.value_type != ValueType::Set => {
-                let (value_type, operation) = (target.bucket.value_type, "on one element".to_owned());
-                return Err(RequestError::WrongType { value_type, operation });
+        let open = |context: &[u8]| Ok(Context::open(context, &self.secret, target.bucket.id, &target.key)?);
+        if let KeyRequest::Get(get) = &request.key_request {
+            if let Some(Part::Elements(elements)) = &get.part {
+                check_elements(Get::KIND, elements, &target.bucket, "on elements")?;
             }
-            KeyRequest::Get(Get { context, .. }) => {
-                return Ok(Work::Read(self.open(context, target)?));
-            }
-            KeyRequest::Put(put) => self.put(put, target, wall)?,
-            KeyRequest::Delete(delete) => self.delete(delete, target, wall)?,
-        };
-        // In last-writer-wins buckets timestamps decide conflicts, so a retry need not be marked as repeated.
-        write.repeated = request.repeated && target.bucket.conflict != ConflictRule::Lww;
-        write.time = time;
-        write.terms = terms_of(request, &target.bucket, time)?;
+            return open(&get.context).map(Work::Read);
+        }
+        let write = client_write(request, &target.bucket, (wall, time), open)?;
         if write.condition().is_some() {
             return Ok(Work::ReadFirst(Box::new(write)));
         }
@@ -200,55 +194,5 @@ impl<C> Coordinator<C> {
             return Ok(Work::ReadFirst(write));
         }
         Ok(Work::Write(write))
-    }
-
-    fn put(&self, put: &Put, target: &Target, wall: WallTime) -> Result<ClientWrite, RequestError> {
-        let (len, limit) = (put.value.len() as u64, u64::from(target.bucket.value_len_max));
-        if len > limit {
-            return Err(RequestError::ValueTooLarge { len, limit });
-        }
-        let len = put.attributes.as_ref().map_or(0, |attributes| attributes.len());
-        if len > ATTRIBUTES_LEN_MAX {
-            let (len, limit) = (len as u64, ATTRIBUTES_LEN_MAX as u64);
-            return Err(RequestError::AttributesTooLarge { len, limit });
-        }
-        Ok(ClientWrite {
-            request: put.request,
-            issued: put.issued,
-            repeated: false,
-            context: self.open(&put.context, target)?,
-            value: Some((put.value.clone(), put.attributes.clone())),
-            siblings_max: target.bucket.siblings_max,
-            key_exists: false,
-            now: wall,
-            terms: None,
-            time: WallTime::UNKNOWN,
-        })
-    }
-
-    fn delete(&self, delete: &Delete, target: &Target, wall: WallTime) -> Result<ClientWrite, RequestError> {
-        let context = self.open(&delete.context, target)?;
-        // A remove may have observed no add, and still record its request id.
-        let is_remove = target.bucket.value_type == ValueType::Set && !delete.context.is_empty();
-        if context.is_empty() && !is_remove && target.bucket.conflict != ConflictRule::Lww {
-            return Err(RequestError::ContextRequired);
-        }
-        Ok(ClientWrite {
-            request: delete.request,
-            issued: delete.issued,
-            repeated: false,
-            context,
-            value: None,
-            siblings_max: target.bucket.siblings_max,
-            key_exists: false,
-            now: wall,
-            terms: None,
-            time: WallTime::UNKNOWN,
-        })
-    }
-
-    fn open(&self, context: &[u8], target: &Target) -> Result<Context, RequestError> {
-        let bucket = target.bucket.id;
-        Ok(Context::open(context, &self.secret, bucket, &target.key)?)
     }
 }

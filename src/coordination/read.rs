@@ -86,7 +86,7 @@ impl Read {
 
     /// Starts the read that precedes a write.
     pub(super) fn start_for<C>(put: Box<ClientWrite>, step: &mut Step<'_, C>) -> Self {
-        step.common.precedes_an_increment = put.is_increment();
+        step.common.precedes_an_update = put.is_update();
         Self::begin(History::new(), Wanted::default(), Some(put), step)
     }
 
@@ -176,7 +176,7 @@ impl Read {
         if step.common.is_answered() {
             return self.repair_late(step);
         }
-        if step.common.knows_the_window(&mut self.merge) {
+        if step.common.has_read_enough(&self.merge) {
             return self.reply(step);
         }
         if let Some(repair) = &mut self.repair {
@@ -297,8 +297,8 @@ impl Read {
         }
         match self.tracker.progress() {
             Progress::Pending => {}
-            // An increment needs no read quorum: it begins a window of its own rather than fail.
-            Progress::Unreachable | Progress::Met if step.common.precedes_an_increment => self.reply(step),
+            // An update needs no read quorum: its result may be stale, and an increment may begin a window of its own.
+            Progress::Unreachable | Progress::Met if step.common.precedes_an_update => self.reply(step),
             Progress::Unreachable if self.ask_silent(step) => self.settle(step),
             Progress::Unreachable => step.unreachable(self.tracker.tally()),
             Progress::Met => self.conclude(step),
@@ -420,6 +420,9 @@ impl Read {
     }
 
     fn reply<C>(&mut self, step: &mut Step<'_, C>) {
+        if step.common.precedes_an_update {
+            self.merge.update(step.common.target.bucket.conflict);
+        }
         let record = self.merge.record();
         if let Some(put) = self.next_write.take() {
             return step.common.write_next(put, record);

@@ -1,4 +1,4 @@
-//! Writes that read their key first: conditional writes, increments, and blind puts in a bucket with
+//! Writes that read their key first: conditional writes, adds, increments, and blind puts in a bucket with
 //! `conflict = "refuse"`. For a blind put:
 //!
 //! ```text
@@ -25,14 +25,10 @@ pub(super) struct NextWrite<C> {
 }
 
 impl<C> Common<C> {
-    /// Whether the read before an increment may end: it has found the counter, mostly in the local replica, or as many
-    /// replicas have replied as the write needs. An owner that has missed the counter would give it a second expiry.
-    pub(super) fn knows_the_window(&self, merge: &mut ReadMerge) -> bool {
-        self.precedes_an_increment && {
-            merge.update(self.target.bucket.conflict);
-            let has_counter = merge.record().visible(self.time).next().is_some();
-            has_counter || merge.sound() >= self.quorum.write_quorum().into()
-        }
+    /// Whether the read before an update may end early, since as many replicas have replied as the write needs. The read
+    /// gives the update its result, and keeps an owner that has missed a counter from giving it a second expiry.
+    pub(super) fn has_read_enough(&self, merge: &ReadMerge) -> bool {
+        self.precedes_an_update && merge.sound() >= self.quorum.write_quorum().into()
     }
 
     /// Ends the read of a blind put, and hands its client over to the write.
@@ -46,7 +42,8 @@ impl<C> Common<C> {
         if let Some(terms) = &mut write.terms {
             terms.found = found.clone();
         }
-        let value_len = write.value.as_ref().map_or(0, |(value, _)| value.len());
+        let value_len =
+            write.value.iter().map(|(value, _)| value).chain(write.elements()).map(|value| value.len()).sum::<usize>();
         let (target, times) = (self.target.clone(), (self.started, self.deadline));
         let common = Self {
             explain: self.explain.take(),

@@ -7,6 +7,7 @@ use super::step::Step;
 use crate::bucket::ValueType;
 use crate::crdt::{counter, set};
 use crate::limits::ANSWER_VALUES_LEN_MAX;
+use crate::message::client::Part;
 use crate::message::client::{Got, RequestError, Sibling};
 use crate::replica::{Excerpt, siblings_of};
 use crate::time::WallTime;
@@ -17,13 +18,13 @@ use crate::version::Record;
 #[derive(Debug, Default)]
 pub(super) struct Wanted {
     notfound_ok: bool,
-    element: Option<Bytes>,
+    part: Option<Part>,
 }
 
 impl Wanted {
     pub(super) fn of(request: KeyRequest) -> Self {
         match request {
-            KeyRequest::Get(get) => Self { notfound_ok: get.options.notfound_ok, element: get.element },
+            KeyRequest::Get(get) => Self { notfound_ok: get.options.notfound_ok, part: get.part },
             KeyRequest::Put(_) | KeyRequest::Delete(_) => Self::default(),
         }
     }
@@ -37,7 +38,7 @@ pub(super) fn reply_of<C>(
 ) -> Result<Got, RequestError> {
     let (value_type, now) = (step.common.target.bucket.value_type, step.common.time);
     record.check_time(now)?;
-    if record.values_len() > ANSWER_VALUES_LEN_MAX && wanted.element.is_none() {
+    if record.values_len() > ANSWER_VALUES_LEN_MAX && wanted.part.is_none() {
         let mut unexpired = record.clone();
         unexpired.expire(now, step.common.target.bucket.conflict);
         if unexpired.values_len() > ANSWER_VALUES_LEN_MAX {
@@ -45,20 +46,25 @@ pub(super) fn reply_of<C>(
         }
     }
     // A fallback has only the writes made since the owners went down, so a key or an add missing there may still exist.
-    let may_exist = record.history().is_empty() || wanted.element.is_some();
+    let may_exist = record.history().is_empty() || matches!(wanted.part, Some(Part::Elements(_)));
     if may_exist && from_fallbacks && !wanted.notfound_ok {
         let owners = step.common.replica_set.readers().len();
         return Err(RequestError::NoOwnerReplied { owners });
     }
     let mut values = values_of(record, value_type, now);
-    let context = match &wanted.element {
-        Some(element) => {
-            values.retain(|sibling| sibling.value == element);
-            step.seal(&set::observed(element, record))
+    let context = match &wanted.part {
+        Some(Part::Elements(elements)) => {
+            values.retain(|sibling| elements.contains(&sibling.value));
+            step.seal(&set::observed(elements, record))
         }
-        None if record.history().is_empty() => Bytes::new(),
-        None => step.seal(&context_of(record, step)),
+        _ if record.history().is_empty() => Bytes::new(),
+        _ => step.seal(&context_of(record, step)),
     };
+    if wanted.part == Some(Part::Head) {
+        for sibling in &mut values {
+            (sibling.value, sibling.attributes) = Default::default();
+        }
+    }
     if value_type == ValueType::Bytes {
         step.counters.siblings.count(values.len());
     }

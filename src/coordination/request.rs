@@ -3,11 +3,12 @@
 use bytes::Bytes;
 
 use crate::message::client::{Condition, Delete, Get, Put, RequestError};
-use crate::message::client::{RecordMerge, Update};
+use crate::message::client::{Operation, Part, RecordMerge};
 use crate::message::replica::Forward;
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
 use crate::time::Moment;
+use crate::version::Issued;
 
 /// A request for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +55,7 @@ impl KeyRequest {
             Delete::KIND => decode(kind, body).map(Self::Delete),
             Kind(kind) => return Err(RequestError::UnknownKind { kind }),
         };
-        key_request.map_err(|error| RequestError::Malformed { kind: kind.0, cause: error.cause })
+        key_request.map_err(RequestError::malformed)
     }
 
     /// Whether the request may change the record. The outcome of such a request is unknown until a reply arrives.
@@ -67,9 +68,23 @@ impl KeyRequest {
 
     pub fn condition(&self) -> Option<Condition> {
         match self {
-            Self::Get(_) => None,
-            Self::Put(put) => put.condition,
+            Self::Put(Put { operation: Operation::Store(store), .. }) => store.condition,
+            Self::Get(_) | Self::Put(_) => None,
             Self::Delete(delete) => delete.condition,
+        }
+    }
+
+    /// Stamps a write, and replaces its context with that of an `Outranked` error if there is one.
+    pub fn issue(&mut self, stamp: Issued, outranking: Option<Bytes>) {
+        let (issued, context) = match self {
+            Self::Get(_) => return,
+            Self::Put(Put { issued, operation: Operation::Store(store), .. }) => (issued, Some(&mut store.context)),
+            Self::Put(put) => (&mut put.issued, None),
+            Self::Delete(delete) => (&mut delete.issued, Some(&mut delete.context)),
+        };
+        *issued = Some(stamp);
+        if let Some((context, outranking)) = context.zip(outranking) {
+            *context = outranking;
         }
     }
 
@@ -85,7 +100,7 @@ impl KeyRequest {
     /// increments could hide the later increments of others.
     pub fn needed_role(&self) -> (Kind, Option<&str>) {
         match self {
-            Self::Put(put) if put.update == Some(Update::MergeIncrements) => (RecordMerge::KIND, None),
+            Self::Put(Put { operation: Operation::MergeIncrements(_), .. }) => (RecordMerge::KIND, None),
             _ => (self.kind(), Some(self.bucket())),
         }
     }
@@ -120,8 +135,11 @@ impl KeyRequest {
     /// The bytes of memory that the request holds while in flight.
     pub fn len(&self) -> usize {
         let context_and_value = match self {
-            Self::Get(get) => get.context.len() + get.element.as_ref().map_or(0, Bytes::len),
-            Self::Put(put) => put.context.len() + put.value.len(),
+            Self::Get(Get { context, part: Some(Part::Elements(elements)), .. }) => {
+                context.len() + elements.iter().map(Bytes::len).sum::<usize>()
+            }
+            Self::Get(get) => get.context.len(),
+            Self::Put(put) => put.operation.bytes(),
             Self::Delete(delete) => delete.context.len(),
         };
         context_and_value + self.key().len()

@@ -62,8 +62,8 @@ pub(super) struct Common<C> {
     pub(super) passed_over: Places,
     /// Owners that have missed the write.
     pub(super) missed: Places,
-    /// Whether this read only looks for the expiry of a counter, and so need not wait for a sync.
-    pub(super) precedes_an_increment: bool,
+    /// Whether this read only informs an add or an increment, and so needs neither a sync nor a quorum.
+    pub(super) precedes_an_update: bool,
     /// The write that follows this read.
     pub(super) next: Option<Box<NextWrite<C>>>,
 }
@@ -111,7 +111,7 @@ impl<C> Common<C> {
             away: Places::default(),
             passed_over: Places::default(),
             missed: Places::default(),
-            precedes_an_increment: false,
+            precedes_an_update: false,
             next: None,
         }
     }
@@ -298,7 +298,7 @@ impl<C> Step<'_, C> {
         let durability = match (&action, target.bucket.durability, self.common.durability()) {
             // The local copy of a buffered write goes into the next group commit.
             (Action::Write(_), _, Durability::Buffered) => Durability::SyncLater,
-            (Action::ReadWithLeaf, ..) if self.common.precedes_an_increment => Durability::Buffered,
+            (Action::ReadWithLeaf, ..) if self.common.precedes_an_update => Durability::Buffered,
             (Action::Read(_) | Action::ReadWithLeaf, BucketDurability::Buffered, _) => Durability::Buffered,
             (_, _, durability) => durability,
         };

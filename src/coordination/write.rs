@@ -8,6 +8,7 @@ use super::step::Step;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ClientReply, Deleted, ExplainStep, PutDone, RequestError};
 use crate::quorum::{Progress, Tracker};
+use crate::replica::WriteResult;
 use crate::replica::{Action, ClientWrite, Prepared, ReplicaError, ReplicaReply};
 use crate::time::WallTime;
 use crate::version::{Context, Stamp};
@@ -20,6 +21,7 @@ pub(super) struct Write {
     /// The record, kept for later sends to replicas; `None` until the local replica has minted the write's dot.
     record: Option<Bytes>,
     delete: bool,
+    result: WriteResult,
     rank: Rank,
 }
 
@@ -34,7 +36,7 @@ impl Write {
             step.common.replica_set.expect(place, &mut tracker);
         }
         step.execute(Action::Write(write));
-        Self { tracker, context: None, record: None, delete, rank }
+        Self { tracker, context: None, record: None, delete, result: WriteResult::default(), rank }
     }
 
     pub(super) fn on_reply<C>(&mut self, place: usize, reply: ReplicaReply, step: &mut Step<'_, C>) {
@@ -64,6 +66,7 @@ impl Write {
             });
         }
         self.context = Some(step.seal(&prepared.context));
+        self.result = prepared.result;
         if prepared.repeated && failpoints::is_planted(PlantedBug::AckRetryWithoutQuorum) {
             return self.reply(step);
         }
@@ -189,9 +192,10 @@ impl Write {
             return step.reply(Err(error));
         }
         let explain = step.common.explain.take();
+        let WriteResult { found, total } = self.result;
         step.reply(Ok(match self.delete {
-            true => ClientReply::Deleted(Deleted { context, explain }),
-            false => ClientReply::Put(PutDone { context, explain }),
+            true => ClientReply::Deleted(Deleted { context, explain, found }),
+            false => ClientReply::Put(PutDone { context, explain, found, total }),
         }));
     }
 

@@ -21,11 +21,14 @@ pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
     elements
 }
 
-/// The context that covers the chosen adds of one element, and no other write.
-pub fn adds_of(element: &Bytes, record: &Record, is_chosen: impl Fn(&Version) -> bool) -> Context {
+/// The context that covers the chosen adds of these elements, and no other write.
+pub fn adds_of(elements: &[Bytes], record: &Record, is_chosen: impl Fn(&Version) -> bool) -> Context {
     // The ids of earlier removes let a caller's retry be recognized by an owner that has missed its first attempt.
     let mut context = Context { dedup_ids: record.dedup_ids().clone(), ..Context::default() };
-    for version in record.live().filter(|version| version.bytes() == Some(element) && is_chosen(version)) {
+    for version in record
+        .live()
+        .filter(|version| version.bytes().is_some_and(|element| elements.contains(element)) && is_chosen(version))
+    {
         version.dots().for_each(|dot| context.history.insert(dot));
         // A retry of the add may have another dot.
         context.dedup_ids.insert(version.request);
@@ -36,12 +39,12 @@ pub fn adds_of(element: &Bytes, record: &Record, is_chosen: impl Fn(&Version) ->
     context
 }
 
-/// The context of a read of one element.
-pub fn observed(element: &Bytes, record: &Record) -> Context {
-    let mut context = adds_of(element, record, |_| true);
+/// The context of a read of some elements.
+pub fn observed(elements: &[Bytes], record: &Record) -> Context {
+    let mut context = adds_of(elements, record, |_| true);
     if failpoints::is_planted(PlantedBug::RemoveUnobservedAdds) {
         record.history().covered().for_each(|(origin, counter)| context.history.cover(origin, counter + 100));
     }
-    context.observed = failpoints::is_planted(PlantedBug::ObserveAtEachAttempt).then(|| element.clone());
+    context.observed = elements.first().filter(|_| failpoints::is_planted(PlantedBug::ObserveAtEachAttempt)).cloned();
     context
 }

@@ -32,6 +32,7 @@ impl World {
                 restoring: None,
                 draining: Vec::new(),
                 members: (1..=nodes).map(member).collect(),
+                version: 1,
             },
             ring: RingDescription {
                 epoch: VIEW.epoch,
@@ -104,6 +105,7 @@ fn member(node: u64) -> ClusterMember {
         view: VIEW,
         copied: VIEW.epoch,
         has_data: true,
+        versions: None,
     }
 }
 

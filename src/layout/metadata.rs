@@ -7,7 +7,7 @@ use crate::background::JobSettings;
 use crate::bucket::Bucket;
 use crate::key::BucketId;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
     /// The number of metadata changes since the cluster was founded. Metadata with a higher revision always wins.
     pub revision: u32,
@@ -27,4 +27,24 @@ pub struct Metadata {
     pub commands: Vec<u64>,
     /// When the last complete backup has ended, in milliseconds since 1970; zero before the first.
     pub last_backup_ms: u64,
+    /// The active cluster version: the newest protocol version whose features may be used. It never falls.
+    pub version: u16,
+}
+
+impl Default for Metadata {
+    fn default() -> Self {
+        Self {
+            revision: 0,
+            buckets: Vec::new(),
+            jobs: JobSettings::default(),
+            users: Users::default(),
+            deleted: Vec::new(),
+            restoring: None,
+            was_restored: false,
+            commands: Vec::new(),
+            last_backup_ms: 0,
+            // Founders of different builds must compute the same first layout.
+            version: 1,
+        }
+    }
 }

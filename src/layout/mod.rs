@@ -20,7 +20,7 @@ use zoning::Zoning;
 
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::NodeId;
 use crate::quorum::{Places, Zones};
 
@@ -48,12 +48,12 @@ impl LayoutState {
     pub const KEY: &'static [u8] = b"layout";
 
     pub fn to_bytes(&self) -> Bytes {
-        encode(self)
+        encode_stored(self)
     }
 
     /// Decodes a stored layout.
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
-        decode(Kind(0), bytes)
+        decode_stored(bytes)
     }
 
     pub fn view(&self) -> View {

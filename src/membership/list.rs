@@ -10,7 +10,7 @@ use super::heartbeats::Beat;
 use super::member::{Member, ProfileVersion, StateCommand};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::MEMBERS_MAX;
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::NodeId;
 
 /// Every member that a node knows, including removed members.
@@ -41,12 +41,12 @@ impl MemberList {
     pub const KEY: &'static [u8] = b"members";
 
     pub fn to_bytes(&self) -> Bytes {
-        encode(&self.iter().collect::<Vec<_>>())
+        encode_stored(&self.iter().collect::<Vec<_>>())
     }
 
     /// Decodes a stored member list.
     pub fn parse(stored: &[u8]) -> Result<Vec<Member>, DecodeError> {
-        decode(Kind(0), stored)
+        decode_stored(stored)
     }
 
     pub fn get(&self, node: NodeId) -> Option<&Member> {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MemberState;
 use crate::cluster::Progress;
+use crate::message::hello::VersionRange;
 use crate::node::{IncarnationId, NodeId};
 use crate::store::DiskUsage;
 
@@ -80,9 +81,9 @@ impl Member {
     }
 }
 
-/// The most bytes of an encoded member, not counting the contents of strings: numbers of up to nine bytes each, and the
-/// headers of arrays and strings.
-const NUMBERS_LEN: usize = 180;
+/// The most bytes of an encoded member, not counting the contents of strings: numbers of up to nine bytes each, field
+/// names, and the headers of maps and strings.
+const NUMBERS_LEN: usize = 560;
 
 /// An operator's latest command on a member. Of two concurrent commands, the command with the later [`MemberState`]
 /// wins. Removal wins over every other command: the member's writes may be abandoned already.
@@ -154,6 +155,8 @@ pub struct Profile {
     pub progress: Progress,
     /// The node's disk usage when it last crossed a watermark; `None` while free space is above all watermarks.
     pub low_disk: Option<DiskUsage>,
+    /// The protocol versions that the node speaks.
+    pub versions: VersionRange,
 }
 
 /// The version of a profile.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Requests the wall clock of a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClockQuery;
+pub struct ClockQuery {}
 
 /// The reading of a wall clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

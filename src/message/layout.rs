@@ -10,7 +10,7 @@ use crate::time::WallTime;
 
 /// Requests the newest layout that a node has saved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LayoutPull;
+pub struct LayoutPull {}
 
 /// Announces a new layout to a node, ahead of gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ pub struct CancelVote {
 
 /// Requests a node's links and disk usage, for the checks before a commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReadinessQuery;
+pub struct ReadinessQuery {}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Readiness {

@@ -17,12 +17,12 @@ use crate::layout::paxos::{Ballot, Promise, Refused};
 use crate::layout::{Epoch, LayoutState};
 
 pub use cartwheel_wire::message::{
-    Access, DecodeError, Kind, Message, Path, Permission, Sender, TABLE, TableEntry, client, decode, encode, encode_as,
-    frame, hello, messagepack,
+    Access, DecodeError, Encoding, Kind, Message, Path, Permission, Sender, TABLE, TableEntry, client, decode,
+    decode_exact, decode_stored, encode, encode_as, encode_stored, frame, hello, messagepack,
 };
 
 macro_rules! bind_for_nodes {
-    (clients $clients:tt nodes { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident $permission:ident;)* }) => {
+    (clients $clients:tt nodes { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* }) => {
         $(impl Message for $message {
             const KIND: Kind = Kind($number);
             type Reply = $reply;

@@ -24,6 +24,7 @@ pub struct Address {
 
 /// Merges records into a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ReplicaPut {
     pub view: View,
     /// The cluster time when the batch was sent. A record that arrives too late is not stored.
@@ -33,6 +34,7 @@ pub struct ReplicaPut {
 
 /// One record to merge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ReplicaPutItem {
     /// The operation id, which the reply repeats.
     pub operation: OperationId,
@@ -48,6 +50,7 @@ pub struct ReplicaPutItem {
 
 /// Outcomes of the items of [`ReplicaPut`]s.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ReplicaStored {
     /// The replica's epoch and phase. If this view is newer than an operation's view, the operation's item is stored
     /// but does not count for the quorum.
@@ -62,6 +65,7 @@ pub struct ReplicaStored {
 
 /// Reads records of a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ReplicaGet {
     pub view: View,
     pub items: Vec<ReplicaGetItem>,
@@ -69,6 +73,7 @@ pub struct ReplicaGet {
 
 /// One record to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ReplicaGetItem {
     /// The operation id, which the reply repeats.
     pub operation: OperationId,
@@ -81,6 +86,7 @@ pub struct ReplicaGetItem {
 
 /// Outcomes of the items of [`ReplicaGet`]s.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ReplicaGot {
     pub view: View,
     /// One reply per item.
@@ -89,6 +95,7 @@ pub struct ReplicaGot {
 
 /// Client requests for another node to coordinate. A forwarded request is never forwarded again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Forward {
     /// The cluster time when the batch was sent. A write that arrives after its deadline is refused.
     pub sent: WallTime,
@@ -96,6 +103,7 @@ pub struct Forward {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ForwardItem {
     /// The operation id, which the reply repeats.
     pub operation: OperationId,
@@ -111,6 +119,7 @@ pub struct ForwardItem {
 
 /// Replies to forwarded requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Forwarded {
     /// One reply per item.
     pub items: Vec<ForwardedItem>,
@@ -118,12 +127,16 @@ pub struct Forwarded {
 
 /// One reply, passed to the client unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ForwardedItem {
     /// Id of the item.
     pub operation: OperationId,
     /// The body of the reply, or the error.
     pub outcome: Result<Bytes, RequestError>,
 }
+
+cartwheel_wire::extensible!(Refused: ReplicaPut, ReplicaPutItem, ReplicaStored, ReplicaGet, ReplicaGetItem, ReplicaGot);
+cartwheel_wire::extensible!(Refused: Forward, ForwardItem, Forwarded, ForwardedItem);
 
 /// Reads the keys of a bucket in one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

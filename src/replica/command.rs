@@ -9,7 +9,7 @@ use super::summary::Summary;
 use crate::bucket::ValueType;
 use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};
-use crate::message::client::{Condition, RequestError, Update};
+use crate::message::client::{Condition, RequestError};
 use crate::node::{NodeId, OperationId};
 use crate::store::{Durability, StoredKey, Submission, Table, Ticket};
 use crate::time::WallTime;
@@ -205,9 +205,29 @@ pub struct Terms {
     pub expires_ms: u64,
     pub condition: Option<Condition>,
     pub update: Option<Update>,
+    /// The distinct elements of an add.
+    pub elements: Vec<Bytes>,
     pub value_type: ValueType,
-    /// The result of the read that precedes a conditional write or an increment.
+    /// The result of the read that precedes a conditional write, an add or an increment.
     pub found: Record,
+}
+
+/// An operation on a set or a counter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Update {
+    Add,
+    Increment(i64),
+    /// Merges the encoded increments that are the write's value.
+    MergeIncrements,
+}
+
+/// What a write tells its client besides the context.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WriteResult {
+    /// The values or elements that a delete has removed, or the elements of an add that the set had already.
+    pub found: u32,
+    /// The total after an increment.
+    pub total: Option<i64>,
 }
 
 impl ClientWrite {
@@ -215,8 +235,14 @@ impl ClientWrite {
         self.terms.as_ref()?.condition
     }
 
-    pub fn is_increment(&self) -> bool {
-        self.terms.as_ref().is_some_and(|terms| matches!(terms.update, Some(Update::Increment(_))))
+    /// Whether the write is an add or an increment.
+    pub fn is_update(&self) -> bool {
+        self.terms.as_ref().is_some_and(|terms| matches!(terms.update, Some(Update::Add | Update::Increment(_))))
+    }
+
+    /// The elements of an add.
+    pub fn elements(&self) -> &[Bytes] {
+        self.terms.as_ref().map_or(&[], |terms| &terms.elements)
     }
 
     /// Whether the write is a delete in a bucket of this type.
@@ -300,6 +326,7 @@ pub struct Prepared {
     pub dot: Option<Dot>,
     /// The client's context after the write.
     pub context: Context,
+    pub result: WriteResult,
     /// True if an earlier attempt of the same request minted the dot.
     pub repeated: bool,
 }

@@ -27,7 +27,7 @@ impl<'a> Processed<'a> {
         self.0.is_some()
     }
 
-    fn covers(&self, dot: Dot) -> bool {
+    pub(super) fn covers(&self, dot: Dot) -> bool {
         self.0.is_some_and(|(clocks, slice)| clocks.covers(slice, dot))
     }
 

@@ -43,7 +43,8 @@ mod terms;
 mod write;
 
 pub use command::{
-    Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply, Terms,
+    Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply, Terms, Update,
+    WriteResult,
 };
 pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;

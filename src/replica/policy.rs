@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::command::{Action, ClientWrite, Command, Delivery, Prepared, PulledRecord, ReplicaReply};
+use super::command::{Terms, Update, WriteResult};
 use super::finished::FinishedRequests;
 use super::found::Found;
 use super::hints::HintChange;
@@ -27,6 +28,7 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
+use crate::version::Context;
 use crate::version::{ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp};
 
 /// The replica's response to a command.
@@ -314,14 +316,28 @@ impl Policy {
         };
         let ours = Processed::of(command, clocks);
         let taken = without_taken(write, &existing, &ours);
-        let written = self.written_by(command, &taken, existing, &ours);
+        let deletable = terms::deletable(write, &existing);
+        // The context is ahead of this replica if the replica has missed the value.
+        let has_missed_a_value = write.deletes_what_it_saw()
+            && !write.context.history.is_within(|dot| existing.history().contains(dot) || ours.covers(dot));
+        let (mut found, written) = match write.terms.as_deref().filter(|terms| terms.update == Some(Update::Add)) {
+            Some(terms) => {
+                (terms::found_elements(write, terms, &existing), self.added(command, (write, terms), existing, &ours))
+            }
+            None => (has_missed_a_value.into(), self.written_by(command, &taken, existing, &ours)),
+        };
         match written {
             Ok((mut written, repeated)) => {
                 self.settle(command, before.as_ref(), &mut written, &ours);
                 if command.rule == ConflictRule::Lww {
                     self.outranked = outranking(&written.record, written.stamp, |id| id == write.request);
                 }
+                found = found.max(deletable.saturating_sub(terms::deletable(write, &written.record)));
                 Decision::Write(Box::new(Prepared {
+                    result: WriteResult {
+                        found: u32::try_from(found).unwrap_or(u32::MAX),
+                        total: terms::total(write, &written.record),
+                    },
                     record: written.record.encode(),
                     dot: written.dot,
                     context: written.context,
@@ -342,6 +358,35 @@ impl Policy {
         let record = &mut written.record;
         let settled = self.pruning.settle(&command.key, before, record, is_at_watermark);
         written.context.history.forget(&settled);
+    }
+
+    /// Applies an add as one write for each element. The result has the last dot, and a context that covers all elements.
+    fn added<A>(
+        &mut self,
+        command: &Command<A>,
+        (write, terms): (&ClientWrite, &Terms),
+        existing: Record,
+        ours: &Processed<'_>,
+    ) -> Result<(Written, bool), RequestError> {
+        let adds = terms::adds(write, terms);
+        let is_new = |add: &&ClientWrite| self.earlier_attempt(&existing, add, command).is_none();
+        terms::check_room(adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0)), write, &existing)?;
+        let mut all = Written {
+            record: existing,
+            dot: None,
+            stamp: Stamp::ZERO,
+            context: Context::default(),
+            dedup_ids_dropped: 0,
+        };
+        let mut is_retry = true;
+        for add in &adds {
+            let (written, repeated) = self.written_by(command, add, all.record, ours)?;
+            all.context.history.join(&written.context.history);
+            all.context.dedup_ids.join(&written.context.dedup_ids);
+            (all.record, all.dot) = (written.record, written.dot.or(all.dot));
+            is_retry &= repeated;
+        }
+        Ok((all, is_retry))
     }
 
     fn written_by<A>(

@@ -2,18 +2,24 @@
 //! and 16).
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::slice::from_ref;
 
+use super::command::Update;
 use super::command::{ClientWrite, Terms};
 use super::merge::Processed;
 use super::mint::Mint;
 use super::write::Written;
+use crate::bucket::ValueType;
 use crate::crdt::counter::{self, Increment};
 use crate::crdt::set;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{CONTEXT_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::Message;
-use crate::message::client::{Condition, Put, RequestError, Update};
+use crate::message::client::{Condition, Put, RequestError};
+use crate::version::write_id;
 use crate::version::{ConflictRule, Context, Dot, Origin, Record, Stamp, Version};
+use bytes::Bytes;
 
 /// The context of a read names every run, so merged runs must leave it room.
 const COUNTER_LEN_MAX: usize = CONTEXT_LEN_MAX / 2;
@@ -111,6 +117,72 @@ pub(super) fn change_counter(
     Ok(Written { record, dot: Some(dot), stamp: Stamp::ZERO, context, dedup_ids_dropped: 0 })
 }
 
+/// An add as one write for each of its elements.
+pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
+    let add = |element: &Bytes| ClientWrite {
+        request: write_id::of_element(write.request, element),
+        value: Some((element.clone(), None)),
+        context: Context::default(),
+        terms: Some(Box::new(Terms { elements: Vec::new(), found: Record::new(), ..*terms })),
+        ..*write
+    };
+    terms.elements.iter().map(add).collect()
+}
+
+/// Checks that a set has room for all these elements, before any of them gets a dot.
+pub(super) fn check_room<'a>(
+    added: impl Iterator<Item = &'a Bytes>,
+    write: &ClientWrite,
+    local: &'a Record,
+) -> Result<(), RequestError> {
+    let mut elements = set::elements(local, write.time);
+    let before = elements.len();
+    let mut bytes: usize = local.visible(write.time).map(Version::len).sum();
+    for element in added {
+        elements.insert(element, 0);
+        bytes += element.len();
+    }
+    let elements_max = write.siblings_max as usize;
+    if elements.len() > before.max(elements_max) || bytes > RECORD_LEN_MAX {
+        let [elements, elements_max, bytes, bytes_max] =
+            [elements.len(), elements_max, bytes, RECORD_LEN_MAX].map(|count| count as u64);
+        return Err(RequestError::SetFull { elements, elements_max, bytes, bytes_max });
+    }
+    Ok(())
+}
+
+/// The values of a record before a delete; zero before other writes.
+pub(super) fn deletable(write: &ClientWrite, record: &Record) -> usize {
+    match write.terms.as_ref().map_or(ValueType::Bytes, |terms| terms.value_type) {
+        _ if write.value.is_some() => 0,
+        ValueType::Bytes => record.visible(write.time).count(),
+        ValueType::Set => set::elements(record, write.time).len(),
+        ValueType::Counter => counter::total(record, write.time).is_some().into(),
+    }
+}
+
+/// The elements of an add that another write had added, in the local record or in the replies to the read.
+pub(super) fn found_elements(write: &ClientWrite, terms: &Terms, local: &Record) -> usize {
+    let mut record = local.clone();
+    record.merge(&terms.found, ConflictRule::Siblings);
+    let added = record.visible(write.time).filter_map(|version| Some((version.bytes()?, version.request)));
+    let found = added.filter(|(element, id)| {
+        terms.elements.binary_search(element).is_ok() && *id != write_id::of_element(write.request, element)
+    });
+    BTreeSet::from_iter(found.map(|(element, _)| element)).len()
+}
+
+/// The total after an increment, with the increments that only the read has found.
+pub(super) fn total(write: &ClientWrite, written: &Record) -> Option<i64> {
+    let terms = write.terms.as_ref().filter(|terms| matches!(terms.update, Some(Update::Increment(_))))?;
+    let mut record = written.clone();
+    if !failpoints::is_planted(PlantedBug::ReportLocalTotal) {
+        record.merge(&terms.found, ConflictRule::Siblings);
+    }
+    let total = counter::total(&record, terms.now).unwrap_or(0);
+    Some(i64::try_from(total).unwrap_or(if total < 0 { i64::MIN } else { i64::MAX }))
+}
+
 /// An add as the put that replaces the element's earlier versions.
 pub(super) fn resolved<'a>(
     write: &'a ClientWrite,
@@ -121,26 +193,18 @@ pub(super) fn resolved<'a>(
         write.context.observed.as_ref().filter(|_| failpoints::is_planted(PlantedBug::ObserveAtEachAttempt))
     {
         let mut write = write.clone();
-        write.context.history.join(&set::adds_of(element, local, |_| true).history);
+        write.context.history.join(&set::adds_of(from_ref(element), local, |_| true).history);
         return Ok(Cow::Owned(write));
     }
     let terms = write.terms.as_ref().filter(|terms| terms.update == Some(Update::Add));
-    let (Some(terms), Some((element, _))) = (terms, &write.value) else {
+    let (Some(_), Some((element, _))) = (terms, &write.value) else {
         return Ok(Cow::Borrowed(write));
     };
-    let mut elements = set::elements(local, terms.now);
-    let is_new = elements.insert(element, 0).is_none();
-    let (count, bytes) =
-        (elements.len() as u64, (local.visible(terms.now).map(Version::len).sum::<usize>() + element.len()) as u64);
-    let (elements_max, bytes_max) = (u64::from(write.siblings_max), RECORD_LEN_MAX as u64);
-    if is_new && count > elements_max || bytes > bytes_max {
-        return Err(RequestError::SetFull { elements: count, elements_max, bytes, bytes_max });
-    }
     // Two adds whose retries replaced each other would both be gone.
     let is_replaced = |version: &Version| !write.repeated && !version.repeated || ours.has_ended(version.dot);
     // Concurrent adds of one element are several versions, which must not count against the limit.
     Ok(Cow::Owned(ClientWrite {
-        context: set::adds_of(element, local, is_replaced),
+        context: set::adds_of(from_ref(element), local, is_replaced),
         siblings_max: u32::MAX,
         ..write.clone()
     }))

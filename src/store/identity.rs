@@ -12,7 +12,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::node::{ClusterId, NodeId, StoreId};
 
 /// The number of the on-disk format that this version of Cartwheel writes.
-pub const STORE_FORMAT: u32 = 6;
+pub const STORE_FORMAT: u32 = 7;
+
+/// The oldest on-disk format that this version opens.
+pub const OLDEST_STORE_FORMAT: u32 = 7;
 
 /// The bytes before the checksum.
 const BODY_LEN: usize = 4 + 8 + 8 + 16;
@@ -48,7 +51,7 @@ impl Identity {
         let whole = stored;
         let len = stored.len();
         let format = stored.try_get_u32().unwrap_or(STORE_FORMAT);
-        if format != STORE_FORMAT {
+        if !(OLDEST_STORE_FORMAT..=STORE_FORMAT).contains(&format) {
             let (found, supported) = (format, STORE_FORMAT);
             return Err(IdentityError::UnknownFormat { found, supported });
         }

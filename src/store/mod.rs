@@ -33,7 +33,7 @@ pub use bulk::{Bulk, Table};
 pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
 pub use dirty_slice::DirtySlice;
 pub use hint_key::{HintKey, hint_recorded, hint_value};
-pub use identity::{Identity, IdentityError, STORE_FORMAT};
+pub use identity::{Identity, IdentityError, OLDEST_STORE_FORMAT, STORE_FORMAT};
 pub use range::{Range, RangeRead, ReadPriority, successor};
 pub use sinks::Sinks;
 pub use stats::{CommitStats, StoreStats};

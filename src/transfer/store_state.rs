@@ -18,7 +18,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::Layout;
 use crate::limits::STARTS_KEPT_MAX;
-use crate::message::{DecodeError, Kind, decode, encode};
+use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
 
@@ -46,11 +46,11 @@ impl StoreState {
     pub const KEY: &'static [u8] = b"store-mark";
 
     pub fn to_bytes(&self) -> Bytes {
-        encode(self)
+        encode_stored(self)
     }
 
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
-        decode(Kind(0), bytes)
+        decode_stored(bytes)
     }
 
     /// Notes a start of the node.

@@ -36,7 +36,7 @@ mod unseen;
 mod version_vector;
 
 pub use cartwheel_wire::version::{
-    Attributes, ConflictRule, ContextError, Dot, Issued, Origin, RequestId, SecretDigest, Stamp,
+    Attributes, ConflictRule, ContextError, Dot, Issued, Origin, RequestId, SecretDigest, Stamp, write_id,
 };
 pub use context::{Context, ContextSecret};
 pub use dedup_ids::{DedupIds, EndedWrites};

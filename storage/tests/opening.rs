@@ -123,11 +123,15 @@ fn a_store_of_a_later_format_is_refused_by_its_number() {
 }
 
 #[test]
-fn a_directory_of_a_later_format_stays_untouched() {
+fn a_directory_of_an_older_or_a_later_format_stays_untouched() {
+    [1, 99].into_iter().for_each(assert_untouched);
+}
+
+fn assert_untouched(format: u32) {
     let directory = TempDir::new().unwrap();
     drop(open(directory.path(), |_| {}).unwrap());
     let named = |format| directory.path().join(format!("cartwheel.format-{format}"));
-    std::fs::rename(named(STORE_FORMAT), named(99)).unwrap();
+    std::fs::rename(named(STORE_FORMAT), named(format)).unwrap();
     let files = || {
         let paths = std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path());
         let files = paths.map(|path| (std::fs::read(&path).unwrap(), path));
@@ -135,7 +139,7 @@ fn a_directory_of_a_later_format_stays_untouched() {
     };
     let before = files();
     let refused = open(directory.path(), |_| {}).err().unwrap().to_string();
-    let numbers = format!("format 99, but this version reads only format {STORE_FORMAT}");
+    let numbers = format!("format {format}, but this version reads only format {STORE_FORMAT}");
     assert!(refused.contains(&numbers), "{refused}");
     assert!(files() == before);
 }

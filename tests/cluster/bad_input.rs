@@ -1,9 +1,10 @@
 //! Bytes that no client of ours would send: each gets a typed error, and the node goes on.
 
+use cartwheel::message::client::Store;
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel::fixed_settings::SettingConflict;
 use cartwheel::limits::{BACKGROUND_CREDITS, CLIENT_FRAME_LEN_MAX, HELLO_FRAME_LEN_MAX};
-use cartwheel::message::client::{Get, Put, QuorumOptions, RequestError};
+use cartwheel::message::client::{Get, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::frame::Flags;
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState};
 use cartwheel::message::layout::LayoutPull;
@@ -16,18 +17,13 @@ use crate::raw::{Raw, encoded, get, hello};
 
 fn put(key: Bytes, value: Bytes) -> Put {
     Put {
-        issued: None,
         bucket: "default".to_owned(),
         key,
-        value,
-        context: Bytes::new(),
+        operation: Operation::store(value, Bytes::new()),
         request: RequestId::new(1),
-        attributes: None,
         options: QuorumOptions::default(),
-        ttl_ms: None,
-        condition: None,
-        update: None,
-        expires_ms: None,
+        issued: None,
+        expiry: None,
     }
 }
 
@@ -138,8 +134,7 @@ fn keys_and_values_over_the_limit_are_refused_with_the_numbers() {
         let (len, limit) = (len as u64, 1024 * 1024);
         assert_eq!(raw.error().await, RequestError::ValueTooLarge { len, limit });
         let mut empty = put(Bytes::from_static(b"key"), Bytes::new());
-        empty.attributes =
-            Some(Box::new(Attributes { content_type: String::new(), metadata: vec![Default::default(); 1025] }));
+        empty.operation = Operation::Store(Store { attributes: Some(Box::new(Attributes { content_type: String::new(), metadata: vec![Default::default(), ..Store::default() }); 1025] }));
         raw.ask(Put::KIND, 10, encode(&empty)).await;
         let (len, limit) = (2050, 2048);
         assert_eq!(raw.error().await, RequestError::AttributesTooLarge { len, limit });
@@ -271,7 +266,7 @@ fn requests_of_a_peer_beyond_its_credits_are_refused_as_overloaded() {
         let (credits, asked) = (BACKGROUND_CREDITS as usize, 4 * BACKGROUND_CREDITS as usize);
         let mut bytes = BytesMut::new();
         for call in 0..asked as u64 {
-            bytes.extend(encoded(Flags::REQUEST, LayoutPull::KIND, call + 2, encode(&LayoutPull)));
+            bytes.extend(encoded(Flags::REQUEST, LayoutPull::KIND, call + 2, encode(&LayoutPull {})));
         }
         raw.send(&bytes).await;
         let mut told = 0;
@@ -285,7 +280,7 @@ fn requests_of_a_peer_beyond_its_credits_are_refused_as_overloaded() {
             }
         }
         assert!((credits..asked).contains(&told), "{told} of {asked}");
-        raw.ask(LayoutPull::KIND, 1, encode(&LayoutPull)).await;
+        raw.ask(LayoutPull::KIND, 1, encode(&LayoutPull {})).await;
         let answer = raw.answer().await.unwrap();
         assert!(answer.flags.is_reply() && !answer.flags.is_error(), "its credits came back");
     });

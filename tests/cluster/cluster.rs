@@ -1,5 +1,6 @@
 //! Some nodes in this process, on ports that the system gives.
 
+use std::cell::RefCell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -8,6 +9,7 @@ use actix::System;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::membership::Bootstrap;
+use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
 use cartwheel::store::Identity;
 use cartwheel::time::{Moment, WallTime};
@@ -75,6 +77,18 @@ impl Clock for WrongClock {
 /// Runs a test with a cluster of so many nodes, two shards each.
 pub fn with_nodes<F: Future<Output = ()>>(nodes: usize, test: impl FnOnce(Cluster) -> F) {
     with_clocks(&vec![0; nodes], test);
+}
+
+/// The same, with a node for each of these newest protocol versions.
+pub fn with_versions<F: Future<Output = ()>>(newest: &[u16], test: impl FnOnce(Cluster) -> F) {
+    NEWEST_VERSIONS.set(newest.to_vec());
+    with_nodes(newest.len(), test);
+    NEWEST_VERSIONS.take();
+}
+
+thread_local! {
+    /// The newest version of each node of this thread's test; empty for the version of this build.
+    static NEWEST_VERSIONS: RefCell<Vec<u16>> = RefCell::default();
 }
 
 /// The same, with extensions on each node and more settings in each configuration.
@@ -231,6 +245,7 @@ async fn start_node(
         Identity { store: StoreId(entropy.fork().next_u64()), node: config.node.id, cluster: config.cluster.id };
     store.open(identity).unwrap();
     let runtime = Runtime { tls: None, network, clock: Arc::new(clock), entropy: Arc::new(entropy), shards, store };
+    let newest = NEWEST_VERSIONS.with_borrow(|newest| newest.get(config.node.id.0 as usize - 1).copied());
     let options = NodeOptions {
         config,
         runtime,
@@ -241,6 +256,7 @@ async fn start_node(
         record_cache_bytes: 1 << 20,
         host: Arc::new(NoFacts),
         fatal,
+        versions: VersionRange { max: newest.unwrap_or(PROTOCOL_VERSIONS.max), ..PROTOCOL_VERSIONS },
     };
     start(options).await
 }

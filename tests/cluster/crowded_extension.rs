@@ -110,7 +110,7 @@ fn unanswered_extension_calls_do_not_use_up_the_other_credits_of_a_peer() {
         let error: RequestError = decode(refused.kind, &refused.body).unwrap();
         assert_eq!(refused.call, credits + 2);
         assert!(matches!(error, RequestError::Overloaded { .. }), "{error:?}");
-        raw.ask(LayoutPull::KIND, 1, encode(&LayoutPull)).await;
+        raw.ask(LayoutPull::KIND, 1, encode(&LayoutPull {})).await;
         let answer = raw.answer().await.unwrap();
         assert_eq!((answer.call, answer.flags), (1, Flags::REPLY));
         watched.answers.add_permits(100);

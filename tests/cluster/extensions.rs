@@ -342,7 +342,7 @@ async fn kept(node: NodeHandle, keep: Keep) -> Result<Vec<String>, RequestError>
             Ok(abandoned(count, 1, page).await)
         }
         Keep::Meddle => {
-            let asked = node.peers().call(node.id(), LayoutPull).await;
+            let asked = node.peers().call(node.id(), LayoutPull {}).await;
             Ok(vec![asked.unwrap_err().to_string()])
         }
     }

@@ -113,7 +113,7 @@ fn a_put_to_an_oversized_record_is_refused_with_the_siblings_that_fit() {
             panic!("{error:?}")
         };
         assert_eq!((*siblings, values.len()), (51, 48));
-        let delete = bucket.delete(KEY, Context::from_bytes(context.clone()));
+        let delete = bucket.delete(KEY).context(Context::from_bytes(context.clone()));
         delete.send().await.unwrap();
         let left = bucket.get(KEY).send().await.unwrap();
         assert_eq!(left.values.len(), 2);

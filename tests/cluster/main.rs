@@ -18,4 +18,5 @@ mod observing;
 mod raw;
 mod supervision;
 mod three_nodes;
+mod versions;
 mod wrong_clocks;

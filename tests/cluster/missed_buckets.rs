@@ -32,7 +32,7 @@ async fn missed_by_the_third(cluster: &Cluster, n: u8) {
     (bucket.name, bucket.id) = ("carts".to_owned(), BucketId(5));
     for (at, says) in [(0, 2), (1, 1)] {
         let mut raw = Raw::of_member(cluster, at, says).await;
-        raw.ask(LayoutPull::KIND, 2, encode(&LayoutPull)).await;
+        raw.ask(LayoutPull::KIND, 2, encode(&LayoutPull {})).await;
         let pulled = raw.answer().await.unwrap();
         let mut state: LayoutState = decode(LayoutPull::KIND, &pulled.body).unwrap();
         state.epoch = state.epoch.revised(|metadata| metadata.buckets = vec![bucket.clone()]);

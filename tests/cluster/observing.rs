@@ -88,7 +88,7 @@ fn observers_on_every_owner_are_notified_of_puts_and_deletes() {
     with_extensions(3, &[extension], "", |cluster| async move {
         let bucket = cluster.client(&[0]).await.bucket("default");
         let put = bucket.put("cart", "milk").send().await.unwrap();
-        bucket.delete("cart", put.context).send().await.unwrap();
+        bucket.delete("cart").context(put.context).send().await.unwrap();
         for node in 1..=3 {
             let heard = shared.wait(node, 3).await;
             assert_eq!(heard[0], Notice::Restarted, "what was before is unknown");

@@ -50,6 +50,13 @@ impl Raw {
     /// A connection to the bridge of a node, from one that says it is that member, in the very life
     /// that it lives.
     pub async fn of_member(cluster: &Cluster, at: usize, member: u64) -> Self {
+        let mut raw = Self::with_hello_of_member(cluster, at, member).await;
+        let _: Welcome = decode(Hello::KIND, &raw.answer().await.unwrap().body).unwrap();
+        raw
+    }
+
+    /// The same, before the reply to its `Hello`.
+    pub async fn with_hello_of_member(cluster: &Cluster, at: usize, member: u64) -> Self {
         let (_, Welcome { incarnation, .. }) = Self::welcomed(cluster, member as usize - 1).await;
         let mut raw = Self::connect(&cluster.nodes[at].bridge_address).await;
         let peer_kind = PeerKind::Node {
@@ -64,8 +71,6 @@ impl Raw {
         };
         let hello = Hello { peer_kind, ..hello(Some(7)) };
         raw.ask(Hello::KIND, 1, encode(&hello)).await;
-        let welcome = raw.answer().await.unwrap();
-        let _: Welcome = decode(Hello::KIND, &welcome.body).unwrap();
         raw
     }
 
@@ -133,7 +138,7 @@ pub fn get(key: &'static [u8]) -> Get {
         key: Bytes::from_static(key),
         context: Bytes::new(),
         options: QuorumOptions::default(),
-        element: None,
+        part: None,
     }
 }
 

@@ -70,11 +70,11 @@ fn a_delete_removes_what_it_covers_and_nothing_else() {
         let client = cluster.client(&[0]).await.bucket("default");
         let first = client.put("cart", "milk").send().await.unwrap();
         client.put("cart", "eggs").send().await.unwrap();
-        client.delete("cart", first.context).send().await.unwrap();
+        client.delete("cart").context(first.context).send().await.unwrap();
         let left = client.get("cart").send().await.unwrap();
         assert_eq!(left.values.len(), 1);
         assert_eq!(left.value().unwrap().unwrap(), b"eggs".as_slice());
-        client.delete("cart", left.context).send().await.unwrap();
+        client.delete("cart").context(left.context).send().await.unwrap();
         assert!(client.get("cart").send().await.unwrap().is_absent());
     });
 }
@@ -109,7 +109,7 @@ fn a_forged_context_and_an_unknown_bucket_are_refused() {
         let unknown = client.bucket("nowhere").get("key").send().await.unwrap_err();
         let named = |name: &str| name == "nowhere";
         assert!(matches!(unknown.refusal(), Some(RequestError::UnknownBucket { name }) if named(name)), "{unknown:?}");
-        let empty = bucket.delete("mine", Context::default()).send().await;
+        let empty = bucket.delete("mine").context(Context::default()).send().await;
         assert!(matches!(empty, Err(Error::Refused { .. })), "{empty:?}");
     });
 }

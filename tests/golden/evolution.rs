@@ -1,8 +1,11 @@
 //! What a peer of another version sends: more fields, fewer fields, unknown errors.
 
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::layout::{Layout, LayoutState};
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel::message::hello::VersionRange;
+use cartwheel::message::{Encoding, Path};
 use cartwheel::message::{Kind, decode};
 use rmpv::Value;
 
@@ -18,23 +21,70 @@ fn value_of(example: &Example) -> Value {
     rmpv::decode::read_value(&mut &example.bytes[..]).expect("MessagePack")
 }
 
-#[test]
-fn an_unknown_field_is_ignored_in_every_message_of_clients() {
-    let mut checked = 0;
-    for example in examples::all() {
-        // The outcomes of a batch, and lists of admin replies, are plain arrays.
-        let is_outcomes = (20..=22).contains(&example.kind.0) && example.part == Part::Reply;
-        let mut value = value_of(&example);
-        let unknown = Value::Array(vec!["of a newer version".into()]);
-        match (&mut value, example.kind.0) {
-            (Value::Map(fields), 1 | 31..64) => fields.push(("unheard_of".into(), unknown)),
-            (Value::Array(fields), 16..31) if !is_outcomes => fields.push(unknown),
-            _ => continue,
+/// The example with a further field, if it is a struct that can grow.
+fn with_field(example: &Example, field: Value) -> Option<Bytes> {
+    let entry = example.kind.entry()?;
+    let mut value = value_of(example);
+    match &mut value {
+        // A `Result` is a map too.
+        Value::Map(fields)
+            if entry.encoding == Encoding::Map
+                && !(example.part == Part::Reply && entry.reply.starts_with("Result")) =>
+        {
+            fields.push(("unheard_of".into(), field))
         }
-        assert_eq!((example.is_the_same)(&encoded(&value)), Ok(true), "{}", example.label);
-        checked += 1;
+        Value::Array(fields)
+            if entry.encoding == Encoding::Array && !(example.part == Part::Reply && entry.path == Path::Batch) =>
+        {
+            fields.push(field)
+        }
+        _ => return None,
     }
-    assert!(checked > 60, "{checked}");
+    Some(encoded(&value))
+}
+
+#[test]
+fn an_unknown_field_is_refused_in_every_request_and_skipped_in_every_reply_to_a_client() {
+    let (mut refused, mut skipped) = (0, 0);
+    for example in examples::all() {
+        let Some(body) = with_field(&example, "of a newer version".into()) else {
+            assert!(example.part != Part::Request, "{} can't grow", example.kind);
+            continue;
+        };
+        let decoded = (example.is_the_same)(&body);
+        if example.part == Part::Request && example.kind != Kind(1) {
+            assert!(decoded.is_err_and(|error| error.cause.contains("unknown field")), "{}", example.kind);
+            refused += 1;
+        } else if example.kind < Kind(64) {
+            assert_eq!(decoded, Ok(true), "{}", example.kind);
+            skipped += 1;
+        }
+    }
+    assert!(refused > 60 && skipped > 30, "{refused} refused, {skipped} skipped");
+}
+
+#[test]
+fn an_unknown_field_of_an_array_is_skipped_if_it_is_nil() {
+    for example in examples::all().into_iter().filter(|example| !example.kind.has_named_fields()) {
+        if let Some(body) = with_field(&example, Value::Nil) {
+            assert_eq!((example.is_the_same)(&body), Ok(true), "{}", example.kind);
+        }
+    }
+}
+
+#[test]
+fn a_stored_layout_with_an_unknown_bucket_setting_or_another_marker_is_refused() {
+    let mut state = Layout::first(Vec::new(), 1).state().clone();
+    state.epoch.metadata.buckets.push(Bucket::default_bucket(3));
+    let stored = state.to_bytes();
+    assert_eq!(LayoutState::parse(&stored), Ok(state));
+    let at = stored.windows(16).position(|name| name == b"stamp_on_arrival").unwrap();
+    for (at, cause) in [(at, "epoch.metadata.buckets.0.rtamp_on_arrival"), (1, "version marker")] {
+        let mut changed = stored.to_vec();
+        changed[at] ^= 1;
+        let error = LayoutState::parse(&changed.into()).unwrap_err();
+        assert!(error.cause.contains(cause), "{error}");
+    }
 }
 
 #[test]

@@ -58,7 +58,7 @@ pub async fn put_all(bucket: &Bucket, keys: &[String]) {
 pub async fn delete_all(bucket: &Bucket, keys: &[String]) {
     let delete = async |key: &String| {
         let context = bucket.get(key).await.unwrap().context;
-        bucket.delete(key, context).await.unwrap();
+        bucket.delete(key).context(context).await.unwrap();
     };
     stream::iter(keys).for_each_concurrent(16, delete).await;
 }

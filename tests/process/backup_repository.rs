@@ -168,3 +168,17 @@ async fn a_bucket_of_each_type_is_restored_into_the_running_cluster_with_sibling
     }
     assert!(on(&cluster, &["restore", target, "--bucket", "cart"]).await.failed(3).contains("carts"));
 }
+
+#[tokio::test]
+async fn a_backup_of_another_format_is_not_called_damaged() {
+    let (original, repository) = (start(1, 4).await, directory());
+    let target = repository.path().to_str().unwrap();
+    on(&original, &["backup", "create", target]).await.ok();
+    let is_manifest = |(_, bytes): &(_, Vec<u8>)| bytes.starts_with(b"cartwheel-backup-");
+    for (path, mut bytes) in files(repository.path(), "backups").into_iter().filter(is_manifest) {
+        bytes["cartwheel-backup-".len()] = b'9';
+        fs::write(path, bytes).unwrap();
+    }
+    let error = run(&["backup", "verify", target]).await.failed(3);
+    assert!(error.contains("has the format cartwheel-backup-9") && !error.contains("damaged"), "{error}");
+}

@@ -29,9 +29,9 @@ async fn create(endpoint: &str, prefix: &str, ttl: &str) {
 /// Writes a key of each type, to one owner at least.
 async fn write(client: &Client, key: &str, ttl: Option<Duration>) {
     let put = client.bucket("bytes").put(key, "value").content_type("text/plain").metadata("by", "ann");
-    for put in [put, client.bucket("set").set(key).add("milk")] {
-        ttl.map_or(put.clone().no_expiry(), |ttl| put.ttl(ttl)).w(1).await.unwrap();
-    }
+    ttl.map_or(put.clone().no_expiry(), |ttl| put.ttl(ttl)).w(1).await.unwrap();
+    let add = client.bucket("set").set(key).add("milk");
+    ttl.map_or(add.clone().no_expiry(), |ttl| add.ttl(ttl)).w(1).await.unwrap();
     let increment = client.bucket("counter").counter(key).add(7);
     ttl.map_or(increment.clone().no_expiry(), |ttl| increment.ttl(ttl)).w(1).await.unwrap();
 }

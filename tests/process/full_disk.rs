@@ -61,12 +61,12 @@ async fn a_full_disk_stops_only_puts_and_the_node_recovers_by_itself() {
     .await;
     // Gossip tells the other coordinators of the full disk.
     until(async || files.put("new", "eggs").w(3).await.is_err_and(|error| is_full(&error))).await;
-    files.delete("kept", &kept.context).w(3).await.unwrap();
+    files.delete("kept").context(&kept.context).w(3).await.unwrap();
 
     // Its log finds no space at all, until the other program has removed its file.
     fill(&seen, 0);
     until(async || {
-        let _ = files.delete("kept", &kept.context).await;
+        let _ = files.delete("kept").context(&kept.context).await;
         cluster.logged(2).contains("the node restarts")
     })
     .await;
@@ -91,7 +91,7 @@ async fn fill_by_puts(files: &Bucket) {
     for key in (0..written).step_by(20).map(|key| key.to_string()) {
         let file = files.get(&key).r(3).await.unwrap();
         assert!(file.value().ok().flatten().is_some_and(|found| *found == value));
-        files.delete(&key, &file.context).w(3).await.unwrap();
+        files.delete(&key).context(&file.context).w(3).await.unwrap();
     }
 }
 

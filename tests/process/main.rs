@@ -46,6 +46,7 @@ mod logins;
 mod lost_disk;
 mod network_partition;
 mod permissions;
+mod plain_operations;
 mod planted;
 mod ports;
 mod quick_start;

@@ -8,8 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use bytes::Bytes;
 use cartwheel::message::client::{
-    BucketChange, BucketCreate, BucketEdit, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, List, Locate, Outcomes,
-    Put, PutBatch, Scan,
+    BucketChange, BucketCreate, BucketEdit, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, List, Locate, Operation,
+    Outcomes, Put, PutBatch, Scan,
 };
 use cartwheel::message::hello::PeerKind;
 use cartwheel::message::{Kind, Path, Sender, TABLE, decode, encode};
@@ -72,20 +72,15 @@ fn body_of(name: &str) -> Bytes {
     let (bucket, key, context, options) =
         (|| "default".to_owned(), || Bytes::from("key"), Bytes::new, Default::default());
     let (request, issued) = (RequestId::new(1), None);
-    let get = Get { bucket: bucket(), key: key(), context: context(), options, element: None };
+    let get = Get { bucket: bucket(), key: key(), context: context(), options, part: None };
     let put = Put {
         bucket: bucket(),
         key: key(),
-        value: key(),
-        context: context(),
+        operation: Operation::store(key(), context()),
         request,
-        attributes: None,
         options,
         issued,
-        ttl_ms: None,
-        condition: None,
-        update: None,
-        expires_ms: None,
+        expiry: None,
     };
     let delete = Delete { bucket: bucket(), key: key(), context: context(), request, options, issued, condition: None };
     match name {

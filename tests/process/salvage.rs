@@ -50,7 +50,7 @@ async fn diverge(cluster: &mut Cluster) -> Client {
     let client = cluster.client_of(2).await;
     replace(&client, &keys[2..5], "new", 2).await;
     let context = client.bucket("default").get("deleted").await.unwrap().context;
-    client.bucket("default").delete("deleted", context).await.unwrap();
+    client.bucket("default").delete("deleted").context(context).await.unwrap();
     client
 }
 

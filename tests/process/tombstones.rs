@@ -36,7 +36,7 @@ async fn tombstone_gc_names_the_down_owner_and_purges_after_its_return() {
     assert!(repair(&["now", "carts"]).await.failed(2).contains("no bucket"));
 
     cluster.kill(3).await;
-    carts.delete("cart", &put.context).await.unwrap();
+    carts.delete("cart").context(&put.context).await.unwrap();
     until_explained(&endpoint, |text| text.contains("clock of node-3") && !text.contains("clock of node-2")).await;
     assert!(repair(&[]).await.ok().contains("0 of 256 reported slices"));
 

@@ -8,7 +8,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, KeyRequest};
 use cartwheel::layout::{Layout, LayoutMember};
-use cartwheel::message::client::{Get, Put, QuorumOptions};
+use cartwheel::message::client::{Get, Operation, Put, QuorumOptions};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
@@ -70,18 +70,13 @@ pub fn request(key_request: KeyRequest) -> ClientRequest<()> {
 
 pub fn put() -> KeyRequest {
     KeyRequest::Put(Put {
-        issued: None,
         bucket: "default".to_owned(),
         key: KEY,
-        value: Bytes::from_static(b"milk"),
-        context: Bytes::new(),
+        operation: Operation::store(Bytes::from_static(b"milk"), Bytes::new()),
         request: RequestId::new(1),
-        attributes: None,
         options: QuorumOptions::default(),
-        ttl_ms: None,
-        condition: None,
-        update: None,
-        expires_ms: None,
+        issued: None,
+        expiry: None,
     })
 }
 
@@ -91,7 +86,7 @@ pub fn get() -> KeyRequest {
         key: KEY,
         context: Bytes::new(),
         options: QuorumOptions::default(),
-        element: None,
+        part: None,
     })
 }
 

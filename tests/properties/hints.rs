@@ -112,7 +112,13 @@ impl Coordination {
 }
 
 pub fn prepared() -> Prepared {
-    Prepared { record: record(1).encode(), dot: None, context: Context::default(), repeated: false }
+    Prepared {
+        record: record(1).encode(),
+        dot: None,
+        context: Context::default(),
+        repeated: false,
+        result: Default::default(),
+    }
 }
 
 #[test]

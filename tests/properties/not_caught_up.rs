@@ -20,7 +20,7 @@ fn get_of_the_seen(r: u8) -> KeyRequest {
         key: KEY,
         context: record(1).context().seal(&secret(), BucketId(0), &KEY),
         options: QuorumOptions { r: r.into(), ..QuorumOptions::default() },
-        element: None,
+        part: None,
     })
 }
 

@@ -50,7 +50,7 @@ fn start(coordinator: &mut Coordinator<()>) -> OperationId {
         key: "cart".into(),
         context: Bytes::new(),
         options: QuorumOptions::default(),
-        element: None,
+        part: None,
     };
     let request = ClientRequest {
         client: (),

@@ -112,8 +112,13 @@ fn sent(len: usize) -> Vec<Effect<()>> {
     let (now, mut effects) = (Moment::from_micros(1), Vec::new());
     coordinator.start(request(put()), now, WallTime(1), &mut effects);
     let Some(Effect::Execute(command)) = effects.pop() else { panic!("its own replica is first") };
-    let prepared =
-        Prepared { record: Bytes::from(vec![0; len]), dot: None, context: Context::default(), repeated: false };
+    let prepared = Prepared {
+        record: Bytes::from(vec![0; len]),
+        dot: None,
+        context: Context::default(),
+        repeated: false,
+        result: Default::default(),
+    };
     let reply = ReplicaReply::Prepared(Box::new(prepared));
     coordinator.on_local(command.operation, reply, now, &mut effects);
     effects

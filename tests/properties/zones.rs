@@ -93,7 +93,13 @@ fn awaited(request: ClientRequest<()>, at: NodeId, ring: &Arc<Ring>, order: &[No
     let mut coordinator = coordinator_with(ReadFanout::Quorum, at, ring);
     let id = start(&mut coordinator, request);
     let (record, mut effects) = (record(1), Vec::new());
-    let prepared = Prepared { record: record.encode(), dot: None, context: record.context(), repeated: false };
+    let prepared = Prepared {
+        record: record.encode(),
+        dot: None,
+        context: record.context(),
+        repeated: false,
+        result: Default::default(),
+    };
     let prepared = ReplicaReply::Prepared(Box::new(prepared));
     coordinator.on_local(id, prepared, NOW, &mut effects);
     let view = ring.layout().view();

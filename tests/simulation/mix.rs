@@ -5,7 +5,7 @@ use std::thread::available_parallelism;
 
 use cartwheel::bucket::{BucketDurability, ValueType};
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::{BucketEdit, Condition, JobChange, StagedChange, Update, UserEdit};
+use cartwheel::message::client::{BucketEdit, Condition, Expiry, JobChange, Operation, StagedChange, UserEdit};
 use cartwheel::message::{Sender, TABLE};
 use cartwheel::version::ConflictRule;
 use cartwheel_simulation::campaign::{campaign, simulation, simulation_with};
@@ -20,13 +20,15 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("RestoreEnd", "as RestoreBegin"),
     ("SliceWrite", "as RestoreBegin"),
     ("RecordMerge", "as RestoreBegin"),
-    ("Update::MergeIncrements", "the command line drives a salvage: tests/process/salvage.rs"),
+    ("Operation::MergeIncrements", "the command line drives a salvage: tests/process/salvage.rs"),
     ("LayoutCommit.without", "it gives up acknowledged writes: lost_majorities.rs"),
     ("StagedChange::RemoveWithData", "it gives up acknowledged writes: operator_faults.rs"),
     ("MemberState::Joining", "the state of a new node, which no command sets"),
     ("UserChange.change.Add.password", "passwords are hashed on a thread, which no seed decides"),
     ("UserEdit::Password", "as the password of a new user"),
-    ("BucketChange.id", "only the HTTP API sends it, which is not simulated"),
+    ("UserEdit::AddPassword", "as the password of a new user"),
+    ("UserEdit::DropOldPassword", "as the password of a new user"),
+    ("BucketChange.id", "only the admin API of HTTP sends it: tests/process/http_api.rs"),
 ];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.
@@ -83,8 +85,9 @@ fn unsent(sent: &BTreeMap<String, bool>) -> BTreeSet<String> {
     let messages = TABLE.iter().filter(|entry| entry.sender != Sender::Node).map(|entry| entry.name.to_owned());
     let fields = sent.iter().filter(|(_, is_set)| !**is_set).map(|(path, _)| path.clone());
     let variants = [
-        variants::<Condition>("Put.condition"),
-        variants::<Update>("Put.update"),
+        variants::<Condition>("Put.operation.Store.condition"),
+        variants::<Operation>("Put.operation"),
+        variants::<Expiry>("Put.expiry"),
         variants::<BucketEdit>("BucketChange.change"),
         variants::<StagedChange>("LayoutStage.change"),
         variants::<MemberState>("MemberChange.state"),

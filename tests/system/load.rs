@@ -119,8 +119,8 @@ impl Key {
         let written = match (value, self.is_strict) {
             (Some(value), true) => put(value).strict().await,
             (Some(value), false) => put(value).await,
-            (None, true) => bucket.delete(&self.name, &seen).strict().await,
-            (None, false) => bucket.delete(&self.name, &seen).await,
+            (None, true) => bucket.delete(&self.name).context(&seen).strict().await,
+            (None, false) => bucket.delete(&self.name).context(&seen).await,
         };
         self.context = written?.context;
         Ok(())

@@ -1,7 +1,10 @@
-//! Encoding of message bodies: compact MessagePack arrays, decoded without copying.
+//! Encoding of message bodies: MessagePack, decoded without copying.
+
+use std::fmt::Display;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::Kind;
 use crate::message::messagepack;
@@ -30,6 +33,50 @@ pub fn encode_as<T: Serialize>(kind: Kind, message: &T) -> Bytes {
 /// Decodes a body. Trailing bytes are an error.
 pub fn decode<'body, T: Deserialize<'body>>(kind: Kind, body: &'body [u8]) -> Result<T, DecodeError> {
     messagepack::read(body).map_err(|malformed| DecodeError { kind, len: body.len(), cause: malformed.cause })
+}
+
+/// Like [`decode`], but an unknown field of a map is an error: ignoring it could change the meaning of a request, or
+/// drop a part of the metadata. Structs that are arrays check their fields themselves.
+pub fn decode_exact<'body, T: Deserialize<'body>>(kind: Kind, body: &'body [u8]) -> Result<T, DecodeError> {
+    decode(kind, body).map(|Exact(value)| value)
+}
+
+struct Exact<T>(T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Exact<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut unknown = None;
+        let value = serde_ignored::deserialize(deserializer, |path| {
+            unknown.get_or_insert_with(|| path.to_string());
+        })?;
+        match unknown {
+            Some(path) => Err(unknown_field(path)),
+            None => Ok(Self(value)),
+        }
+    }
+}
+
+pub(super) fn unknown_field<E: Error>(name: impl Display) -> E {
+    E::custom(format!("unknown field, perhaps of a newer version than this node's: {name}"))
+}
+
+/// The first bytes of an entry of a node's metadata: a byte that MessagePack never uses, and the version of the encoding.
+const STORED_MARKER: [u8; 2] = [0xc1, 1];
+
+/// Encodes an entry of a node's metadata, such as its layout: a version marker, and maps.
+pub fn encode_stored<T: Serialize>(entry: &T) -> Bytes {
+    let mut bytes = STORED_MARKER.to_vec();
+    rmp_serde::encode::write_named(&mut bytes, entry).map_or_else(|_| Bytes::new(), |()| bytes.into())
+}
+
+/// Decodes the result of [`encode_stored`]. Another marker or an unknown field is an error.
+pub fn decode_stored<'body, T: Deserialize<'body>>(stored: &'body [u8]) -> Result<T, DecodeError> {
+    let Some(body) = stored.strip_prefix(&STORED_MARKER) else {
+        let cause =
+            format!("its version marker is {:02x?}, not {STORED_MARKER:02x?}", stored.get(..2).unwrap_or(stored));
+        return Err(DecodeError { kind: Kind(0), len: stored.len(), cause });
+    };
+    decode_exact(Kind(0), body)
 }
 
 /// A body that does not match its kind.

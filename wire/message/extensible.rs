@@ -1,14 +1,17 @@
 //! Structs that are encoded as arrays, and may still gain fields (decision 76).
 //!
-//! A new field goes last and has `#[serde(default)]`, so that older messages decode. Older receivers skip the field.
+//! A new field goes last, is an `Option`, and has `#[serde(default)]`, so that older messages decode. An older client
+//! skips the field of a reply. An older node refuses the field unless it is nil.
 
 use std::fmt;
 
-use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
 
 /// Implements the serde traits for structs that derive them with `#[serde(remote = "Self")]`.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! extensible {
-    ($($name:ident),*) => {$(
+    ($unknown:ident: $($name:ident),*) => {$(
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 Self::serialize(self, serializer)
@@ -17,17 +20,23 @@ macro_rules! extensible {
 
         impl<'de> serde::Deserialize<'de> for $name {
             fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                Self::deserialize($crate::message::extensible::Skipping(deserializer))
+                use $crate::message::extensible::{Extensible, Unknown};
+                Self::deserialize(Extensible(deserializer, Unknown::$unknown))
             }
         }
     )*};
 }
-pub(crate) use extensible;
 
-/// Skips the elements of an array after the last known field.
-pub(crate) struct Skipping<T>(pub(crate) T);
+/// What happens to the elements of an array after the last known field.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Unknown {
+    Skipped,
+    Refused,
+}
 
-impl<'de, D: Deserializer<'de>> Deserializer<'de> for Skipping<D> {
+pub struct Extensible<T>(pub T, pub Unknown);
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for Extensible<D> {
     type Error = D::Error;
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -36,7 +45,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Skipping<D> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.0.deserialize_struct(name, fields, Skipping(visitor))
+        self.0.deserialize_struct(name, fields, Extensible(visitor, self.1))
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
@@ -49,7 +58,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Skipping<D> {
     }
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for Skipping<V> {
+impl<'de, V: Visitor<'de>> Visitor<'de> for Extensible<V> {
     type Value = V::Value;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -58,11 +67,11 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Skipping<V> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<V::Value, A::Error> {
         let known = self.0.visit_seq(&mut fields)?;
-        while fields.next_element::<IgnoredAny>()?.is_some() {}
+        while let Some(field) = fields.next_element::<Option<IgnoredAny>>()? {
+            if field.is_some() && self.1 == Unknown::Refused {
+                return Err(super::codec::unknown_field("an array has a further element that is not nil"));
+            }
+        }
         Ok(known)
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<V::Value, A::Error> {
-        self.0.visit_map(fields)
     }
 }

@@ -12,7 +12,8 @@ use crate::store::StoreAge;
 pub const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 
 /// Protocol versions, both ends included.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VersionRange {
     pub min: u16,
     pub max: u16,
@@ -22,6 +23,12 @@ impl VersionRange {
     /// The newest version in both ranges.
     pub fn negotiate(self, other: Self) -> Option<u16> {
         Some(self.max.min(other.max)).filter(|newest| *newest >= self.min.max(other.min))
+    }
+}
+
+impl Default for VersionRange {
+    fn default() -> Self {
+        PROTOCOL_VERSIONS
     }
 }
 

@@ -2,11 +2,12 @@
 //!
 //! The message table also lists each message's sender, path through a node, and access (read or write). A message names
 //! its reply type and its kind. The kind's number is on the wire, so the number never changes and is never reused.
-//! Messages of clients can gain optional fields (decision 76); any other change of fields needs a new protocol version.
+//! A new message or field belongs to a new protocol version (decision 76).
 
 pub mod client;
 mod codec;
-mod extensible;
+#[doc(hidden)]
+pub mod extensible;
 pub mod frame;
 pub mod hello;
 #[doc(hidden)]
@@ -21,8 +22,8 @@ use serde::de::DeserializeOwned;
 use self::client::{UserChange, UserDescription, UserList};
 use crate::layout::EpochRecord;
 
-pub use codec::{DecodeError, decode, encode, encode_as};
-pub use table::{Access, Kind, Path, Permission, Sender, TABLE, TableEntry};
+pub use codec::{DecodeError, decode, decode_exact, decode_stored, encode, encode_as, encode_stored};
+pub use table::{Access, Encoding, Kind, Path, Permission, Sender, TABLE, TableEntry};
 
 /// A request to the local node or a remote one.
 pub trait Message: Serialize + DeserializeOwned {
@@ -32,7 +33,7 @@ pub trait Message: Serialize + DeserializeOwned {
 }
 
 macro_rules! bind_for_clients {
-    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident $permission:ident;)* } nodes $nodes:tt) => {
+    (clients { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* } nodes $nodes:tt) => {
         $(impl Message for $message {
             const KIND: Kind = Kind($number);
             type Reply = $reply;

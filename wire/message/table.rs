@@ -1,4 +1,5 @@
-//! Message table: number, reply, sender, path through a node, access and permission of each message.
+//! Message table: number, reply, sender, path through a node, encoding, access, permission and first protocol version
+//! of each message.
 //!
 //! One macro holds the rows of the table. This file turns the rows into data, and `mod.rs` binds the rows to the
 //! message types, so that message modules can use kinds without depending on each other.
@@ -14,78 +15,79 @@ macro_rules! with_messages {
     ($then:ident) => {
         $then! {
             clients {
-                1 Hello => Welcome: Anyone Handshake Read Open;
-                16 Get => Got: Client Hot Read Read;
-                17 Put => PutDone: Client Hot Write Write;
-                18 Delete => Deleted: Client Hot Write Write;
-                19 List => Listed: Client Cold Read Read;
-                20 GetBatch => Outcomes<Got>: Client Batch Read Read;
-                21 PutBatch => Outcomes<PutDone>: Client Batch Write Write;
-                22 DeleteBatch => Outcomes<Deleted>: Client Batch Write Write;
-                23 Scan => Scanned: Client Cold Read Read;
-                31 Survey => Vec<MemberStatus>: Client Cold Read Monitor;
-                32 BucketCreate => BucketDescription: Client Cold Write Admin;
-                33 BucketList => Vec<BucketDescription>: Client Cold Read Monitor;
-                34 Status => StatusDescription: Anyone Cold Read Monitor;
-                35 Ring => RingDescription: Client Cold Read Monitor;
-                36 Locate => Located: Client Cold Read Read;
-                37 Hints => HintsDescription: Anyone Cold Read Monitor;
-                38 Counters => CountersDescription: Anyone Cold Read Monitor;
-                39 Repair => RepairDescription: Anyone Cold Read Monitor;
-                40 Cluster => ClusterDescription: Client Cold Read Monitor;
-                41 LayoutPlan => PlannedLayout: Client Cold Read Admin;
-                42 LayoutCommit => PlannedLayout: Client Cold Write Admin;
-                43 LayoutStage => ClusterDescription: Client Cold Write Admin;
-                44 LayoutHistory => Vec<EpochRecord>: Client Cold Read Monitor;
-                45 Jobs => JobsDescription: Anyone Cold Read Monitor;
-                46 Tombstone => TombstoneDescription: Client Cold Read Read;
-                47 Founding => FoundingDescription: Client Cold Read Join;
-                48 LayoutCancel => ClusterDescription: Client Cold Write Admin;
-                49 RepairNow => RepairDescription: Anyone Cold Write Backup;
-                50 MemberChange => ClusterDescription: Client Cold Write Admin;
-                51 JobsChange => JobsDescription: Client Cold Write Admin;
-                52 UserList => Vec<UserDescription>: Client Cold Read Admin;
-                53 UserChange => Vec<UserDescription>: Client Cold Write Admin;
-                54 SliceRead => SlicePage: Anyone Cold Read Backup;
-                55 SliceLeaves => SliceSums: Client Cold Read Backup;
-                56 SliceWrite => SliceWritten: Client Cold Write Admin;
-                57 MetadataExport => ExportedMetadata: Client Cold Read Backup;
-                58 RestoreBegin => (): Client Cold Write Admin;
-                59 RestoreEnd => (): Client Cold Write Admin;
-                60 RecordMerge => (): Client Cold Write Admin;
-                61 BackupEnd => (): Client Cold Write Backup;
-                62 BucketChange => Vec<BucketDescription>: Client Cold Write Admin;
-                63 BucketSizes => Vec<BucketSize>: Client Cold Read Monitor;
+                1 Hello => Welcome: Anyone Handshake Map Read Open 1;
+                16 Get => Got: Client Hot Array Read Read 1;
+                17 Put => PutDone: Client Hot Array Write Write 1;
+                18 Delete => Deleted: Client Hot Array Write Write 1;
+                19 List => Listed: Client Cold Array Read Read 1;
+                20 GetBatch => Outcomes<Got>: Client Batch Array Read Read 1;
+                21 PutBatch => Outcomes<PutDone>: Client Batch Array Write Write 1;
+                22 DeleteBatch => Outcomes<Deleted>: Client Batch Array Write Write 1;
+                23 Scan => Scanned: Client Cold Array Read Read 1;
+                30 ClusterUpgrade => ClusterDescription: Client Cold Map Write Admin 1;
+                31 Survey => Vec<MemberStatus>: Client Cold Map Read Monitor 1;
+                32 BucketCreate => BucketDescription: Client Cold Map Write Admin 1;
+                33 BucketList => Vec<BucketDescription>: Client Cold Map Read Monitor 1;
+                34 Status => StatusDescription: Anyone Cold Map Read Monitor 1;
+                35 Ring => RingDescription: Client Cold Map Read Monitor 1;
+                36 Locate => Located: Client Cold Map Read Read 1;
+                37 Hints => HintsDescription: Anyone Cold Map Read Monitor 1;
+                38 Counters => CountersDescription: Anyone Cold Map Read Monitor 1;
+                39 Repair => RepairDescription: Anyone Cold Map Read Monitor 1;
+                40 Cluster => ClusterDescription: Client Cold Map Read Monitor 1;
+                41 LayoutPlan => PlannedLayout: Client Cold Map Read Admin 1;
+                42 LayoutCommit => PlannedLayout: Client Cold Map Write Admin 1;
+                43 LayoutStage => ClusterDescription: Client Cold Map Write Admin 1;
+                44 LayoutHistory => Vec<EpochRecord>: Client Cold Map Read Monitor 1;
+                45 Jobs => JobsDescription: Anyone Cold Map Read Monitor 1;
+                46 Tombstone => TombstoneDescription: Client Cold Map Read Read 1;
+                47 Founding => FoundingDescription: Client Cold Map Read Join 1;
+                48 LayoutCancel => ClusterDescription: Client Cold Map Write Admin 1;
+                49 RepairNow => RepairDescription: Anyone Cold Map Write Backup 1;
+                50 MemberChange => ClusterDescription: Client Cold Map Write Admin 1;
+                51 JobsChange => JobsDescription: Client Cold Map Write Admin 1;
+                52 UserList => Vec<UserDescription>: Client Cold Map Read Admin 1;
+                53 UserChange => Vec<UserDescription>: Client Cold Map Write Admin 1;
+                54 SliceRead => SlicePage: Anyone Cold Map Read Backup 1;
+                55 SliceLeaves => SliceSums: Client Cold Map Read Backup 1;
+                56 SliceWrite => SliceWritten: Client Cold Map Write Admin 1;
+                57 MetadataExport => ExportedMetadata: Client Cold Map Read Backup 1;
+                58 RestoreBegin => (): Client Cold Map Write Admin 1;
+                59 RestoreEnd => (): Client Cold Map Write Admin 1;
+                60 RecordMerge => (): Client Cold Map Write Admin 1;
+                61 BackupEnd => (): Client Cold Map Write Backup 1;
+                62 BucketChange => Vec<BucketDescription>: Client Cold Map Write Admin 1;
+                63 BucketSizes => Vec<BucketSize>: Client Cold Map Read Monitor 1;
             }
             nodes {
-                64 ReplicaPut => ReplicaStored: Node Hot Write Peer;
-                65 ReplicaGet => ReplicaGot: Node Hot Read Peer;
-                66 Forward => Forwarded: Node Hot Write Peer;
-                67 ReplicaList => ReplicaListed: Node Cold Read Peer;
-                68 HintPull => HintsPulled: Node Cold Write Peer;
-                69 TreeRoots => TreeRootsRead: Node Cold Read Peer;
-                70 TreeChildren => TreeChildrenRead: Node Cold Read Peer;
-                71 RecordsPull => RecordsPulled: Node Cold Read Peer;
-                72 SliceClocksQuery => SliceClocksRead: Node Cold Read Peer;
-                73 ReplicaScan => ReplicaScanned: Node Cold Read Peer;
-                83 ClockQuery => ClockReading: Node Cold Read Peer;
-                84 MembersPull => MembersPulled: Node Cold Read Peer;
-                85 MembersPush => (): Node Cold Write Peer;
-                86 LayoutPull => LayoutState: Node Cold Read Peer;
-                87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Write Peer;
-                88 LayoutAccept => Result<Ballot, Refused>: Node Cold Write Peer;
-                89 LayoutPropose => Epoch: Node Cold Write Peer;
-                90 LayoutPush => (): Node Cold Write Peer;
-                91 LayoutRemove => ClusterDescription: Node Cold Write Peer;
-                92 CancelVote => Option<LayoutState>: Node Cold Write Peer;
-                93 ReadinessQuery => Readiness: Node Cold Read Peer;
+                64 ReplicaPut => ReplicaStored: Node Hot Array Write Peer 1;
+                65 ReplicaGet => ReplicaGot: Node Hot Array Read Peer 1;
+                66 Forward => Forwarded: Node Hot Array Write Peer 1;
+                67 ReplicaList => ReplicaListed: Node Cold Map Read Peer 1;
+                68 HintPull => HintsPulled: Node Cold Map Write Peer 1;
+                69 TreeRoots => TreeRootsRead: Node Cold Map Read Peer 1;
+                70 TreeChildren => TreeChildrenRead: Node Cold Map Read Peer 1;
+                71 RecordsPull => RecordsPulled: Node Cold Map Read Peer 1;
+                72 SliceClocksQuery => SliceClocksRead: Node Cold Map Read Peer 1;
+                73 ReplicaScan => ReplicaScanned: Node Cold Map Read Peer 1;
+                83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
+                84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
+                85 MembersPush => (): Node Cold Map Write Peer 1;
+                86 LayoutPull => LayoutState: Node Cold Map Read Peer 1;
+                87 LayoutPrepare => Result<Promise<Epoch>, Refused>: Node Cold Map Write Peer 1;
+                88 LayoutAccept => Result<Ballot, Refused>: Node Cold Map Write Peer 1;
+                89 LayoutPropose => Epoch: Node Cold Map Write Peer 1;
+                90 LayoutPush => (): Node Cold Map Write Peer 1;
+                91 LayoutRemove => ClusterDescription: Node Cold Map Write Peer 1;
+                92 CancelVote => Option<LayoutState>: Node Cold Map Write Peer 1;
+                93 ReadinessQuery => Readiness: Node Cold Map Read Peer 1;
             }
         }
     };
 }
 
 macro_rules! entries {
-    ($($group:ident { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $access:ident $permission:ident;)* })*) => {
+    ($($group:ident { $($number:literal $message:ty => $reply:ty: $sender:ident $path:ident $encoding:ident $access:ident $permission:ident $since:literal;)* })*) => {
         /// Every message of this version, by its number.
         pub const TABLE: &[TableEntry] = &[$($(TableEntry {
             kind: Kind($number),
@@ -93,8 +95,10 @@ macro_rules! entries {
             reply: stringify!($reply),
             sender: Sender::$sender,
             path: Path::$path,
+            encoding: Encoding::$encoding,
             access: Access::$access,
             permission: Permission::$permission,
+            since: $since,
         },)*)*];
     };
 }
@@ -128,9 +132,9 @@ impl Kind {
         TABLE.get(usize::from(row))
     }
 
-    /// Whether the kind's structs are encoded as maps with field names, as handshake and admin messages are.
+    /// Whether the kind's structs are encoded as maps with field names.
     pub fn has_named_fields(self) -> bool {
-        matches!(self.0, 1 | 31..64)
+        self.entry().is_some_and(|entry| entry.encoding == Encoding::Map)
     }
 
     /// Whether the kind belongs to an extension.
@@ -174,6 +178,15 @@ pub enum Path {
     Cold,
 }
 
+/// Encoding of the structs of a request and its reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    /// Fields by position, where names would make up most of a message.
+    Array,
+    /// Fields by name.
+    Map,
+}
+
 /// Whether a message is a query or a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
@@ -214,9 +227,12 @@ pub struct TableEntry {
     pub sender: Sender,
     /// Path through the receiving node.
     pub path: Path,
+    pub encoding: Encoding,
     /// Effect on records.
     pub access: Access,
     pub permission: Permission,
+    /// The protocol version that has added the message. A node refuses the message until that version is active.
+    pub since: u16,
 }
 
 #[cfg(test)]

@@ -3,17 +3,25 @@
 //! A request id is random by default. An id set by the caller is hashed together with the write's content, so retries
 //! of a write get the same id, and reusing an id for another write by mistake does no harm.
 
+use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{Delete, Put};
+use crate::message::client::{Delete, Operation, Put, Store};
 use crate::version::{Attributes, RequestId};
 
 /// Derives a put's request id from the put's content and the caller's id `given`.
 pub fn of_put(given: RequestId, put: &Put) -> RequestId {
-    let mut parts = vec![put.bucket.as_bytes(), &put.key, &put.context, &put.value];
-    let attributes = put.attributes.as_deref();
-    parts.extend(attributes.into_iter().flat_map(texts));
+    let mut parts = vec![put.bucket.as_bytes(), &put.key];
+    match &put.operation {
+        Operation::Store(Store { value, attributes, context, .. }) => {
+            parts.extend([&context[..], value]);
+            parts.extend(attributes.as_deref().into_iter().flat_map(texts));
+        }
+        Operation::Add(elements) => parts.extend(elements.iter().map(|element| &element[..])),
+        Operation::MergeIncrements(increments) => parts.push(increments),
+        Operation::Increment(_) => {}
+    }
     hashed(given, &parts)
 }
 
@@ -24,8 +32,14 @@ pub fn of_delete(given: RequestId, delete: &Delete) -> RequestId {
 }
 
 /// Derives the request id of a remove from a set. Its context is left out, since each attempt of a caller reads anew.
-pub fn of_remove(given: RequestId, bucket: &str, key: &[u8], element: &[u8]) -> RequestId {
-    hashed(given, &[bucket.as_bytes(), key, element, b"remove"])
+pub fn of_remove(given: RequestId, bucket: &str, key: &[u8], elements: &[Bytes]) -> RequestId {
+    let elements = elements.iter().map(|element| &element[..]);
+    hashed(given, &Vec::from_iter([bucket.as_bytes(), key].into_iter().chain(elements).chain([&b"remove"[..]])))
+}
+
+/// Derives the id of one element's version from the request id of its add: versions with one id are one write.
+pub fn of_element(add: RequestId, element: &[u8]) -> RequestId {
+    hashed(add, &[element])
 }
 
 fn texts(attributes: &Attributes) -> impl Iterator<Item = &[u8]> {
@@ -59,18 +73,13 @@ mod tests {
 
     fn put(key: &'static str, value: &'static str) -> Put {
         Put {
-            issued: None,
             bucket: "carts".to_owned(),
             key: Bytes::from_static(key.as_bytes()),
-            value: Bytes::from_static(value.as_bytes()),
-            context: Bytes::new(),
+            operation: Operation::store(Bytes::from_static(value.as_bytes()), Bytes::new()),
             request: GIVEN,
-            attributes: None,
             options: QuorumOptions::default(),
-            ttl_ms: None,
-            condition: None,
-            update: None,
-            expires_ms: None,
+            issued: None,
+            expiry: None,
         }
     }
 

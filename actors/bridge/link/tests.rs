@@ -17,6 +17,7 @@ fn link() -> Arc<Link> {
         incarnation: IncarnationId(1),
         address: "here".to_owned(),
         settings: FixedSettings { partitions: 256, members: vec![NodeId(1), PEER], secret: SecretDigest([0; 16]) },
+        versions: Default::default(),
     };
     let options = LinkOptions {
         connect_timeout: Duration::from_secs(1),
@@ -32,6 +33,7 @@ fn connect(link: &Link) {
         outbox: Arc::new(Outbox::between_nodes()),
         calls: PendingCalls::default(),
         incarnation: IncarnationId(2),
+        version: 1,
     });
 }
 

@@ -7,10 +7,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cartwheel::auth::{PasswordHash, Principal, User, node_of};
+use cartwheel::auth::{PasswordHash, Principal, node_of};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::Kind;
 use cartwheel::message::client::{Login, Password, RequestError};
+use cartwheel::message::{Message, hello::Hello};
 use cartwheel::node::NodeId;
 use siphasher::sip128::{Hasher128, SipHasher};
 use tokio_rustls::rustls;
@@ -41,9 +42,10 @@ pub struct Authenticator {
     entropy: Arc<dyn EntropySource>,
     throttle: Throttle,
     failed: FailedLogins,
-    /// The keyed digest of each user's last verified password and its hash. HTTP clients log in with every request,
+    /// The keyed digests of each user's verified passwords and hashes, by the `since` of their logins.
+    /// HTTP clients log in with every request,
     /// and argon2 takes tens of milliseconds.
-    verified: Locked<BTreeMap<String, u128>>,
+    verified: Locked<BTreeMap<String, BTreeMap<u32, u128>>>,
     digest_key: OnceLock<SipHasher>,
 }
 
@@ -52,9 +54,8 @@ struct Attempt {
     address: IpAddr,
     /// Empty for an unknown name, which stays out of the log: it may be a password.
     name: String,
-    hash: Option<PasswordHash>,
-    since: u32,
-    /// The keyed digest of name, hash and password.
+    passwords: Vec<(PasswordHash, u32)>,
+    /// The keyed digest of name, hashes and password.
     credential: u128,
     /// The keyed digest of `credential` and the address.
     guess: u128,
@@ -152,14 +153,18 @@ impl Authenticator {
         authorized.inspect_err(|_| self.stats.lock().denied_requests += 1)
     }
 
+    /// Whether the caller's user was deleted, or the password of the caller's login is no longer valid.
+    pub fn has_ended(&self, caller: &Caller) -> bool {
+        self.is_on && self.users.ring().read().users().authorize(&caller.principal, Hello::KIND, None).is_err()
+    }
+
     async fn by_password(self: &Arc<Self>, address: IpAddr, login: Login) -> Result<Principal, RequestError> {
         // Remembered passwords wait for their turn too, or a quick reply would tell them from queued guesses.
         let turn = self.throttle.turn(address.into(), self.digest(&login.user));
         let turn = turn.await.ok_or_else(overloaded)?;
         let attempt = self.attempt(address, &login);
-        if self.verified.lock().get(&attempt.name) == Some(&attempt.credential) {
-            let Attempt { name, since, .. } = attempt;
-            return Ok(Principal::User { name, since });
+        if let Some(since) = self.remembered(&attempt) {
+            return Ok(Principal::User { name: attempt.name, since });
         }
         if let Some(repeat) = self.failed.repeat(attempt.guess) {
             drop(turn);
@@ -172,25 +177,28 @@ impl Authenticator {
     }
 
     fn attempt(&self, address: IpAddr, Login { user, password }: &Login) -> Attempt {
-        let (name, hash, since) = match self.users.ring().read().users().get(user) {
-            Some(User { password, since, .. }) => (user.clone(), password.clone(), *since),
-            None => (String::new(), None, 0),
+        let (name, passwords) = match self.users.ring().read().users().get(user) {
+            Some(known) => (user.clone(), known.passwords()),
+            None => (String::new(), Vec::new()),
         };
-        let credential = self.digest((user, hash.as_ref().map(|hash| &hash.0), &password.0));
+        let hashes: Vec<_> = passwords.iter().map(|(hash, _)| &hash.0).collect();
+        let credential = self.digest((user, hashes, &password.0));
         let guess = self.digest((credential, address));
-        Attempt { address, name, hash, since, credential, guess }
+        Attempt { address, name, passwords, credential, guess }
     }
 
     /// Checks a new guess. A wrong guess keeps its turn until the penalty is over.
     async fn verify(&self, turn: Turn, attempt: Attempt, password: Password) -> Result<Principal, RequestError> {
-        let is_right = turn.hash(self.passwords.verify(password, attempt.hash.clone()));
-        if !is_right.await.ok_or_else(overloaded)? {
-            self.failed.remember(attempt.guess);
-            return Err(self.refuse(&attempt, true).await);
+        // An unknown name takes as long as a wrong password.
+        let mut candidates = attempt.passwords.iter().map(|(hash, since)| (Some(hash.clone()), *since));
+        for (hash, since) in [candidates.next().unwrap_or_default()].into_iter().chain(candidates) {
+            if turn.hash(self.passwords.verify(password.clone(), hash)).await.ok_or_else(overloaded)? {
+                self.remember(&attempt, since);
+                return Ok(Principal::User { name: attempt.name.clone(), since });
+            }
         }
-        self.remember(&attempt.name, attempt.credential);
-        let Attempt { name, since, .. } = attempt;
-        Ok(Principal::User { name, since })
+        self.failed.remember(attempt.guess);
+        Err(self.refuse(&attempt, true).await)
     }
 
     async fn refuse(&self, attempt: &Attempt, is_logged: bool) -> RequestError {
@@ -202,10 +210,20 @@ impl Authenticator {
         unauthenticated("wrong user or password")
     }
 
-    fn remember(&self, name: &str, digest: u128) {
+    fn remember(&self, attempt: &Attempt, since: u32) {
         let (ring, mut verified) = (self.users.ring().read(), self.verified.lock());
         verified.retain(|name, _| ring.users().get(name).is_some());
-        verified.insert(name.to_owned(), digest);
+        let digests = verified.entry(attempt.name.clone()).or_default();
+        digests.retain(|known, _| attempt.passwords.iter().any(|(_, valid)| valid == known));
+        digests.insert(since, attempt.credential);
+    }
+
+    fn remembered(&self, attempt: &Attempt) -> Option<u32> {
+        let verified = self.verified.lock();
+        verified
+            .get(&attempt.name)?
+            .iter()
+            .find_map(|(since, digest)| (*digest == attempt.credential).then_some(*since))
     }
 
     fn digest(&self, value: impl Hash) -> u128 {

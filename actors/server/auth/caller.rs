@@ -15,6 +15,11 @@ pub struct Caller {
 }
 
 impl Caller {
+    /// An extension may read and write every bucket.
+    pub(crate) fn of_extension() -> Self {
+        Self { principal: Principal::Anonymous, address: std::net::Ipv4Addr::LOCALHOST.into() }
+    }
+
     pub(crate) fn audit(&self, command: &str, outcome: &str) {
         tracing::info!(target: "audit", user = %self.principal, address = %self.address, %command, "{outcome}");
     }

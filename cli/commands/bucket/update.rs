@@ -43,6 +43,9 @@ pub struct Update {
     /// Time to live of later writes that set none, such as 30m, or `never`; stored values keep their expiry
     #[arg(long, value_name = "DURATION")]
     ttl: Option<Ttl>,
+    /// Under last-writer-wins, take HTTP writes without the header Cartwheel-Time; a delayed write may replace a later one
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    stamp_on_arrival: Option<bool>,
 }
 
 impl Update {
@@ -58,6 +61,7 @@ impl Update {
             value_len_max: self.value_len_max,
             siblings_max: self.siblings_max,
             ttl_ms: self.ttl.map(|ttl| ttl.0),
+            stamp_on_arrival: self.stamp_on_arrival,
         }
     }
 }

@@ -109,6 +109,7 @@ pub(super) mod tests {
             view: END,
             copied: 2,
             has_data: true,
+            versions: None,
         }
     }
 
@@ -122,6 +123,7 @@ pub(super) mod tests {
             restoring: None,
             draining: draining.iter().copied().map(NodeId).collect(),
             members: vec![member(1, true), member(2, false)],
+            version: 1,
         }
     }
 

@@ -93,7 +93,12 @@ impl Offers {
             found.extend((policy.value_type == ValueType::Set).then(|| value.clone()));
             if self.writes && (self.writes_older || !is_older) {
                 // The put has no context: the lost value is concurrent with the cluster's current values.
-                value.put(&self.client.bucket(&policy.name), key, policy.value_type).strict().await?;
+                let bucket = self.client.bucket(&policy.name);
+                match policy.value_type {
+                    ValueType::Bytes => drop(value.put(&bucket, key).strict().await?),
+                    ValueType::Set => drop(value.add_to(&bucket, key).strict().await?),
+                    ValueType::Counter => drop(value.merge(&bucket, key).strict().await?),
+                }
                 offered.written += 1;
             }
         }

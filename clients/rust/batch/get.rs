@@ -66,7 +66,7 @@ impl GetBatch {
             key,
             context: Bytes::new(),
             options,
-            element: None,
+            part: None,
         });
         let time = self.target.time(self.timeout);
         self.target.exchange().ask_batch(items.collect(), false, time).await

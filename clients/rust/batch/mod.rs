@@ -102,7 +102,7 @@ mod tests {
             key: Bytes::from(vec![0; key_len]),
             context: Bytes::new(),
             options: QuorumOptions::default(),
-            element: None,
+            part: None,
         }
     }
 

@@ -30,7 +30,7 @@ use crate::attempt::{AttemptError, Failure};
 use crate::connection_error::ConnectionError;
 use crate::error::Error;
 
-pub(crate) use open::{Handshake, Opened};
+pub(crate) use open::{Credentials, Handshake, Opened};
 
 /// Maximum total size of queued requests, somewhat more than the longest frame. Callers wait while the queue is full.
 const OUTBOX_LEN_MAX: usize = 12 * 1024 * 1024;

@@ -2,12 +2,15 @@
 
 use std::sync::Mutex;
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::BytesMut;
 use cartwheel_wire::limits::ANSWER_FRAME_LEN_MAX;
+use cartwheel_wire::message::client::{Login, Password};
 use cartwheel_wire::message::frame::{Flags, Frame, Parsed};
 use cartwheel_wire::message::hello::{Hello, Welcome};
 use cartwheel_wire::message::{Message, decode, encode_as};
+use futures::future::BoxFuture;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
@@ -25,9 +28,21 @@ const HELLO_CALL: u64 = 1;
 #[derive(Debug)]
 pub(crate) struct Handshake {
     pub(crate) hello: Hello,
+    pub(crate) credentials: Option<Credentials>,
     pub(crate) patience: Duration,
     /// The client's estimate of the cluster time, which each `Welcome` updates.
     pub(crate) clock: WriteClock,
+}
+
+/// Returns user and password.
+pub(crate) struct Credentials(
+    pub(crate) Box<dyn Fn() -> BoxFuture<'static, io::Result<(String, String)>> + Send + Sync>,
+);
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Credentials(…)")
+    }
 }
 
 /// An open connection with the streams for its task.
@@ -47,10 +62,15 @@ impl Handshake {
     }
 
     async fn shake_hands(&self, connect: &dyn Connect, endpoint: &str) -> Result<Opened, ConnectionError> {
+        let mut hello = self.hello.clone();
+        if let Some(Credentials(credentials)) = &self.credentials {
+            let (user, password) = credentials().await.map_err(|source| ConnectionError::Credentials { source })?;
+            hello.login = Some(Login { user, password: Password(password) });
+        }
         let connected = connect.connect(endpoint).await;
         let mut streams =
             connected.map_err(|source| ConnectionError::of(source, |source| ConnectionError::Connect { source }))?;
-        let written = streams.write.write_all(&self.frame()).await.and(streams.write.flush().await);
+        let written = streams.write.write_all(&self.frame(&hello)).await.and(streams.write.flush().await);
         written.map_err(|source| ConnectionError::Broken { source })?;
         let mut rest = BytesMut::new();
         let frame = first_frame(&mut streams, &mut rest).await?;
@@ -62,14 +82,14 @@ impl Handshake {
         Ok(Opened { connection: Connection::new(welcome), streams, rest })
     }
 
-    fn frame(&self) -> BytesMut {
+    fn frame(&self, hello: &Hello) -> BytesMut {
         let mut buffer = BytesMut::new();
         let frame = Frame {
             kind: Hello::KIND,
             flags: Flags::REQUEST,
             call: HELLO_CALL,
             remaining_ms: u32::try_from(self.patience.as_millis()).unwrap_or(u32::MAX),
-            body: encode_as(Hello::KIND, &self.hello),
+            body: encode_as(Hello::KIND, hello),
         };
         frame.encode(&mut buffer);
         buffer

@@ -74,10 +74,13 @@ async fn large_values_are_sent_intact_even_beyond_the_size_of_the_outbox() {
         for _ in 0..4 {
             let question = session.next().await;
             let put: cartwheel_wire::message::client::Put = crate::script::body(&question);
-            assert_eq!(put.value, value);
+            assert_eq!(
+                put.operation,
+                cartwheel_wire::message::client::Operation::store(value.clone(), Default::default())
+            );
             let context = put.key;
             let explain = None;
-            let done = cartwheel_wire::message::client::PutDone { context, explain };
+            let done = cartwheel_wire::message::client::PutDone { context, explain, found: 0, total: None };
             session.answer(&question, &done).await;
         }
     };

@@ -11,12 +11,12 @@ const GIVEN: RequestId = RequestId([7; 16]);
 
 fn done() -> PutDone {
     let (context, explain) = (b"done"[..].into(), None);
-    PutDone { context, explain }
+    PutDone { context, explain, found: 0, total: None }
 }
 
 fn deleted() -> Deleted {
     let (context, explain) = (b"done"[..].into(), None);
-    Deleted { context, explain }
+    Deleted { context, explain, found: 0 }
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use cartwheel_wire::message::client::{
     BucketCreate, BucketDescription, BucketList, Delete, Deleted, Explain, Get, Got, List, Listed, Locate, Located,
     Put, PutDone, QuorumOptions, Ring, RingDescription,
 };
+use cartwheel_wire::message::client::{Expiry, Operation, Store};
 use cartwheel_wire::message::hello::PeerKind;
 use cartwheel_wire::version::Attributes;
 use futures::StreamExt;
@@ -94,7 +95,7 @@ async fn a_key_without_values_is_absent_and_one_with_two_has_no_single_value() {
 
 #[tokio::test]
 async fn a_put_with_all_options() {
-    let answer = PutDone { context: Bytes::from_static(b"new"), explain: Some(explain()) };
+    let answer = PutDone { context: Bytes::from_static(b"new"), explain: Some(explain()), found: 0, total: None };
     let ask = async |client: Client| {
         let put = client.bucket("carts").put("key", "value");
         let put = put.context(Context::from_bytes("old")).content_type("text/plain");
@@ -102,10 +103,11 @@ async fn a_put_with_all_options() {
     };
     let (put, written): (Put, _) = exchange(ask, &answer).await;
     assert_eq!((&*put.bucket, &put.key[..]), ("carts", &b"key"[..]));
-    assert_eq!((&put.value[..], &put.context[..]), (&b"value"[..], &b"old"[..]));
     let attributes =
         Attributes { content_type: "text/plain".to_owned(), metadata: vec![("a".to_owned(), "b".to_owned())] };
-    assert_eq!(put.attributes, Some(Box::new(attributes)));
+    let store =
+        Store { value: "value".into(), attributes: Some(Box::new(attributes)), context: "old".into(), condition: None };
+    assert_eq!(put.operation, Operation::Store(store));
     let expected = QuorumOptions { w: 1.into(), pw: 2, dw: 3, explain: true, ..QuorumOptions::default() };
     assert_eq!(put.options, expected);
     let written = written.unwrap();
@@ -115,9 +117,9 @@ async fn a_put_with_all_options() {
 
 #[tokio::test]
 async fn a_delete_sends_its_context() {
-    let answer = Deleted { context: Bytes::from_static(b"gone"), explain: None };
+    let answer = Deleted { context: Bytes::from_static(b"gone"), explain: None, found: 0 };
     let seen = Context::from_bytes("seen");
-    let ask = async |client: Client| client.bucket("default").delete("key", &seen).await;
+    let ask = async |client: Client| client.bucket("default").delete("key").context(&seen).await;
     let (delete, deleted): (Delete, _) = exchange(ask, &answer).await;
     assert_eq!((&delete.key[..], &delete.context[..]), (&b"key"[..], &b"seen"[..]));
     assert_eq!(deleted.unwrap().context.as_bytes(), b"gone");
@@ -183,8 +185,8 @@ async fn an_update_has_the_time_to_live_of_its_typed_bucket() {
         let get = session.next().await;
         session.answer(&get, &found("1")).await;
         let put = session.next().await;
-        assert_eq!(body::<Put>(&put).ttl_ms, Some(2000));
-        let done = PutDone { context: b"done"[..].into(), explain: None };
+        assert_eq!(body::<Put>(&put).expiry, Some(Expiry::After(2000)));
+        let done = PutDone { context: b"done"[..].into(), explain: None, found: 0, total: None };
         session.answer(&put, &done).await;
     };
     assert_eq!(join(update, script).await.0.unwrap().value, 2);

@@ -83,7 +83,7 @@ impl RecordedBucket {
     /// Deletes what the context covers.
     pub fn delete(&self, key: impl AsRef<str>, context: impl Into<Context>) -> RecordedDelete {
         let (key, context) = (self.recorder.key(key.as_ref()), context.into());
-        let delete = self.bucket.delete(&*key.key, &context);
+        let delete = self.bucket.delete(&*key.key).context(&context);
         RecordedDelete::new((delete, self.new_request_id()), key, context, self.recorder.clone())
     }
 }

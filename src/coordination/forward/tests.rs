@@ -8,7 +8,7 @@ use crate::bucket::Bucket;
 use crate::config::ReadFanout;
 use crate::coordination::{ClientRequest, Coordinator, CoordinatorOptions, KeyRequest};
 use crate::layout::{Layout, LayoutMember};
-use crate::message::client::{Get, Put, QuorumOptions};
+use crate::message::client::{Get, Operation, Put, QuorumOptions};
 use crate::node::{OperationId, ShardId};
 use crate::ring::Ring;
 use crate::time::WallTime;
@@ -41,25 +41,20 @@ fn get() -> ClientRequest<()> {
         key: Bytes::from_static(b"cart"),
         context: Bytes::new(),
         options: QuorumOptions::default(),
-        element: None,
+        part: None,
     };
     ClientRequest { key_request: KeyRequest::Get(get), ..put() }
 }
 
 fn put() -> ClientRequest<()> {
     let put = Put {
-        issued: None,
         bucket: "default".to_owned(),
         key: Bytes::from_static(b"cart"),
-        value: Bytes::from_static(b"value"),
-        context: Bytes::new(),
+        operation: Operation::store(Bytes::from_static(b"value"), Bytes::new()),
         request: RequestId::new(1),
-        attributes: None,
         options: QuorumOptions::default(),
-        ttl_ms: None,
-        condition: None,
-        update: None,
-        expires_ms: None,
+        issued: None,
+        expiry: None,
     };
     ClientRequest {
         client: (),

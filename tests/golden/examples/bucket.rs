@@ -47,6 +47,7 @@ fn update() -> BucketUpdate {
         value_len_max: Some(4096),
         siblings_max: Some(10),
         ttl_ms: Some(1_800_000),
+        stamp_on_arrival: Some(true),
     }
 }
 

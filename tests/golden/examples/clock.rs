@@ -7,7 +7,7 @@ use super::{Example, reply, request};
 pub fn examples() -> Vec<Example> {
     let wall_ms = 1_800_000_000_000;
     vec![
-        request("of a peer", ClockQuery),
+        request("of a peer", ClockQuery {}),
         reply::<ClockQuery>("in 2027", ClockReading { wall_ms, verified_ms: Some(1_700_000_000_007) }),
     ]
 }

@@ -1,9 +1,10 @@
 //! Get, put, delete and list.
 
 use bytes::Bytes;
+use cartwheel::message::client::Store;
 use cartwheel::message::client::{
-    Delete, DeleteBatch, Deleted, Get, GetBatch, Got, List, Listed, Outcomes, Put, PutBatch, PutDone, QuorumOptions,
-    RequestError, Sibling,
+    Delete, DeleteBatch, Deleted, Get, GetBatch, Got, List, Listed, Operation, Outcomes, Put, PutBatch, PutDone,
+    QuorumOptions, RequestError, Sibling,
 };
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp};
@@ -70,9 +71,9 @@ fn context() -> Bytes {
     Bytes::from_static(b"a sealed context")
 }
 
-fn get() -> Get {
+pub fn get() -> Get {
     let options = QuorumOptions::default();
-    Get { bucket: bucket(), key: key(), context: Bytes::new(), options, element: None }
+    Get { bucket: bucket(), key: key(), context: Bytes::new(), options, part: None }
 }
 
 fn get_with_options() -> Get {
@@ -86,7 +87,7 @@ fn get_with_options() -> Get {
         explain: true,
         strict: true,
     };
-    Get { context: context(), options, element: Some(Bytes::from_static(b"milk")), ..get() }
+    Get { context: context(), options, ..get() }
 }
 
 fn not_found() -> Got {
@@ -109,32 +110,31 @@ fn attributes() -> Box<Attributes> {
 
 pub fn put() -> Put {
     Put {
-        issued: Some(Issued { stamp: Stamp(1_800_000_000_000 << 16), is_final: false }),
         bucket: bucket(),
         key: key(),
-        value: Bytes::from_static(b"milk"),
-        context: Bytes::new(),
+        operation: Operation::store(Bytes::from_static(b"milk"), Bytes::new()),
         request: RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff),
-        attributes: None,
         options: QuorumOptions::default(),
-        ttl_ms: None,
-        condition: None,
-        update: None,
-        expires_ms: None,
+        issued: Some(Issued { stamp: Stamp(1_800_000_000_000 << 16), is_final: false }),
+        expiry: None,
     }
 }
 
 fn put_with_attributes() -> Put {
     Put {
         issued: Some(Issued { stamp: Stamp(1_800_000_000_000 << 16), is_final: false }),
-        context: context(),
-        attributes: Some(attributes()),
+        operation: Operation::Store(Store {
+            value: Bytes::from_static(b"milk"),
+            attributes: Some(attributes()),
+            context: context(),
+            condition: None,
+        }),
         ..put()
     }
 }
 
 fn put_done() -> PutDone {
-    PutDone { context: context(), explain: None }
+    PutDone { context: context(), explain: None, found: 0, total: None }
 }
 
 pub fn delete() -> Delete {
@@ -150,5 +150,5 @@ pub fn delete() -> Delete {
 }
 
 fn deleted() -> Deleted {
-    Deleted { context: context(), explain: None }
+    Deleted { context: context(), explain: None, found: 0 }
 }

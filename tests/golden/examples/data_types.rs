@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::ValueType;
-use cartwheel::message::client::{Condition, Delete, Put, RequestError, Scan, Scanned, Update};
+use cartwheel::message::client::{
+    Condition, Delete, Expiry, Get, Operation, Part, Put, PutDone, RequestError, Scan, Scanned, Store,
+};
 
-use super::data::{delete, put};
+use super::data::{delete, get, put};
 use super::{Example, reply, request};
 
 pub fn examples() -> Vec<Example> {
@@ -15,19 +17,34 @@ fn conditions() -> Vec<Example> {
     vec![
         request(
             "if absent, for half an hour",
-            Put { ttl_ms: Some(1_800_000), condition: Some(Condition::Absent), ..put() },
+            Put {
+                expiry: Some(Expiry::After(1_800_000)),
+                operation: Operation::Store(Store {
+                    value: "milk".into(),
+                    condition: Some(Condition::Absent),
+                    ..Store::default()
+                }),
+                ..put()
+            },
         ),
         request("if unchanged", Delete { condition: Some(Condition::Unchanged), ..delete() }),
     ]
 }
 
 fn updates() -> Vec<Example> {
-    let of = |update| Put { update: Some(update), ..put() };
+    let of = |operation| Put { operation, ..put() };
+    let elements = || vec![Bytes::from("milk"), Bytes::from("tea")];
+    let done = PutDone { context: "context".into(), explain: None, found: 0, total: None };
     vec![
-        request("add to a set", of(Update::Add)),
-        request("merge the increments of a lost node", of(Update::MergeIncrements)),
-        request("expire at a time", Put { expires_ms: Some(1_700_000_000_000), ..put() }),
-        request("subtract from a counter", Put { value: Bytes::new(), ..of(Update::Increment(-3)) }),
+        request("add to a set", of(Operation::Add(elements()))),
+        reply::<Put>("one element was there", PutDone { found: 1, ..done.clone() }),
+        request("merge the increments of a lost node", of(Operation::MergeIncrements("milk".into()))),
+        request("expire at a time", Put { expiry: Some(Expiry::At(1_700_000_000_000)), ..put() }),
+        request("never expire", Put { expiry: Some(Expiry::Never), ..put() }),
+        request("subtract from a counter", of(Operation::Increment(-3))),
+        reply::<Put>("the total", PutDone { total: Some(-3), ..done }),
+        request("the context alone", Get { part: Some(Part::Head), ..get() }),
+        request("two elements", Get { part: Some(Part::Elements(elements())), ..get() }),
     ]
 }
 
@@ -60,6 +77,7 @@ pub fn errors() -> Vec<(&'static str, RequestError)> {
             "SetFull",
             RequestError::SetFull { elements: 1001, elements_max: 1000, bytes: 4004, bytes_max: 16 * 1024 * 1024 },
         ),
+        ("VersionInactive", RequestError::VersionInactive { feature: "Watch".to_owned(), required: 2, active: 1 }),
         ("IncrementInDoubt", RequestError::IncrementInDoubt),
         ("TimeUnverified", RequestError::TimeUnverified),
         ("Restoring", RequestError::Restoring { backup: "20260101T120000.000Z-4711".to_owned() }),

@@ -8,6 +8,7 @@ use cartwheel::layout::{
     Epoch, EpochRecord, FormerMember, LayoutMember, LayoutState, Lineage, MemberEvent, Metadata, Phase, Revision, View,
 };
 use cartwheel::membership::MemberState;
+use cartwheel::message::client::ClusterUpgrade;
 use cartwheel::message::client::{
     Cluster, ClusterDescription, ClusterMember, JobChange, JobKind, JobsChange, LayoutCancel, LayoutCommit,
     LayoutHistory, LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
@@ -40,6 +41,8 @@ fn of_clients() -> Vec<Example> {
         reply::<Cluster>("one member, while a change is open", cluster()),
         request("with an id", LayoutCancel { request: 4711 }),
         reply::<LayoutCancel>("one member", cluster()),
+        request("to the newest version", ClusterUpgrade {}),
+        reply::<ClusterUpgrade>("one member", cluster()),
         request("of what is staged", LayoutPlan { force: false }),
         reply::<LayoutPlan>("a second node gets half", planned()),
         request("of what is staged", LayoutCommit::default()),
@@ -70,7 +73,7 @@ fn around_commits() -> Vec<Example> {
     vec![
         request("of an open change", CancelVote { epoch: 2 }),
         reply::<CancelVote>("too late", None),
-        request("without fields", ReadinessQuery),
+        request("without fields", ReadinessQuery {}),
         reply::<ReadinessQuery>("one link", Readiness { connected, disk }),
     ]
 }
@@ -113,7 +116,7 @@ fn of_nodes() -> Vec<Example> {
     let state = LayoutState { epoch: epoch(), phase: Phase::Copying, former: Some(epoch()) };
     let accept = LayoutAccept { epoch: epoch(), ballot };
     vec![
-        request("without fields", LayoutPull),
+        request("without fields", LayoutPull {}),
         reply::<LayoutPull>("an open change", state.clone()),
         request("an open change", LayoutPush { state }),
         reply::<LayoutPush>("followed", ()),
@@ -144,6 +147,7 @@ fn cluster() -> ClusterDescription {
         view: VIEW,
         copied: 1,
         has_data: true,
+        versions: None,
     };
     ClusterDescription {
         view: VIEW,
@@ -153,6 +157,7 @@ fn cluster() -> ClusterDescription {
         restoring: None,
         draining: vec![NodeId(2)],
         members: vec![member],
+        version: 1,
     }
 }
 
@@ -205,6 +210,7 @@ fn epoch() -> Epoch {
             }),
             commands: vec![4711],
             last_backup_ms: 1_700_000_000_000,
+            version: 1,
         },
     }
 }

@@ -52,6 +52,7 @@ fn published() -> PublishedProfile {
             lineage: 0,
             metadata: 0,
         },
+        versions: Default::default(),
     };
     let version = ProfileVersion { life: life(), change: 0 };
     PublishedProfile { version, profile }

@@ -105,13 +105,17 @@ fn body<T>(kind: Kind, part: Part, label: &'static str, value: T) -> Example
 where
     T: Serialize + DeserializeOwned + PartialEq + 'static,
 {
+    let is_exact = part == Part::Request && kind != Kind(1);
+    let decode = move |kind, bytes: &[u8]| {
+        if is_exact { message::decode_exact::<T>(kind, bytes) } else { message::decode(kind, bytes) }
+    };
     Example {
         kind,
         part,
         label,
         bytes: message::encode_as(kind, &value),
         recode: |kind, bytes| message::decode::<T>(kind, bytes).map(|value| message::encode_as(kind, &value)),
-        is_the_same: Box::new(move |bytes| Ok(message::decode::<T>(Kind(0), bytes)? == value)),
+        is_the_same: Box::new(move |bytes| Ok(decode(Kind(0), bytes)? == value)),
     }
 }
 

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use cartwheel::key::BucketId;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
-use cartwheel::message::client::{Get, Got, Put, PutDone, QuorumOptions, RequestError, Sibling};
+use cartwheel::message::client::{Get, Got, Operation, Put, PutDone, QuorumOptions, RequestError, Sibling, Store};
 use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
 use cartwheel::message::{Kind, Message, encode_as};
@@ -79,18 +79,18 @@ fn welcome() -> Welcome {
 
 fn put() -> Put {
     Put {
-        issued: None,
         bucket: "default".to_owned(),
         key: Bytes::from_static(KEY),
-        value: Bytes::from_static(b"milk"),
-        context: Bytes::new(),
+        operation: Operation::Store(Store {
+            value: Bytes::from_static(b"milk"),
+            attributes: attributes(),
+            context: Bytes::new(),
+            condition: None,
+        }),
         request: RequestId::new(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff),
-        attributes: attributes(),
         options: QuorumOptions::default(),
-        ttl_ms: None,
-        condition: None,
-        update: None,
-        expires_ms: None,
+        issued: None,
+        expiry: None,
     }
 }
 
@@ -106,7 +106,7 @@ fn context() -> Bytes {
 }
 
 fn put_done() -> PutDone {
-    PutDone { context: context(), explain: None }
+    PutDone { context: context(), explain: None, found: 0, total: None }
 }
 
 fn get(bucket: &str) -> Get {
@@ -115,7 +115,7 @@ fn get(bucket: &str) -> Get {
         key: Bytes::from_static(KEY),
         context: Bytes::new(),
         options: QuorumOptions::default(),
-        element: None,
+        part: None,
     }
 }
 

@@ -1,6 +1,7 @@
 //! The tables of the page against those of the code: kinds, errors, limits, hashes.
 
 use cartwheel::key::{BucketId, KeyHash};
+use cartwheel::limits::ELEMENTS_MAX;
 use cartwheel::limits::{
     ANSWER_FRAME_LEN_MAX, ANSWER_VALUES_LEN_MAX, ATTRIBUTES_LEN_MAX, BATCH_ITEMS_MAX, BUCKET_NAME_LEN_MAX, BUCKETS_MAX,
     CLIENT_FRAME_LEN_MAX, CONTEXT_LEN_MAX, HELLO_FRAME_LEN_MAX, KEY_LEN_CEILING, KEY_LEN_MAX, LIST_LIMIT_MAX, N_MAX,
@@ -82,7 +83,7 @@ fn the_documented_errors_of_each_request_match_the_code() {
 }
 
 /// The errors that any request can end with: the page names them above the table.
-const EVERYWHERE: [&str; 5] = ["UnknownKind", "Malformed", "Other", "Unauthenticated", "Forbidden"];
+const EVERYWHERE: [&str; 6] = ["UnknownKind", "VersionInactive", "Malformed", "Other", "Unauthenticated", "Forbidden"];
 
 macro_rules! limits {
     ($($name:ident),* $(,)?) => {
@@ -109,6 +110,7 @@ fn the_documented_limits_match_the_code() {
         SIBLINGS_CEILING,
         RECORD_LEN_MAX,
         BATCH_ITEMS_MAX,
+        ELEMENTS_MAX,
         LIST_LIMIT_MAX,
         BUCKET_NAME_LEN_MAX,
         N_MAX,

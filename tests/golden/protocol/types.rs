@@ -26,9 +26,9 @@ use cartwheel::message::client::{
     PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair,
     RepairDescription, RepairNow, RequestError, Ring, RingDescription, Role, Scan, Scanned, ShardStatus, Sibling,
     SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
-    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, Update, UserChange, UserDescription, UserEdit,
-    UserList,
+    StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
+use cartwheel::message::client::{ClusterUpgrade, Expiry, Operation, Store};
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::{DiskUsage, StoreAge};
@@ -136,7 +136,7 @@ fn others() -> Vec<(&'static str, Shape)> {
         SliceWrite,
         SliceWritten
     ];
-    shapes.extend(shapes![Grant, Login, UserChange, UserDescription, UserList]);
+    shapes.extend(shapes![ClusterUpgrade, Store, Grant, Login, UserChange, UserDescription, UserList]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
@@ -199,10 +199,13 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         UserEdit,
         BucketEdit,
         Condition,
-        Update,
+        Expiry,
+        Operation,
         ValueType
     ];
     shapes.push(("RequestError", shape_of::<ErrorDetail>(), shape_of_variant::<ErrorDetail>));
+    type KeyPart = cartwheel::message::client::Part;
+    shapes.push(("Part", shape_of::<KeyPart>(), shape_of_variant::<KeyPart>));
     type Either = Result<Got, RequestError>;
     shapes.push(("Result<T>", shape_of::<Either>(), shape_of_variant::<Either>));
     shapes

@@ -15,7 +15,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{ClientRequest, CoordinatorOptions, KeyRequest};
 use cartwheel::layout::{Layout, LayoutMember};
-use cartwheel::message::client::{Delete, Get, Put, QuorumOptions, RequestError};
+use cartwheel::message::client::{Delete, Get, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::{Family, ReplicaStore, StoreOperation};
@@ -260,18 +260,13 @@ impl Cluster {
 
     fn put(&mut self, via: usize, value: Value, seen: Seen) {
         let key_request = KeyRequest::Put(Put {
-            issued: None,
             bucket: "default".to_owned(),
             key: Bytes::from_static(KEY),
-            value: bytes_of(value),
-            context: seen.context.clone(),
+            operation: Operation::store(bytes_of(value), seen.context.clone()),
             request: RequestId::new(value as u128),
-            attributes: None,
             options: QuorumOptions::default(),
-            ttl_ms: None,
-            condition: None,
-            update: None,
-            expires_ms: None,
+            issued: None,
+            expiry: None,
         });
         if !target(&self.around.ring).owners().contains(&self.nodes[via].id) {
             self.clients.may_be_repeated(value);
@@ -318,7 +313,7 @@ impl Cluster {
             key: Bytes::from_static(KEY),
             context: seen.context,
             options,
-            element: None,
+            part: None,
         });
         let must_see = match self.rule() {
             ConflictRule::Lww => BTreeSet::new(),

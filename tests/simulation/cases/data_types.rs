@@ -116,7 +116,7 @@ pub fn index_across_crashes(seed: u64) -> Simulation {
                 things.put(key, "milk").w(3).await?;
             }
             let gone = things.put("b/0", "milk").w(3).await?;
-            things.delete("b/0", &gone.context).w(3).await?;
+            things.delete("b/0").context(&gone.context).w(3).await?;
             cluster.until(secs(12)).await;
             expect(&cluster, &things.scan().limit(2).keys().try_collect::<Vec<_>>().await?, &keys);
             super::decommission::change(&cluster, 1, 4, cartwheel::membership::MemberState::Active).await?;

@@ -95,7 +95,7 @@ async fn the_later_wins(cluster: &Cluster) -> ClientResult {
 async fn a_write_outlives_the_delete_before_it(cluster: &Cluster) -> ClientResult {
     let right = through(cluster, 2).await;
     let written = right.put("deleted", "milk").await?;
-    right.delete("deleted", written.context).await?;
+    right.delete("deleted").context(written.context).await?;
     let slow = through(cluster, 3).await;
     slow.put("deleted", "eggs").await?;
     expect(cluster, "deleted", "eggs").await

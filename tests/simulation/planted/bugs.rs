@@ -28,6 +28,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::RestartCounterExpiry, In(cases::data_types::counter_expiry_on_stale_owner)),
     (PlantedBug::VerifyByTheMidpoint, Showing("Expired", &[Cache, Expiry, Fault(LongOutage), Fault(LongClockError)])),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
+    (PlantedBug::ReportLocalTotal, Only(&[Counters, Fault(Hold)])),
+    (PlantedBug::ReplaceWithoutContext, Only(&[Files, Http])),
     (PlantedBug::DrainWithoutWaiting, Only(&[Counters, Fault(Stop)])),
     (PlantedBug::BackUpUnrepaired, Only(&[Files, Sets, Backups, Fault(Isolate), Fault(KillOne)])),
     (PlantedBug::ObserveAtEachAttempt, In(cases::data_types::delayed_removes_after_adds)),

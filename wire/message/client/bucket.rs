@@ -64,6 +64,7 @@ pub struct BucketUpdate {
     pub value_len_max: Option<u32>,
     pub siblings_max: Option<u32>,
     pub ttl_ms: Option<u64>,
+    pub stamp_on_arrival: Option<bool>,
 }
 
 impl BucketUpdate {
@@ -80,6 +81,7 @@ impl BucketUpdate {
             value_len_max: self.value_len_max.unwrap_or(bucket.value_len_max),
             siblings_max: self.siblings_max.unwrap_or(bucket.siblings_max),
             ttl_ms: self.ttl_ms.unwrap_or(bucket.ttl_ms),
+            stamp_on_arrival: self.stamp_on_arrival.unwrap_or(bucket.stamp_on_arrival),
             ..bucket.clone()
         }
         .resolved()

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::JobKind;
 use crate::layout::View;
 use crate::membership::MemberState;
+use crate::message::hello::VersionRange;
 use crate::node::NodeId;
 use crate::store::DiskUsage;
 
@@ -74,6 +75,8 @@ pub struct ClusterDescription {
     pub paused_jobs: Vec<JobKind>,
     /// The id of the backup whose restore has begun and not ended.
     pub restoring: Option<String>,
+    /// The active cluster version: the newest protocol version whose features may be used.
+    pub version: u16,
 }
 
 /// One node of a cluster.
@@ -103,6 +106,8 @@ pub struct ClusterMember {
     pub copied: u64,
     /// Whether the node owns data, or may have records to drain. If false, the node may be stopped permanently.
     pub has_data: bool,
+    /// The protocol versions that the node speaks; `None` if it has never started.
+    pub versions: Option<VersionRange>,
 }
 
 impl ClusterMember {
@@ -193,3 +198,9 @@ pub struct MemberShare {
     /// The node's disk usage; `None` without a disk or a reply, in a forced plan, and in the reply to a commit.
     pub disk: Option<DiskUsage>,
 }
+
+/// Activates the newest protocol version that all nodes speak. Every member has to be up, and no node can be rolled
+/// back afterwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ClusterUpgrade {}

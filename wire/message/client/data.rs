@@ -4,7 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Explain, RequestError};
-use crate::message::extensible::extensible;
+use crate::extensible;
+use crate::message::extensible::{Extensible, Unknown};
 use crate::quorum::QuorumKind;
 use crate::version::{Attributes, Issued, RequestId};
 
@@ -54,10 +55,19 @@ pub struct Get {
     pub context: Bytes,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
-    /// Reads one element of a set. The reply's context covers only the adds of this element, so a [`Delete`] with that
-    /// context removes the element, and takes no later add however often it is sent.
+    /// The part of the key to read; `None` for all values.
     #[serde(default)]
-    pub element: Option<Bytes>,
+    pub part: Option<Part>,
+}
+
+/// A part of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Part {
+    /// The context, and for each value only its expiry. A write with that context replaces all values.
+    Head,
+    /// Those of 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) elements that a set has. The context covers only their
+    /// adds, so a [`Delete`] with it removes the elements, and takes no later add however often it is sent.
+    Elements(Vec<Bytes>),
 }
 
 /// One value of a key.
@@ -87,36 +97,86 @@ pub struct Got {
     pub from_fallbacks: bool,
 }
 
-/// Writes a value.
+/// Writes to a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Put {
     pub bucket: String,
     pub key: Bytes,
-    pub value: Bytes,
-    /// The context of the values to replace, from an earlier reply. An empty context replaces no value.
-    pub context: Bytes,
+    pub operation: Operation,
     /// Random id, the same for every attempt of this write.
     pub request: RequestId,
-    /// Content type and metadata to keep with the value.
-    pub attributes: Option<Box<Attributes>>,
     /// Overrides of the bucket's quorum.
     pub options: QuorumOptions,
     /// The client's timestamp for this write and its retries. With `None`, the coordinator stamps the write on arrival.
     #[serde(default)]
     pub issued: Option<Issued>,
-    /// The time to live in milliseconds. `None` is the bucket's default, and zero is no expiry.
+    /// `None` for the bucket's time to live.
     #[serde(default)]
-    pub ttl_ms: Option<u64>,
+    pub expiry: Option<Expiry>,
+}
+
+/// What a put does. The operation must fit the type of the bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Operation {
+    /// Stores a value in a bucket of bytes.
+    Store(Store),
+    /// Adds 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) elements to a set: all of them, or none.
+    Add(Vec<Bytes>),
+    /// Adds a number to a counter. An increment that may have been applied is never applied again.
+    Increment(i64),
+    /// Adds the encoded increments that `cartwheel salvage` has found on a lost node. Needs the role `admin`.
+    MergeIncrements(Bytes),
+}
+
+/// A value, and the values that it replaces.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Store {
+    pub value: Bytes,
+    /// Content type and metadata to keep with the value.
+    pub attributes: Option<Box<Attributes>>,
+    /// The context of the values to replace, from an earlier reply. An empty context replaces no value.
+    pub context: Bytes,
     /// The condition without which nothing is written.
-    #[serde(default)]
     pub condition: Option<Condition>,
-    /// The operation on a set or a counter; `None` in other buckets.
-    #[serde(default)]
-    pub update: Option<Update>,
-    /// When the value expires, in milliseconds since 1970; zero is never. Overrides `ttl_ms`.
-    #[serde(default)]
-    pub expires_ms: Option<u64>,
+}
+
+impl Operation {
+    /// Stores a value without attributes or a condition.
+    pub fn store(value: Bytes, context: Bytes) -> Self {
+        Self::Store(Store { value, context, ..Store::default() })
+    }
+
+    /// The bytes of values, attributes and context.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Store(Store { value, attributes, context, .. }) => {
+                value.len() + context.len() + attributes.as_deref().map_or(0, Attributes::len)
+            }
+            Self::Add(elements) => elements.iter().map(Bytes::len).sum(),
+            Self::Increment(_) => 0,
+            Self::MergeIncrements(increments) => increments.len(),
+        }
+    }
+}
+
+/// When a value, the added elements or a new counter expire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Expiry {
+    Never,
+    /// A time to live in milliseconds.
+    After(u64),
+    /// A time in milliseconds since 1970.
+    At(u64),
+}
+
+impl Expiry {
+    /// The latest expiry of these values; `None` if there is no value.
+    pub fn kept<'a>(values: impl IntoIterator<Item = &'a Sibling>) -> Option<Self> {
+        let latest = values.into_iter().map(|value| value.expires_ms.unwrap_or(u64::MAX)).max()?;
+        Some(if latest == u64::MAX { Self::Never } else { Self::At(latest) })
+    }
 }
 
 /// The condition of a write. One owner decides for a key, so in a healthy cluster one of many racing writes wins. Across
@@ -129,17 +189,6 @@ pub enum Condition {
     Unchanged,
 }
 
-/// An operation on a set or a counter, which needs no context.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Update {
-    /// Adds the put's value to a set.
-    Add,
-    /// Adds a number to a counter. An increment that may have been applied is never applied again.
-    Increment(i64),
-    /// Adds the increments that `cartwheel salvage` has found on a lost node. Needs the role `admin`.
-    MergeIncrements,
-}
-
 /// The reply to a successful put.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
@@ -148,6 +197,12 @@ pub struct PutDone {
     pub context: Bytes,
     /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,
+    /// How many elements of an add the set had already, as a read quorum saw it.
+    #[serde(default)]
+    pub found: u32,
+    /// The total after an increment, as a read quorum saw it; capped at the range of 64 bits.
+    #[serde(default)]
+    pub total: Option<i64>,
 }
 
 /// Deletes exactly the values that a context covers. Under last-writer-wins, values newer than the context survive.
@@ -178,6 +233,9 @@ pub struct Deleted {
     pub context: Bytes,
     /// The coordinator's trace, if requested.
     pub explain: Option<Box<Explain>>,
+    /// How many values or elements the delete has removed, as its coordinator saw it. A retry may find none.
+    #[serde(default)]
+    pub found: u32,
 }
 
 /// Reads several keys independently.
@@ -208,7 +266,8 @@ pub struct Outcomes<T> {
     pub items: Vec<Result<T, RequestError>>,
 }
 
-extensible!(QuorumOptions, Get, Sibling, Got, Put, PutDone, Delete, Deleted, GetBatch, PutBatch, DeleteBatch);
+extensible!(Refused: QuorumOptions, Get, Put, Store, Delete, GetBatch, PutBatch, DeleteBatch);
+extensible!(Skipped: Sibling, Got, PutDone, Deleted);
 
 /// A batch of any kind whose items are counted, and not decoded.
 #[derive(Debug, Deserialize)]
@@ -219,6 +278,6 @@ pub struct CountedBatch {
 
 impl<'de> Deserialize<'de> for CountedBatch {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::deserialize(crate::message::extensible::Skipping(deserializer))
+        Self::deserialize(Extensible(deserializer, Unknown::Skipped))
     }
 }

@@ -1,9 +1,9 @@
 //! Possible errors of each kind of request.
 
 use super::{
-    BackupEnd, BucketChange, BucketCreate, Delete, DeleteBatch, Get, GetBatch, JobsChange, LayoutCancel, LayoutCommit,
-    LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RecordMerge, RequestError, RestoreBegin,
-    RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, UserChange,
+    BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Get, GetBatch, JobsChange,
+    LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RecordMerge,
+    RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -12,10 +12,10 @@ impl RequestError {
     /// Whether a client's request of this kind can end with this error. Few errors fail a whole batch. An item of a
     /// batch can fail with the errors of a single request, or with `AnswerTooLarge`.
     pub fn can_end(&self, kind: Kind) -> bool {
-        // `RestoreBegin` creates buckets and users. `RestoreEnd` and `BackupEnd` change a setting, as `JobsChange` does.
+        // `RestoreBegin` creates buckets and users. The next three change a setting, as `JobsChange` does.
         match kind {
             RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
-            RestoreEnd::KIND | BackupEnd::KIND => self.ends(JobsChange::KIND),
+            RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND => self.ends(JobsChange::KIND),
             RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
             _ => self.ends(kind),
         }
@@ -24,14 +24,16 @@ impl RequestError {
     fn ends(&self, kind: Kind) -> bool {
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
-            Self::UnknownKind { .. } | Self::Malformed { .. } | Self::Other { .. } => true,
+            Self::UnknownKind { .. } | Self::Malformed { .. } | Self::VersionInactive { .. } | Self::Other { .. } => {
+                true
+            }
             Self::Unauthenticated { .. } | Self::Forbidden { .. } => true,
             Self::HelloExpected | Self::WrongCluster { .. } | Self::UnsupportedVersion { .. } | Self::TlsRequired => {
                 kind == Hello::KIND
             }
             Self::Overloaded { .. } => !matches!(kind, PutBatch::KIND | DeleteBatch::KIND),
             Self::TimedOut { .. } | Self::Restarted { .. } => kind != Hello::KIND && !is_of_batches(kind),
-            Self::BatchTooLong { .. } => is_of_batches(kind),
+            Self::BatchTooLong { .. } => is_of_batches(kind) || matches!(kind, Get::KIND | Put::KIND),
             Self::UnknownBucket { .. } => {
                 names_a_key(kind) || lists(kind) || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
             }

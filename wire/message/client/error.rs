@@ -68,7 +68,7 @@ pub enum RequestError {
     /// Content type and metadata are over the limit.
     #[error("attributes of {len} bytes are over the limit of {limit}")]
     AttributesTooLarge { len: u64, limit: u64 },
-    /// The batch has too many items.
+    /// The batch has too many items, or the request on a set too many elements.
     #[error("a batch of {items} items is over the limit of {limit}")]
     BatchTooLong { items: u64, limit: u64 },
     /// The reply would not fit a frame: the batch requests too much.
@@ -329,6 +329,11 @@ pub enum RequestError {
     /// With TLS, the certificate of a decommissioned node opens no link.
     #[error("{node} has left the cluster: to bring it back, run `cartwheel cluster join {node}` and start it")]
     Decommissioned { node: NodeId },
+    /// The request uses a feature of a protocol version that is not active yet.
+    #[error(
+        "{feature} needs cluster version {required}, and version {active} is active: upgrade all nodes, and run `cartwheel cluster upgrade`"
+    )]
+    VersionInactive { feature: String, required: u16, active: u16 },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },
@@ -342,6 +347,11 @@ fn buckets(name: &str) -> String {
 }
 
 impl RequestError {
+    /// `Malformed` for the decoding error of a request.
+    pub fn malformed(error: crate::message::DecodeError) -> Self {
+        Self::Malformed { kind: error.kind.0, cause: error.cause }
+    }
+
     /// `BadReply` for the decoding error of a reply.
     pub fn bad_reply(error: crate::message::DecodeError) -> Self {
         Self::BadReply { cause: error.cause }

@@ -73,6 +73,7 @@ impl RequestError {
             | Self::BucketExists { .. } => ErrorKind::Conflict,
             Self::WrongCluster { .. }
             | Self::UnsupportedVersion { .. }
+            | Self::VersionInactive { .. }
             | Self::DuplicateNode { .. }
             | Self::ForceRemoved { .. }
             | Self::Decommissioned { .. }

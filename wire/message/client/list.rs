@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::message::extensible::extensible;
+use crate::extensible;
 
 /// Requests the next keys of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,4 +61,5 @@ pub struct Scanned {
     pub incomplete: Vec<u16>,
 }
 
-extensible!(List, Listed, Scan, Scanned);
+extensible!(Refused: List, Scan);
+extensible!(Skipped: Listed, Scanned);

@@ -25,13 +25,13 @@ pub use bucket::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
 };
 pub use cluster::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage,
-    MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
+    Cluster, ClusterDescription, ClusterMember, ClusterUpgrade, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
+    LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 pub use counters::{Counters, CountersDescription};
 pub use data::{
-    Condition, CountedBatch, Delete, DeleteBatch, Deleted, Get, GetBatch, Got, Outcomes, Put, PutBatch, PutDone,
-    QuorumOptions, Sibling, Update,
+    Condition, CountedBatch, Delete, DeleteBatch, Deleted, Expiry, Get, GetBatch, Got, Operation, Outcomes, Part, Put,
+    PutBatch, PutDone, QuorumOptions, Sibling, Store,
 };
 pub use error::RequestError;
 pub use error_kind::ErrorKind;

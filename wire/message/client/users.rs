@@ -104,6 +104,10 @@ pub enum UserEdit {
     },
     /// Sets the password, and ends the user's logins. A certificate no longer logs the user in.
     Password(Password),
+    /// Sets the password, and keeps the present one valid as the old password, with its logins.
+    AddPassword(Password),
+    /// Drops the old password, and ends its logins.
+    DropOldPassword,
     /// Sets the user's role on a bucket.
     Grant(Grant),
     /// Removes the user's role on a bucket; `*` removes all roles of the user.
@@ -119,5 +123,7 @@ pub struct UserDescription {
     pub name: String,
     /// False if the user logs in with a client certificate.
     pub has_password: bool,
+    /// Whether the previous password is valid too.
+    pub has_old_password: bool,
     pub grants: Vec<Grant>,
 }

@@ -1,0 +1,261 @@
+//! One operation on a key through the gateway. The node acts as a client library here: it stamps writes, derives their
+//! request ids, and sends further rounds, but only while the real client waits (decisions 72 and 90).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::coordination::KeyRequest;
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::message::client::{
+    ClientReply, Condition, Delete, Deleted, ErrorKind, Expiry, Get, Got, Operation, Part, Put, PutDone, QuorumOptions,
+    RequestError, Sibling, Store,
+};
+use cartwheel::time::WallTime;
+use cartwheel::version::{Attributes, Issued, RequestId, Stamp, write_id};
+use tokio::time::Instant;
+
+use super::{Caller, Gateway};
+
+/// The most rounds of an operation whose key others keep changing, and the most timestamps of one write.
+const ROUNDS_MAX: usize = 8;
+
+/// An operation on a key, from [`Gateway::key`]. All its requests share one timeout.
+pub struct KeyCall<'a> {
+    /// Overrides of the bucket's quorums.
+    pub options: QuorumOptions,
+    /// The client's timestamp of a write, which the node never changes. With `None`, the node stamps the write.
+    pub time: Option<WallTime>,
+    /// An id that the client repeats with its retries. A node can't tell the first attempt, so each counts as a retry.
+    pub idempotency_key: Option<RequestId>,
+    /// Whether a remote client has stopped waiting, and may have written a later value since.
+    pub has_left: Option<&'a dyn Fn() -> bool>,
+    gateway: &'a Gateway,
+    caller: &'a Caller,
+    bucket: String,
+    key: Bytes,
+    /// Only the waits for the cluster count, so a slow upload does not shorten the timeout.
+    remaining: Duration,
+}
+
+/// Why an operation on a key has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KeyError {
+    /// The error of the last request. Its kind says whether a write may have been applied.
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    /// The error of a second round, after a first round that may have been applied.
+    #[error(transparent)]
+    InDoubt(RequestError),
+    /// Nothing was written, since the client has left.
+    #[error("the client has closed the connection: keep it open until the response")]
+    ClientLeft,
+    /// An expiry can't be changed, since the key has several values.
+    #[error("the key has {0} siblings: merge them first")]
+    Siblings(usize),
+    /// An operation that acts on what each attempt finds has an idempotency key.
+    #[error("this operation has no idempotency key, since a retry would be applied again")]
+    NotIdempotent,
+}
+
+impl KeyError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Request(error) => error.kind(),
+            Self::InDoubt(_) => ErrorKind::OutcomeUnknown,
+            Self::Siblings(_) => ErrorKind::Conflict,
+            Self::ClientLeft | Self::NotIdempotent => ErrorKind::FixRequest,
+        }
+    }
+}
+
+impl From<KeyError> for RequestError {
+    fn from(error: KeyError) -> Self {
+        match error {
+            KeyError::Request(error) => error,
+            error => Self::Other { kind: error.kind(), message: error.to_string() },
+        }
+    }
+}
+
+impl<'a> KeyCall<'a> {
+    pub(super) fn new(gateway: &'a Gateway, caller: &'a Caller, bucket: String, key: Bytes, timeout: Duration) -> Self {
+        let options = QuorumOptions::default();
+        Self {
+            options,
+            time: None,
+            idempotency_key: None,
+            has_left: None,
+            gateway,
+            caller,
+            bucket,
+            key,
+            remaining: timeout,
+        }
+    }
+
+    pub fn key(&self) -> &Bytes {
+        &self.key
+    }
+
+    /// The policy of the key's bucket.
+    pub async fn bucket(&mut self) -> Result<Arc<Bucket>, RequestError> {
+        let began = Instant::now();
+        let bucket = self.gateway.bucket(&self.bucket, self.remaining_ms()).await;
+        self.remaining = self.remaining.saturating_sub(began.elapsed());
+        bucket
+    }
+
+    /// Reads the key, or a part of it. The reply covers `context`, which may be empty.
+    pub async fn get(&mut self, context: Bytes, part: Option<Part>) -> Result<Got, RequestError> {
+        let get =
+            Get { bucket: self.bucket.clone(), key: self.key.clone(), context, options: self.options.for_read(), part };
+        self.send(KeyRequest::Get(get), false).await?.into_got().map_err(RequestError::bad_reply)
+    }
+
+    /// Stores a value, adds elements, or increments. Without an expiry, the bucket's time to live applies.
+    pub async fn put(&mut self, operation: Operation, expiry: Option<Expiry>) -> Result<PutDone, KeyError> {
+        if matches!(operation, Operation::Increment(_)) {
+            self.refuse_idempotency_key()?;
+        }
+        let (bucket, key, options) = (self.bucket.clone(), self.key.clone(), self.options.for_write());
+        let mut put = Put { bucket, key, operation, request: self.gateway.request_id(), options, issued: None, expiry };
+        put.request = self.idempotency_key.map_or(put.request, |given| write_id::of_put(given, &put));
+        Ok(self.write(KeyRequest::Put(put)).await?.into_put().map_err(RequestError::bad_reply)?)
+    }
+
+    /// Deletes the values that a context covers.
+    pub async fn delete(&mut self, context: Bytes, condition: Option<Condition>) -> Result<Deleted, KeyError> {
+        self.delete_as(context, condition, write_id::of_delete).await
+    }
+
+    /// Replaces all values of the key. Only a concurrent write becomes a sibling.
+    pub async fn replace(
+        &mut self,
+        value: Bytes,
+        attributes: Option<Box<Attributes>>,
+        expiry: Option<Expiry>,
+    ) -> Result<PutDone, KeyError> {
+        self.refuse_idempotency_key()?;
+        self.options.notfound_ok = true;
+        let mut rounds = 1..ROUNDS_MAX;
+        loop {
+            let mut context = self.get(Bytes::new(), Some(Part::Head)).await?.context;
+            if failpoints::is_planted(PlantedBug::ReplaceWithoutContext) {
+                context.clear();
+            }
+            let store = Store { value: value.clone(), attributes: attributes.clone(), context, condition: None };
+            match self.put(Operation::Store(store), expiry).await {
+                // Another client has just created the key, in a bucket that refuses conflicts.
+                Err(KeyError::Request(RequestError::ContextRequired)) if rounds.next().is_some() => {}
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Deletes all values of the key. A concurrent write survives.
+    pub async fn delete_all(&mut self) -> Result<Deleted, KeyError> {
+        self.refuse_idempotency_key()?;
+        self.delete_part(Part::Head, write_id::of_delete).await
+    }
+
+    /// Removes elements from a set.
+    pub async fn remove(&mut self, elements: Vec<Bytes>) -> Result<Deleted, KeyError> {
+        let id = |given, delete: &Delete| write_id::of_remove(given, &delete.bucket, &delete.key, &elements);
+        self.delete_part(Part::Elements(elements.clone()), id).await
+    }
+
+    /// Changes the expiry of the key's value, by a conditional put of that value. `None` if the key has no value.
+    pub async fn expire(&mut self, expiry: Expiry) -> Result<Option<PutDone>, KeyError> {
+        self.refuse_idempotency_key()?;
+        let mut rounds = 1..ROUNDS_MAX;
+        loop {
+            let Got { values, context, .. } = self.get(Bytes::new(), None).await?;
+            let siblings = values.len();
+            let Some(Sibling { value, attributes, .. }) = values.into_iter().next() else {
+                return Ok(None);
+            };
+            if siblings > 1 && self.bucket().await?.value_type == cartwheel::bucket::ValueType::Bytes {
+                return Err(KeyError::Siblings(siblings));
+            }
+            let store = Store { value, attributes, context, condition: Some(Condition::Unchanged) };
+            match self.put(Operation::Store(store), Some(expiry)).await {
+                Err(KeyError::Request(RequestError::ConditionFailed { .. })) if rounds.next().is_some() => {}
+                outcome => return outcome.map(Some),
+            }
+        }
+    }
+
+    async fn delete_part(
+        &mut self,
+        part: Part,
+        id: impl FnOnce(RequestId, &Delete) -> RequestId,
+    ) -> Result<Deleted, KeyError> {
+        let Got { values, context, .. } = self.get(Bytes::new(), Some(part)).await?;
+        let found = u32::try_from(values.len()).unwrap_or(u32::MAX);
+        // A delete with an idempotency key is recorded even if it finds nothing, or its retry could take a later add.
+        if found == 0 && self.idempotency_key.is_none() {
+            return Ok(Deleted { context, explain: None, found });
+        }
+        Ok(Deleted { found, ..self.delete_as(context, None, id).await? })
+    }
+
+    async fn delete_as(
+        &mut self,
+        context: Bytes,
+        condition: Option<Condition>,
+        id: impl FnOnce(RequestId, &Delete) -> RequestId,
+    ) -> Result<Deleted, KeyError> {
+        let (bucket, key, options) = (self.bucket.clone(), self.key.clone(), self.options.for_write());
+        let mut delete =
+            Delete { bucket, key, context, request: self.gateway.request_id(), options, issued: None, condition };
+        delete.request = self.idempotency_key.map_or(delete.request, |given| id(given, &delete));
+        Ok(self.write(KeyRequest::Delete(delete)).await?.into_deleted().map_err(RequestError::bad_reply)?)
+    }
+
+    fn refuse_idempotency_key(&self) -> Result<(), KeyError> {
+        self.idempotency_key.map_or(Ok(()), |_| Err(KeyError::NotIdempotent))
+    }
+
+    /// Stamps and sends a write, and sends it once more if the node's stamp has lost to a later stamp.
+    async fn write(&mut self, mut request: KeyRequest) -> Result<ClientReply, KeyError> {
+        // The stamp must not be older than a bucket that the node has just learned of.
+        self.bucket().await?;
+        let mut rounds = 1..ROUNDS_MAX;
+        loop {
+            let stamp = Stamp::next(self.time.unwrap_or_else(|| self.gateway.time()), Stamp::ZERO);
+            request.issue(Issued { stamp, is_final: false }, None);
+            // The stamp precedes this check, so it is older than any write that follows the client's timeout.
+            if self.has_left.is_some_and(|has_left| has_left()) {
+                return Err(KeyError::ClientLeft);
+            }
+            match self.send(request.clone(), self.idempotency_key.is_some()).await {
+                Err(error) if self.time.is_some() => return Err(error.into()),
+                // The bucket was just created or truncated. A remote client may have repeated the write through another
+                // node meanwhile, so only that client may have it stamped again.
+                Err(RequestError::WrongStamp { .. }) if self.has_left.is_none() && rounds.next().is_some() => {}
+                Err(RequestError::Outranked { context, time_ms }) => {
+                    if self.has_left.is_some_and(|has_left| has_left()) {
+                        return Err(KeyError::InDoubt(RequestError::Outranked { context, time_ms }));
+                    }
+                    request.issue(Issued { stamp, is_final: true }, Some(context));
+                    return self.send(request, true).await.map_err(KeyError::InDoubt);
+                }
+                outcome => return Ok(outcome?),
+            }
+        }
+    }
+
+    async fn send(&mut self, request: KeyRequest, repeated: bool) -> Result<ClientReply, RequestError> {
+        let began = Instant::now();
+        let outcome = self.gateway.request(self.caller, request, repeated, self.remaining_ms()).await;
+        self.remaining = self.remaining.saturating_sub(began.elapsed());
+        outcome
+    }
+
+    /// A spent timeout must not become zero, which is the node's default.
+    fn remaining_ms(&self) -> u32 {
+        u32::try_from(self.remaining.as_micros().div_ceil(1000)).unwrap_or(u32::MAX).max(1)
+    }
+}

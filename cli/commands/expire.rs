@@ -1,0 +1,39 @@
+//! `cartwheel expire BUCKET KEY DURATION`.
+
+use std::ffi::OsString;
+
+use cartwheel_http::Ttl;
+use clap::Args;
+
+use crate::arguments::Target;
+use crate::failure::Failure;
+use crate::request_options::UpdateOptions;
+use crate::{connection, tokens};
+
+/// Give the value of a key a new time to live
+///
+/// The value is written again if it is unchanged, with a strict quorum. The exit code is 1 if the key has no value.
+#[derive(Debug, Args)]
+pub struct Expire {
+    /// Bucket name
+    bucket: String,
+    /// Key, any bytes
+    key: OsString,
+    /// Time to live from now, such as 90s, 30m or 7d, or `never`
+    #[arg(value_name = "DURATION")]
+    ttl: Ttl,
+    #[command(flatten)]
+    options: UpdateOptions,
+}
+
+impl Expire {
+    pub fn run(self, target: &Target) -> Result<(), Failure> {
+        let key = tokens::word(self.key);
+        connection::block_on(async {
+            let bucket = target.connect().await?.bucket(&self.bucket);
+            let request = self.ttl.duration().map_or_else(|| bucket.persist(&key), |ttl| bucket.expire(&key, ttl));
+            let was_found = self.options.expire(request).await.map_err(Failure::Write)?;
+            if was_found { Ok(()) } else { Err(Failure::not_found(self.bucket, &key, None)) }
+        })
+    }
+}

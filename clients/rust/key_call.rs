@@ -1,0 +1,128 @@
+//! The requests of one operation on a key, which share its options and its timeout.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel_wire::message::client::{
+    Condition, Delete, Expiry, Get, Got, Operation, Part, Put, QuorumOptions, RequestError,
+};
+use cartwheel_wire::version::{RequestId, write_id};
+use tokio::time::sleep;
+
+use crate::error::Error;
+use crate::exchange::Exchange;
+use crate::object::{Context, Written};
+use crate::shared::Target;
+use crate::time_limit::TimeLimit;
+
+/// The longest pause of an operation that has lost a race for its key.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+pub(crate) struct KeyCall {
+    exchange: Arc<Exchange>,
+    bucket: Arc<str>,
+    key: Bytes,
+    pub(crate) options: QuorumOptions,
+    time: TimeLimit,
+    /// The caller's request id, and whether an earlier request may have used it.
+    pub(crate) given: Option<(RequestId, bool)>,
+    pause: Duration,
+}
+
+impl KeyCall {
+    /// Starts the timeout.
+    pub(crate) fn begin(target: Target, key: Bytes, options: QuorumOptions, timeout: Option<Duration>) -> Self {
+        let exchange = target.exchange();
+        let time = TimeLimit::start(timeout.unwrap_or(exchange.settings.timeout));
+        Self { exchange, bucket: target.bucket, key, options, time, given: None, pause: Duration::from_millis(1) }
+    }
+
+    pub(crate) async fn get(&self, context: Bytes, part: Option<Part>) -> Result<Got, Error> {
+        let get = Get {
+            bucket: self.bucket.to_string(),
+            key: self.key.clone(),
+            context,
+            options: self.options.for_read(),
+            part,
+        };
+        let owners = self.exchange.owners(&self.bucket, &self.key);
+        Ok(self.exchange.ask_with_route(&get, owners, false, self.time).await?.0)
+    }
+
+    /// Returns the total of an increment too.
+    pub(crate) async fn put(
+        &self,
+        operation: Operation,
+        expiry: Option<Expiry>,
+    ) -> Result<(Written, Option<i64>), Error> {
+        let mut put = Put {
+            bucket: self.bucket.to_string(),
+            key: self.key.clone(),
+            operation,
+            request: self.exchange.settings.entropy.request_id(),
+            options: self.options.for_write(),
+            issued: self.exchange.clock().issue(),
+            expiry,
+        };
+        put.request = self.given.map_or(put.request, |(given, _)| write_id::of_put(given, &put));
+        let owners = self.exchange.owners(&self.bucket, &self.key);
+        let (done, route) = self.exchange.write(put, owners, self.is_repeated(), self.time).await?;
+        Ok((Written::new(done.context, done.explain, done.found, route.is_in_doubt()), done.total))
+    }
+
+    /// `id` derives the request id from the caller's.
+    pub(crate) async fn delete(
+        &self,
+        context: Bytes,
+        condition: Option<Condition>,
+        id: impl FnOnce(RequestId, &Delete) -> RequestId,
+    ) -> Result<Written, Error> {
+        let mut delete = Delete {
+            bucket: self.bucket.to_string(),
+            key: self.key.clone(),
+            context,
+            request: self.exchange.settings.entropy.request_id(),
+            options: self.options.for_write(),
+            issued: self.exchange.clock().issue(),
+            condition,
+        };
+        delete.request = self.given.map_or(delete.request, |(given, _)| id(given, &delete));
+        let owners = self.exchange.owners(&self.bucket, &self.key);
+        let (done, route) = self.exchange.write(delete, owners, self.is_repeated(), self.time).await?;
+        Ok(Written::new(done.context, done.explain, done.found, route.is_in_doubt()))
+    }
+
+    /// Reads a part of the key once, and deletes exactly that, so that no retry takes a later write (decision 90).
+    pub(crate) async fn delete_part(
+        &self,
+        part: Part,
+        condition: Option<Condition>,
+        id: impl FnOnce(RequestId, &Delete) -> RequestId,
+    ) -> Result<Written, Error> {
+        let Got { values, context, explain, .. } = self.get(Bytes::new(), Some(part)).await?;
+        let found = values.len();
+        // A delete with the caller's id is recorded even if it finds nothing, or the caller's retry could take a later add.
+        if found == 0 && self.given.is_none() {
+            return Ok(Written { context: Context::from_bytes(context), explain, found, in_doubt: false });
+        }
+        Ok(Written { found, ..self.delete(context, condition, id).await? })
+    }
+
+    /// Whether a write has lost a race and written nothing, so that the operation may read again. Pauses before that.
+    pub(crate) async fn starts_again(&mut self, error: &Error) -> bool {
+        // A bucket that refuses conflicts answers `ContextRequired` if another client has just created the key.
+        let has_lost =
+            matches!(error.refusal(), Some(RequestError::ConditionFailed { .. } | RequestError::ContextRequired));
+        if !has_lost || error.outcome_is_unknown() || !self.time.allows(2 * self.pause) {
+            return false;
+        }
+        sleep(self.pause * (self.exchange.settings.entropy.seed() % 256) as u32 / 256).await;
+        self.pause = PAUSE_MAX.min(2 * self.pause);
+        true
+    }
+
+    fn is_repeated(&self) -> bool {
+        self.given.is_some_and(|(_, is_repeated)| is_repeated)
+    }
+}

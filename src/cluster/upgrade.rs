@@ -1,0 +1,47 @@
+//! The active cluster version (decision 76). As in TigerBeetle, the cluster switches versions only once every node has
+//! the new program, so a node can be rolled back until then.
+
+use std::collections::BTreeMap;
+
+use crate::layout::Epoch;
+use crate::message::client::RequestError;
+use crate::node::NodeId;
+use crate::ring::Ring;
+
+impl Ring {
+    /// The newest protocol version whose features may be used.
+    pub fn active_version(&self) -> u16 {
+        self.layout().state().epoch.metadata.version
+    }
+
+    /// Refuses a feature of the protocol version `required` until that version is active.
+    pub fn require_version(&self, required: u16, feature: &str) -> Result<(), RequestError> {
+        let active = self.active_version();
+        if required > active {
+            return Err(RequestError::VersionInactive { feature: feature.to_owned(), required, active });
+        }
+        Ok(())
+    }
+
+    /// The layout that activates `newest`, this node's newest version; `None` if that version is active. `spoken` has the
+    /// protocol version of the link to each other node, or `None` if that link is down.
+    pub fn with_version(
+        &self,
+        newest: u16,
+        spoken: &BTreeMap<NodeId, Option<u16>>,
+    ) -> Result<Option<Epoch>, RequestError> {
+        if newest <= self.active_version() {
+            return Ok(None);
+        }
+        let obstacle = |(node, version): (&NodeId, &Option<u16>)| match version {
+            None => Some(format!("{node} is down")),
+            Some(version) => (*version < newest).then(|| format!("{node} speaks only version {version}")),
+        };
+        let obstacles: Vec<String> = spoken.iter().filter_map(obstacle).collect();
+        if !obstacles.is_empty() {
+            let cause = format!("version {newest} needs all nodes up and upgraded, but {}", obstacles.join(", "));
+            return Err(RequestError::LayoutRefused { cause });
+        }
+        Ok(Some(self.layout().state().epoch.revised(|metadata| metadata.version = newest)))
+    }
+}

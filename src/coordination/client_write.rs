@@ -1,0 +1,157 @@
+//! A client's put or delete, checked against its bucket, as the command for the coordinator's own replica.
+
+use bytes::Bytes;
+
+use super::request::{ClientRequest, KeyRequest};
+use crate::bucket::{Bucket, ValueType};
+use crate::limits::{ATTRIBUTES_LEN_MAX, ELEMENTS_MAX};
+use crate::message::client::{Condition, Delete, Expiry, Operation, Put, RequestError};
+use crate::message::{Kind, Message};
+use crate::replica::{ClientWrite, Terms, Update};
+use crate::time::WallTime;
+use crate::version::{Attributes, ConflictRule, Context};
+
+/// The write of a put or a delete at the node's wall time and the verified cluster time. `open` opens a context.
+pub(super) fn client_write<C>(
+    request: &ClientRequest<C>,
+    bucket: &Bucket,
+    (wall, time): (WallTime, WallTime),
+    open: impl Fn(&[u8]) -> Result<Context, RequestError>,
+) -> Result<ClientWrite, RequestError> {
+    let condition = request.key_request.condition();
+    let (id, issued, sealed, change) = match &request.key_request {
+        KeyRequest::Put(put @ Put { operation: Operation::Store(store), .. }) => {
+            (put.request, put.issued, &store.context[..], Change::of(put, bucket, time)?)
+        }
+        KeyRequest::Put(put) => (put.request, put.issued, &[][..], Change::of(put, bucket, time)?),
+        KeyRequest::Delete(delete) => (delete.request, delete.issued, &delete.context[..], Change::default()),
+        KeyRequest::Get(_) => return Err(RequestError::UnknownKind { kind: request.key_request.kind().0 }),
+    };
+    let context = open(sealed)?;
+    if let KeyRequest::Delete(delete) = &request.key_request {
+        check_delete(delete, &context, bucket)?;
+    }
+    if condition == Some(Condition::Unchanged) && sealed.is_empty() {
+        return Err(RequestError::ContextRequired);
+    }
+    let Change { value, expires_ms, update, elements } = change;
+    if request.repeated && matches!(update, Some(Update::Increment(_))) {
+        return Err(RequestError::IncrementInDoubt);
+    }
+    let value_type = bucket.value_type;
+    let is_plain = expires_ms == 0 && condition.is_none() && value_type == ValueType::Bytes;
+    let terms =
+        || Box::new(Terms { now: time, expires_ms, condition, update, elements, value_type, ..Terms::default() });
+    Ok(ClientWrite {
+        request: id,
+        issued,
+        // In last-writer-wins buckets timestamps decide conflicts, so a retry need not be marked as repeated.
+        repeated: request.repeated && bucket.conflict != ConflictRule::Lww,
+        context,
+        value,
+        siblings_max: bucket.siblings_limit(),
+        key_exists: false,
+        now: wall,
+        time,
+        terms: (!is_plain).then(terms),
+    })
+}
+
+/// What a write adds to its key; by default nothing.
+#[derive(Default)]
+struct Change {
+    value: Option<(Bytes, Option<Box<Attributes>>)>,
+    expires_ms: u64,
+    update: Option<Update>,
+    elements: Vec<Bytes>,
+}
+
+impl Change {
+    fn of(put: &Put, bucket: &Bucket, now: WallTime) -> Result<Self, RequestError> {
+        let expires_ms = match put.expiry {
+            None if bucket.ttl_ms == 0 => 0,
+            None => now.0.saturating_add(bucket.ttl_ms),
+            Some(Expiry::Never) => 0,
+            Some(Expiry::After(ttl_ms)) => now.0.saturating_add(ttl_ms).max(1),
+            Some(Expiry::At(time_ms)) => time_ms.max(1),
+        };
+        let mut change = Self { value: Some(Default::default()), expires_ms, ..Self::default() };
+        match &put.operation {
+            Operation::Store(store) => {
+                check_type(
+                    bucket,
+                    ValueType::Bytes,
+                    if store.condition.is_some() { "with a condition" } else { "put" },
+                )?;
+                check_value(&store.value, bucket)?;
+                let len = store.attributes.as_deref().map_or(0, Attributes::len);
+                if len > ATTRIBUTES_LEN_MAX {
+                    return Err(RequestError::AttributesTooLarge { len: len as u64, limit: ATTRIBUTES_LEN_MAX as u64 });
+                }
+                change.value = Some((store.value.clone(), store.attributes.clone()));
+            }
+            Operation::Add(elements) => {
+                check_elements(Put::KIND, elements, bucket, "add")?;
+                elements.iter().try_for_each(|element| check_value(element, bucket))?;
+                (change.update, change.elements) = (Some(Update::Add), elements.clone());
+                change.elements.sort_unstable();
+                change.elements.dedup();
+            }
+            Operation::Increment(delta) => {
+                check_type(bucket, ValueType::Counter, "increment")?;
+                change.update = Some(Update::Increment(*delta));
+            }
+            Operation::MergeIncrements(increments) => {
+                check_type(bucket, ValueType::Counter, "increment")?;
+                check_value(increments, bucket)?;
+                (change.update, change.value) = (Some(Update::MergeIncrements), Some((increments.clone(), None)));
+            }
+        }
+        Ok(change)
+    }
+}
+
+fn check_delete(delete: &Delete, context: &Context, bucket: &Bucket) -> Result<(), RequestError> {
+    // A remove may have observed no add, and still record its request id.
+    let is_remove = bucket.value_type == ValueType::Set && !delete.context.is_empty();
+    if context.is_empty() && !is_remove && bucket.conflict != ConflictRule::Lww {
+        return Err(RequestError::ContextRequired);
+    }
+    if delete.condition == Some(Condition::Absent) {
+        return Err(RequestError::WrongType {
+            value_type: bucket.value_type,
+            operation: "delete if absent".to_owned(),
+        });
+    }
+    Ok(())
+}
+
+/// Checks the elements of a request of this kind on a set.
+pub(super) fn check_elements(
+    kind: Kind,
+    elements: &[Bytes],
+    bucket: &Bucket,
+    operation: &str,
+) -> Result<(), RequestError> {
+    check_type(bucket, ValueType::Set, operation)?;
+    match elements.len() {
+        0 => Err(RequestError::Malformed { kind: kind.0, cause: format!("give 1 to {ELEMENTS_MAX} elements") }),
+        1..=ELEMENTS_MAX => Ok(()),
+        items => Err(RequestError::BatchTooLong { items: items as u64, limit: ELEMENTS_MAX as u64 }),
+    }
+}
+
+fn check_type(bucket: &Bucket, needed: ValueType, operation: &str) -> Result<(), RequestError> {
+    if bucket.value_type != needed {
+        return Err(RequestError::WrongType { value_type: bucket.value_type, operation: operation.to_owned() });
+    }
+    Ok(())
+}
+
+fn check_value(value: &[u8], bucket: &Bucket) -> Result<(), RequestError> {
+    let (len, limit) = (value.len() as u64, u64::from(bucket.value_len_max));
+    if len > limit {
+        return Err(RequestError::ValueTooLarge { len, limit });
+    }
+    Ok(())
+}

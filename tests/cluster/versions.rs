@@ -1,0 +1,61 @@
+//! Nodes of two protocol versions. `scripts/test-next-version` does the same with a second build.
+
+use std::time::Duration;
+
+use cartwheel::message::client::{BucketCreate, RequestError};
+use cartwheel::message::{Message, encode_as};
+use cartwheel_client::{BucketPolicy, Client, ClusterDescription};
+
+use crate::cluster::{Cluster, with_nodes, with_versions};
+use crate::raw::Raw;
+
+/// A client of a node that has heard the versions of all nodes.
+async fn informed(cluster: &Cluster, at: usize) -> Client {
+    let client = cluster.client(&[at]).await;
+    let lacks_one = |described: ClusterDescription| described.members.iter().any(|member| member.versions.is_none());
+    while lacks_one(client.cluster().await.unwrap()) {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    client
+}
+
+#[test]
+fn an_upgrade_is_refused_through_any_node_while_one_node_is_old() {
+    with_versions(&[2, 2, 1], async |cluster| {
+        for at in [0, 2] {
+            let client = informed(&cluster, at).await;
+            let error = client.upgrade_cluster().await.unwrap_err().to_string();
+            assert!(error.contains("node-3 speaks only version 1"), "{error}");
+            assert_eq!(client.cluster().await.unwrap().version, 1);
+            client.bucket("default").replace("key", "value").w(3).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn after_an_upgrade_an_old_node_is_refused_and_an_old_client_is_served() {
+    with_versions(&[2, 2, 2], async |cluster| {
+        let client = informed(&cluster, 0).await;
+        for _ in 0..2 {
+            assert_eq!(client.upgrade_cluster().await.unwrap().version, 2);
+        }
+        let error = Raw::with_hello_of_member(&cluster, 0, 3).await.error().await;
+        assert!(matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 2), "{error}");
+        Raw::greeted(&cluster).await.assert_alive().await;
+    });
+}
+
+#[test]
+fn a_bucket_with_an_unknown_setting_is_refused_and_not_created() {
+    with_nodes(1, async |cluster| {
+        let bucket = BucketPolicy { name: "new".to_owned(), ..BucketPolicy::default_bucket(3) };
+        let mut body = encode_as(BucketCreate::KIND, &BucketCreate { bucket, request: 0 }).to_vec();
+        let at = body.windows(16).position(|name| name == b"stamp_on_arrival").unwrap();
+        body[at..at + 16].copy_from_slice(b"of_a_new_version");
+        let mut raw = Raw::greeted(&cluster).await;
+        raw.ask(BucketCreate::KIND, 2, body.into()).await;
+        let error = raw.error().await.to_string();
+        assert!(error.contains("unknown field") && error.contains("bucket.of_a_new_version"), "{error}");
+        assert_eq!(cluster.client(&[0]).await.buckets().await.unwrap().len(), 1);
+    });
+}
