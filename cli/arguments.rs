@@ -8,12 +8,8 @@ use clap::error::ErrorKind;
 use clap::{Args, Command as Words, CommandFactory, FromArgMatches, Parser};
 
 use crate::commands::Command;
-use crate::endpoint::Endpoint;
 use crate::examples::with_examples;
 use crate::output::Format;
-
-/// Environment variable with the default endpoints.
-const ENDPOINTS: &str = "CARTWHEEL_ENDPOINTS";
 
 /// A leaderless, always-writable, replicated key-value store.
 ///
@@ -59,53 +55,11 @@ fn without_empty_variables(command: Words) -> Words {
     command.mut_subcommands(without_empty_variables)
 }
 
-// This struct has no doc comment, because clap would show that comment instead of the command's own help.
-#[derive(Debug, Args)]
-pub struct OnCluster<C: Args> {
-    #[command(flatten)]
-    pub target: Target,
-    #[command(flatten)]
-    pub command: C,
-}
-
-/// Endpoints and timeout of a command.
-#[derive(Clone, Debug, Args)]
-pub struct Target {
-    /// Client addresses of the cluster's nodes, as HOST:PORT; if one does not reply, the next is tried
-    #[arg(
-        long = "endpoint",
-help_heading = "Connection",
-        global = true,
-        env = ENDPOINTS,
-        value_name = "ADDRESS",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420"
-    )]
-    pub endpoints: Vec<Endpoint>,
-    /// Timeout of a request with its retries, such as 500ms or 30s, at most 1m; a bare number is milliseconds
-    #[arg(
-        long = "timeout",
-help_heading = "Connection",
-        global = true,
-        value_name = "DURATION",
-        default_value = "5s",
-        value_parser = timeout_ms
-    )]
-    pub timeout_ms: u32,
-    #[command(flatten)]
-    pub credentials: crate::credentials::Credentials,
-}
-
-fn timeout_ms(text: &str) -> Result<u32, String> {
-    let millis = text.parse().ok().or_else(|| u32::try_from(humantime::parse_duration(text).ok()?.as_millis()).ok());
-    millis
-        .filter(|millis| (1..=60_000).contains(millis))
-        .ok_or_else(|| "give 1ms to 1m, such as 500ms or 30s".to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::connection::OnCluster;
+    use crate::endpoint::Endpoint;
 
     #[test]
     fn the_argument_definitions_are_consistent() {

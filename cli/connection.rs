@@ -5,9 +5,9 @@ use std::io;
 use std::time::Duration;
 
 use cartwheel_client::{Client, ClientBuilder, Error};
+use clap::Args;
 use tokio::time::{Instant, sleep};
 
-use crate::arguments::Target;
 use crate::endpoint::Endpoint;
 use crate::failure::Failure;
 use crate::output;
@@ -18,6 +18,53 @@ const NAME: &str = concat!("cartwheel command line ", env!("CARGO_PKG_VERSION"))
 /// How long a waiting command tolerates failed polls, and the interval between its retries.
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
+
+/// Environment variable with the default endpoints.
+const ENDPOINTS: &str = "CARTWHEEL_ENDPOINTS";
+
+// This struct has no doc comment, because clap would show that comment instead of the command's own help.
+#[derive(Debug, Args)]
+pub struct OnCluster<C: Args> {
+    #[command(flatten)]
+    pub target: Target,
+    #[command(flatten)]
+    pub command: C,
+}
+
+/// Endpoints and timeout of a command.
+#[derive(Clone, Debug, Args)]
+pub struct Target {
+    /// Client addresses of the cluster's nodes, as HOST:PORT; if one does not reply, the next is tried
+    #[arg(
+        long = "endpoint",
+help_heading = "Connection",
+        global = true,
+        env = ENDPOINTS,
+        value_name = "ADDRESS",
+        value_delimiter = ',',
+        default_value = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420"
+    )]
+    pub endpoints: Vec<Endpoint>,
+    /// Timeout of a request with its retries, such as 500ms or 30s, at most 1m; a bare number is milliseconds
+    #[arg(
+        long = "timeout",
+help_heading = "Connection",
+        global = true,
+        value_name = "DURATION",
+        default_value = "5s",
+        value_parser = timeout_ms
+    )]
+    pub timeout_ms: u32,
+    #[command(flatten)]
+    pub credentials: crate::credentials::Credentials,
+}
+
+fn timeout_ms(text: &str) -> Result<u32, String> {
+    let millis = text.parse().ok().or_else(|| u32::try_from(humantime::parse_duration(text).ok()?.as_millis()).ok());
+    millis
+        .filter(|millis| (1..=60_000).contains(millis))
+        .ok_or_else(|| "give 1ms to 1m, such as 500ms or 30s".to_owned())
+}
 
 impl Target {
     pub fn timeout(&self) -> Duration {

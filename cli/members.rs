@@ -8,7 +8,7 @@ use cartwheel_client::{Client, Error};
 use futures::future::join_all;
 use serde::Serialize;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 
 /// Upper limit of the timeout per member, so that a dead member does not delay the output.

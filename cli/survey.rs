@@ -9,7 +9,7 @@ use cartwheel::message::client::{ClusterDescription, MemberDescription, RingDesc
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::members::{self, Reply, described};
 use crate::output;

@@ -121,7 +121,7 @@ impl NodeContext {
     /// Fetches the slice clocks of the peers. A peer that does not reply is assumed to lack every record.
     async fn clocks_of_peers(&self) -> BTreeMap<NodeId, SliceClocks> {
         let clocks = self.peers.nodes().map(|node| async move {
-            let read = self.peers.call(node, SliceClocksQuery).await;
+            let read = self.peers.call(node, SliceClocksQuery {}).await;
             Some((node, read.ok()?.into_clocks()))
         });
         join_all(clocks).await.into_iter().flatten().collect()

@@ -29,7 +29,7 @@ impl NodeContext {
         let own = self.clone();
         router.route(move |children: TreeChildren| own.clone().children(children.nodes));
         let own = self.clone();
-        router.route(move |SliceClocksQuery| own.clone().slice_clocks());
+        router.route(move |SliceClocksQuery {}| own.clone().slice_clocks());
         self.slice_routes(router);
         router.route(move |pull: RecordsPull| self.clone().records_pull(pull));
     }

@@ -16,7 +16,7 @@ use cartwheel_backup::{BackupError, Repository, Storage};
 use clap::{Args, ValueHint};
 pub use encrypted::create_key;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 
 // This struct has no doc comment, because clap would show that comment instead of the command's own help.

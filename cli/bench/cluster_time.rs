@@ -4,7 +4,7 @@ use cartwheel::message::client::StatusDescription;
 use cartwheel_client::{Client, Error};
 use futures::future::join_all;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 
 /// Connections to all nodes that reply.
 pub struct Nodes {

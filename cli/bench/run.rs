@@ -18,7 +18,7 @@ use super::report::{Measured, Report};
 use super::schedule::Schedule;
 use super::worker::Worker;
 use super::workload::Workload;
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::policy::{default_policy, policy};
 use crate::process_time;

@@ -9,8 +9,8 @@ use cartwheel_backup::{BackupError, BackupOptions, PruneOptions, Pruned, Reposit
 use clap::{Args, Subcommand, ValueHint};
 use serde::Serialize;
 
-use crate::arguments::Target;
 use crate::backup::{self, Location};
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::failure_kind::FailureKind;
 use crate::output::{self, Format};

@@ -8,8 +8,8 @@ use cartwheel::limits::VALUE_LEN_CEILING;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
-use crate::arguments::Target;
 use crate::bench::{self, Cleanup, Intervals, Mix, Values, Workload, WorkloadKind, Ycsb};
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;

@@ -14,8 +14,8 @@ use clap::{Args, Subcommand, ValueEnum};
 
 use self::table::Row;
 use self::update::Update;
-use crate::arguments::Target;
 use crate::confirmation::Confirmation;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::{default_policy, differences, policy};

@@ -20,7 +20,7 @@ use progress::progress;
 use transfer_bar::TransferBar;
 
 use self::history::history_as_text;
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::usage_error::UsageError;

@@ -4,8 +4,8 @@ use cartwheel::message::client::CountersDescription;
 use cartwheel_client::Client;
 use clap::Args;
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::members::{self};
 use crate::output::{self, Format};

@@ -7,8 +7,8 @@ use cartwheel_client::{Bucket, Context, Written};
 use clap::Args;
 use serde::Serialize;
 
-use crate::arguments::Target;
 use crate::confirmation::Confirmation;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::removal::delete_keys;

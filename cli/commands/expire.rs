@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use cartwheel_http::Ttl;
 use clap::Args;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::request_options::UpdateOptions;
 use crate::{connection, tokens};

@@ -11,8 +11,8 @@ use cartwheel::version::Dot;
 use clap::Args;
 use serde::Serialize;
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::request_options::RequestOptions;

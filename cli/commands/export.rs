@@ -8,7 +8,7 @@ use cartwheel_client::Bucket;
 use clap::Args;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::import_export::ItemValue;
 use crate::import_export::json_lines::HELP;

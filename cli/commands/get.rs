@@ -9,7 +9,7 @@ use clap::Args;
 use serde::Serialize;
 use time::OffsetDateTime;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::import_export::ms_of;
 use crate::output::{self, Format};

@@ -7,8 +7,8 @@ use cartwheel::node::NodeId;
 use clap::Args;
 
 use super::cluster::node;
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::failure_kind::FailureKind;
 use crate::output::{self, Format};

@@ -8,8 +8,8 @@ use cartwheel::node::NodeId;
 use clap::Args;
 use indicatif::{HumanBytes, HumanDuration};
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};

@@ -10,7 +10,7 @@ use futures::stream::{self, Stream, StreamExt};
 use tokio::sync::mpsc::Receiver;
 use tokio::task::spawn_blocking;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{

@@ -8,8 +8,8 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use indicatif::HumanDuration;
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};

@@ -8,7 +8,7 @@ use cartwheel_client::{Bucket, Error, Object, Scan, ScanPage};
 use clap::Args;
 use serde::Serialize;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::policy;

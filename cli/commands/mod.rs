@@ -34,7 +34,8 @@ mod user;
 use cartwheel_actors::extension::Extension;
 use clap::Subcommand;
 
-use crate::arguments::{Arguments, OnCluster, Target};
+use crate::arguments::Arguments;
+use crate::connection::{OnCluster, Target};
 use crate::failure::Failure;
 use crate::output::Format;
 use crate::standard_streams;

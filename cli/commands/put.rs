@@ -11,7 +11,7 @@ use cartwheel_client::Written;
 use clap::Args;
 use serde::Serialize;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::request_options::with_expiry;

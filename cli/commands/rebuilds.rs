@@ -4,8 +4,8 @@ use cartwheel::health::Cause;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::{Attempt, AttemptError};
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::survey::Survey;
 

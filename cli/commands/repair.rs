@@ -11,8 +11,8 @@ use clap::{Args, ValueEnum};
 use equality::{Equality, ago};
 use serde::Serialize;
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};

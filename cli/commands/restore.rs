@@ -9,9 +9,9 @@ use clap::Args;
 use serde::Serialize;
 
 use super::backup::{Report, size};
-use crate::arguments::Target;
 use crate::backup::{self, Location};
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 

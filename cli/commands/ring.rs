@@ -8,8 +8,8 @@ use cartwheel::node::NodeId;
 use clap::Args;
 use serde::Serialize;
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::tokens;

@@ -20,8 +20,8 @@ use lost_store::{LostStore, refused};
 use offer::Offers;
 use report::{Line, Report};
 
-use crate::arguments::Target;
 use crate::configuration::{self, Sources};
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::policy;

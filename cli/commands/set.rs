@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use cartwheel_client::Client;
 use clap::{Args, Subcommand};
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::request_options::with_expiry;

@@ -3,8 +3,8 @@
 use cartwheel_client::{ALL_BUCKETS, Grant, Role, UserDescription, UserEdit};
 use clap::{Args, Subcommand, ValueEnum};
 
-use crate::arguments::Target;
 use crate::connection;
+use crate::connection::Target;
 use crate::credentials::new_password;
 use crate::failure::Failure;
 use crate::output::{self, Format};

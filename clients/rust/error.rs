@@ -76,7 +76,7 @@ pub enum Error {
     },
     /// A connection URL is invalid.
     #[error(transparent)]
-    Url(#[from] crate::UrlError),
+    Url(#[from] UrlError),
     /// The builder has no endpoints.
     #[error("no endpoints: at least one is required")]
     NoEndpoints,
@@ -88,6 +88,11 @@ pub enum Error {
     #[error("the operating system provides no random numbers")]
     NoEntropy,
 }
+
+/// What is wrong with a connection URL. The text never quotes a part that could be a password.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("invalid URL: {0}")]
+pub struct UrlError(pub(crate) String);
 
 impl Error {
     /// The failed attempts of the request, in their order.

@@ -109,7 +109,7 @@ pub use connect::{Connect, Streams, TcpConnect};
 pub use connection_error::{BadAnswer, ConnectionError};
 pub use counter::{Counter, Increment, Incremented};
 pub use delete::Delete;
-pub use error::Error;
+pub use error::{Error, UrlError};
 pub use get::Get;
 pub use list::{List, Page};
 pub use object::{Conflict, Context, Object, Value, Written};
@@ -117,7 +117,6 @@ pub use put::Put;
 pub use replace::{Expire, Replace};
 pub use scan::{Scan, ScanPage};
 pub use set::{Add, Remove, Set};
-pub use url::UrlError;
 
 pub use bytes::Bytes;
 pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};

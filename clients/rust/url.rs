@@ -3,14 +3,10 @@
 use percent_encoding::percent_decode_str;
 
 use crate::builder::ClientBuilder;
+use crate::error::UrlError;
 use crate::tls::Tls;
 
 const DEFAULT_PORT: u16 = 7400;
-
-/// What is wrong with a connection URL. The text never quotes a part that could be a password.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("invalid URL: {0}")]
-pub struct UrlError(String);
 
 impl ClientBuilder {
     /// Applies a URL: `cartwheel://[user:password@]host[:port][,host[:port]…][?option=value&…]`, or `cartwheels://…` for

@@ -91,7 +91,7 @@ pub struct NodeContents {
 
 /// Reads the receiver's slice clocks. A node in cleanup sends this for the slices that it no longer owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SliceClocksQuery;
+pub struct SliceClocksQuery {}
 
 /// The slice clocks of an owner: the dots that the owner has processed durably.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

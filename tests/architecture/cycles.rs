@@ -17,7 +17,7 @@ const CYCLE_MAX: usize = 4;
 const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
-const PACKAGES: [&str; 8] = ["wire", "src", "actors", "storage", "clients/rust", "cli", "http", "simulation"];
+const PACKAGES: [&str; 9] = ["backup", "wire", "src", "actors", "storage", "clients/rust", "cli", "http", "simulation"];
 
 #[test]
 fn no_dependency_cycle_has_more_than_four_files() {
@@ -46,7 +46,7 @@ fn the_folders_of_the_actors_crate_have_few_dependencies_on_each_other() {
 fn arrows(package: &str) -> BTreeSet<(PathBuf, PathBuf)> {
     let sources = workspace::sources().into_iter();
     let files = sources.filter_map(|path| Some(path.strip_prefix(package).ok()?.to_path_buf()));
-    let files = files.filter(|path| !uses::is_test(path));
+    let files = files.filter(|path| !uses::is_test(path) && !path.ends_with("main.rs"));
     let modules: BTreeMap<Vec<String>, (PathBuf, Uses)> = files
         .map(|path| {
             let text = workspace::read(Path::new(package).join(&path));
@@ -66,7 +66,7 @@ fn arrows(package: &str) -> BTreeSet<(PathBuf, PathBuf)> {
 
 /// The file in which a name is defined.
 fn resolve(path: &[String], modules: &BTreeMap<Vec<String>, (PathBuf, Uses)>, depth: usize) -> Option<PathBuf> {
-    let known = (1..=path.len()).rev().find(|len| modules.contains_key(&path[..*len]))?;
+    let known = (0..=path.len()).rev().find(|len| modules.contains_key(&path[..*len]))?;
     let (file, uses) = &modules[&path[..known]];
     // A re-export of the wire types leaves the package.
     if path.iter().any(|name| name == "cartwheel_wire") {

@@ -99,7 +99,9 @@ impl<'ast> Visit<'ast> for Uses {
 
     fn visit_path(&mut self, path: &'ast syn::Path) {
         let names: Name = path.segments.iter().map(|part| part.ident.to_string()).collect();
-        self.used.extend(self.absolute(&names));
+        // A path such as `backup::Backup` may begin with a module of this one.
+        let child = || (names.len() > 1).then(|| [self.module.as_slice(), &names].concat());
+        self.used.extend(self.absolute(&names).or_else(child));
         visit::visit_path(self, path);
     }
 
@@ -108,4 +110,10 @@ impl<'ast> Visit<'ast> for Uses {
             visit::visit_item_mod(self, item);
         }
     }
+}
+
+#[test]
+fn a_path_that_begins_with_a_child_module_is_a_use() {
+    let uses = Uses::of("enum Command { Backup(backup::Backup) }", &["commands".to_owned()]);
+    assert!(uses.used.contains(&["commands", "backup", "Backup"].map(str::to_owned).to_vec()));
 }

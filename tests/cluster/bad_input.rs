@@ -1,9 +1,9 @@
 //! Bytes that no client of ours would send: each gets a typed error, and the node goes on.
 
-use cartwheel::message::client::Store;
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel::fixed_settings::SettingConflict;
 use cartwheel::limits::{BACKGROUND_CREDITS, CLIENT_FRAME_LEN_MAX, HELLO_FRAME_LEN_MAX};
+use cartwheel::message::client::Store;
 use cartwheel::message::client::{Get, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::frame::Flags;
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState};
@@ -134,7 +134,13 @@ fn keys_and_values_over_the_limit_are_refused_with_the_numbers() {
         let (len, limit) = (len as u64, 1024 * 1024);
         assert_eq!(raw.error().await, RequestError::ValueTooLarge { len, limit });
         let mut empty = put(Bytes::from_static(b"key"), Bytes::new());
-        empty.operation = Operation::Store(Store { attributes: Some(Box::new(Attributes { content_type: String::new(), metadata: vec![Default::default(), ..Store::default() }); 1025] }));
+        empty.operation = Operation::Store(Store {
+            attributes: Some(Box::new(Attributes {
+                content_type: String::new(),
+                metadata: vec![Default::default(); 1025],
+            })),
+            ..Store::default()
+        });
         raw.ask(Put::KIND, 10, encode(&empty)).await;
         let (len, limit) = (2050, 2048);
         assert_eq!(raw.error().await, RequestError::AttributesTooLarge { len, limit });

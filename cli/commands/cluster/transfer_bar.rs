@@ -6,7 +6,7 @@ use cartwheel::message::client::JobDescription;
 use cartwheel_client::{Client, JobKind};
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::{members, output};
 
 const POLL: Duration = Duration::from_millis(500);

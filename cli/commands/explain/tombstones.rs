@@ -5,7 +5,7 @@ use cartwheel::node::NodeId;
 use cartwheel_client::Client;
 use serde::Serialize;
 
-use crate::arguments::Target;
+use crate::connection::Target;
 use crate::failure::Failure;
 use crate::members::{self, Reply};
 

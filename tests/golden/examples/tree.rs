@@ -51,7 +51,7 @@ pub fn examples() -> Vec<Example> {
         ),
         request("of leaves with one record and with three", pull(clock.clone())),
         reply::<RecordsPull>("with more behind", pulled()),
-        request("of the owned slices", SliceClocksQuery),
+        request("of the owned slices", SliceClocksQuery {}),
         reply::<SliceClocksQuery>("of one slice", SliceClocksRead::new([(SLICE, clock)])),
     ]
 }
