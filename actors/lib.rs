@@ -33,7 +33,7 @@
 //! | `background/` | the scheduler and its jobs: rebuild, rebalance, hinted handoff, cleanup, anti-entropy, GC, scrub |
 //! | `admin/` | admin requests: status, counters, ring, buckets, key listing, membership and layout changes |
 //! | `extension/` | actors of other crates |
-//! | `wire/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
+//! | `frames/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
 //! | `supervision/` | restarts after panics |
 //! | `runtime/` | network, TLS, clock, entropy, shards and store as parameters; mailboxes, snapshots, stats |
 //! | `failpoints/` | panics on demand, for tests |
@@ -49,12 +49,12 @@ mod cluster;
 #[warn(missing_docs)]
 pub mod extension;
 pub mod failpoints;
+mod frames;
 pub mod node;
 pub mod runtime;
 mod server;
 mod shard;
 pub mod supervision;
-mod wire;
 
 pub use admin::HostFacts;
 pub use cluster::Members;

@@ -9,7 +9,6 @@
 //! The crate prints nothing, and asks its [`Host`] for the date. `manifest`, `slice_index`, `leaves` and `coverage`
 //! decide without IO.
 
-mod coverage;
 mod create;
 mod error;
 mod host;

@@ -5,10 +5,9 @@ use std::ffi::{OsStr, OsString};
 
 use cartwheel_storage::Library;
 use clap::error::ErrorKind;
-use clap::{Args, Command as Words, CommandFactory, FromArgMatches, Parser};
+use clap::{Args, Command as Words, Command, CommandFactory, FromArgMatches, Parser};
 
 use crate::commands::Command;
-use crate::examples::with_examples;
 use crate::output::Format;
 
 /// A leaderless, always-writable, replicated key-value store.
@@ -55,11 +54,38 @@ fn without_empty_variables(command: Words) -> Words {
     command.mut_subcommands(without_empty_variables)
 }
 
+/// One command line on each line. A command shows its own lines, and a command with
+/// subcommands the first line of each.
+const EXAMPLES: &str = include_str!("examples.txt");
+
+/// Adds the examples to the command with these words, and to its subcommands.
+pub fn with_examples(command: Command, words: &str) -> Command {
+    let subcommands: Vec<String> = command.get_subcommands().map(|own| format!("{words} {}", own.get_name())).collect();
+    let is_own = |line: &&str| !subcommands.iter().any(|words| begins_with(line, words));
+    let firsts = subcommands.iter().filter_map(|words| lines_of(words).next());
+    let lines: Vec<&str> = lines_of(words).filter(is_own).chain(firsts).take(EXAMPLES_MAX).collect();
+    let command = command.after_help(format!("Examples:\n  {}", lines.join("\n  ")));
+    command.mut_subcommands(|own| {
+        let words = format!("{words} {}", own.get_name());
+        with_examples(own, &words)
+    })
+}
+
+const EXAMPLES_MAX: usize = 6;
+
+fn lines_of(words: &str) -> impl Iterator<Item = &'static str> {
+    EXAMPLES.lines().filter(move |line| begins_with(line, words))
+}
+
+fn begins_with(line: &str, words: &str) -> bool {
+    line.strip_prefix(words).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::connection::Endpoint;
     use crate::connection::OnCluster;
-    use crate::endpoint::Endpoint;
 
     #[test]
     fn the_argument_definitions_are_consistent() {

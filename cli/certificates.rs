@@ -6,17 +6,19 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use cartwheel::node::NodeId;
-use cartwheel_client::rustls::pki_types::{CertificateDer, UnixTime, pem::PemObject};
+use cartwheel_client::rustls::pki_types::pem::PemObject;
+use cartwheel_client::rustls::pki_types::{CertificateDer, UnixTime};
 use cartwheel_client::rustls::server::WebPkiClientVerifier;
 use cartwheel_client::rustls::{self, RootCertStore};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-use rcgen::PublicKeyData;
-use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PublicKeyData,
+};
 use time::{Duration, OffsetDateTime};
 
-use crate::failure::Failure;
-use crate::files;
-use crate::output;
+use crate::error::failure::Failure;
+use crate::{files, output};
 
 /// The default validity of the certificate of a node or user.
 pub const DAYS: u16 = 365;

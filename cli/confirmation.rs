@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal};
 
 use clap::Args;
 
+use crate::error::usage::UsageError;
 use crate::output;
-use crate::usage_error::UsageError;
 
 // This struct has no doc comment, because clap would show that comment instead of the command's own help.
 #[derive(Clone, Copy, Debug, Args)]

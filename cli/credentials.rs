@@ -7,8 +7,8 @@ use std::sync::{Arc, OnceLock};
 use cartwheel_client::{Client, ClientBuilder, Error, Password, Tls};
 use clap::{Args, ValueHint};
 
-use crate::failure::Failure;
-use crate::usage_error::UsageError;
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 
 /// There is no flag for the password itself: other users of the machine can read a command line.
 const PASSWORD: &str = "CARTWHEEL_PASSWORD";

@@ -12,20 +12,15 @@ const _: () = assert!(
     "a release build of the server has failpoints: build it without the package cartwheel-simulation"
 );
 
-mod advice;
 mod arguments;
 mod backup;
 mod bench;
 mod certificates;
 mod commands;
-mod configuration;
 mod confirmation;
 mod connection;
 mod credentials;
-mod endpoint;
-mod examples;
-mod failure;
-mod failure_kind;
+mod error;
 mod files;
 mod import_export;
 mod local_cluster;
@@ -39,7 +34,6 @@ mod request_options;
 mod standard_streams;
 mod survey;
 mod tokens;
-mod usage_error;
 mod whole_number;
 
 use std::ffi::OsString;

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use crate::connection::Target;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 
 /// Upper limit of the timeout per member, so that a dead member does not delay the output.
 const PATIENCE: Duration = Duration::from_secs(2);

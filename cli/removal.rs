@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel_client::{BoxStream, Bucket, Error};
 use futures::StreamExt;
 
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::request_options::RequestOptions;
 
 /// The most keys that are read and deleted at once. It bounds the memory for large values.

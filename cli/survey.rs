@@ -10,10 +10,10 @@ use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 
 use crate::connection::Target;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::members::{self, Reply, described};
 use crate::output;
-use crate::usage_error::UsageError;
 
 /// The cluster as one node describes it, with the reply of each member.
 pub struct Survey {

@@ -10,7 +10,7 @@
 #
 # Why it matters: a store that answers "not found" for an acknowledged write looks healthy, and
 # spreads the loss to its replicas. Who needs to notice has to keep the number of the last synced
-# write outside of the database (storage/synced_mark.rs), and compare it after each opening.
+# write outside of the database (storage/commit/journal.rs), and compare it after each opening.
 #
 # Needs python3 with venv. Exits with 1 if the behaviour has changed.
 set -eu

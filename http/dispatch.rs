@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use cartwheel::config::host_of;
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{BucketCreate, Login, Password, RequestError};
 use cartwheel::message::hello::Hello;
 use cartwheel::message::{Kind, Message};
@@ -19,7 +21,6 @@ use percent_encoding::percent_decode_str;
 
 use crate::body::Response;
 use crate::call::Call;
-use crate::origin;
 use crate::problem::Problem;
 use crate::route::{Action, Route};
 use crate::routes::{ROUTES, with_time};
@@ -86,7 +87,7 @@ async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> R
     };
     // Scrapers and load balancers use names that the node does not know.
     let is_api = path.starts_with("/api/") || path.starts_with("/v1/");
-    origin::check(&head.headers, (is_api && shared.tls.is_none()).then_some(&shared.hosts))?;
+    check(&head.headers, (is_api && shared.tls.is_none()).then_some(&shared.hosts))?;
     if is_api && shared.gateway.get().is_none() {
         Box::pin(shared.wait_for_start()).await;
     }
@@ -145,4 +146,37 @@ pub fn login(headers: &HeaderMap) -> Result<Option<Login>, RequestError> {
     };
     let invalid = || RequestError::Unauthenticated { cause: "use HTTP Basic authentication".to_owned() };
     headers.get(AUTHORIZATION).map(|header| parse(header).ok_or_else(invalid)).transpose()
+}
+// Refuses the requests that a browser makes for a page of another origin.
+//
+// A browser adds a client certificate or a saved password to such requests by itself, and without TLS no login is
+// needed at all.
+
+/// `hosts` are the allowed host names; `None` with TLS, where the certificate limits the names.
+pub fn check(headers: &HeaderMap, hosts: Option<&[String]>) -> Result<(), Problem> {
+    let header = |name| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
+    let host = header("host").unwrap_or_default();
+    let is_foreign = match (header("sec-fetch-site"), header("origin")) {
+        (Some(site), _) => !matches!(site, "same-origin" | "none"),
+        (None, Some(origin)) => origin.split_once("://").is_none_or(|(_, origin)| origin != host),
+        (None, None) => false,
+    };
+    if is_foreign && !failpoints::is_planted(PlantedBug::ServeAnyOrigin) {
+        return Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "ForeignOrigin",
+            "a page of another origin may not use this API",
+        ));
+    }
+    // DNS rebinding makes a foreign page the same origin, but under the foreign name.
+    let name = host_of(host);
+    let is_own = |hosts: &[String]| hosts.iter().any(|own| own.eq_ignore_ascii_case(name));
+    if name.is_empty() || name.parse::<IpAddr>().is_ok() || hosts.is_none_or(is_own) {
+        return Ok(());
+    }
+    Err(Problem::new(
+        StatusCode::FORBIDDEN,
+        "ForeignHost",
+        format!("to serve the host {name:?}, add it to listen.http_hosts"),
+    ))
 }

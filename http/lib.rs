@@ -14,7 +14,6 @@ mod dispatch;
 mod members;
 mod metrics;
 mod openapi;
-mod origin;
 mod problem;
 mod route;
 mod routes;

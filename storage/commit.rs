@@ -8,6 +8,8 @@
 //! share a sync, while an idle store commits a batch at once. The commit thread calls each shard at most twice per
 //! round.
 
+pub mod journal;
+
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,7 +18,7 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::store::{Batch, CommitStats, CompletionSink, Delivery, Durability, StoreError, Submission, Unfinished};
 
 use crate::health::Health;
-use crate::journal::Journal;
+use journal::Journal;
 
 /// The capacity of the commit queue; shards block when the queue is full. The capacity far exceeds the credits of all
 /// shards together, so the queue never fills in practice.

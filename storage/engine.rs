@@ -15,15 +15,16 @@ use rocksdb::{
     ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
-use crate::compaction_throttle::CompactionThrottle;
-use crate::cpu_yield::CpuYield;
-use crate::directory::Lock;
+use crate::commit::journal::{BEYOND_ALL, Journal, SyncedMark};
+use crate::compaction::cpu_yield::CpuYield;
+use crate::compaction::reclaim;
+use crate::compaction::throttle::CompactionThrottle;
 use crate::ingestion::StagedFile;
-use crate::journal::Journal;
+use crate::open::directory::Lock;
+use crate::open::log_check;
 use crate::packs::{self, PACKED, pack_of};
-use crate::synced_mark::{BEYOND_ALL, SyncedMark};
 use crate::table_limits::TableLimits;
-use crate::{OpenError, commit_number, dropped, log_check, table_check, tuning};
+use crate::{OpenError, tuning};
 
 /// The most bytes that RocksDB adds to a change in a batch, the batch's header included.
 const ENTRY_OVERHEAD: usize = 24;
@@ -73,7 +74,7 @@ impl Engine {
         }
         let (mark, synced) = SyncedMark::open(path).map_err(io)?;
         let db = database(path, resources, extensions, &throttle, true)?;
-        table_check::check(&db, path)?;
+        log_check::check_tables(&db, path)?;
         let found = db.latest_sequence_number();
         let lost = synced.filter(|synced| *synced > found);
         let lost = lost.map(|synced| loss_of(path, synced, found));
@@ -262,7 +263,7 @@ impl Journal for Arc<Engine> {
         // stable, so the last change of a key still wins.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
         let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD);
-        let numbers = commit_number::FAMILIES.len() * (commit_number::KEY.len() + 2 * ENTRY_OVERHEAD);
+        let numbers = FAMILIES.len() * (KEY.len() + 2 * ENTRY_OVERHEAD);
         let mut joined = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + numbers);
         for bulk in &bulks {
             self.add_bulk(&mut joined, bulk)?;
@@ -276,16 +277,16 @@ impl Journal for Arc<Engine> {
         }
         if !entries.is_empty() || !bulks.is_empty() {
             let number = self.db.latest_sequence_number().to_be_bytes();
-            for family in commit_number::FAMILIES {
+            for family in FAMILIES {
                 let handle = self.handle(family, StoreOperation::Write)?;
-                joined.put_cf(handle, commit_number::KEY, number);
+                joined.put_cf(handle, KEY, number);
             }
         }
         let written = self.db.write_opt(joined, &self.unsynced);
         written.map_err(|error| failed(StoreOperation::Write, error))?;
         for bulk in bulks {
             if let Bulk::Drop(slice) = bulk {
-                dropped::note(self.path(), *slice);
+                reclaim::note(self.path(), *slice);
                 self.throttle.set_reclaiming(true);
             } else if let Some(file) = StagedFile::of(bulk) {
                 self.sync()?;
@@ -335,9 +336,9 @@ impl Engine {
 fn families_differ(db: &DB) -> bool {
     let number = |family: Family| {
         let handle = db.cf_handle(&family.name())?;
-        db.get_cf_opt(handle, commit_number::KEY, &tuning::uncached()).ok()
+        db.get_cf_opt(handle, KEY, &tuning::uncached()).ok()
     };
-    let numbers = commit_number::FAMILIES.into_iter();
+    let numbers = FAMILIES.into_iter();
     !numbers.filter_map(number).all_equal()
 }
 
@@ -427,3 +428,13 @@ pub(crate) fn failed(operation: StoreOperation, error: rocksdb::Error) -> StoreE
     let cause = error.into_string();
     StoreError { operation, cause }
 }
+// The number of the last group commit, stored in each column family that slice clocks depend on (decision 69).
+//
+// RocksDB flushes each family independently, so different numbers reveal a lost log. The synced mark misses such a
+// loss if one family has flushed the last synced write, or if a power cut has left an older mark.
+
+/// The families whose commit numbers must be equal.
+pub(crate) const FAMILIES: [Family; 3] = [Family::Objects, Family::Trees, Family::Meta];
+
+/// The key of the commit number. It sorts after every other key in these families, and after every range's end.
+pub(crate) const KEY: [u8; 16] = [u8::MAX; 16];

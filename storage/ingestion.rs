@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cartwheel::store::{Bulk, Table};
 use rocksdb::{ColumnFamily, DB, DBCompressionType, IngestExternalFileOptions, SstFileWriter};
 
-use crate::cpu_yield::CpuYield;
-use crate::table_compression::TableCompression;
+use crate::compaction::cpu_yield::CpuYield;
+use crate::table_limits::TableCompression;
 use crate::tuning;
 
 /// The names of staged files and markers begin with these, and go on with `PARTITION-NUMBER`.

@@ -15,16 +15,18 @@ use cartwheel::store::{
 };
 
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
-use crate::compaction_backlog::Backlog;
+use crate::compaction::backlog::{self, Backlog};
+use crate::compaction::level_0::Limits;
+use crate::compaction::reclaim;
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::health::Health;
-use crate::level_0::Limits;
-use crate::library::Library;
+use crate::open::library::Library;
+use crate::open::{directory, loss};
 use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
 use crate::staging::Staging;
 use crate::tuning::Resources;
-use crate::{OpenError, compaction_urgency, creation, directory, format, ingestion, loss, reclaim};
+use crate::{OpenError, ingestion};
 
 /// The cause of failure after a thread has panicked.
 const THREAD_ENDED: &str = "a thread of the store has ended";
@@ -79,7 +81,7 @@ impl RocksStore {
         Library::in_use().check()?;
         let wanted = Identity { store: options.new_store_id, node: options.node, cluster: options.cluster };
         let path = options.path;
-        format::check(&path)?;
+        directory::check(&path)?;
         let lock = directory::take(&path)?;
         let disk = ingestion::remove_staged(&path).and_then(|()| DiskWatch::open(&path, options.reserve_bytes));
         let disk = disk.map_err(|source| OpenError::Io { path: path.clone(), source })?;
@@ -94,8 +96,8 @@ impl RocksStore {
         let engine = Arc::new(engine);
         // Before the first write, which a crowded level 0 would stall.
         let limits = Limits::at_opening(&engine);
-        let identity = creation::identity(&engine, &path, wanted, &options.settings)?;
-        format::record(&path)?;
+        let identity = directory::identity(&engine, &path, wanted, &options.settings)?;
+        directory::record(&path)?;
         let partitions = options.settings.partitions;
         let noted = if engine.has_lost() { loss::note(&engine, partitions) } else { Ok(()) };
         let recovered = noted.and_then(|()| loss::recover_ingestions(&engine, partitions));
@@ -161,7 +163,7 @@ impl RocksStore {
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
         let ((throttles, ended), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
-        let throttling = spawn("throttle", move || compaction_urgency::watch(&own, &watch, &ended))?;
+        let throttling = spawn("throttle", move || backlog::watch(&own, &watch, &ended))?;
         Ok(Self {
             background: Mutex::new(vec![(open, reclaiming), (watches, watching), (throttles, throttling)]),
             disk,

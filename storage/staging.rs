@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use cartwheel::store::{Table, successor};
 
+use crate::compaction::level_0::{Limits, QUIET};
 use crate::engine::Engine;
 use crate::ingestion::StagedFile;
-use crate::level_0::{Limits, QUIET};
-use crate::table_compression::TableCompression;
+use crate::table_limits::TableCompression;
 
 /// A table with fewer bytes of keys and records goes through the log: an ingestion costs four syncs and often a flush,
 /// and leaves a file.

@@ -1,5 +1,9 @@
 //! The table counts of level 0 at which RocksDB and transfers react.
 
+use std::collections::BTreeMap;
+
+use rocksdb::DBCompressionType;
+
 /// Numbers of tables in level 0, in rising order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TableLimits {
@@ -26,8 +30,41 @@ impl TableLimits {
     }
 }
 
+// Skips the compression of staged tables while it saves nothing, as for encrypted or compressed values (decision 84).
+//
+// Keys are spread by their hash, so all slices with the same replication factor hold the same mix of values.
+
+/// The tables that are written uncompressed after an incompressible table, before the next attempt.
+const SKIPPED_TABLES: u8 = 15;
+
+#[derive(Default)]
+pub(crate) struct TableCompression {
+    /// The tables still to skip, by replication factor.
+    skips: BTreeMap<u8, u8>,
+}
+
+impl TableCompression {
+    /// The compression of the next table of a slice with the replication factor `n`.
+    pub(crate) fn of(&self, n: u8) -> DBCompressionType {
+        match self.skips.get(&n) {
+            Some(1..) => DBCompressionType::None,
+            _ => DBCompressionType::Lz4,
+        }
+    }
+
+    /// Notes the sizes of a table that was written with the compression from [`Self::of`].
+    pub(crate) fn observe(&mut self, n: u8, record_bytes: u64, file_bytes: u64) {
+        let skips = self.skips.entry(n).or_default();
+        *skips = match *skips {
+            0 if file_bytes >= record_bytes => SKIPPED_TABLES,
+            left => left.saturating_sub(1),
+        };
+    }
+}
+
 #[cfg(test)]
 mod tests {
+
     use super::*;
     use crate::tuning;
 
@@ -38,5 +75,23 @@ mod tests {
             let stopping = TableLimits::raised(Some(open)).stopping;
             assert!(stopping < open.into(), "{stopping} tables, {open} open");
         }
+    }
+
+    /// The numbers of the compressed tables among forty tables of 1 000 bytes, which LZ4 turns into `lz4_bytes`.
+    fn compressed(compression: &mut TableCompression, n: u8, lz4_bytes: u64) -> Vec<u8> {
+        let write = |_: &u8| {
+            let is_compressed = compression.of(n) == DBCompressionType::Lz4;
+            compression.observe(n, 1000, if is_compressed { lz4_bytes } else { 1020 });
+            is_compressed
+        };
+        (0..40).filter(write).collect()
+    }
+
+    #[test]
+    fn incompressible_tables_are_sampled_and_affect_no_other_replication_factor() {
+        let mut compression = TableCompression::default();
+        assert_eq!(compressed(&mut compression, 3, 1020), [0, 16, 32]);
+        assert_eq!(compressed(&mut compression, 2, 600).len(), 40);
+        assert_eq!(compressed(&mut compression, 3, 600), Vec::from_iter(8..40));
     }
 }

@@ -6,7 +6,7 @@ use rocksdb::{
     DBRecoveryMode, DataBlockIndexType, MemtableFactory, Options, ReadOptions, ReadTier, WriteOptions,
 };
 
-use crate::compaction_throttle::CompactionThrottle;
+use crate::compaction::throttle::CompactionThrottle;
 use crate::packs;
 use crate::table_limits::TableLimits;
 

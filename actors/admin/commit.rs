@@ -1,17 +1,22 @@
 //! Commits a layout by Paxos among the members of the current layout (`src/layout/paxos/`).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel::cluster::{CancelError, CommandId, check_readiness};
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
 use cartwheel::membership::check_force_removal;
-use cartwheel::message::client::{LayoutCommit, PlannedLayout, RequestError};
-use cartwheel::message::layout::{LayoutPropose, LayoutPull};
+use cartwheel::message::client::{ClusterDescription, LayoutCommit, PlannedLayout, RequestError};
+use cartwheel::message::layout::{CancelVote, LayoutPropose, LayoutPull, Readiness, ReadinessQuery};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use futures::future::join_all;
+use futures::stream::{FuturesUnordered, StreamExt};
 
 use super::layout::refused;
+use super::metadata::MetadataAdmin;
 use super::{LayoutAdmin, flatten};
 use crate::bridge::CallError;
 use crate::cluster::{Follow, FollowChosen, Proposer, VOTE_TIMEOUT};
@@ -136,5 +141,98 @@ impl LayoutAdmin {
         }
         let cause = "no member replies: commit again once one is up".to_owned();
         Err(RequestError::LayoutUndecided { cause })
+    }
+}
+impl MetadataAdmin {
+    /// The old members vote that the change is never confirmed, and then choose the epoch that undoes it.
+    pub(super) async fn cancel(self, command: CommandId, wait: Duration) -> Result<ClusterDescription, RequestError> {
+        let layouts = &self.layouts;
+        layouts.authorize_afresh().await?;
+        layouts.exchange_members().await?;
+        let ring = layouts.ring.current();
+        // A late attempt must not cancel the next change.
+        if ring.has_applied(command.request) {
+            return Ok(layouts.describe());
+        }
+        ring.check_cancellable()?;
+        self.vote_to_cancel(&ring).await?;
+        let epoch = ring.layout().view().epoch;
+        if failpoints::is_planted(PlantedBug::CancelOutsidePaxos)
+            && let Some(next) = ring.cancellation(epoch)?
+        {
+            let _ = layouts.ring_actor.send(Follow(ring.layout().state().next(next))).await;
+        }
+        let ring = self
+            .decide(self.deadlines(wait), |ring| ring.with_command(command, || Ok(ring.cancellation(epoch)?)))
+            .await?;
+        let unstaged = ring.unstaged(layouts.members.current().list());
+        let added = layouts.members.add(unstaged).await;
+        added.map_err(|_| RequestError::Restarted { node: layouts.node })?;
+        Ok(layouts.describe())
+    }
+
+    async fn vote_to_cancel(&self, ring: &Ring) -> Result<(), CancelError> {
+        let (layouts, epoch) = (&self.layouts, ring.layout().view().epoch);
+        let voters = ring.change_voters(|node| layouts.members.current().list().is_lost(node));
+        let ask = |node: &_| layouts.peers.call_within(*node, CancelVote { epoch }, VOTE_TIMEOUT);
+        let mut votes: FuturesUnordered<_> = voters.iter().map(ask).collect();
+        let (mut cancelled, mut confirmed) = (0, 0);
+        while 2 * cancelled <= voters.len()
+            && let Some(vote) = votes.next().await
+        {
+            match vote {
+                Ok(Some(state)) => {
+                    cancelled += 1;
+                    // Paxos needs the newest revision. If this fails, the proposal fails too.
+                    let _ = layouts.ring_actor.send(Follow(state)).await;
+                }
+                Ok(None) => confirmed += 1,
+                Err(_) => {}
+            }
+        }
+        ring.check_cancel_votes(cancelled, confirmed, voters.len())
+    }
+}
+
+/// The timeout of a readiness query. It is short, so that an unresponsive node leaves time for the Paxos votes.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The time allowed for links to connect to a node that has just started.
+const CONNECT_TIME: Duration = Duration::from_millis(1_500);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+impl LayoutAdmin {
+    /// Checks that the nodes of a plan are ready, and adds their disk usage to the plan.
+    pub(super) async fn check_ready(&self, plan: &mut PlannedLayout) -> Result<(), RequestError> {
+        let until = self.clock.now().after(CONNECT_TIME);
+        loop {
+            let replies = self.readiness_of(plan).await;
+            for share in &mut plan.shares {
+                share.disk = replies.get(&share.node).and_then(|reply| reply.disk);
+            }
+            match check_readiness(&plan.shares, &replies) {
+                Err(error) if error.is_transient() && self.clock.now() < until => {
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+                checked => return Ok(checked?),
+            }
+        }
+    }
+
+    async fn readiness_of(&self, plan: &PlannedLayout) -> BTreeMap<NodeId, Readiness> {
+        let nodes = plan.shares.iter().map(|share| share.node);
+        let asked = nodes.map(|node| async move {
+            let reply = self.peers.call_within(node, ReadinessQuery {}, REPLY_TIMEOUT);
+            Some((node, reply.await.ok()?))
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    pub(super) fn readiness(&self) -> Readiness {
+        let is_up = |node: &NodeId| self.peers.link(*node).is_some_and(|link| link.is_up());
+        Readiness {
+            connected: self.peers.nodes().filter(is_up).collect(),
+            disk: self.store.upgrade().and_then(|store| store.disk_usage()),
+        }
     }
 }

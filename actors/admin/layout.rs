@@ -4,8 +4,7 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 
 use actix::Addr;
-use cartwheel::auth::Authority;
-use cartwheel::auth::Principal;
+use cartwheel::auth::{Authority, Principal};
 use cartwheel::cluster::Reports;
 use cartwheel::layout::Epoch;
 use cartwheel::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
@@ -20,12 +19,10 @@ use cartwheel::store::ReplicaStore;
 use cartwheel::time::Moment;
 use tokio::sync::Mutex;
 
+use super::bucket_sizes::partition_bytes;
 use super::flatten;
-use super::partition_size::partition_bytes;
-use crate::bridge::Envelope;
-use crate::bridge::{Peers, Router};
-use crate::cluster::AskForBuckets;
-use crate::cluster::{ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
+use crate::bridge::{Envelope, Peers, Router};
+use crate::cluster::{AskForBuckets, ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, Snapshot, StoreReader};
 use crate::shard::ShardDispatcher;
 

@@ -2,30 +2,22 @@
 
 mod backup;
 mod bucket_sizes;
-mod cancel;
 mod commit;
-mod counters;
-mod founding;
 mod layout;
 mod list;
 mod metadata;
-mod partition_size;
-mod readiness;
 mod removal;
 mod ring;
-mod scan;
 mod status;
-mod survey;
 mod users;
 
 pub use backup::BackupAdmin;
-pub use founding::routes as founding_routes;
 pub use layout::LayoutAdmin;
 pub use list::ListAdmin;
 pub use metadata::MetadataAdmin;
-pub use ring::routes as ring_routes;
+pub use ring::{founding_routes, routes as ring_routes};
+pub use status::routes as survey_routes;
 pub use status::{HostFacts, StatusAdmin};
-pub use survey::routes as survey_routes;
 pub use users::UserAdmin;
 
 use actix::MailboxError;

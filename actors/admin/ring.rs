@@ -1,12 +1,14 @@
 //! Requests for the ring: members, owners, and the location of a key.
 
+use std::future::ready;
 use std::sync::Arc;
 
-use cartwheel::config::{self, Config};
+use cartwheel::config::{self, Config, FoundingMember};
 use cartwheel::key::KeyHash;
 use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::{
-    Locate, Located, MemberDescription, RequestError, Ring as RingRequest, RingDescription,
+    Founding, FoundingDescription, Locate, Located, MemberDescription, RequestError, Ring as RingRequest,
+    RingDescription,
 };
 use cartwheel::ring::Ring;
 
@@ -73,4 +75,23 @@ fn locate(ring: &Ring, request: &Locate, addresses: &Addresses) -> Result<Locate
         partition: target.partition().0,
         owners: members.collect(),
     })
+}
+pub fn founding_routes(router: &mut Router, config: &Config) {
+    let cluster = &config.cluster;
+    let founding = FoundingDescription {
+        cluster: cluster.id.to_string(),
+        partitions: config.ring.partitions,
+        members: cluster.members.iter().map(describe_founder).collect(),
+        secret: cluster.secret.digest(cluster.id),
+    };
+    router.route(move |_: Founding| ready(Ok(founding.clone())));
+}
+
+fn describe_founder(member: &FoundingMember) -> MemberDescription {
+    MemberDescription {
+        node: member.id,
+        client: member.client.clone(),
+        bridge: member.bridge.clone(),
+        zone: String::new(),
+    }
 }

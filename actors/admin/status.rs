@@ -1,16 +1,22 @@
 //! The status of the node.
 
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use cartwheel::counters::{OutcomeCounters, ScrubCounters};
+use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
 use cartwheel::hints::HintStats;
 use cartwheel::message::client::{
-    ClockStatus, Counters, ExtensionStatus, Hints, HintsDescription, PeerStatus, ShardStatus, Status, StatusDescription,
+    ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, MemberStatus, PeerStatus,
+    ShardStatus, Status, StatusDescription, Survey,
 };
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
+use futures::future::join_all;
+use tokio::sync::Mutex;
 
+use super::LayoutAdmin;
 use crate::bridge::{Links, PeerIdentity, Router, ShardLinks};
 use crate::cluster::{ClusterClock, Members};
 use crate::extension::Inspection;
@@ -188,4 +194,64 @@ impl StatusAdmin {
         let hints = self.hints.read();
         hints.describe(self.identity.node, clock.now(), clock.wall())
     }
+}
+impl StatusAdmin {
+    /// Sums the stats of the shards.
+    pub(super) fn counters(&self) -> CountersDescription {
+        let shards = self.shards();
+        let mut coordinators = CoordinatorCounters::default();
+        let mut replicas = ReplicaCounters::default();
+        for shard in &shards {
+            coordinators += shard.coordinator;
+            replicas += shard.replica;
+        }
+        CountersDescription {
+            node: self.identity.node,
+            coordinators,
+            replicas,
+            scrubbed: **self.scrubbed.read(),
+            disk: self.disk(),
+            lists: *self.lists.lock(),
+            restarts: self.restarts(),
+            gossip_rounds: self.members.current().rounds(),
+            hints: self.hints().owners,
+            peers: self.peers(&shards),
+        }
+    }
+
+    fn restarts(&self) -> Vec<(String, u64)> {
+        let mut restarts: BTreeMap<_, _> = self.supervision.restarts_by_actor();
+        restarts.extend(self.extensions.iter().map(Inspection::restarts));
+        let named = restarts.into_iter();
+        named.map(|(actor, count)| (actor.to_owned(), count)).collect()
+    }
+}
+
+/// The timeout per member, so that a frozen member does not hold up the reply.
+const PATIENCE: Duration = Duration::from_millis(1500);
+
+/// The last survey with its start. One survey runs at a time, since calls take the same credits of a link as gossip.
+type Last = Mutex<(Moment, Vec<MemberStatus>)>;
+
+pub fn routes(router: &mut Router, layouts: LayoutAdmin) {
+    let last = Arc::<Last>::default();
+    router.route(move |Survey {}| {
+        let (layouts, last) = (layouts.clone(), Arc::clone(&last));
+        async move { Ok(survey(&layouts, &last).await) }
+    });
+}
+
+async fn survey(layouts: &LayoutAdmin, last: &Last) -> Vec<MemberStatus> {
+    let asked = layouts.clock.now();
+    let mut last = last.lock().await;
+    if last.0 <= asked {
+        let began = layouts.clock.now();
+        let members = layouts.describe().members.into_iter().filter(|member| !member.is_gone());
+        let statuses = members.map(async |member| MemberStatus {
+            node: member.node,
+            status: layouts.peers.call_within(member.node, Status {}, PATIENCE).await.ok(),
+        });
+        *last = (began, join_all(statuses).await);
+    }
+    last.1.clone()
 }

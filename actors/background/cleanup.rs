@@ -25,7 +25,7 @@ use cartwheel::transfer::{Cleanup, DropProof};
 use futures::future::join_all;
 
 use super::context::NodeContext;
-use super::holds::Hold;
+use super::ingestion::Hold;
 use super::streams::page_bytes;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(5);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use actix::Addr;
+use actix::{Actor, Addr, AsyncContext, Context, Supervised};
 use cartwheel::config::RepairSection;
 use cartwheel::counters::ScrubCounters;
 use cartwheel::gc::SliceClocks;
@@ -87,4 +87,25 @@ impl NodeContext {
         let saved = self.ring_actor.send(SaveStoreState).await;
         saved.unwrap_or(Err(RequestError::Restarted { node: self.node }))
     }
+}
+/// Runs the future that the function `F` returns. After a panic the actor restarts, and calls `F` again.
+pub struct JobActor<F>(pub F);
+
+impl<F, Run> Actor for JobActor<F>
+where
+    F: Fn() -> Run + Unpin + 'static,
+    Run: Future<Output = ()> + 'static,
+{
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.spawn(actix::fut::wrap_future((self.0)()));
+    }
+}
+
+impl<F, Run> Supervised for JobActor<F>
+where
+    F: Fn() -> Run + Unpin + 'static,
+    Run: Future<Output = ()> + 'static,
+{
 }

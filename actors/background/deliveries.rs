@@ -17,7 +17,7 @@ use futures::future::join_all;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::NodeContext;
-use crate::wire::ReplyTo;
+use crate::frames::ReplyTo;
 
 /// The timeout for an owner to store one record.
 const HANDOFF_TIMEOUT: Duration = Duration::from_secs(5);

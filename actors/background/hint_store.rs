@@ -22,7 +22,7 @@ use cartwheel::message::replica::{HintPull, HintsPulled};
 use cartwheel::node::NodeId;
 
 use super::context::NodeContext;
-use super::dirty_slices::{dirty_slices_of, post_removals};
+use super::trees::{dirty_slices_of, post_removals};
 use crate::bridge::{Call, CallError};
 use crate::runtime::StoreReader;
 

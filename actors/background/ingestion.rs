@@ -3,15 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use cartwheel::key::{BucketId, KeyHash, shard_of};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::RequestError;
-use cartwheel::replica::BulkStep;
-use cartwheel::store::{Family, Range, SliceId, Table, successor};
+use cartwheel::node::OperationId;
+use cartwheel::replica::{Action, BulkStep, Command, ReplicaError};
+use cartwheel::store::{Durability, Family, Range, SliceId, StoredKey, Table, successor};
 use cartwheel::transfer::NewTable;
-use tokio::sync::oneshot;
+use cartwheel::version::ConflictRule;
+use tokio::sync::{mpsc, oneshot};
 
 use super::context::NodeContext;
-use super::holds::Hold;
+use crate::shard::Requester;
 
 pub(super) const COMPACTION_POLL: Duration = Duration::from_millis(20);
 
@@ -71,5 +75,61 @@ impl NodeContext {
             drop(sender);
         }
         staged.await.map_err(|_| RequestError::Restarted { node: self.node })
+    }
+}
+// A job's hold on a key range of a replica, for one bulk change (REPLICATION.md, section 12).
+
+/// Commands for the held keys wait until this is dropped.
+pub(super) struct Hold<'a> {
+    node: &'a NodeContext,
+    slice: SliceId,
+    number: u64,
+}
+
+impl<'a> Hold<'a> {
+    /// Returns once range reads show every earlier change of the keys from `from` up to `until`.
+    pub(super) async fn take(
+        node: &'a NodeContext,
+        slice: SliceId,
+        (from, until): (Bytes, Bytes),
+    ) -> Result<Self, RequestError> {
+        let hold = Self { node, slice, number: node.entropy.fork().next_u64() };
+        hold.execute(BulkStep::Hold(from, until)).await?;
+        Ok(hold)
+    }
+
+    /// Executes a step, and waits for its outcome.
+    pub(super) async fn execute(&self, step: BulkStep) -> Result<(), RequestError> {
+        let node = self.node.node;
+        match self.send(step).recv().await {
+            Some((_, Ok(()))) => Ok(()),
+            Some((_, Err(ReplicaError::Overloaded))) => Err(RequestError::overloaded()),
+            Some((_, Err(ReplicaError::StoreFailed(cause)))) => Err(RequestError::StoreFailed { node, cause }),
+            Some((_, Err(ReplicaError::NotOwner))) => Err(RequestError::NotStored { node }),
+            Some((_, Err(_))) | None => Err(RequestError::Restarted { node }),
+        }
+    }
+
+    fn send(&self, step: BulkStep) -> mpsc::Receiver<(usize, Result<(), ReplicaError>)> {
+        let ((sender, outcome), shards) = (mpsc::channel(1), &self.node.shards);
+        let command = Command {
+            requester: Requester::AntiEntropy(sender, 0),
+            operation: OperationId::default(),
+            key: StoredKey::new(self.slice, KeyHash(0), BucketId(0), &[]),
+            rule: ConflictRule::Siblings,
+            durability: Durability::Buffered,
+            stands_in_for: None,
+            action: Action::Bulk(self.number, Box::new(step)),
+        };
+        let mut commands = shards.commands();
+        commands.push(shard_of(self.slice.partition, shards.shards()), command);
+        commands.send();
+        outcome
+    }
+}
+
+impl Drop for Hold<'_> {
+    fn drop(&mut self) {
+        self.send(BulkStep::Release);
     }
 }

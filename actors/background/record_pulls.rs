@@ -18,8 +18,8 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::NodeContext;
 use super::exchange::{ExchangeError, REPLY_TIMEOUT};
+use crate::frames::ReplyTo;
 use crate::shard::Requester;
-use crate::wire::ReplyTo;
 
 /// The most concurrent actions on local records: less than half of a shard's limit of concurrent disk loads.
 const ACTIONS_AT_ONCE: usize = 200;

@@ -1,7 +1,9 @@
 //! The Merkle trees of this node's shards, and the handlers through which other owners read the trees.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::shard_of;
 use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
@@ -11,15 +13,14 @@ use cartwheel::message::tree::{
     RecordsPull, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead, TreeRoots, TreeRootsRead,
 };
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::store::{Family, Range, SliceId, StoredKey, hint_recorded};
+use cartwheel::store::{DirtySlice, Family, Range, SliceId, StoredKey, hint_recorded};
 use cartwheel::time::WallTime;
 
 use super::NodeContext;
-use super::dirty_slices::{dirty_slices_of, post_removals};
 use crate::bridge::Router;
 use crate::cluster::SaveStoreState;
 use crate::runtime::post;
-use crate::shard::{ReadSums, ShardDispatcher};
+use crate::shard::{ReadSums, RemoveDirtySlices, ShardDispatcher};
 
 impl NodeContext {
     /// Adds the handlers of requests from other owners.
@@ -149,4 +150,28 @@ pub async fn sums(shards: &Arc<ShardDispatcher>, nodes: &[TreeNode]) -> Result<V
         }
     }
     Ok(sums)
+}
+/// Key range of an owner's dirty slices.
+pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
+    let (from, until) = DirtySlice::range_of(owner);
+    Range {
+        family: Family::Hints,
+        from,
+        until,
+        entries_max: usize::MAX,
+        bytes_max: RANGE_BYTES_MAX,
+        is_reversed: false,
+    }
+}
+
+/// Tells the replicas to clear the dirty slices with these keys.
+pub(super) fn post_removals(shards: &ShardDispatcher, keys: impl Iterator<Item = Bytes>) {
+    let mut by_shard = BTreeMap::<_, Vec<_>>::new();
+    for mark in keys.filter_map(|key| DirtySlice::parse(&key)) {
+        let shard = shard_of(mark.slice.partition, shards.shards());
+        by_shard.entry(shard).or_default().push(mark);
+    }
+    for (shard, marks) in by_shard {
+        post(&shards.replicas[shard.index()], RemoveDirtySlices(marks));
+    }
 }

@@ -1,5 +1,6 @@
 //! A link: the sending side of one connection to one peer.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -7,19 +8,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::limits::MESSAGE_LEN_MAX;
+use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS, MESSAGE_LEN_MAX};
 use cartwheel::membership::PeerAddresses;
 use cartwheel::message::clock::ClockQuery;
-use cartwheel::message::encode_as;
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::hello::VersionRange;
-use cartwheel::message::{Kind, Message, encode};
+use cartwheel::message::{Kind, Message, encode, encode_as};
 use cartwheel::node::{ClusterId, IncarnationId, NodeId, StoreId};
 use tokio::sync::{Notify, oneshot};
 
 use super::call_error::CallError;
-use super::pending_calls::{CreditsSpent, PendingCalls};
-use crate::wire::{Closed, Outbox, request_frame};
+use crate::frames::{Closed, Outbox, request_frame};
 
 /// The identity that a node shows to its peers.
 #[derive(Clone, Debug)]
@@ -255,6 +254,53 @@ impl Link {
         let subtract = |outstanding: u32| Some(outstanding.saturating_sub(items));
         let relaxed = Ordering::Relaxed;
         let _ = self.outstanding.fetch_update(relaxed, relaxed, subtract);
+    }
+}
+
+// The calls in flight on one connection, and their credits. Node calls and extension calls have separate credits, so
+// that extensions can't block the calls of nodes.
+//
+// A credit is released when the reply arrives or the connection ends. A caller that stops waiting does not release its
+// credit, because the peer is still working on the call.
+
+/// The caller that waits for a reply.
+pub(super) type Waiting = oneshot::Sender<Result<Bytes, CallError>>;
+
+/// The calls in flight, by id. Dropping this struct fails the calls.
+#[derive(Default)]
+pub(super) struct PendingCalls {
+    waiting: BTreeMap<u64, (Kind, Waiting)>,
+    /// The number of calls for extensions.
+    of_extensions: usize,
+}
+
+/// All credits of the call's class are in use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct CreditsSpent {
+    pub limit: u32,
+}
+
+impl PendingCalls {
+    /// Takes a credit for a call.
+    pub(super) fn open(&mut self, call: u64, kind: Kind, waiting: Waiting) -> Result<(), CreditsSpent> {
+        let (in_flight, limit) = if kind.is_of_extensions() {
+            (self.of_extensions, EXTENSION_CREDITS)
+        } else {
+            (self.waiting.len() - self.of_extensions, BACKGROUND_CREDITS)
+        };
+        if in_flight >= limit as usize {
+            return Err(CreditsSpent { limit });
+        }
+        self.of_extensions += usize::from(kind.is_of_extensions());
+        self.waiting.insert(call, (kind, waiting));
+        Ok(())
+    }
+
+    /// Releases the credit of a completed call, and returns its caller.
+    pub(super) fn close(&mut self, call: u64) -> Option<Waiting> {
+        let (kind, waiting) = self.waiting.remove(&call)?;
+        self.of_extensions -= usize::from(kind.is_of_extensions());
+        Some(waiting)
     }
 }
 

@@ -18,12 +18,11 @@ use cartwheel::node::NodeId;
 use tokio::io::ReadHalf;
 
 use super::call_error::CallError;
-use super::link::{Connected, Link};
+use super::link::{Connected, Link, PendingCalls};
 use super::peer_connections::PeerConnections;
 use super::peer_event::{PeerEvent, PeerUp};
-use super::pending_calls::PendingCalls;
+use crate::frames::{FrameReader, Outbox, ReadError, request_frame, send};
 use crate::runtime::{Runtime, StoreRebuild, Stream, post_to};
-use crate::wire::{FrameReader, Outbox, ReadError, request_frame, send};
 
 /// The longest frame of a link: a chunk with its header, or a batch whose last item exceeds the chunk size.
 pub(super) const LINK_FRAME_LEN_MAX: u32 = (2 * CHUNK_LEN + HEADER_LEN) as u32;

@@ -14,7 +14,7 @@ use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 
 use super::link::{Link, LinkOptions, PeerIdentity};
-use super::links::{Links, ShardLinks};
+use super::peers::{Links, ShardLinks};
 use crate::runtime::Snapshot;
 
 /// Opens and closes the links of a node.

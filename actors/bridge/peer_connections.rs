@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use cartwheel::node::{IncarnationId, NodeId};
 
-use crate::wire::Outbox;
+use crate::frames::Outbox;
 
 type Inbound = BTreeMap<NodeId, Vec<(IncarnationId, Weak<Outbox>)>>;
 

@@ -1,15 +1,16 @@
 //! Calls to nodes: one request, one reply.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::limits::LINKS_PER_PEER_MAX;
 use cartwheel::message::{Message, Sender, decode, decode_exact, encode_as};
-use cartwheel::node::NodeId;
+use cartwheel::node::{NodeId, ShardId};
 
 use super::call_error::CallError;
 use super::link::Link;
-use super::links::ShardLinks;
 use super::router::Router;
 use crate::runtime::Snapshot;
 
@@ -91,6 +92,33 @@ impl Peers {
         // This node would store or pass on a layout or a member without the fields that it does not know.
         let is_internal = M::KIND.entry().is_some_and(|entry| entry.sender == Sender::Node);
         if is_internal { decode_exact(M::KIND, &body) } else { decode(M::KIND, &body) }.map_err(CallError::Malformed)
+    }
+}
+
+/// The links of one lane, by peer. A lane is the set of links that a shard sends over.
+pub type ShardLinks = BTreeMap<NodeId, Arc<Link>>;
+
+/// The links of every lane. Each shard has its own lane, unless there are more shards than links per peer.
+///
+/// Peers come and go, so readers do not cache the links. Readers load the current links from the lane's snapshot, at
+/// most once per burst. Only the [`LinkKeeper`](super::LinkKeeper) writes the snapshot.
+#[derive(Clone)]
+pub struct Links(Arc<[Snapshot<ShardLinks>]>);
+
+impl Links {
+    /// Empty lanes for a node with `shards` shards.
+    pub fn new(shards: u16) -> Self {
+        let lanes = 0..shards.clamp(1, LINKS_PER_PEER_MAX);
+        Self(lanes.map(|_| Snapshot::new(ShardLinks::new())).collect())
+    }
+
+    /// The lane that a shard sends over.
+    pub fn lane(&self, shard: ShardId) -> &Snapshot<ShardLinks> {
+        &self.0[shard.index() % self.0.len()]
+    }
+
+    pub fn lanes(&self) -> &[Snapshot<ShardLinks>] {
+        &self.0
     }
 }
 

@@ -13,8 +13,8 @@ use cartwheel::node::{ClusterId, NodeId};
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::time::{sleep, timeout};
 
+use crate::frames::{FrameReader, ReadError, request_frame, send};
 use crate::runtime::{Runtime, Stream};
-use crate::wire::{FrameReader, ReadError, request_frame, send};
 
 /// The timeout of a seed's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -15,12 +15,17 @@ use std::time::Duration;
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
 use cartwheel::cluster::Progress;
+use cartwheel::config::Config;
 use cartwheel::entropy::Entropy;
-use cartwheel::membership::{Contact, Gossip, Member, MemberState, MemberVersions, UnknownMember};
+use cartwheel::membership::{
+    Contact, Gossip, GossipOptions, Member, MemberState, MemberVersions, Profile, UnknownMember,
+};
 use cartwheel::message::client::RequestError;
+use cartwheel::message::hello::VersionRange;
 use cartwheel::message::membership::{MembersPull, MembersPulled, MembersPush};
-use cartwheel::node::NodeId;
+use cartwheel::node::{IncarnationId, NodeId};
 use cartwheel::store::ReplicaStore;
+use cartwheel::time::Moment;
 use futures::future::join_all;
 use tokio::time::timeout;
 
@@ -269,5 +274,29 @@ impl Handler<ChangeState> for GossipActor {
         self.gossip.change_state(node, state)?;
         self.share();
         Ok(())
+    }
+}
+/// The gossip state of a starting node. The other founding members are its seeds.
+pub fn first_gossip(config: &Config, versions: VersionRange, incarnation: IncarnationId, now: Moment) -> Gossip {
+    let options = GossipOptions {
+        node: config.node.id,
+        incarnation,
+        profile: profile(config, versions),
+        seeds: config.peers().map(|member| member.bridge.clone()).collect(),
+        round: Duration::from_millis(u64::from(config.gossip.round_ms)),
+    };
+    Gossip::new(options, config.member_ids(), now)
+}
+
+fn profile(config: &Config, versions: VersionRange) -> Profile {
+    Profile {
+        client: config.public_client().to_owned(),
+        bridge: config.public_bridge().to_owned(),
+        own_bridge: !config.node.bridge.is_empty(),
+        zone: config.node.zone.clone(),
+        capacity: config.node.capacity,
+        progress: Progress::default(),
+        low_disk: None,
+        versions,
     }
 }

@@ -3,10 +3,11 @@
 //! The actor fetches the layout of any peer that may know a new bucket, and runs the loop in `phases.rs`. If the actor
 //! restarts, the next message or round repeats the interrupted requests.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::fut::{ActorFutureExt, wrap_future};
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, Supervised};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient, ResponseFuture, Supervised};
 use cartwheel::bucket::{SyncOutcome, SyncRequests};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::layout::LayoutPull;
@@ -235,5 +236,27 @@ impl Handler<PeerUp> for LayoutSyncActor {
 
     fn handle(&mut self, PeerUp(peer): PeerUp, context: &mut Self::Context) {
         self.sync(peer, context);
+    }
+}
+/// Bucket lookup for requests. Before reporting a bucket as missing, the node asks its peers for new buckets.
+#[derive(Clone)]
+pub struct KnownBuckets {
+    /// The ring, with the buckets that this node knows.
+    pub ring: Snapshot<Ring>,
+    /// Asks the peers for unknown buckets.
+    pub ask: Recipient<AskForBuckets>,
+}
+
+impl KnownBuckets {
+    /// Returns a ring that has the bucket. A bucket is reported missing only after a majority of members has replied.
+    pub async fn ring_of(&self, bucket: &str) -> Result<Arc<Ring>, RequestError> {
+        let is_unknown = || self.ring.read().bucket(bucket).is_err();
+        if is_unknown()
+            && let Ok(Err(error)) = self.ask.send(AskForBuckets).await
+            && is_unknown()
+        {
+            return Err(error);
+        }
+        Ok(self.ring.current())
     }
 }

@@ -21,10 +21,9 @@ use cartwheel::ring::Ring;
 use cartwheel::transfer::Rebalance;
 use futures::future::select_all;
 
-use super::change_votes::CastVote;
 use super::gossip::Report;
 use super::members::Members;
-use super::ring::{Follow, RingActor};
+use super::ring::{CastVote, Follow, RingActor};
 use crate::bridge::Peers;
 use crate::runtime::{Clock, Snapshot, post};
 

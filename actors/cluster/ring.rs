@@ -6,18 +6,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use actix::fut::{ActorFutureExt, wrap_future};
-use actix::{Actor, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseActFuture, Supervised};
 use bytes::Bytes;
-use cartwheel::cluster::{ChangeVote, EpochVote};
-use cartwheel::layout::{Layout, LayoutState};
+use cartwheel::bucket::Bucket;
+use cartwheel::cluster::{ChangeVote, EpochVote, VOTE_KEY, Voter};
+use cartwheel::config::Config;
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
+use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Revision};
+use cartwheel::limits::N_DEFAULT;
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RequestError;
+use cartwheel::message::layout::{CancelVote, LayoutAccept, LayoutPrepare};
+use cartwheel::message::{decode_stored, encode_stored};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::store::{Batch, Completion, Durability, Family, ReplicaStore, StoreError, Submission, Ticket};
 use cartwheel::transfer::{Completeness, StoreState};
 use tokio::sync::oneshot;
 
+use crate::bridge::{Call, Router};
 use crate::runtime::{Clock, Completions, Locked, Sink, Snapshot, read_metadata};
 
 /// The shard id under which the ring actor submits writes to the committer. No real shard has this id.
@@ -233,4 +241,123 @@ fn outcome(node: NodeId, saved: oneshot::Receiver<Result<(), StoreError>>) -> Sa
             Err(_) => Err(RequestError::Restarted { node }),
         }
     })
+}
+/// The ring that a configuration describes.
+pub fn first_ring(config: &Config) -> Ring {
+    let members = config.cluster.members.iter().map(|member| LayoutMember {
+        node: member.id,
+        client: member.client.clone(),
+        bridge: member.bridge.clone(),
+    });
+    let members: Vec<LayoutMember> = members.collect();
+    let layout = Layout::first(members, config.ring.partition_bits());
+    Ring::new(Arc::new(layout), [Bucket::default_bucket(N_DEFAULT).resolved()])
+}
+
+type Voted<T> = Result<T, Refused>;
+
+impl RingActor {
+    pub fn routes(node: NodeId, actor: &actix::Addr<Self>, router: &mut Router) {
+        routes(node, actor, router);
+        router.to_actor::<LayoutPrepare, _>(node, actor);
+        router.to_actor::<LayoutAccept, _>(node, actor);
+    }
+
+    pub(super) fn stored_vote(&self) -> Result<EpochVote, StoreError> {
+        let vote = read_metadata(&*self.store, VOTE_KEY, "vote", |vote| decode_stored(vote))?;
+        Ok(vote.unwrap_or_default())
+    }
+
+    fn as_voter<T>(&self, decide: impl FnOnce(Voter<'_>) -> T) -> T {
+        decide(Voter {
+            newest: &self.newest().epoch,
+            layout: self.ring.read().layout(),
+            store: &self.completeness.lock().store_state,
+            vote: &self.vote,
+        })
+    }
+
+    /// Casts a Paxos vote, and replies once the vote is saved. Later requests see the vote at once.
+    fn cast<T: 'static>(&mut self, after: Revision, vote: Voted<Unsaved<Epoch, T>>) -> Saved<Voted<T>> {
+        let unsaved = match vote {
+            Ok(unsaved) => unsaved,
+            Err(refused) => return Box::pin(async { Ok(Err(refused)) }),
+        };
+        if !failpoints::is_planted(PlantedBug::CommitTwice) {
+            self.vote = (after, unsaved.vote().clone());
+        }
+        let saved = self.save(Bytes::from_static(VOTE_KEY), encode_stored(&self.vote));
+        Box::pin(async move { saved.await.map(|()| Ok(unsaved.saved().1)) })
+    }
+}
+
+impl Handler<Call<LayoutPrepare>> for RingActor {
+    type Result = Saved<Voted<Promise<Epoch>>>;
+
+    fn handle(&mut self, Call(prepare): Call<LayoutPrepare>, _: &mut Context<Self>) -> Self::Result {
+        let LayoutPrepare { after, ballot } = prepare;
+        self.cast(after, self.as_voter(|voter| voter.prepare(after, ballot)))
+    }
+}
+
+impl Handler<Call<LayoutAccept>> for RingActor {
+    type Result = Saved<Voted<Ballot>>;
+
+    fn handle(&mut self, Call(accept): Call<LayoutAccept>, _: &mut Context<Self>) -> Self::Result {
+        let LayoutAccept { epoch, ballot } = accept;
+        self.cast(epoch.after, self.as_voter(|voter| voter.accept(epoch, ballot)))
+    }
+}
+
+/// Adopts an epoch that Paxos has chosen in a proposal of this node, with the winning ballot.
+#[derive(Message)]
+#[rtype(result = "Result<(), RequestError>")]
+pub struct FollowChosen(pub LayoutState, pub Ballot);
+
+impl Handler<FollowChosen> for RingActor {
+    type Result = ResponseActFuture<Self, Result<(), RequestError>>;
+
+    fn handle(&mut self, chosen: FollowChosen, context: &mut Context<Self>) -> Self::Result {
+        let FollowChosen(state, ballot) = chosen;
+        match self.as_voter(|voter| voter.check_chosen(&state.epoch, ballot)) {
+            Ok(()) => self.handle(Follow(state), context),
+            Err(cause) => {
+                let cause = cause.to_owned();
+                Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }))
+            }
+        }
+    }
+}
+
+/// Adds the handler of cancellations.
+pub(super) fn routes(node: NodeId, actor: &Addr<RingActor>, router: &mut Router) {
+    let actor = actor.clone();
+    router.route(move |CancelVote { epoch }| {
+        let (vote, is_new) = (ChangeVote { epoch, cancels: true }, true);
+        let voted = actor.send(CastVote { vote, is_new });
+        async move { voted.await.unwrap_or(Err(RequestError::Restarted { node })) }
+    });
+}
+
+/// Casts a vote. Replies with the node's layout once the vote is saved, or with `None` if the vote is not allowed.
+#[derive(Message)]
+#[rtype(result = "Result<Option<LayoutState>, RequestError>")]
+pub(super) struct CastVote {
+    pub(super) vote: ChangeVote,
+    /// If false, the node casts no new vote, and only repeats a vote from before a restart.
+    pub(super) is_new: bool,
+}
+
+impl Handler<CastVote> for RingActor {
+    type Result = Saved<Option<LayoutState>>;
+
+    fn handle(&mut self, CastVote { vote, is_new }: CastVote, _: &mut Context<Self>) -> Self::Result {
+        let (own, state) = (self.change_vote, self.newest());
+        if !(is_new || own == vote) || !own.allows(vote, state.view()) {
+            return Box::pin(async { Ok(None) });
+        }
+        self.change_vote = vote;
+        let saved = self.save(Bytes::from_static(ChangeVote::KEY), vote.to_bytes());
+        Box::pin(async move { saved.await.map(|()| Some(state)) })
+    }
 }

@@ -14,11 +14,9 @@ use futures::future::{FutureExt, LocalBoxFuture};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use super::environment::Environment;
-use super::handle::NodeHandle;
-use super::mailbox_proxy::MailboxProxy;
+use super::handle::{Environment, NodeHandle};
+use super::mailbox_proxy::{MailboxProxy, Request};
 use super::observer::{Observed, Observer, ObserverFeed};
-use super::request::Request;
 use super::runtime_state::RuntimeState;
 use super::state::{Inspect, Inspection, Show, show};
 use super::supervisor::ExtensionSupervisor;

@@ -6,11 +6,14 @@ use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
+use cartwheel::store::ReplicaStore;
+use cartwheel::util::RestartRule;
 
 use super::data::Data;
 use super::store::ExtensionStore;
 use crate::bridge::Peers;
-use crate::runtime::{Clock, EntropySource, Snapshot};
+use crate::runtime::{Clock, EntropySource, Shards, Snapshot};
+use crate::supervision::Supervision;
 
 /// An extension's handle on its node; cheap to clone, and kept across restarts.
 #[derive(Clone)]
@@ -59,4 +62,15 @@ impl NodeHandle {
     pub fn entropy(&self) -> &Arc<dyn EntropySource> {
         &self.entropy
     }
+}
+/// Supervision, store and threads for extensions.
+pub struct Environment {
+    /// Counts restarts.
+    pub supervision: Arc<Supervision>,
+    /// Stores the extensions' column families.
+    pub store: Arc<dyn ReplicaStore>,
+    /// Runs each extension on its own thread.
+    pub shards: Arc<dyn Shards>,
+    /// The restart budget of each extension.
+    pub rule: RestartRule,
 }

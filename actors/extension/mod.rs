@@ -14,15 +14,12 @@
 //! its own restart budget. A panic loses the current message, and `restarting` must rebuild all state that is not in
 //! the extension's store. An extension that fails too often stops, but the node continues. See `docs/EXTENDING.md`.
 
-mod answered_in;
 mod builder;
 mod data;
-mod environment;
 mod handle;
 mod mailbox_proxy;
 mod observer;
 mod registered;
-mod request;
 mod runtime_state;
 mod state;
 mod store;
@@ -31,13 +28,13 @@ mod supervisor;
 pub use builder::{Extension, ExtensionBuilder, NoSettings};
 pub use cartwheel::extension::{Accepted, Notice, Reach};
 pub use data::Data;
-pub(crate) use environment::Environment;
+pub(crate) use handle::Environment;
 pub use handle::NodeHandle;
+pub use mailbox_proxy::Request;
 pub use observer::Observed;
 pub(crate) use observer::Observers;
 pub(crate) use registered::Registered;
 pub use registered::{ExtensionError, check};
-pub use request::Request;
 pub(crate) use state::Inspection;
 pub use state::{Inspect, State};
 pub use store::{Changes, ExtensionStore, ExtensionStoreError};

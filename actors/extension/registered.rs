@@ -9,8 +9,7 @@ use futures::future::join_all;
 use tokio::sync::Semaphore;
 
 use super::builder::{Extension, Prepared};
-use super::environment::Environment;
-use super::handle::NodeHandle;
+use super::handle::{Environment, NodeHandle};
 use super::observer::Observers;
 use super::runtime_state::RuntimeState;
 use super::state::Inspection;

@@ -7,32 +7,33 @@ use std::sync::Arc;
 use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::config::Config;
 use cartwheel::hints::{HintCounts, HintQuota};
-use cartwheel::limits::EXTENSION_REQUESTS_MAX;
-use cartwheel::limits::UNFINISHED_SHARE_BYTES;
-use cartwheel::membership::{Member, MemberList};
+use cartwheel::limits::{EXTENSION_REQUESTS_MAX, UNFINISHED_SHARE_BYTES};
+use cartwheel::membership::{BootstrapError, Member, MemberList, NamedBySeeds};
+use cartwheel::message::hello::VersionRange;
 use cartwheel::node::{IncarnationId, ShardId};
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReadPriority, StoreError};
 use cartwheel::util::RestartRule;
 
 use super::routes::Routes;
-use super::{NodeOptions, StartError, millis};
+use super::{NodeOptions, millis};
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, NodeContext, Published, SchedulerActor, SchedulerHandle,
 };
-use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers};
-use crate::cluster::{
-    ClusterClock, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor, first_gossip,
-    first_ring,
+use crate::bridge::{
+    Link, LinkActor, LinkKeeper, LinkOptions, LinkParts, Links, MissingHandler, PeerConnections, PeerIdentity, Peers,
+    Seed,
 };
-use crate::extension::{Data, Environment, ExtensionStore, NodeHandle, Observers, Registered};
+use crate::cluster::{
+    ClusterClock, ForceRemoved, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor,
+    first_gossip, first_ring,
+};
+use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Observers, Registered};
+use crate::frames::ByteBudget;
 use crate::runtime::{Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
-use crate::server::UserSource;
-use crate::server::{Authenticator, Services};
-use crate::server::{Gateway, VitalSources};
+use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
-use crate::wire::ByteBudget;
 
 pub struct Mailboxes {
     pub ring: Mailbox<RingActor>,
@@ -294,4 +295,106 @@ fn background(
 fn unfinished(config: &Config) -> ByteBudget {
     let bytes_max = usize::try_from(config.clients.unfinished_bytes_max).unwrap_or(usize::MAX);
     ByteBudget::new(bytes_max, UNFINISHED_SHARE_BYTES)
+}
+/// Errors of starting a node.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A listener can't be opened.
+    #[error("can't listen on {address}: {error}")]
+    Listen { address: String, error: std::io::Error },
+    #[error(transparent)]
+    Handler(#[from] MissingHandler),
+    #[error(transparent)]
+    Extension(#[from] ExtensionError),
+    /// The node may not found a cluster.
+    #[error(transparent)]
+    Bootstrap(#[from] BootstrapError),
+    /// The node was force-removed.
+    #[error("{0}")]
+    ForceRemoved(String),
+    #[error(
+        "cluster version {active} is active, and this program speaks versions {spoken}: start a program that speaks version {active}"
+    )]
+    Version { active: u16, spoken: VersionRange },
+    /// The store can't be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// A shard that stopped during the start.
+    #[error("shard {shard} did not start")]
+    Shard { shard: u16 },
+}
+
+impl NodeParts {
+    /// A link keeper without links yet.
+    pub fn link_keeper(&self) -> LinkKeeper {
+        let config = &self.options.config;
+        let founding = config.peers();
+        LinkKeeper {
+            links: self.links.clone(),
+            identity: self.services.identity.clone(),
+            options: LinkOptions {
+                connect_timeout: millis(config.links.connect_timeout_ms),
+                idle_timeout: millis(config.links.idle_timeout_ms),
+                reconnect_min: millis(config.links.reconnect_min_ms),
+                reconnect_max: millis(config.links.reconnect_max_ms),
+            },
+            configured: founding.map(|member| (member.id, member.bridge.clone())).collect(),
+            named: NamedBySeeds::new(),
+            ring: self.ring.clone(),
+            start: self.link_start(),
+        }
+    }
+
+    /// The seeds to ask for the members.
+    pub fn seeds(&self) -> Vec<Seed> {
+        let config = &self.options.config;
+        let seeds = config.seeds().map(|address| Seed {
+            address: address.to_owned(),
+            cluster: config.cluster.id,
+            node: config.node.id,
+            runtime: self.options.runtime.clone(),
+            pause: millis(config.links.reconnect_max_ms),
+        });
+        seeds.collect()
+    }
+
+    /// Starts the actor of a link on its shard.
+    fn link_start(&self) -> Box<dyn Fn(ShardId, Arc<Link>) + Send> {
+        let (parts, supervision) = (self.link_parts(), Arc::clone(&self.supervision));
+        Box::new(move |shard, link| {
+            let (actor_parts, supervision) = (parts.clone(), Arc::clone(&supervision));
+            let start = move || {
+                let needed = Arc::clone(&link);
+                let is_needed = move || !needed.has_ended();
+                let actor = LinkActor::new(link, actor_parts, shard.index());
+                supervision.start_while("link", Mailbox::new(), actor, is_needed);
+            };
+            parts.runtime.shards.run(shard, Box::new(start));
+        })
+    }
+
+    fn force_removed(&self) -> ForceRemoved {
+        ForceRemoved {
+            ring: self.ring.clone(),
+            members: self.members.clone(),
+            rebuild: Arc::clone(&self.services.rebuild),
+            ring_actor: self.buckets.ring_actor.clone(),
+            fatal: Arc::clone(&self.options.fatal),
+        }
+    }
+
+    fn link_parts(&self) -> LinkParts {
+        let coordinators = self.services.shards.coordinators.iter().cloned();
+        let (ring, members, has_tls) = (self.ring.clone(), self.members.clone(), self.services.auth.is_on);
+        LinkParts {
+            is_revoked: Arc::new(move |peer| has_tls && ring.read().has_left(peer, members.current().list())),
+            rebuild: Arc::clone(&self.services.rebuild),
+            runtime: self.options.runtime.clone(),
+            coordinators: coordinators.map(|actor| actor.recipient()).collect(),
+            layout_sync: self.services.layout_sync.clone().recipient(),
+            peer_connections: Arc::clone(&self.services.peer_connections),
+            force_removed: self.force_removed().on_refusal(),
+            fatal: Arc::clone(&self.options.fatal),
+        }
+    }
 }

@@ -3,7 +3,6 @@
 //! actors.
 
 mod clock;
-mod completions;
 mod entropy;
 mod mailbox;
 mod metadata;
@@ -11,7 +10,6 @@ mod network;
 mod passwords;
 mod range_reader;
 mod shards;
-mod shared_stats;
 mod snapshot;
 mod store_rebuild;
 pub mod tls;
@@ -24,16 +22,16 @@ use cartwheel::store::ReplicaStore;
 use self::tls::Tls;
 
 pub use clock::{Clock, MonotonicClock};
-pub(crate) use completions::{Completions, Sink};
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};
 pub(crate) use metadata::read_metadata;
 pub use network::{Arriving, HasClosed, Listener, Network, Stream, TcpNetwork};
 pub(crate) use passwords::Passwords;
+pub(crate) use range_reader::{Completions, Sink};
 pub(crate) use range_reader::{RangeReader, StoreReader};
 pub use shards::{ArbiterShards, LocalShards, Shards};
-pub(crate) use shared_stats::{Locked, SharedStats};
 pub(crate) use snapshot::Snapshot;
+pub(crate) use snapshot::{Locked, SharedStats};
 pub(crate) use store_rebuild::StoreRebuild;
 
 /// The parameters of a node.

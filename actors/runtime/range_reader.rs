@@ -6,13 +6,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, Supervised};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::{NodeId, ShardId};
-use cartwheel::store::{Completion, Range, RangeRead, ReadPriority, ReplicaStore, StoreError, Ticket};
+use cartwheel::store::{Completion, CompletionSink, Range, RangeRead, ReadPriority, ReplicaStore, StoreError, Ticket};
 use tokio::sync::oneshot;
 
-use super::{Completions, Sink};
+use super::mailbox::post;
 
 /// The shard id under which this actor uses the store. No real shard has this id.
 const READER_SHARD: ShardId = ShardId(u16::MAX - 1);
@@ -142,5 +143,22 @@ impl Handler<ReadRange> for RangeReader {
                 RequestError::StoreFailed { node, cause }
             })
         })
+    }
+}
+/// Completed reads and writes, in the order in which the store has completed them.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct Completions(pub(crate) Vec<Completion>);
+
+/// Sends store completions to an actor. Their number is bounded by the batches and loads that the actor has submitted.
+pub(crate) struct Sink<A: Actor>(pub(crate) Addr<A>);
+
+impl<A> CompletionSink for Sink<A>
+where
+    A: Actor + Handler<Completions>,
+    A::Context: ToEnvelope<A, Completions>,
+{
+    fn complete(&self, completions: Vec<Completion>) {
+        post(&self.0, Completions(completions));
     }
 }

@@ -1,15 +1,17 @@
 //! The accept loop of every protocol. At the connection limit, the connection table selects an idle connection to close.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cartwheel::admission::{Admitted, ConnectionId, ConnectionLimits, Connections, Notices};
+use cartwheel::admission::{Activity, Admitted, Connection, ConnectionId, ConnectionLimits, Connections, Notices};
 use cartwheel::limits::CONNECTIONS_CLOSING_MAX;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use cartwheel::time::Moment;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::sleep;
 
-use super::connection_state::ConnectionState;
+use crate::frames::Outbox;
 use crate::runtime::{Arriving, Clock, Listener, Locked};
 
 /// The delay after a failed accept, most likely due to exhausted file descriptors.
@@ -121,6 +123,80 @@ impl Acceptor {
             sleep(self.limits.idle_timeout / SWEEPS_PER_TIMEOUT).await;
             let overdue = self.table.lock().sweep(self.clock.now());
             overdue.iter().for_each(|connection| connection.replace());
+        }
+    }
+}
+/// The state that a connection's session shares with the listener's connection table.
+#[derive(Debug, Default)]
+pub struct ConnectionState {
+    peer_kind: OnceLock<PeerKind>,
+    /// The last activity, in microseconds of the node's clock.
+    active: AtomicU64,
+    replaced: Notify,
+}
+
+#[derive(Debug)]
+enum PeerKind {
+    Client(Arc<Outbox>),
+    Node,
+    /// A client of another protocol, with whether it has a request in flight.
+    Other(AtomicBool),
+}
+
+impl ConnectionState {
+    /// Marks the connection as a client connection, whose replies go to `outbox`.
+    pub(super) fn set_client(&self, outbox: &Arc<Outbox>, now: Moment) {
+        self.active(now);
+        // The kind is set only once, because a connection has only one handshake.
+        let _ = self.peer_kind.set(PeerKind::Client(Arc::clone(outbox)));
+    }
+
+    /// Marks the connection as a peer's link. Links never count as idle.
+    pub fn set_peer(&self) {
+        let _ = self.peer_kind.set(PeerKind::Node);
+    }
+
+    /// Notes that a request of another protocol than the framed one has begun or ended.
+    pub fn set_busy(&self, is_busy: bool, now: Moment) {
+        self.active(now);
+        if let PeerKind::Other(busy) = self.peer_kind.get_or_init(|| PeerKind::Other(AtomicBool::default())) {
+            busy.store(is_busy, Ordering::Relaxed);
+        }
+    }
+
+    /// The time of the last activity; `None` before the first request.
+    pub fn last_active(&self) -> Option<Moment> {
+        self.peer_kind.get().map(|_| Moment::from_micros(self.active.load(Ordering::Relaxed)))
+    }
+
+    pub fn active(&self, now: Moment) {
+        self.active.store(now.as_micros(), Ordering::Relaxed);
+    }
+
+    /// Evicts the connection: to make room for a new connection, or because the node drains.
+    pub fn replace(&self) {
+        self.replaced.notify_one();
+    }
+
+    /// Waits until the connection is evicted.
+    pub async fn replaced(&self) {
+        self.replaced.notified().await;
+    }
+}
+
+impl Connection for ConnectionState {
+    fn activity(&self, now: Moment) -> Activity {
+        match self.peer_kind.get() {
+            None => Activity::Silent,
+            Some(PeerKind::Node) => Activity::Busy,
+            Some(PeerKind::Client(outbox)) if outbox.is_busy() => {
+                self.active(now);
+                Activity::Busy
+            }
+            Some(PeerKind::Other(busy)) if busy.load(Ordering::Relaxed) => Activity::Busy,
+            Some(PeerKind::Client(_) | PeerKind::Other(_)) => {
+                Activity::Idle(Moment::from_micros(self.active.load(Ordering::Relaxed)))
+            }
         }
     }
 }

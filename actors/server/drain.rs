@@ -14,10 +14,10 @@ use cartwheel::node::NodeId;
 use tokio::io::ReadHalf;
 use tokio::time::{sleep, timeout};
 
-use super::connection_state::ConnectionState;
+use super::accept::ConnectionState;
 use super::refusals::last_frame;
+use crate::frames::{FrameReader, Outbox};
 use crate::runtime::{Locked, Stream};
-use crate::wire::{FrameReader, Outbox};
 
 /// How long the sessions of one listener may take to end. Few requests have a longer timeout.
 const SESSIONS_TIMEOUT: Duration = Duration::from_secs(6);

@@ -2,35 +2,32 @@
 //! permissions as on the client port, without frames.
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
+use cartwheel::health::BLOCKED_MS;
+use cartwheel::layout::View;
 use cartwheel::message::client::{ALL_BUCKETS, ClientReply, Grant, Login, RequestError, Role};
-use cartwheel::message::encode_as;
-use cartwheel::message::{Kind, Message, decode, encode};
+use cartwheel::message::{Kind, Message, decode, encode, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
-use cartwheel::time::WallTime;
-use cartwheel::version::ConflictRule;
-use cartwheel::version::Context;
-use cartwheel::version::{ContextSecret, RequestId};
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::sync::{Semaphore, oneshot};
+use cartwheel::store::{ReplicaStore, StoreStats};
+use cartwheel::time::{Moment, WallTime};
+use cartwheel::version::{ConflictRule, Context, ContextSecret, RequestId};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::key_call::KeyCall;
-use super::vitals::VitalSources;
-use super::{Services, Vitals};
+use super::{AuthStats, Services};
 use crate::bridge::CallError;
-use crate::runtime::EntropySource;
-use crate::runtime::tls::Security;
+use crate::frames::ReplyTo;
+use crate::runtime::tls::{Security, TlsStats};
+use crate::runtime::{EntropySource, Snapshot};
 use crate::server::Caller;
-use crate::wire::ReplyTo;
 
 #[derive(Clone)]
 pub struct Gateway {
@@ -227,6 +224,52 @@ impl Gateway {
 
     /// Whether every shard has reported lately. A shard stops reporting while it is blocked.
     pub fn shards_run(&self) -> bool {
-        super::vitals::shards_run(&self.services)
+        shards_run(&self.services)
     }
+}
+/// The stats of a node that no message of the protocol carries, for metrics.
+#[derive(Clone, Debug)]
+pub struct Vitals {
+    pub view: View,
+    pub is_restoring: bool,
+    /// In milliseconds since 1970; zero before the first complete backup.
+    pub last_backup_ms: u64,
+    pub store: StoreStats,
+    /// The node has every write that the other owners had this long ago; the uptime until anti-entropy proves that.
+    pub proof_age: Duration,
+    pub record_cache_bytes: u64,
+    pub unread_bytes: u64,
+    pub unfinished_bytes: u64,
+    pub auth: AuthStats,
+    pub tls: Option<TlsStats>,
+}
+
+#[derive(Clone)]
+pub struct VitalSources {
+    pub store: Weak<dyn ReplicaStore>,
+    pub started: Moment,
+    pub proven: Snapshot<Option<Moment>>,
+}
+
+impl Vitals {
+    pub(super) fn of(services: &Services, sources: &VitalSources) -> Self {
+        let shards = &services.shards;
+        Self {
+            view: shards.ring.read().layout().view(),
+            is_restoring: shards.ring.read().restoring().is_some(),
+            last_backup_ms: shards.ring.read().layout().state().epoch.metadata.last_backup_ms,
+            store: sources.store.upgrade().map(|store| store.stats()).unwrap_or_default(),
+            proof_age: shards.clock.now().since(sources.proven.read().unwrap_or(sources.started)),
+            record_cache_bytes: shards.stats.iter().map(|stats| stats.lock().cached_bytes as u64).sum(),
+            unread_bytes: services.unread.bytes() as u64,
+            unfinished_bytes: services.unfinished.bytes() as u64,
+            auth: *services.auth.stats.lock(),
+            tls: services.tls.as_ref().map(|tls| tls.stats()),
+        }
+    }
+}
+
+pub(super) fn shards_run(Services { shards, .. }: &Services) -> bool {
+    let (now, blocked) = (shards.clock.now(), Duration::from_millis(BLOCKED_MS));
+    shards.stats.iter().all(|stats| now.since(stats.lock().reported) < blocked)
 }

@@ -5,33 +5,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cartwheel::admission::ConnectionLimits;
-use cartwheel::admission::{Admission, HandshakeCheck, ListenerKind, admission, read_hello};
-use cartwheel::limits::CONNECTIONS_CLOSING_MAX;
-use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
+use cartwheel::admission::{Admission, ConnectionLimits, HandshakeCheck, ListenerKind, admission, read_hello};
+use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, CONNECTIONS_CLOSING_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, PeerKind, Welcome};
 use cartwheel::message::{Message, encode_as};
-use cartwheel::node::ShardId;
-use cartwheel::node::{IncarnationId, NodeId};
+use cartwheel::node::{IncarnationId, NodeId, ShardId};
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use super::accept::Acceptor;
+use super::accept::{Acceptor, ConnectionState};
 use super::client_session::serve_client;
-use super::connection_state::ConnectionState;
 use super::drain::stopping;
 use super::peer_session::serve_peer;
-use super::refusals::refuse;
-use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse_with};
+use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse, refuse_with};
 use super::services::Services;
-use crate::runtime::Stream;
+use crate::frames::{FrameReader, ReadError, reply_frame, send};
 use crate::runtime::tls::{Accepted, Security};
-use crate::runtime::{Listener, Shards};
+use crate::runtime::{Listener, Shards, Stream};
 use crate::server::Caller;
-use crate::wire::{FrameReader, ReadError, reply_frame, send};
 
 /// The timeout for a connection's TLS handshake, `Hello` and login together.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::admission::ListenerKind;
-use cartwheel::admission::is_shut_out;
+use cartwheel::admission::{ListenerKind, is_shut_out};
 use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
@@ -20,12 +19,12 @@ use cartwheel::store::Durability;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::Semaphore;
 
-use super::connection_state::ConnectionState;
+use super::accept::ConnectionState;
 use super::drain::end_session;
 use super::services::{CLIENT_REPLY_LEN_MAX, PEER_REPLY_LEN_MAX, Services};
+use crate::frames::{FrameReader, Outbox, ReplyTo, reply_frame, write_out};
 use crate::runtime::Stream;
 use crate::shard::{CommandBatch, RequestBatch, Requester};
-use crate::wire::{FrameReader, Outbox, ReplyTo, reply_frame, write_out};
 
 /// Serves a peer after the handshake, until the connection ends.
 pub async fn serve_peer(

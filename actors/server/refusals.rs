@@ -13,9 +13,9 @@ use cartwheel::message::{Kind, Message};
 use tokio::io::{ReadHalf, WriteHalf};
 
 use super::services::Services;
+use crate::frames::{FrameReader, Outbox, ReadError, reply_frame, write_out};
 use crate::runtime::Stream;
 use crate::runtime::tls::Accepted;
-use crate::wire::{FrameReader, Outbox, ReadError, reply_frame, write_out};
 
 /// The timeout for sending an error to a refused connection.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);

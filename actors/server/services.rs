@@ -23,11 +23,11 @@ use super::drain::Drain;
 use crate::bridge::Envelope;
 use crate::bridge::{PeerConnections, PeerIdentity, Peers, Router};
 use crate::cluster::{ClusterClock, LayoutSyncActor, Members, SyncBuckets};
+use crate::frames::ByteBudget;
 use crate::runtime::tls::{Accepted, Tls};
 use crate::runtime::{StoreRebuild, Stream, post};
 use crate::server::{Authenticator, Caller};
 use crate::shard::ShardDispatcher;
-use crate::wire::ByteBudget;
 
 /// The services shared by a node's listeners.
 pub struct Services {

@@ -5,10 +5,12 @@
 //! clients get `Restarted`, and a retry with the same request id is safe.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, SpawnHandle, Supervised};
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect, Missed};
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::membership::Gossip;
 use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::message::encode;
@@ -21,15 +23,13 @@ use cartwheel::time::Moment;
 use cartwheel::version::ContextSecret;
 
 use super::peer_batches::PeerBatches;
-use super::peer_states::PeerStates;
 use super::replica::{Commands, ReplicaActor, Requester};
-use super::start_numbers::StartNumbers;
-use super::stats::ShardStats;
+use super::stats::{PeerStates, ShardStats};
 use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::ClusterClock;
 use crate::failpoints::{Step, step};
+use crate::frames::{ForwardedReplies, ReplyTo};
 use crate::runtime::{Clock, SharedStats, Snapshot, post};
-use crate::wire::{ForwardedReplies, ReplyTo};
 
 /// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
 const IDLE_SWEEPS: u32 = 100;
@@ -406,5 +406,14 @@ impl Handler<Flush> for CoordinatorActor {
 
     fn handle(&mut self, _: Flush, context: &mut Self::Context) {
         self.flush(context);
+    }
+}
+/// The numbers of coordinator starts, unique within a process.
+#[derive(Debug, Default)]
+pub struct StartNumbers(AtomicU32);
+
+impl StartNumbers {
+    pub fn next(&self) -> u32 {
+        if failpoints::is_planted(PlantedBug::ReuseOperationIds) { 0 } else { self.0.fetch_add(1, Ordering::Relaxed) }
     }
 }

@@ -19,8 +19,8 @@ use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests};
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::ShardStats;
 use super::unknown_buckets::UnknownBuckets;
+use crate::frames::ReplyTo;
 use crate::runtime::{Clock, SharedStats, Snapshot, post};
-use crate::wire::ReplyTo;
 
 /// The shards of a node, as connections and extensions reach them.
 pub struct ShardDispatcher {

@@ -10,7 +10,7 @@ use cartwheel::time::WallTime;
 
 use crate::bridge::{Link, ShardLinks};
 use crate::failpoints::{Step, step};
-use crate::wire::{Closed, packed};
+use crate::frames::{Closed, packed};
 
 /// The items for peers that a coordinator collects during a burst, to be sent in frames of limited size.
 #[derive(Debug, Default)]

@@ -12,23 +12,24 @@ use cartwheel::extension::Accepted;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
-use cartwheel::merkle::LeafLoad;
+use cartwheel::merkle::{Forest, LeafLoad};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::{Action, BulkStep, Command, Effect, Replica, ReplicaError};
 use cartwheel::ring::Ring;
-use cartwheel::store::{Batch, Completion, DiskPressure, DiskUsage, Durability, Family, ReadPriority, Submission};
+use cartwheel::store::{
+    Batch, Completion, DiskPressure, DiskUsage, Durability, Family, Range, ReadPriority, Submission, Ticket,
+};
 use cartwheel::version::ContextSecret;
 use tokio::sync::mpsc;
 
 use super::ReplicaState;
 use super::coordinator::{CoordinatorActor, RecordsLost, ReplicaRestarted};
 use super::replica_replies::ReplicaReplies;
-use super::startup::ReplicaStartup;
 use super::stats::ShardStats;
 use crate::extension::Observers;
 use crate::failpoints::{Step, step};
+use crate::frames::Outbox;
 use crate::runtime::{Completions, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
-use crate::wire::Outbox;
 
 /// The advice to operators if the stored slice clocks are damaged, which would make every start of the node fail.
 const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";
@@ -386,5 +387,43 @@ impl Handler<Flush> for ReplicaActor {
     fn handle(&mut self, _: Flush, context: &mut Self::Context) {
         self.flush();
         self.resume_soon(context);
+    }
+}
+/// The start of a replica: commands wait until earlier batches are written and the Merkle trees are loaded.
+pub struct ReplicaStartup {
+    pub is_restart: bool,
+    /// The barrier batch, queued after all batches from before the restart; `None` once the barrier is written.
+    pub drained: Option<Ticket>,
+    pub leaves: LeafLoad,
+    /// The read of Merkle leaves that is in flight.
+    pub loading: Option<Ticket>,
+    /// The commands that arrived during the startup.
+    pub waiting: Vec<Command<Requester>>,
+}
+
+impl ReplicaStartup {
+    /// Handles a completion. Returns the Merkle trees once they are loaded.
+    pub fn complete(&mut self, completion: Completion) -> Option<Forest> {
+        match completion {
+            Completion::Committed { ticket } if Some(ticket) == self.drained => {
+                self.drained = None;
+                None
+            }
+            Completion::RangeLoaded { ticket, read } if Some(ticket) == self.loading => {
+                self.loading = None;
+                self.leaves.loaded(read)
+            }
+            // Ignore a completion from before the replica's restart.
+            _ => None,
+        }
+    }
+
+    /// The Merkle leaves to load next, once the barrier batch is written.
+    pub fn next(&mut self, ticket: Ticket) -> Option<Range> {
+        if self.drained.is_some() || self.loading.is_some() {
+            return None;
+        }
+        self.loading = Some(ticket);
+        Some(self.leaves.range())
     }
 }

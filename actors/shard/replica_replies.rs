@@ -14,8 +14,8 @@ use cartwheel::replica::{RecordReply, ReplicaError, ReplicaReply};
 use super::coordinator::{CoordinatorActor, LocalReplies};
 use super::replica::Requester;
 use crate::failpoints::{Step, step};
+use crate::frames::{Outbox, packed, reply_frame};
 use crate::runtime::post;
-use crate::wire::{Outbox, packed, reply_frame};
 use cartwheel::version::Stamp;
 
 /// The replies of a burst: replies to the local coordinator, and replies to peers, grouped by connection.

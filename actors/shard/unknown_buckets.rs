@@ -14,8 +14,8 @@ use tokio::sync::Semaphore;
 
 use super::coordinator::{CoordinatorActor, Requests};
 use crate::cluster::KnownBuckets;
+use crate::frames::ReplyTo;
 use crate::runtime::{Clock, post};
-use crate::wire::ReplyTo;
 
 /// Holds requests for unknown buckets until the peers have replied, and dispatches the requests to their shards.
 #[derive(Clone)]

@@ -4,20 +4,24 @@ mod directory;
 mod encrypted;
 mod s3;
 mod s3_requests;
-mod terminal;
 
+use std::cell::RefCell;
 use std::io;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::rc::Rc;
 
 use bytesize::ByteSize;
-use cartwheel_backup::{BackupError, Repository, Storage};
+use cartwheel_backup::{BackupError, Event, Host, Repository, Storage};
 use clap::{Args, ValueHint};
-pub use encrypted::create_key;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use time::OffsetDateTime;
 
 use crate::connection::Target;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
+use crate::output;
+
+pub use encrypted::create_key;
 
 // This struct has no doc comment, because clap would show that comment instead of the command's own help.
 #[derive(Debug, Args)]
@@ -43,7 +47,7 @@ impl Location {
             storage =
                 Rc::new(encrypted.map_err(|cause| Failure::File { action: "read", path: path.clone(), cause })?);
         }
-        Ok(Repository::new(&self.target, storage, Rc::new(terminal::Terminal::default())))
+        Ok(Repository::new(&self.target, storage, Rc::new(Terminal::default())))
     }
 
     fn storage(&self, is_new_allowed: bool) -> io::Result<Rc<dyn Storage>> {
@@ -73,4 +77,41 @@ pub fn rate(word: &str) -> Result<NonZeroU64, &'static str> {
     let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<ByteSize>();
     let rate = bytes.ok().and_then(|bytes| NonZeroU64::new(bytes.as_u64()));
     rate.ok_or("expected bytes per second, such as 50MB")
+}
+/// The progress bar and the notes of a backup or a restore.
+#[derive(Default)]
+pub struct Terminal(RefCell<Option<ProgressBar>>);
+
+impl Host for Terminal {
+    fn report(&self, event: Event<'_>) {
+        let mut bar = self.0.borrow_mut();
+        match (event, &*bar) {
+            (Event::Began { action, steps }, _) => *bar = Some(new_bar(action, steps)),
+            (Event::Progress { steps, bytes }, Some(bar)) => {
+                let megabytes = bytes as f64 / 1e6;
+                bar.set_position(steps as u64);
+                bar.set_message(format!(
+                    "{megabytes:.0} MB, {:.1} MB/s",
+                    megabytes / bar.elapsed().as_secs_f64().max(0.001)
+                ));
+            }
+            (Event::Progress { .. } | Event::Ended, _) => *bar = None,
+            (Event::Note(text), Some(bar)) => bar.suspend(|| output::note(text)),
+            (Event::Note(text), None) => output::note(text),
+        }
+    }
+
+    fn now(&self) -> OffsetDateTime {
+        OffsetDateTime::now_utc()
+    }
+
+    fn random(&self) -> u16 {
+        rand::random()
+    }
+}
+
+fn new_bar(action: &'static str, steps: usize) -> ProgressBar {
+    let style = ProgressStyle::with_template("{prefix} {bar:30} {percent}% {msg}, {eta} left");
+    let bar = ProgressBar::new(steps as u64).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    bar.with_prefix(action).with_finish(ProgressFinish::AndClear)
 }

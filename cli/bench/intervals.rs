@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::latencies::Latencies;
 use super::recorder::Recorder;
 use super::schedule::Schedule;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

@@ -7,13 +7,10 @@
 //!
 //! The benchmark client runs on one thread. Its CPU time is reported, since it competes with nodes on the same machine.
 
-mod cleanup;
-mod cluster_time;
 mod draw;
 mod intervals;
 mod keys;
 mod latencies;
-mod load;
 mod mix;
 mod recorder;
 mod report;
@@ -22,8 +19,8 @@ mod schedule;
 mod worker;
 mod workload;
 
-pub use cleanup::Cleanup;
 pub use intervals::Intervals;
 pub use mix::{Mix, WorkloadKind, Ycsb};
 pub use run::{OWN_BUCKET, run};
+pub use workload::Cleanup;
 pub use workload::{Values, Workload};

@@ -207,7 +207,7 @@ mod tests {
             length: Duration::from_secs(2),
             rate: None,
             direct: false,
-            cleanup: crate::bench::cleanup::Cleanup::Nothing,
+            cleanup: crate::bench::workload::Cleanup::Nothing,
             zipf: Some(0.99),
             values: Values::new(100),
         }

@@ -4,25 +4,23 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket as Policy;
-use cartwheel::message::client::RequestError;
-use cartwheel_client::{Client, Error};
+use cartwheel::message::client::{RequestError, StatusDescription};
+use cartwheel_client::{Bucket, Client, Context, Error};
 use futures::future::{join, join_all, try_join_all};
+use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::cleanup::Cleanup;
-use super::cluster_time::Nodes;
 use super::intervals::Intervals;
-use super::keys::KeySpace;
-use super::load::load;
+use super::keys::{KeySpace, OwnKeys};
 use super::recorder::Recorder;
 use super::report::{Measured, Report};
 use super::schedule::Schedule;
 use super::worker::Worker;
-use super::workload::Workload;
+use super::workload::{Cleanup, Workload};
 use crate::connection::Target;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::policy::{default_policy, policy};
 use crate::process_time;
-use crate::usage_error::UsageError;
 
 /// Default bucket of the benchmark, separate from the buckets with real data.
 pub const OWN_BUCKET: &str = "cartwheel-bench";
@@ -159,4 +157,91 @@ async fn measure(
     // If the pacer thread panicked, it stopped releasing operations, so none are counted as due but not started.
     let due = pacer.and_then(|pacer| pacer.join().ok());
     Ok((recorder.into_inner().with_due(due), elapsed))
+}
+/// Writes a worker's share of the keys, or reads the keys of an earlier run. Returns the keys' contexts in key order,
+/// or no contexts if the workload overwrites nothing.
+pub async fn load(
+    bucket: &Bucket,
+    space: &KeySpace,
+    mut own: OwnKeys,
+    workload: &Workload,
+) -> Result<Vec<Context>, Error> {
+    // The last key is loaded last, so if the last key exists, all keys exist.
+    let is_loaded = match workload.names {
+        None => false,
+        Some(_) => !bucket.get(space.name(own.last())).await?.is_absent(),
+    };
+    if is_loaded && !workload.replaces() {
+        return Ok(Vec::new());
+    }
+    let mut random = space.random(own.first());
+    let contexts = (0..own.count()).map(|_| {
+        let (_, number) = own.next();
+        let (name, value) = (space.name(number), workload.values.any(&mut random));
+        async move {
+            match is_loaded {
+                true => Ok(bucket.get(name).await?.context),
+                false => Ok(bucket.put(name, value).send().await?.context),
+            }
+        }
+    });
+    let depth = workload.load_depth();
+    stream::iter(contexts).buffered(depth).try_collect().await
+}
+
+/// Connections to all nodes that reply.
+pub struct Nodes {
+    clients: Vec<Option<Client>>,
+}
+
+/// Status of each node; `None` for a node that did not reply.
+pub struct NodesStatus {
+    answers: Vec<Option<StatusDescription>>,
+}
+
+impl Nodes {
+    /// Connects to every member that replies within the timeout.
+    pub async fn of(client: &Client, target: &Target) -> Result<Self, Error> {
+        let members = client.ring().await?.members.into_iter();
+        let clients = members.map(async |member| target.connect_member(&member.client, target.timeout()).await);
+        let clients = join_all(clients).await;
+        let clients = clients.into_iter().map(Result::ok).collect();
+        Ok(Self { clients })
+    }
+
+    pub fn count(&self) -> usize {
+        self.clients.len()
+    }
+
+    pub async fn status(&self) -> NodesStatus {
+        let asked = self.clients.iter().map(async |client| match client {
+            Some(client) => client.status().await.ok(),
+            None => None,
+        });
+        let answers = join_all(asked).await;
+        NodesStatus { answers }
+    }
+}
+
+impl NodesStatus {
+    /// CPU time of all nodes since an earlier status. None if a node did not reply or was restarted in between, because
+    /// the sum would be incomplete.
+    pub fn cpu_us_since(&self, earlier: &Self) -> Option<u64> {
+        let pairs = self.answers.iter().zip(&earlier.answers);
+        let spent = pairs.map(|(after, before)| {
+            let (after, before) = (after.as_ref()?, before.as_ref()?);
+            let same = after.process_id == before.process_id;
+            same.then(|| after.cpu_us.saturating_sub(before.cpu_us))
+        });
+        spent.sum()
+    }
+
+    /// The distinct file systems of the nodes' data directories.
+    pub fn file_systems(&self) -> Vec<String> {
+        let answers = self.answers.iter().flatten();
+        let mut file_systems: Vec<String> = answers.map(|status| status.file_system.clone()).collect();
+        file_systems.sort();
+        file_systems.dedup();
+        file_systems
+    }
 }

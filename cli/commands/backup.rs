@@ -10,11 +10,10 @@ use clap::{Args, Subcommand, ValueHint};
 use serde::Serialize;
 
 use crate::backup::{self, Location};
-use crate::connection::Target;
-use crate::failure::Failure;
-use crate::failure_kind::FailureKind;
+use crate::connection::{self, Target};
+use crate::error::failure::{Failure, FailureKind};
 use crate::output::{self, Format};
-use crate::{connection, whole_number};
+use crate::whole_number;
 
 /// Back up a running cluster to a directory or an S3 bucket; verify, list and delete backups
 ///

@@ -9,11 +9,11 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::bench::{self, Cleanup, Intervals, Mix, Values, Workload, WorkloadKind, Ycsb};
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
-use crate::usage_error::UsageError;
-use crate::{connection, whole_number};
+use crate::whole_number;
 
 /// The limits of a node: connections, and operations in flight on one connection.
 const CONNECTIONS_MAX: i64 = 4096;

@@ -1,26 +1,23 @@
 //! `cartwheel bucket create|list|update|truncate|delete`.
 
-mod table;
-mod update;
-
+use bytesize::ByteSize;
 use cartwheel::bucket::{Bucket as Policy, BucketDurability, ValueType};
 use cartwheel::limits::{N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
-use cartwheel_client::{BucketUpdate, Client};
+use cartwheel_client::{BucketSize, BucketUpdate, Client};
 use cartwheel_http::Ttl;
 use clap::{Args, Subcommand, ValueEnum};
+use serde::Serialize;
 
-use self::table::Row;
-use self::update::Update;
 use crate::confirmation::Confirmation;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
-use crate::policy::{default_policy, differences, policy};
-use crate::usage_error::UsageError;
-use crate::{connection, whole_number};
+use crate::policy::{default_policy, differences, policy, settings};
+use crate::whole_number;
 
 /// Create, list, change or delete buckets, each with its replication factor and consistency level
 #[derive(Debug, Args)]
@@ -153,7 +150,7 @@ impl Bucket {
         if rows.is_empty() && format != Some(Format::Json) {
             return Ok(());
         }
-        Ok(output::show(format, &rows, |rows| table::as_text(rows))?)
+        Ok(output::show(format, &rows, |rows| as_text(rows))?)
     }
 }
 
@@ -266,5 +263,123 @@ impl From<Type> for ValueType {
             Type::Set => Self::Set,
             Type::Counter => Self::Counter,
         }
+    }
+}
+/// Changes of a policy; omitted options keep their values
+#[derive(Debug, Args)]
+pub struct Update {
+    /// Bucket name
+    pub name: String,
+    /// Read consistency level: replicas that must reply, as a number, one, quorum, all, local or each
+    #[arg(short, long, value_name = "OWNERS")]
+    r: Option<QuorumKind>,
+    /// Write consistency level: replicas that must acknowledge, as a number, one, quorum, all, local or each
+    #[arg(short, long, value_name = "OWNERS")]
+    w: Option<QuorumKind>,
+    /// Number of replies to a read that must come from owners
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(0, i64::from(N_MAX)))]
+    pr: Option<u8>,
+    /// Number of acknowledgements of a write that must come from owners
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(0, i64::from(N_MAX)))]
+    pw: Option<u8>,
+    /// Number of acknowledgements of a write that must be synced to disk
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(0, i64::from(N_MAX)))]
+    dw: Option<u8>,
+    /// Strict quorum: count only owners, not fallbacks; --strict=false returns to a sloppy quorum
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    strict: Option<bool>,
+    /// Maximum length of a key, in bytes
+    #[arg(long, value_name = "BYTES")]
+    key_len_max: Option<u32>,
+    /// Maximum length of a value, in bytes
+    #[arg(long, value_name = "BYTES")]
+    value_len_max: Option<u32>,
+    /// Maximum number of siblings after a put, or of elements of a set
+    #[arg(long, value_name = "NUMBER")]
+    siblings_max: Option<u32>,
+    /// Time to live of later writes that set none, such as 30m, or `never`; stored values keep their expiry
+    #[arg(long, value_name = "DURATION")]
+    ttl: Option<Ttl>,
+    /// Under last-writer-wins, take HTTP writes without the header Cartwheel-Time; a delayed write may replace a later one
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    stamp_on_arrival: Option<bool>,
+}
+
+impl Update {
+    pub fn changes(&self) -> BucketUpdate {
+        BucketUpdate {
+            r: self.r,
+            w: self.w,
+            pr: self.pr,
+            pw: self.pw,
+            dw: self.dw,
+            strict: self.strict,
+            key_len_max: self.key_len_max,
+            value_len_max: self.value_len_max,
+            siblings_max: self.siblings_max,
+            ttl_ms: self.ttl.map(|ttl| ttl.0),
+            stamp_on_arrival: self.stamp_on_arrival,
+        }
+    }
+}
+
+/// A bucket, with its estimated size if that is known.
+#[derive(Serialize)]
+pub struct Row {
+    #[serde(flatten)]
+    policy: Policy,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keys: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bytes: Option<u64>,
+}
+
+impl Row {
+    pub fn new(policy: Policy, sizes: &[BucketSize]) -> Self {
+        let size = sizes.iter().find(|size| size.name == policy.name);
+        Self { keys: size.map(|size| size.keys), bytes: size.map(|size| size.bytes), policy }
+    }
+}
+
+const HEADINGS: [&str; 8] = ["bucket", "type", "n", "r", "w", "~keys", "~bytes", "options"];
+
+pub fn as_text(rows: &[Row]) -> String {
+    let mut table = output::table(&HEADINGS);
+    let unknown = || "-".to_owned();
+    for Row { policy, keys, bytes } in rows {
+        table.add_row([
+            policy.name.clone(),
+            policy.value_type.to_string(),
+            policy.n.to_string(),
+            policy.r.to_string(),
+            policy.w.to_string(),
+            keys.map_or_else(unknown, |keys| keys.to_string()),
+            bytes.map_or_else(unknown, |bytes| ByteSize(bytes).display().si().to_string()),
+            options(policy),
+        ]);
+    }
+    table.to_string()
+}
+
+/// The settings that have no column and differ from their defaults.
+fn options(policy: &Policy) -> String {
+    let pairs = settings(policy).into_iter().zip(settings(&default_policy(&policy.name)));
+    let own = pairs.filter(|(own, default)| own != default && !HEADINGS.contains(&own.0));
+    let words = own.map(|((name, value), _)| match value.as_str() {
+        "true" => name.to_owned(),
+        _ => format!("{name}={value}"),
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_options_are_the_settings_that_differ_from_their_defaults() {
+        assert_eq!(options(&Policy::default_bucket(5)), "");
+        let policy = Policy { ttl_ms: 1_800_000, ordered: true, ..default_policy("sessions") };
+        assert_eq!(options(&policy), "ttl=30m ordered");
     }
 }

@@ -9,9 +9,9 @@ use clap::{Args, Subcommand, ValueHint};
 
 use super::cluster::node;
 use crate::certificates::{Authority, DAYS};
-use crate::failure::Failure;
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
-use crate::usage_error::UsageError;
 use crate::whole_number;
 
 /// Make certificates for nodes and users, with the CA of `cluster init --tls`

@@ -7,9 +7,9 @@ use cartwheel_actors::extension::Extension;
 use clap::{Args, ValueHint};
 use serde::Serialize;
 
-use crate::configuration::Sources;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::node;
+use crate::node::sources::Sources;
 use crate::output::{self, Format};
 
 /// Placeholder for a seed's reply, so that all other settings can be checked without a seed.
@@ -46,7 +46,7 @@ impl CheckConfig {
     pub fn run(self, format: Option<Format>, extensions: &[Extension]) -> Result<(), Failure> {
         let mut sources = Sources::default();
         sources.file(&self.file)?;
-        sources.environment(crate::configuration::variables())?;
+        sources.environment(crate::node::sources::variables())?;
         let awaits_seed = node::FirstContact::awaits_seed(&sources);
         if awaits_seed {
             sources.text(Path::new("the seed"), ANY_CLUSTER)?;

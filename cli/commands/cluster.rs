@@ -5,7 +5,6 @@ mod init;
 mod plan;
 mod progress;
 mod reidentify;
-mod transfer_bar;
 
 use std::fmt::Display;
 use std::num::ParseIntError;
@@ -15,16 +14,15 @@ use cartwheel::message::client::{ClusterDescription, ClusterMember, MemberChange
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 use clap::{Args, Subcommand};
-use plan::show_plan;
-use progress::progress;
-use transfer_bar::TransferBar;
 
 use self::history::history_as_text;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
-use crate::usage_error::UsageError;
-use crate::{connection, survey};
+use crate::survey;
+use plan::show_plan;
+use progress::{TransferBar, progress};
 
 pub use progress::settled;
 

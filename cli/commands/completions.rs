@@ -4,7 +4,7 @@ use clap::{Arg, Args, Command, CommandFactory, ValueHint};
 use clap_complete::Shell;
 
 use crate::arguments::Arguments;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::output;
 
 /// Print the completion script of a shell, as in `source <(cartwheel completions bash)`

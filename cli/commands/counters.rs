@@ -4,10 +4,9 @@ use cartwheel::message::client::CountersDescription;
 use cartwheel_client::Client;
 use clap::Args;
 
-use crate::connection;
-use crate::connection::Target;
-use crate::failure::Failure;
-use crate::members::{self};
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::members;
 use crate::output::{self, Format};
 
 /// Show every member's metrics for Prometheus: requests, backpressure, tombstones

@@ -8,13 +8,13 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::confirmation::Confirmation;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
 use crate::removal::delete_keys;
 use crate::request_options::RequestOptions;
-use crate::usage_error::UsageError;
-use crate::{connection, tokens};
+use crate::tokens;
 
 /// Delete a key, the values that a context covers, or all keys with a prefix
 ///

@@ -14,12 +14,12 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
-use crate::configuration::{self, Setting, Sources};
-use crate::failure::Failure;
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::local_cluster::{self, DataLock, Identity, NODES_MAX, NodeProcess, OWN_SETTINGS, Plan, Relays, Roster};
+use crate::node::sources::{self, Setting, Sources};
 use crate::node::{StopReason, Stopping};
 use crate::output::{self, Format};
-use crate::usage_error::UsageError;
 use crate::{connection, whole_number};
 
 /// Timeout for a node to become ready: opening its store replays the log.
@@ -142,7 +142,7 @@ impl Dev {
         for node in &draft.nodes {
             let mut sources = Sources::default();
             sources.text(&node.config_file(), &draft.config_of(node))?;
-            let variables = configuration::variables();
+            let variables = sources::variables();
             sources.environment(variables.filter(|(name, _)| !local_cluster::is_own(name)))?;
             for Setting { key, value } in &self.settings {
                 sources.setting("--set", key, value)?;

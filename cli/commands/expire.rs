@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use cartwheel_http::Ttl;
 use clap::Args;
 
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::request_options::UpdateOptions;
-use crate::{connection, tokens};
+use crate::tokens;
 
 /// Give the value of a key a new time to live
 ///

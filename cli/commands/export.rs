@@ -8,17 +8,16 @@ use cartwheel_client::Bucket;
 use clap::Args;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
-use crate::connection::Target;
-use crate::failure::Failure;
-use crate::import_export::ItemValue;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
-    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, Named, Outcome, Place, Placed, Progress, STANDARD_STREAM,
-    Shape, Sink, Summary,
+    self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, Item, ItemValue, Named, Outcome, Place, Placed, Progress,
+    STANDARD_STREAM, Shape, Sink, Summary,
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
-use crate::{connection, whole_number};
+use crate::whole_number;
 
 /// Export a bucket as a directory tree or as JSON lines
 ///

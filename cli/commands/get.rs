@@ -9,13 +9,13 @@ use clap::Args;
 use serde::Serialize;
 use time::OffsetDateTime;
 
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::import_export::ms_of;
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::request_options::ReadOptions;
-use crate::{connection, tokens};
+use crate::tokens;
 
 /// Read a key: its values and their context (vector clock)
 ///

@@ -7,10 +7,8 @@ use cartwheel::node::NodeId;
 use clap::Args;
 
 use super::cluster::node;
-use crate::connection;
-use crate::connection::Target;
-use crate::failure::Failure;
-use crate::failure_kind::FailureKind;
+use crate::connection::{self, Target};
+use crate::error::failure::{Failure, FailureKind};
 use crate::output::{self, Format};
 use crate::survey::Survey;
 

@@ -10,8 +10,9 @@ use futures::stream::{self, Stream, StreamExt};
 use tokio::sync::mpsc::Receiver;
 use tokio::task::spawn_blocking;
 
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, ImportId, Item, Journal, JournalError, Outcome, Position,
@@ -19,8 +20,7 @@ use crate::import_export::{
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
-use crate::usage_error::UsageError;
-use crate::{connection, standard_streams, whole_number};
+use crate::{standard_streams, whole_number};
 
 /// Import a directory tree or JSON lines
 ///

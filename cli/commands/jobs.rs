@@ -8,9 +8,8 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use indicatif::HumanDuration;
 
-use crate::connection;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::members::{self, NodeReply};
 use crate::output::{self, Format};
 

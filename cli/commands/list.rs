@@ -8,12 +8,12 @@ use cartwheel_client::{Bucket, Error, Object, Scan, ScanPage};
 use clap::Args;
 use serde::Serialize;
 
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::tokens::{self, JsonKey};
-use crate::{connection, whole_number};
+use crate::whole_number;
 
 /// The most keys of a page whose values are read too. It bounds the memory for large values.
 const ENTRIES_MAX: u32 = 100;

@@ -36,10 +36,10 @@ use clap::Subcommand;
 
 use crate::arguments::Arguments;
 use crate::connection::{OnCluster, Target};
-use crate::failure::Failure;
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::Format;
 use crate::standard_streams;
-use crate::usage_error::UsageError;
 
 /// Command with its arguments.
 #[derive(Debug, Subcommand)]

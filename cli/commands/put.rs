@@ -11,13 +11,12 @@ use cartwheel_client::Written;
 use clap::Args;
 use serde::Serialize;
 
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
-use crate::request_options::with_expiry;
-use crate::request_options::{Expiry, WriteOptions};
-use crate::usage_error::UsageError;
-use crate::{connection, standard_streams, tokens};
+use crate::request_options::{Expiry, WriteOptions, with_expiry};
+use crate::{standard_streams, tokens};
 
 /// Write a value
 ///

@@ -4,9 +4,8 @@ use cartwheel::health::Cause;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::{Attempt, AttemptError};
 
-use crate::connection;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::survey::Survey;
 
 /// Adds the names of the rebuilding nodes to a failure that a rebuild may have caused.

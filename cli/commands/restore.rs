@@ -10,9 +10,8 @@ use serde::Serialize;
 
 use super::backup::{Report, size};
 use crate::backup::{self, Location};
-use crate::connection;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::output::{self, Format};
 
 /// Restore a backup into a new, empty cluster of any size, or one bucket into a running cluster

@@ -8,9 +8,8 @@ use cartwheel::node::NodeId;
 use clap::Args;
 use serde::Serialize;
 
-use crate::connection;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::output::{self, Format};
 use crate::tokens;
 

@@ -1,31 +1,32 @@
 //! `cartwheel salvage --config FILE` (decision 59).
 
-mod lost_store;
 mod offer;
-mod report;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::config::Config;
+use cartwheel::config::{Config, MemoryParts};
+use cartwheel::key::BucketId;
+use cartwheel::layout::LayoutState;
+use cartwheel::limits::N_DEFAULT;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::MetadataExport;
-use cartwheel::store::StoredKey;
+use cartwheel::store::{Family, StoredKey, successor};
 use cartwheel_actors::extension::Extension;
 use cartwheel_client::Client;
+use cartwheel_storage::{holds_store, is_open};
 use clap::{Args, ValueHint};
 use futures::future::join_all;
-use lost_store::{LostStore, refused};
-use offer::Offers;
-use report::{Line, Report};
+use serde::Serialize;
 
-use crate::configuration::{self, Sources};
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::node::sources::{self, Sources};
+use crate::node::{self, NodeStore};
 use crate::output::{self, Format};
 use crate::policy::policy;
-use crate::{connection, node};
+use offer::{Offered, Offers};
 
 /// Recover values from the disk of a force-removed node
 ///
@@ -78,7 +79,7 @@ impl Salvage {
     fn sources(&self) -> Result<Sources, Failure> {
         let mut sources = Sources::default();
         sources.file(&self.config)?;
-        sources.environment(configuration::variables())?;
+        sources.environment(sources::variables())?;
         if let Some(data) = &self.data {
             sources.setting("--data", "node.data_dir", data)?;
         }
@@ -159,4 +160,139 @@ async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
         return Err(refused(config.node.data_dir.as_ref(), cause));
     }
     Ok(())
+}
+/// A salvage scans the tables in order, and must fit the usual limit of 1024 open files.
+const OPEN_FILES_MAX: Option<u32> = Some(256);
+
+/// The number of records read at a time, which is also the number of keys in flight.
+const PAGE: usize = 32;
+
+/// The store of a lost node, opened without starting the node.
+pub struct LostStore<'a> {
+    store: NodeStore,
+    path: &'a Path,
+}
+
+impl<'a> LostStore<'a> {
+    pub fn open(config: &'a Config, memory: MemoryParts, accept_lost_writes: bool) -> Result<Self, Failure> {
+        let path = Path::new(&config.node.data_dir);
+        if !holds_store(path) {
+            return Err(refused(path, "it holds no store: name the directory of the lost node with --data"));
+        }
+        if is_open(path) {
+            return Err(refused(path, "its node is running: only a stopped node can be salvaged"));
+        }
+        let store = NodeStore::open(config, memory, &[], OPEN_FILES_MAX, accept_lost_writes)?;
+        Ok(Self { store, path })
+    }
+
+    /// The lost node's own bucket list: after a network partition, the cluster may use an id for another bucket.
+    /// Also returns the ids of the buckets that the node knew to be deleted.
+    pub fn buckets(&self) -> Result<(Vec<Bucket>, Vec<BucketId>), Failure> {
+        let (mut buckets, mut deleted) = (vec![Bucket::default_bucket(N_DEFAULT)], Vec::new());
+        let key = Bytes::from_static(LayoutState::KEY);
+        for (_, layout) in self.scan(Family::Meta, &key, &successor(&key))? {
+            let layout = LayoutState::parse(&layout).map_err(|cause| refused(self.path, cause))?;
+            buckets.extend(layout.epoch.metadata.buckets);
+            deleted.extend(layout.epoch.metadata.deleted);
+        }
+        Ok((buckets, deleted))
+    }
+
+    /// The next records of a partition after a stored key; empty at the partition's end.
+    pub fn page(&self, partition: u16, after: &Bytes) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+        let [high, low] = partition.to_be_bytes();
+        let from = successor(after).max(Bytes::copy_from_slice(&[high, low]));
+        self.scan(Family::Objects, &from, &[high, low, u8::MAX])
+    }
+
+    fn scan(&self, family: Family, from: &[u8], until: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+        let entries = self.store.shared().scan(family, from, until, PAGE);
+        entries.map_err(|cause| refused(self.path, cause))
+    }
+}
+
+pub fn refused(path: &Path, cause: impl ToString) -> Failure {
+    Failure::File { action: "salvage", path: path.to_owned(), cause: std::io::Error::other(cause.to_string()) }
+}
+
+/// The outcome for one key.
+#[derive(Default, Serialize)]
+pub struct Line {
+    pub bucket: String,
+    pub key: String,
+    #[serde(flatten)]
+    pub offered: Offered,
+    pub error: Option<String>,
+    #[serde(skip)]
+    pub is_of_deleted_bucket: bool,
+}
+
+impl Line {
+    /// A report line for a failure that does not belong to a key.
+    pub fn failed(error: String) -> Self {
+        Self { error: Some(error), ..Self::default() }
+    }
+
+    fn as_text(&self) -> String {
+        let Offered { present, missing, older, written, .. } = self.offered;
+        let outcome = match (&self.error, older) {
+            (Some(error), _) => format!("failed: {error}"),
+            (None, 0) => format!("{present} present, {missing} missing, {written} written"),
+            (None, _) => format!("{present} present, {older} missing but older, {written} written"),
+        };
+        let sum = self.offered.sum.as_ref().map(|sum| format!(" (a sum of {sum})"));
+        format!("{}\t{}\t{outcome}{}", self.bucket, self.key, sum.unwrap_or_default())
+    }
+}
+
+#[derive(Default)]
+pub struct Report {
+    format: Option<Format>,
+    keys: u64,
+    missing: usize,
+    written: usize,
+    failed: u64,
+    expired: usize,
+    of_deleted_buckets: u64,
+}
+
+impl Report {
+    pub fn new(format: Option<Format>) -> Self {
+        Self { format, ..Self::default() }
+    }
+
+    /// Counts a line, and prints it unless the cluster has all values of the key.
+    pub fn add(&mut self, line: &Line) -> Result<(), Failure> {
+        if line.is_of_deleted_bucket {
+            self.of_deleted_buckets += 1;
+            return Ok(());
+        }
+        self.keys += 1;
+        self.expired += line.offered.expired;
+        self.missing += line.offered.missing;
+        self.written += line.offered.written;
+        self.failed += u64::from(line.error.is_some());
+        if line.offered.missing == 0 && line.error.is_none() {
+            return Ok(());
+        }
+        // Avoid `Failure::Output`, which would make a closed pipe look like a complete salvage.
+        let (action, path) = ("finish the salvage without", "standard output".into());
+        output::show(self.format, line, Line::as_text).map_err(|cause| Failure::File { action, path, cause })
+    }
+
+    pub fn finish(self) -> Result<(), Failure> {
+        let Self { keys, missing, written, failed, .. } = self;
+        output::note(&format!("{keys} keys compared, {missing} values missing, {written} written"));
+        if self.expired > 0 || self.of_deleted_buckets > 0 {
+            output::note(&format!(
+                "skipped: {} expired values, and {} keys of deleted or truncated buckets",
+                self.expired, self.of_deleted_buckets
+            ));
+        }
+        match failed {
+            0 => Ok(()),
+            _ => Err(Failure::Transfer { failed, items: keys }),
+        }
+    }
 }

@@ -18,12 +18,11 @@ use clap::{Args, ValueHint};
 use sd_notify::NotifyState;
 use serde::Serialize;
 
-use crate::configuration::{self, ConfigurationError, Setting, Sources};
-use crate::failure::Failure;
-use crate::node::FirstContact;
+use crate::error::failure::Failure;
+use crate::node::sources::{self, ConfigurationError, Setting, Sources};
 use crate::node::{
-    Asking, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles, divide_open_files, load, restart,
-    start_logs,
+    Asking, FirstContact, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles, divide_open_files,
+    host, load, start_logs,
 };
 use crate::output::{self, Format};
 
@@ -121,7 +120,7 @@ impl Serve {
         if let Some(file) = &self.config {
             sources.file(file)?;
         }
-        sources.environment(configuration::variables())?;
+        sources.environment(sources::variables())?;
         if let Some(data) = &self.data {
             sources.setting("--data", "node.data_dir", data)?;
         }

@@ -5,12 +5,11 @@ use std::ffi::OsString;
 use cartwheel_client::Client;
 use clap::{Args, Subcommand};
 
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::output::{self, Format};
-use crate::request_options::with_expiry;
-use crate::request_options::{Expiry, UpdateOptions};
-use crate::{connection, tokens};
+use crate::request_options::{Expiry, UpdateOptions, with_expiry};
+use crate::tokens;
 
 /// Add elements to a set, remove them, or look for one
 ///

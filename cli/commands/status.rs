@@ -13,9 +13,8 @@ use clap::Args;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use crate::connection;
-use crate::connection::Target;
-use crate::failure::Failure;
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
 use crate::output::{self, Format};
 use crate::survey::{Survey, Surveyed};
 

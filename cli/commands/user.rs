@@ -3,10 +3,9 @@
 use cartwheel_client::{ALL_BUCKETS, Grant, Role, UserDescription, UserEdit};
 use clap::{Args, Subcommand, ValueEnum};
 
-use crate::connection;
-use crate::connection::Target;
+use crate::connection::{self, Target};
 use crate::credentials::new_password;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::output::{self, Format};
 
 /// List, add and delete users, and grant them roles on buckets

@@ -8,8 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use walkdir::WalkDir;
 
-use super::new_file::NewFile;
-use super::sink_error::NoPlace;
+use super::new_file::{NewFile, NoPlace};
 use super::tree::{UNFINISHED, path_of};
 
 /// The directory tree that an export is writing. Many threads may write files at once, since they mostly wait for the

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use super::{Outcome, Position, Shape};
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::files;
 
 /// Interval between writes of the file. An interrupted import repeats at most this much work.

@@ -5,8 +5,7 @@ use std::io::{self, BufWriter, ErrorKind, Stdout, Write};
 use std::path::{Path, PathBuf};
 
 use super::STANDARD_STREAM;
-use super::new_file::NewFile;
-use super::sink_error::NoPlace;
+use super::new_file::{NewFile, NoPlace};
 
 /// Output of JSON lines. An output file gets its final name only when the export is finished.
 pub enum LineFile {

@@ -12,12 +12,10 @@ mod journal;
 pub mod json_lines;
 mod line_file;
 mod lines;
-mod merging;
 mod new_file;
 mod position;
 mod progress;
 mod sink;
-mod sink_error;
 mod source;
 mod summary;
 pub mod tree;
@@ -29,8 +27,8 @@ use std::path::Path;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use crate::error::usage::UsageError;
 use crate::output::{self, Format};
-use crate::usage_error::UsageError;
 
 pub use item::{Item, ItemValue, ms_of, now_ms};
 pub use journal::{ImportId, Journal, JournalError};

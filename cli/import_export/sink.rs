@@ -15,10 +15,10 @@ use tokio::task::spawn_blocking;
 use super::file_tree::FileTree;
 use super::json_lines::{Entry, FileNote};
 use super::line_file::LineFile;
-use super::sink_error::NoPlace;
+use super::new_file::NoPlace;
 use super::summary::Beside;
 use super::{Item, ItemValue, Outcome, Shape, tree};
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::output;
 
 /// Destination of an export. If the export does not finish, its incomplete files are removed.

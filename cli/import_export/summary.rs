@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 
 /// Maximum number of skipped and failed items that a summary names. Further items are only counted, since there may be
 /// millions.

@@ -15,7 +15,6 @@
 
 mod data_lock;
 mod identity;
-mod orphans;
 mod plan;
 mod ports;
 mod process;
@@ -24,9 +23,9 @@ mod roster;
 
 pub use data_lock::DataLock;
 pub use identity::{ClusterFileError, Identity};
-pub use orphans::wait_for_orphans;
 pub use plan::{NODES_MAX, OWN_SETTINGS, Plan, PlannedNode};
 pub use ports::{PortError, probe};
+pub use process::wait_for_orphans;
 pub use process::{NodeProcess, ProcessError, is_own};
 pub use relays::Relays;
 pub use roster::{Roster, as_text};

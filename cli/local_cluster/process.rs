@@ -3,17 +3,17 @@
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cartwheel::config::Config;
-use cartwheel_storage::holds_store;
+use cartwheel_storage::{holds_store, is_open};
 use tokio::process::{Child, ChildStdin, Command};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::{OWN_SETTINGS, PlannedNode};
-use crate::configuration::{self, Setting};
-use crate::failure_kind::FailureKind;
-use crate::files;
+use super::{ClusterFileError, OWN_SETTINGS, Plan, PlannedNode};
+use crate::error::failure::FailureKind;
+use crate::node::sources::{self, Setting};
+use crate::{files, output};
 
 /// Time for a process to stop by itself: its last commit must reach the disk.
 const STOP_WAIT: Duration = Duration::from_secs(10);
@@ -49,7 +49,7 @@ impl ProcessError {
 
 /// Whether an environment variable would override a setting that differs per node.
 pub fn is_own(variable: &str) -> bool {
-    let key = configuration::setting_of(variable);
+    let key = sources::setting_of(variable);
     key.is_some_and(|key| OWN_SETTINGS.contains(&key.as_str()))
 }
 
@@ -126,6 +126,35 @@ impl NodeProcess {
         log.read_to_end(&mut bytes)?;
         Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned())
     }
+}
+
+// Nodes that outlive a killed `cartwheel dev`.
+//
+// Orphaned nodes stop by themselves, since their standard input is closed. Until they have stopped, they hold their
+// stores and ports.
+
+/// Timeout for orphaned nodes to stop; a starting node waits equally long for a locked store.
+const WAIT: Duration = Duration::from_secs(10);
+
+/// Interval between checks whether orphaned nodes still have their stores open.
+const POLL: Duration = Duration::from_millis(50);
+
+/// Waits until no node of an earlier start has its store open.
+pub async fn wait_for_orphans(plan: &Plan) -> Result<(), ClusterFileError> {
+    let began = Instant::now();
+    let mut is_reported = false;
+    while let Some(node) = plan.nodes.iter().find(|node| is_open(&node.data_dir())) {
+        let (node, data) = (node.name(), node.data_dir());
+        if began.elapsed() >= WAIT {
+            return Err(ClusterFileError::NodeRuns { node, data });
+        }
+        if !is_reported {
+            output::note(&format!("{node} of an earlier start is still running: waiting up to {WAIT:?} for it to end"));
+            is_reported = true;
+        }
+        sleep(POLL).await;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -3,9 +3,9 @@
 use cartwheel::config::{Config, MemoryParts};
 use cartwheel_actors::extension::{Extension, ExtensionError, check};
 
+use super::sources::Sources;
 use super::{Asking, FirstContact, ServeError, present_memory};
-use crate::configuration::Sources;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 
 /// Loads and validates a configuration. If the configuration names no members, a seed supplies the cluster's settings.
 pub fn load(

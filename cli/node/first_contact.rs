@@ -12,9 +12,9 @@ use tokio::time::sleep;
 
 use super::TlsFiles;
 use super::serve_error::ServeError;
+use super::sources::Sources;
 use super::stop::Stopping;
-use crate::configuration::Sources;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::{connection, files};
 
 /// The file in the data directory that stores the seed's reply.

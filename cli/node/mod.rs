@@ -3,11 +3,8 @@
 mod configuration;
 mod first_contact;
 mod host;
-mod logs;
-mod memory;
-mod open_files;
-mod restart;
 mod serve_error;
+pub mod sources;
 mod stop;
 mod store;
 mod tls_files;
@@ -15,11 +12,11 @@ mod tls_files;
 pub use configuration::load;
 pub use first_contact::{Asking, FirstContact, members_as_toml};
 pub use host::Host;
-pub use logs::{LogFormat, start_logs};
-use memory::present_memory;
+use host::present_memory;
+pub use host::{LogFormat, start_logs};
 
-pub use open_files::divide_open_files;
-pub use restart::restart;
+pub use host::divide_open_files;
+pub use host::restart;
 pub use serve_error::ServeError;
 pub use stop::{StopReason, Stopping};
 pub use store::NodeStore;

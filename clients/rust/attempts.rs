@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use cartwheel_wire::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel_wire::message::client::RequestError;
 use cartwheel_wire::message::frame::Flags;
@@ -11,9 +12,8 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use crate::attempt::{Attempt, AttemptError, Failure, Listed};
+use crate::connection_error::BadAnswer;
 use crate::error::Error;
-use crate::pauses::Pauses;
-use crate::route::Route;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
 
@@ -138,5 +138,103 @@ impl Attempts {
             Some(after) => Error::TimedOut { after, attempts },
             None => Error::of(attempts),
         }
+    }
+}
+/// The pauses between the attempts of one request.
+#[derive(Debug)]
+pub(crate) struct Pauses {
+    left: u32,
+    /// The backoff delays, created at the first pause because most requests never pause.
+    delays: Option<ExponentialBackoff>,
+    settings: Arc<Settings>,
+}
+
+impl Pauses {
+    pub(crate) fn new(settings: &Arc<Settings>) -> Self {
+        Self { left: settings.retries, delays: None, settings: settings.clone() }
+    }
+
+    pub(crate) fn are_spent(&self) -> bool {
+        self.left == 0
+    }
+
+    /// Uses up one retry, with a pause of zero. Returns `None` if no retry is left.
+    pub(crate) fn none(&mut self) -> Option<Duration> {
+        self.left = self.left.checked_sub(1)?;
+        Some(Duration::ZERO)
+    }
+
+    /// Uses up one retry after a refusal, and returns the pause before it; `None` if the request must not be retried.
+    pub(crate) fn after(&mut self, refusal: &RequestError) -> Option<Duration> {
+        if !refusal.is_worth_a_retry() {
+            return None;
+        }
+        self.left = self.left.checked_sub(1)?;
+        let settings = &self.settings;
+        let delays = self.delays.get_or_insert_with(|| growing(settings.entropy.seed()));
+        let delay = delays.next().unwrap_or_default();
+        match refusal {
+            // Jitter spreads the retries: an overloaded node would refuse them again if all arrived together.
+            RequestError::Overloaded { retry_after_ms } => {
+                Some(Duration::from_millis(u64::from(*retry_after_ms)) + delay)
+            }
+            _ => Some(delay),
+        }
+    }
+}
+
+/// Exponential backoff with jitter, so that clients do not retry at the same time. Four delays span two seconds.
+fn growing(seed: u64) -> ExponentialBackoff {
+    ExponentialBuilder::new()
+        .with_factor(4.0)
+        .with_min_delay(Duration::from_millis(20))
+        .with_max_delay(Duration::from_secs(1))
+        .without_max_times()
+        .with_jitter()
+        .with_jitter_seed(seed)
+        .build()
+}
+
+/// The attempts of a request that got a reply.
+pub(crate) struct Route {
+    /// The attempts that failed before the reply.
+    pub(crate) failed: Vec<Attempt>,
+    /// The endpoint that replied.
+    pub(crate) endpoint: Arc<str>,
+    /// How long the last attempt took.
+    pub(crate) duration: Duration,
+}
+
+impl Route {
+    /// Whether an earlier, failed attempt of the write may have been applied too.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        Attempt::any_in_doubt(&self.failed)
+    }
+
+    /// Describes the request's last attempt as failed, when its reply turns out to be an error.
+    pub(crate) fn last(&self, cause: AttemptError, in_doubt: bool) -> Attempt {
+        Attempt { endpoint: self.endpoint.clone(), cause, duration: self.duration, in_doubt }
+    }
+
+    /// The error of a request with an invalid reply.
+    pub(crate) fn bad_answer(mut self, cause: BadAnswer, effect: Effect) -> Error {
+        let last = self.last(AttemptError::BadAnswer(cause), effect == Effect::Write);
+        self.failed.push(last);
+        Error::of(self.failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delays_grow_to_their_limit_and_are_the_same_for_the_same_seed() {
+        let delays: Vec<Duration> = growing(7).take(20).collect();
+        assert!(delays[0] < Duration::from_millis(40));
+        assert!(delays.iter().all(|delay| *delay < Duration::from_secs(2)));
+        assert!(delays[19] >= Duration::from_secs(1));
+        assert_eq!(delays, growing(7).take(20).collect::<Vec<_>>());
+        assert_ne!(delays, growing(8).take(20).collect::<Vec<_>>());
     }
 }

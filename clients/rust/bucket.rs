@@ -5,13 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::Expiry;
-use cartwheel_wire::message::client::{Locate, Located, Tombstone, TombstoneDescription};
+use cartwheel_wire::message::client::{Expiry, Locate, Located, Tombstone, TombstoneDescription};
 use futures::stream::BoxStream;
 
 use crate::batch::{DeleteBatch, DeleteItem, GetBatch, PutBatch, PutItem};
 use crate::client::Client;
-use crate::codec::{Json, Raw};
 use crate::counter::Counter;
 use crate::delete::Delete;
 use crate::error::Error;
@@ -22,7 +20,7 @@ use crate::replace::{Expire, Replace};
 use crate::scan::Scan;
 use crate::set::Set;
 use crate::shared::Target;
-use crate::typed::{Typed, Updated};
+use crate::typed::{Json, Raw, Typed, Updated};
 
 /// Handle for a bucket, by name. Creating the handle does not check that the bucket exists.
 #[derive(Clone, Debug)]

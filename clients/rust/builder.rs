@@ -11,11 +11,9 @@ use cartwheel_wire::node::ClusterId;
 use crate::Tls;
 use crate::client::Client;
 use crate::connect::{Connect, TcpConnect};
-use crate::connection::Credentials;
-use crate::connection::Handshake;
-use crate::entropy::{SharedEntropy, SystemEntropy};
+use crate::connection::{Credentials, Handshake};
 use crate::error::Error;
-use crate::settings::Settings;
+use crate::settings::{Settings, SharedEntropy, SystemEntropy};
 use crate::time_limit::TIMEOUT_MAX;
 use crate::write_clock::WriteClock;
 

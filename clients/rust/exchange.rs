@@ -12,14 +12,13 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::attempt::{AttemptError, Failure};
-use crate::attempts::{Attempts, Effect};
+use crate::attempts::{Attempts, Effect, Route};
 use crate::connection::Connection;
 use crate::connection_error::BadAnswer;
 use crate::directory::Directory;
 use crate::endpoints::Preferred;
 use crate::error::Error;
 use crate::pool::Pool;
-use crate::route::Route;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
 

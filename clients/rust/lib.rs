@@ -1,6 +1,7 @@
 //! Rust client of Cartwheel.
 //!
 //! ```no_run
+
 #![doc = include_str!("examples/cart.rs")]
 //! ```
 //!
@@ -65,7 +66,6 @@ mod batch;
 mod bucket;
 mod builder;
 mod client;
-mod codec;
 mod connect;
 mod connection;
 mod connection_error;
@@ -73,23 +73,19 @@ mod counter;
 mod delete;
 mod directory;
 mod endpoints;
-mod entropy;
 mod error;
 mod exchange;
 mod follow;
 mod get;
 mod health;
 mod key_call;
-mod lanes;
 mod list;
 mod object;
 mod options;
-mod pauses;
 mod pool;
 mod put;
 mod replace;
 mod restamping;
-mod route;
 mod scan;
 mod set;
 mod settings;
@@ -154,9 +150,9 @@ pub use cartwheel_wire::quorum::NoQuorumKind;
 pub use cartwheel_wire::quorum::QuorumKind;
 pub use cartwheel_wire::store::DiskUsage;
 pub use cartwheel_wire::version::{Attributes, ConflictRule, ContextError, Dot, Origin, RequestId};
-pub use codec::{Codec, CodecError, Json, Raw};
 pub use futures::future::BoxFuture;
 pub use futures::stream::BoxStream;
 pub use tls::{Tls, TlsError};
 pub use tokio_rustls::rustls;
+pub use typed::{Codec, CodecError, Json, Raw};
 pub use typed::{Typed, TypedObject, Updated};

@@ -12,7 +12,6 @@ use crate::attempt::Attempt;
 use crate::connection::Opened;
 use crate::connection_error::ConnectionError;
 use crate::endpoints::{Endpoints, Link, Preferred};
-use crate::lanes;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
 
@@ -46,7 +45,7 @@ impl Pool {
         let mut tasks = JoinSet::new();
         let endpoints = self.settings.endpoints.len();
         let connections = self.settings.connections.unwrap_or(endpoints);
-        for lane in lanes::shares(connections, endpoints) {
+        for lane in shares(connections, endpoints) {
             tasks.spawn(self.clone().keep(lane));
         }
         tasks
@@ -172,5 +171,29 @@ impl Pool {
             self.wanted.notify_waiters();
         }
         self.endpoints.best(failed, preferred)
+    }
+}
+/// Assigns all endpoints to lanes. With fewer lanes than endpoints, a lane gets several endpoints.
+pub(crate) fn shares(lanes: usize, endpoints: usize) -> impl Iterator<Item = Vec<usize>> {
+    (0..lanes).map(move |lane| (lane % endpoints..endpoints).step_by(lanes).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all(lanes: usize) -> Vec<Vec<usize>> {
+        shares(lanes, 3).collect()
+    }
+
+    #[test]
+    fn few_lanes_have_several_endpoints_each() {
+        assert_eq!(all(1), [vec![0, 1, 2]]);
+        assert_eq!(all(2), [vec![0, 2], vec![1]]);
+    }
+
+    #[test]
+    fn many_lanes_are_spread_over_the_endpoints() {
+        assert_eq!(all(7).concat(), [0, 1, 2, 0, 1, 2, 0]);
     }
 }

@@ -2,13 +2,12 @@
 
 use bytes::Bytes;
 use cartwheel_wire::message::Message;
-use cartwheel_wire::message::client::Operation;
-use cartwheel_wire::message::client::{Delete, Put, RequestError};
+use cartwheel_wire::message::client::{Delete, Operation, Put, RequestError};
 use cartwheel_wire::version::Issued;
 
+use crate::attempts::Route;
 use crate::error::Error;
 use crate::exchange::Exchange;
-use crate::route::Route;
 use crate::time_limit::TimeLimit;
 use crate::write_clock::WriteClock;
 

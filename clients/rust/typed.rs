@@ -1,12 +1,14 @@
 //! A bucket of typed values, and read-modify-write.
 
+use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::message::client::{Condition, Expiry, Operation, QuorumOptions, Store};
 use cartwheel_wire::version::Attributes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::codec::Codec;
 use crate::key_call::KeyCall;
 use crate::options::after;
 use crate::put::boxed;
@@ -176,5 +178,58 @@ impl<C: Codec> Typed<C> {
     fn decode(&self, values: impl Iterator<Item = Bytes>) -> Result<Vec<C::Value>, Error> {
         let values: Result<_, _> = values.map(|bytes| self.codec.decode(bytes)).collect();
         values.map_err(|cause| Error::Codec { cause: cause.into() })
+    }
+}
+/// The error of a [`Codec`].
+pub type CodecError = Box<dyn std::error::Error + Send + Sync>;
+
+/// How a [`Typed`](crate::Typed) bucket stores its values.
+pub trait Codec {
+    /// The type of the values.
+    type Value;
+
+    /// The media type that is stored with each value; empty for none.
+    const CONTENT_TYPE: &'static str;
+
+    /// The bytes to store.
+    fn encode(&self, value: &Self::Value) -> Result<Bytes, CodecError>;
+
+    /// The value of stored bytes.
+    fn decode(&self, bytes: Bytes) -> Result<Self::Value, CodecError>;
+}
+
+/// JSON, by serde.
+#[derive(Clone, Debug)]
+pub struct Json<T>(pub(crate) PhantomData<fn() -> T>);
+
+impl<T: Serialize + DeserializeOwned> Codec for Json<T> {
+    type Value = T;
+
+    const CONTENT_TYPE: &'static str = "application/json";
+
+    fn encode(&self, value: &T) -> Result<Bytes, CodecError> {
+        Ok(serde_json::to_vec(value)?.into())
+    }
+
+    fn decode(&self, bytes: Bytes) -> Result<T, CodecError> {
+        Ok(serde_json::from_slice(&bytes)?)
+    }
+}
+
+/// Values as they are stored.
+#[derive(Clone, Debug)]
+pub struct Raw;
+
+impl Codec for Raw {
+    type Value = Bytes;
+
+    const CONTENT_TYPE: &'static str = "";
+
+    fn encode(&self, value: &Bytes) -> Result<Bytes, CodecError> {
+        Ok(value.clone())
+    }
+
+    fn decode(&self, bytes: Bytes) -> Result<Bytes, CodecError> {
+        Ok(bytes)
     }
 }

@@ -1,18 +1,17 @@
 //! The admin API: the messages of docs/ADMIN_PROTOCOL.md as JSON.
 
 use cartwheel::message::Message;
-use cartwheel::message::client::ClusterUpgrade;
 use cartwheel::message::client::{
-    BucketCreate, BucketDescription, BucketList, Cluster, Counters, Grant, Hints, Jobs, JobsChange, LayoutCancel,
-    LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow, Ring, Status,
-    UserChange, UserList,
+    BucketCreate, BucketDescription, BucketList, Cluster, ClusterUpgrade, Counters, Grant, Hints, Jobs, JobsChange,
+    LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange, PlannedLayout, Repair, RepairNow,
+    Ring, Status, UserChange, UserList,
 };
 use cartwheel::node::NodeId;
 use hyper::Method;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::new_bucket::NewBucket;
+use super::buckets::NewBucket;
 use crate::call::Call;
 use crate::members::{NodeReply, ask_members};
 use crate::route::{Action, Content, Handler, Route};

@@ -4,9 +4,9 @@ use hyper::header::{AUTHORIZATION, HOST, ORIGIN};
 use hyper::{HeaderMap, Uri};
 
 use super::ROUTES;
-use super::new_bucket::NewBucket;
+use super::buckets::NewBucket;
 use super::options::KeyQuery;
-use crate::{dispatch, origin};
+use crate::dispatch;
 
 /// Parses the lines of a text as a URL, the headers `Authorization`, `Host` and `Origin`, and a new bucket.
 pub fn parse_parameters(text: &str) {
@@ -18,7 +18,7 @@ pub fn parse_parameters(text: &str) {
     }
     let headers = [AUTHORIZATION, HOST, ORIGIN].into_iter().zip(&mut lines);
     let headers: HeaderMap = headers.filter_map(|(name, line)| Some((name, line.parse().ok()?))).collect();
-    let _ = (dispatch::login(&headers), origin::check(&headers, Some(&[])));
+    let _ = (dispatch::login(&headers), dispatch::check(&headers, Some(&[])));
     if let Some(Ok(bucket)) = lines.next().map(serde_json::from_str::<NewBucket>) {
         let _ = bucket.policy().resolved().check(3);
     }

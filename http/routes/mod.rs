@@ -2,7 +2,6 @@
 
 mod admin;
 mod buckets;
-mod conditions;
 mod console;
 mod contexts;
 #[cfg(feature = "fuzzing")]
@@ -10,7 +9,6 @@ pub mod fuzzing;
 mod health;
 mod keys;
 mod listing;
-mod new_bucket;
 mod options;
 mod updates;
 mod values;

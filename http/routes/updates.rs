@@ -8,12 +8,11 @@ use hyper::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::conditions::{IDEMPOTENCY_KEY, IF_MATCH};
 use super::contexts::acknowledged;
 use super::keys::{IF_NONE_MATCH, KEY_PATH};
 use super::options::{KeyQuery, expiry};
 use super::values::JsonKey;
-use super::writes::{begin, problem};
+use super::writes::{IDEMPOTENCY_KEY, IF_MATCH, begin, problem};
 use crate::body::{JSON, Response, to_json};
 use crate::call::Call;
 use crate::problem::Problem;

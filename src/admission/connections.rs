@@ -13,10 +13,10 @@
 //! A client address with fewer connections than another address is therefore always admitted.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::ClientAddress;
 use crate::time::Moment;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -207,12 +207,63 @@ impl Rank {
     }
 }
 
+/// An IPv4 address, or the /64 network of an IPv6 address: one client usually owns a whole /64 and could
+/// otherwise use a new address each time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientAddress(IpAddr);
+
+/// The mask for the upper 64 bits of an IPv6 address.
+const NETWORK: u128 = !0 << 64;
+
+impl From<IpAddr> for ClientAddress {
+    fn from(address: IpAddr) -> Self {
+        // A dual-stack socket reports IPv4 clients as ::ffff:a.b.c.d.
+        Self(match address.to_canonical() {
+            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & NETWORK).into(),
+            address => address,
+        })
+    }
+}
+
+/// The minimum interval between two log lines.
+const INTERVAL: Duration = Duration::from_secs(60);
+
+/// The counts since the last log line.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// Connections that were evicted.
+    pub closed: u64,
+    pub refused: u64,
+}
+
+/// Counts events between two log lines.
+#[derive(Debug, Default)]
+pub struct Notices {
+    pending: Summary,
+    last: Option<Moment>,
+}
+
+impl Notices {
+    /// Adds to the counts. Returns the summary to log, if one is due.
+    pub fn add(&mut self, closed: u64, refused: u64, now: Moment) -> Option<Summary> {
+        self.pending.closed += closed;
+        self.pending.refused += refused;
+        let due = self.last.is_none_or(|last| now.since(last) >= INTERVAL);
+        if !due || self.pending == Summary::default() {
+            return None;
+        }
+        self.last = Some(now);
+        Some(std::mem::take(&mut self.pending))
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
-    use std::net::{IpAddr, Ipv4Addr};
 
     use super::*;
+
+    use std::cell::Cell;
+    use std::net::{IpAddr, Ipv4Addr};
 
     impl Connection for &Cell<Activity> {
         fn activity(&self, _: Moment) -> Activity {
@@ -289,5 +340,35 @@ mod tests {
         assert!(table.remove(first.id).is_none());
         assert!(table.remove(second.id).is_some());
         assert!(table.is_empty());
+    }
+
+    fn parsed(text: &str) -> ClientAddress {
+        text.parse::<IpAddr>().unwrap().into()
+    }
+
+    #[test]
+    fn ipv6_addresses_of_one_network_are_one_client() {
+        assert_eq!(parsed("2001:db8::1"), parsed("2001:db8::ffff:1"));
+        assert_ne!(parsed("2001:db8::1"), parsed("2001:db8:0:1::1"));
+    }
+
+    #[test]
+    fn ipv4_addresses_are_compared_whole_in_both_notations() {
+        assert_ne!(parsed("10.0.0.1"), parsed("10.0.0.2"));
+        assert_eq!(parsed("::ffff:10.0.0.1"), parsed("10.0.0.1"));
+    }
+
+    #[test]
+    fn refused_and_evicted_connections_are_summed_up_in_one_log_line_per_minute() {
+        let mut notices = Notices::default();
+        let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
+        let summary = |closed, refused| Some(Summary { closed, refused });
+        assert_eq!(notices.add(0, 0, at(0)), None);
+        assert_eq!(notices.add(0, 1, at(0)), summary(0, 1));
+        for second in 1..60 {
+            assert_eq!(notices.add(1, 2, at(second)), None);
+        }
+        assert_eq!(notices.add(0, 0, at(60)), summary(59, 118));
+        assert_eq!(notices.add(0, 0, at(300)), None);
     }
 }

@@ -3,13 +3,12 @@
 //! Certificates and password hashes are verified by the shell, which passes the results in.
 
 mod edit;
-mod principal;
 mod request;
 mod users;
 
 pub use edit::HashedChange;
-pub use principal::{Authority, Principal, node_of};
 pub use request::{audited, bucket_of};
+pub use users::{Authority, Principal, node_of};
 pub use users::{User, Users};
 
 pub use crate::message::client::PasswordHash;

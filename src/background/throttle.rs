@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::{ClientLoad, ConcurrencyLimit, Delivered};
+use crate::message::client::JobKind;
 use crate::time::Moment;
 
 /// One in this many steps is a probe: a minimal step that measures the fixed cost.
@@ -177,8 +178,26 @@ fn working_time(bytes: u64) -> Duration {
     Duration::from_nanos(bytes.saturating_mul(10))
 }
 
+// The floors of the jobs that move or remove records in bulk (decision 85).
+
+/// The largest delay factor of a job that restores replicas or frees disk space.
+const URGENT: u32 = 3;
+
+/// The [`StepReport::delay_factor`](super::StepReport::delay_factor) of a job. `configured` is
+/// `repair.rebalance_delay_factor`, and `only_moves` says that a layout change runs that has lost no replica.
+pub fn delay_factor(kind: JobKind, only_moves: bool, configured: u32) -> u32 {
+    match (kind, only_moves) {
+        (JobKind::Rebalance, true) => configured,
+        (JobKind::Rebalance | JobKind::Rebuild | JobKind::Cleanup, _) | (_, true) => configured.min(URGENT),
+        _ => 1,
+    }
+}
+
 #[cfg(test)]
 mod tests {
+
+    use JobKind::{Cleanup, Rebalance, Rebuild, Repair};
+
     use super::*;
     use crate::limits::HANDOFFS_MAX;
 
@@ -256,5 +275,15 @@ mod tests {
         let slow = [&[0; 20][..], &[3; 6], &[0]].concat();
         assert_eq!(delays(10, &slow)[19..], [2, 4, 8, 16, 20, 20, 20, 16]);
         assert_eq!(delays(0, &slow), [0; 27]);
+    }
+
+    #[test]
+    fn only_a_planned_rebalance_gets_the_longest_throttle_delay() {
+        let factors = |only_moves, configured| {
+            [Rebalance, Rebuild, Cleanup, Repair].map(|kind| delay_factor(kind, only_moves, configured))
+        };
+        assert_eq!(factors(true, 10), [10, 3, 3, 3]);
+        assert_eq!(factors(false, 10), [3, 3, 3, 1]);
+        assert_eq!(factors(false, 0), [0, 0, 0, 1]);
     }
 }

@@ -10,12 +10,10 @@ mod progress;
 mod readiness;
 mod reidentify;
 mod removal;
-mod removal_checker;
 mod restore;
 mod stage;
 mod upgrade;
 mod voter;
-mod warnings;
 
 pub use cancel::{CancelError, ChangeVote};
 pub use force_remove::SurvivorsError;

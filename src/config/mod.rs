@@ -14,7 +14,6 @@
 mod address;
 mod checks;
 mod error;
-mod hex;
 mod memory;
 mod overlay;
 mod rules;
@@ -131,6 +130,5 @@ fn or_else<'a>(given: &'a str, otherwise: &'a str) -> &'a str {
     if given.is_empty() { otherwise } else { given }
 }
 
-mod fixed;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use toml::Value;
 
 use super::address::listed;
 use super::memory::{BYTES_MIN, MemoryBudget, PERCENT_MAX};
-use super::{hex, is_address};
+use super::{is_address, sections};
 use crate::limits::{CAPACITY_MAX, CLIENT_FRAME_LEN_MAX, ZONE_LEN_MAX};
 
 /// The most founding members. The limit exists because every node keeps links to all other nodes.
@@ -147,7 +147,7 @@ impl Rule {
             (Self::PowerOfTwo(least, most), Value::Integer(number)) => {
                 (least..=most).contains(number) && number.count_ones() == 1
             }
-            (Self::HexDigits | Self::Secret, Value::String(text)) => hex::parse(text).is_some(),
+            (Self::HexDigits | Self::Secret, Value::String(text)) => sections::parse(text).is_some(),
             (Self::Memory, Value::String(text)) => MemoryBudget::parse(text).is_some(),
             (Self::Path, Value::String(text)) => !text.is_empty(),
             (Self::Text(most), Value::String(text)) => text.len() <= most,
@@ -175,7 +175,7 @@ impl fmt::Display for Rule {
             Self::Between(least, most) => write!(out, "a whole number from {least} to {most}"),
             Self::PowerOfTwo(least, most) => write!(out, "a power of two from {least} to {most}"),
             Self::HexDigits | Self::Secret => {
-                write!(out, "{} hex digits (try `openssl rand -hex 16`)", hex::DIGITS)
+                write!(out, "{} hex digits (try `openssl rand -hex 16`)", sections::DIGITS)
             }
             Self::Memory => write!(
                 out,

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de};
 
-use super::{MemoryBudget, hex};
+use super::MemoryBudget;
 use crate::hints::HintBounds;
 use crate::node::{ClusterId, NodeId};
 use crate::version::ContextSecret;
@@ -53,10 +53,10 @@ pub struct NodeSection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSection {
-    #[serde(deserialize_with = "hex::cluster_id")]
+    #[serde(deserialize_with = "cluster_id")]
     pub id: ClusterId,
     /// The key with which causal contexts are signed.
-    #[serde(deserialize_with = "hex::secret")]
+    #[serde(deserialize_with = "secret")]
     pub secret: ContextSecret,
     /// The file from which the shell has read the secret, or empty.
     pub secret_file: String,
@@ -255,5 +255,40 @@ pub struct SupervisionSection {
 impl RepairSection {
     pub fn hint_bounds(&self) -> HintBounds {
         HintBounds { of_owner: self.hint_owner_bytes_max, in_all: self.hint_bytes_max }
+    }
+}
+pub(super) const DIGITS: usize = 32;
+
+/// Parses exactly 32 hex digits.
+pub(super) fn parse(text: &str) -> Option<[u8; DIGITS / 2]> {
+    let digits = text.len() == DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let number = u128::from_str_radix(text, 16).ok();
+    number.filter(|_| digits).map(u128::to_be_bytes)
+}
+
+pub(super) fn cluster_id<'de, D: Deserializer<'de>>(input: D) -> Result<ClusterId, D::Error> {
+    let bytes = bytes(input)?;
+    Ok(ClusterId(u128::from_be_bytes(bytes)))
+}
+
+pub(super) fn secret<'de, D: Deserializer<'de>>(input: D) -> Result<ContextSecret, D::Error> {
+    bytes(input).map(ContextSecret::new)
+}
+
+fn bytes<'de, D: Deserializer<'de>>(input: D) -> Result<[u8; DIGITS / 2], D::Error> {
+    let text = String::deserialize(input)?;
+    parse(&text).ok_or_else(|| de::Error::custom("not 32 hex digits"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_32_hex_digits_are_sixteen_bytes() {
+        assert_eq!(parse(&"0f".repeat(16)), Some([15; 16]));
+        for wrong in ["", "0f", "+f0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f", "ö0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f"] {
+            assert_eq!(parse(wrong), None, "{wrong}");
+        }
     }
 }

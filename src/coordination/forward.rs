@@ -1,9 +1,8 @@
 //! Forwarding of a request for a key that this node does not own. An owner coordinates the request, or else a fallback.
 
-use super::effect::Effect;
 use super::peers::NoCredit;
 use super::request::{EncodedRequest, KeyRequest};
-use super::step::Step;
+use super::step::{Effect, Step};
 use crate::failure::PeerState;
 use crate::message::client::{ClientReply, RequestError};
 use crate::message::replica::ForwardItem;

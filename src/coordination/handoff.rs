@@ -17,11 +17,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::effect::Effect;
 use super::machine::Coordinator;
 use super::operation::State;
 use super::read_merge::ReadMerge;
-use super::step::{Common, Step};
+use super::step::{Common, Effect, Step};
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::SliceClock;
 use crate::layout::View;

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use crate::quorum::Places;
+use crate::time::Moment;
+
 /// A running estimate of the 95th percentile. A larger sample raises the estimate by 19 steps and a smaller sample
 /// lowers it by one, so it converges where 1 sample in 20 is larger (Robbins-Monro stochastic approximation).
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +28,29 @@ impl ObservedP95 {
 
     pub(super) fn get(&self) -> Duration {
         Duration::from_micros(self.micros as u64)
+    }
+}
+
+/// Times the owners of a read's first fan-out. Owners that are asked later are not timed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Stopwatch {
+    started: Moment,
+    asked: Places,
+}
+
+impl Stopwatch {
+    pub(super) fn start(&mut self, place: usize, now: Moment) {
+        if self.asked.is_empty() {
+            self.started = now;
+        }
+        if self.started == now {
+            self.asked.insert(place);
+        }
+    }
+
+    pub(super) fn latency(&self, place: usize, now: Moment) -> Option<Duration> {
+        let asked = self.asked.contains(place);
+        asked.then(|| now.since(self.started))
     }
 }
 

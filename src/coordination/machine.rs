@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::effect::Effect;
+use super::corrupt_repair::CorruptRepair;
 use super::explaining;
 use super::forward::Forwarding;
 use super::latency::ObservedP95;
@@ -16,17 +16,21 @@ use super::read_first::NextWrite;
 use super::read_reply::Wanted;
 use super::request::ClientRequest;
 use super::slab::Slab;
-use super::step::{Common, Step};
+use super::step::{Common, Effect, Step};
 use super::write::Write;
 use crate::clock_offset::ClockOffsets;
-use crate::counters::CoordinatorCounters;
+use crate::counters::{CoordinatorCounters, OutcomeCounters, RequestCounters};
+use crate::failpoints::{self, PlantedBug};
 use crate::failure::Health;
 use crate::layout::View;
+use crate::limits::OPERATIONS_MAX;
 use crate::membership::Gossip;
-use crate::message::client::{ClientReply, RequestError};
+use crate::message::client::{ClientReply, Delete, Get, Put, RequestError};
+use crate::message::{Kind, Message};
 use crate::node::{NodeId, OperationId, ShardId};
+use crate::quorum::{Quorum, QuorumKind};
 use crate::replica::{RecordReply, ReplicaError, ReplicaReply};
-use crate::ring::Ring;
+use crate::ring::{Ring, Target};
 use crate::store::StoredKey;
 use crate::time::{Moment, WallTime};
 use crate::version::{ContextSecret, Stamp};
@@ -373,5 +377,69 @@ impl<C> Coordinator<C> {
             Work::ReadFirst(put) => State::Read(Box::new(Read::start_for(put, step))),
             Work::Forward => State::Forward(Forwarding::start(&key_request, repeated, step)),
         });
+    }
+}
+impl<C> Coordinator<C> {
+    /// Counts the client replies in `effects`, for requests of this kind with the latency `waited`.
+    pub(super) fn count(&mut self, kind: Kind, waited: Duration, effects: &[Effect<C>]) {
+        let counters = &mut self.counters;
+        for effect in effects {
+            match effect {
+                Effect::Reply(_, outcome) => {
+                    requests_of(kind, &mut counters.requests).count(outcome);
+                    counters.slow += u64::from(waited > self.options.slow_after);
+                    match kind {
+                        Get::KIND => counters.latencies.get.count(waited),
+                        Put::KIND => counters.latencies.put.count(waited),
+                        Delete::KIND => counters.latencies.delete.count(waited),
+                        // The forwarding node counts the latency and the refusal of a forwarded request.
+                        _ => {}
+                    }
+                    if let (Err(error), Get::KIND | Put::KIND | Delete::KIND) = (outcome, kind) {
+                        counters.refusals.count(error.kind());
+                    }
+                }
+                Effect::HandedOff(_, Ok(_)) => counters.handed_off += 1,
+                _ => {}
+            }
+        }
+    }
+}
+
+fn requests_of(kind: Kind, requests: &mut RequestCounters) -> &mut OutcomeCounters {
+    match kind {
+        Get::KIND => &mut requests.get,
+        Put::KIND => &mut requests.put,
+        Delete::KIND => &mut requests.delete,
+        _ => &mut requests.forwarded,
+    }
+}
+
+// The repair of a local record that anti-entropy or the scrub has found corrupt.
+//
+// Read repair is not enough: an owner serves no reads during the transfer or rebuild of a slice, and a corrupt record
+// blocks that transfer or rebuild.
+
+/// How long the requesting task waits for a reply. The repair continues after this timeout.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// A placeholder: the repair of a corrupt record counts its replies without a quorum.
+const NO_QUORUM: Quorum = Quorum { r: QuorumKind::Count(1), w: QuorumKind::Count(1), dw: 0, pr: 0, pw: 0 };
+
+impl<C> Coordinator<C> {
+    /// Replaces the local record with the merge of the other owners' records. Replies once the owners are read.
+    pub fn repair_local(&mut self, client: C, mut target: Target, now: Moment, effects: &mut Vec<Effect<C>>) {
+        target.placement = self.ring.placement(target.stored.slice());
+        let local = target.owners().iter().position(|owner| *owner == self.node);
+        let can_start =
+            self.operations.len() < OPERATIONS_MAX && !failpoints::is_planted(PlantedBug::SkipCorruptionRepair);
+        let Some(local) = local.filter(|_| can_start) else {
+            // The next exchange or scrub finds the corrupt record again, if this node still owns the key.
+            return effects.push(Effect::Reply(client, Err(RequestError::overloaded())));
+        };
+        let view = self.ring.layout().view();
+        let mut common = Common::new(client, Get::KIND, target, view, NO_QUORUM, (now, now.after(WAIT_MAX)));
+        common.corrupt.insert(local);
+        self.insert(common, now, effects, |step| State::CorruptRepair(Box::new(CorruptRepair::start(step))));
     }
 }

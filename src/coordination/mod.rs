@@ -18,23 +18,17 @@
 
 mod client_write;
 mod corrupt_repair;
-mod counting;
-mod deadline;
-mod effect;
 mod explaining;
 mod fallbacks;
 mod forward;
-mod full_disks;
 mod handoff;
 mod hinting;
 mod latency;
-mod local_repair;
 mod machine;
 mod operation;
 mod options;
 mod peers;
 mod plan;
-mod rank;
 mod reachable;
 mod read;
 mod read_first;
@@ -44,16 +38,14 @@ mod read_reply;
 mod replica_set;
 mod request;
 mod slab;
-mod stamping;
 mod step;
-mod stopwatch;
 
 mod write;
 
-pub use deadline::{check_forwarded_write, time_to_answer};
-pub use effect::Effect;
 pub use handoff::{Known, Missed};
 pub use machine::Coordinator;
 pub use options::CoordinatorOptions;
 pub use peers::PeerCredits;
+pub use plan::{check_forwarded_write, time_to_answer};
 pub use request::{ClientRequest, EncodedRequest, KeyRequest};
+pub use step::Effect;

@@ -1,15 +1,22 @@
 //! Reachable replicas of a key: whether a request can reach its quorum, and which node coordinates the request if no
 //! owner is up.
 
+use std::time::Duration;
+
 use super::machine::Coordinator;
 use super::peers::NoCredit;
 use super::plan::Work;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::PeerState;
+use crate::key::BucketId;
 use crate::message::client::RequestError;
 use crate::node::NodeId;
 use crate::quorum::{PLACES_MAX, Places, Quorum};
+use crate::replica::ClientWrite;
 use crate::ring::Target;
+use crate::store::{DiskPressure, DiskUsage};
+use crate::time::{Moment, WallTime};
+use crate::version::Stamp;
 
 /// Counts of a key's replicas, by availability to this coordinator.
 #[derive(Clone, Copy, Debug, Default)]
@@ -144,4 +151,66 @@ fn judge(
 fn nodes_in(places: Places, target: &Target) -> Vec<NodeId> {
     let nodes = places.iter().map(|place| target.placement.nodes[place]);
     nodes.collect()
+}
+// The coordinator refuses a put up front if too many owners have full disks.
+//
+// Replicas accept records until half of their disk reserve is used, which allows for gossip delay and read repair.
+
+impl<C> Coordinator<C> {
+    pub(super) fn check_disks(&self, target: &Target, quorum: &Quorum) -> Result<(), RequestError> {
+        let Some(gossip) = &self.gossip else {
+            return Ok(());
+        };
+        // Skip this node: its replica has a newer sample of the disk usage than gossip has.
+        let peers = target.readers().iter().filter(|owner| **owner != self.node);
+        let mut full = peers.filter_map(|owner| {
+            let disk = gossip.list().get(*owner)?.published.as_ref()?.profile.low_disk;
+            Some((*owner, DiskUsage::reaches(disk, DiskPressure::Full)?))
+        });
+        let spare = target.readers().len().saturating_sub(quorum.write_quorum().into());
+        full.nth(spare).map_or(Ok(()), |(node, disk)| Err(RequestError::disk_full(node, disk)))
+    }
+}
+
+// Validation of the stamp that a client has issued for a write (decision 72).
+
+/// Stamps and the cluster time are rounded down to milliseconds, which must not refuse a new stamp.
+const STAMP_ROUNDING: Duration = Duration::from_millis(2);
+
+impl<C> Coordinator<C> {
+    /// Refuses a write whose stamp is stale or in the future. While no majority agrees on the time, caps the stamp.
+    pub(super) fn stamp(&self, write: &mut ClientWrite, bucket: BucketId, now: Moment) -> Result<(), RequestError> {
+        if write.terms.as_ref().is_some_and(|terms| terms.expires_ms > 0 && terms.now == WallTime::UNKNOWN) {
+            return Err(RequestError::TimeUnverified);
+        }
+        let Some(clocks) = Option::as_ref(&self.clocks) else {
+            return Ok(());
+        };
+        if failpoints::is_planted(PlantedBug::StampOnArrival) {
+            write.issued = None;
+        }
+        let (time, stamp_limit) = (clocks.cluster_time(now, write.now), clocks.stamp_limit(now, write.now));
+        write.now = stamp_limit.unwrap_or(time);
+        let (WallTime(time_ms), Some(issued)) = (time, &mut write.issued) else {
+            return Ok(());
+        };
+        let offset_ms = issued.stamp.time().0.wrapping_sub(time_ms).cast_signed();
+        let limit = if offset_ms > 0 { clocks.limit() } else { self.age_max(bucket, now) };
+        if u128::from(offset_ms.unsigned_abs()) > limit.as_millis() {
+            return Err(RequestError::WrongStamp { offset_ms, time_ms });
+        }
+        if let Some(limit) = stamp_limit {
+            issued.stamp = issued.stamp.min(Stamp::next(limit, Stamp::ZERO));
+        }
+        Ok(())
+    }
+
+    /// A write that is older than a truncation may be a delayed attempt whose retry the truncation has deleted. If the
+    /// client still waits, it stamps the write again.
+    fn age_max(&self, bucket: BucketId, now: Moment) -> Duration {
+        let emptied = self.ring.emptied_at(bucket);
+        let emptied = emptied.filter(|_| !failpoints::is_planted(PlantedBug::AcceptTruncatedWrite));
+        let bucket_age = emptied.map_or(Duration::MAX, |at| now.since(at) + STAMP_ROUNDING);
+        self.options.attempt_age_max.min(bucket_age)
+    }
 }

@@ -1,11 +1,11 @@
 //! Get (REPLICATION.md, section 4): the coordinator reads its own replica, sends a digest read to the other owners, and
 //! hedges if they are slow. If the replies differ, the read continues in `read_repair.rs`.
 
+use super::latency::Stopwatch;
 use super::read_merge::{ReadMerge, Verdict};
 use super::read_repair::ReadRepair;
 use super::read_reply::{Wanted, reply_of};
 use super::step::Step;
-use super::stopwatch::Stopwatch;
 use crate::config::ReadFanout;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::PeerState;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::effect::Effect;
 use super::explaining;
 use super::hinting::needs_a_hint;
 use super::latency::ObservedP95;
@@ -18,7 +17,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::layout::View;
 use crate::message::Kind;
 use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
-use crate::message::replica::{Address, ReplicaGetItem, ReplicaPutItem};
+use crate::message::replica::{Address, ForwardItem, ReplicaGetItem, ReplicaPutItem};
 use crate::node::{NodeId, OperationId};
 use crate::quorum::{Places, Quorum, Tally};
 use crate::replica::{Action, Command, RecordReply, ReplicaError, ReplicaReply, Summary};
@@ -384,4 +383,20 @@ fn refusal(reason: NoCredit) -> ReplicaError {
         NoCredit::Silent => ReplicaError::Silent,
         NoCredit::Spent => ReplicaError::CreditsSpent,
     }
+}
+/// `C` is the reply handle of a client.
+#[derive(Clone, Debug)]
+pub enum Effect<C> {
+    /// Execute a command at this shard's own replica.
+    Execute(Box<Command<()>>),
+    /// Send a record to another owner.
+    Put(NodeId, ReplicaPutItem),
+    /// Ask another owner for its record.
+    Get(NodeId, ReplicaGetItem),
+    /// Let another node coordinate.
+    Forward(NodeId, ForwardItem),
+    /// Reply to a client.
+    Reply(C, Result<ClientReply, RequestError>),
+    /// Tell the task that requested a hinted handoff whether the owner now has the record.
+    HandedOff(C, Result<usize, ReplicaError>),
 }

@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::failpoints::{self, PlantedBug};
+use crate::limits::RECORD_LEN_MAX;
+use crate::message::client::RequestError;
 use crate::time::WallTime;
+use crate::version::Dot;
 use crate::version::{Context, Record, Version};
 
 /// The distinct elements, each with the latest expiry of its adds, where zero is the latest of all.
@@ -47,4 +50,37 @@ pub fn observed(elements: &[Bytes], record: &Record) -> Context {
     }
     context.observed = elements.first().filter(|_| failpoints::is_planted(PlantedBug::ObserveAtEachAttempt)).cloned();
     context
+}
+
+/// The context of the earlier adds that an add of this element replaces. `has_ended` tells whether all attempts of a
+/// write have ended: two adds whose retries replaced each other would both be gone.
+pub fn replaced_by_add(
+    element: &Bytes,
+    record: &Record,
+    is_repeated: bool,
+    has_ended: impl Fn(Dot) -> bool,
+) -> Context {
+    adds_of(std::slice::from_ref(element), record, |add| !is_repeated && !add.repeated || has_ended(add.dot))
+}
+
+/// Checks that a set has room for all these elements, before any of them gets a dot.
+pub fn check_room<'a>(
+    added: impl Iterator<Item = &'a Bytes>,
+    now: WallTime,
+    elements_max: usize,
+    local: &'a Record,
+) -> Result<(), RequestError> {
+    let mut elements = elements(local, now);
+    let before = elements.len();
+    let mut bytes: usize = local.visible(now).map(Version::len).sum();
+    for element in added {
+        elements.insert(element, 0);
+        bytes += element.len();
+    }
+    if elements.len() > before.max(elements_max) || bytes > RECORD_LEN_MAX {
+        let [elements, elements_max, bytes, bytes_max] =
+            [elements.len(), elements_max, bytes, RECORD_LEN_MAX].map(|count| count as u64);
+        return Err(RequestError::SetFull { elements, elements_max, bytes, bytes_max });
+    }
+    Ok(())
 }

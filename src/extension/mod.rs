@@ -5,10 +5,9 @@
 
 mod feed;
 mod kinds;
-mod names;
 mod quota;
 
 pub use feed::{Accepted, Feed, Notice};
 pub use kinds::{Declaration, KindError, Kinds, Reach};
-pub use names::{EXTENSION_NAME_LEN_MAX, NameError, check_names};
+pub use kinds::{EXTENSION_NAME_LEN_MAX, NameError, check_names};
 pub use quota::Quota;

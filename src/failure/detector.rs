@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::peer::Peer;
-use super::probes::Probes;
+use super::peer::{Peer, Probes};
 use super::state::{Cause, Health};
 use super::{Latencies, PeerState};
 use crate::node::NodeId;

@@ -23,10 +23,8 @@
 //! read must not count against its peers.
 
 mod detector;
-mod outages;
 mod overview;
 mod peer;
-mod probes;
 mod silence;
 mod state;
 

@@ -12,12 +12,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
-use super::{ClockKey, SliceClock, SliceClocks};
+use super::{SliceClock, SliceClocks};
 use crate::failpoints::{self, PlantedBug};
-use crate::key::shard_of;
+use crate::key::{PartitionId, shard_of};
 use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::ShardId;
 use crate::store::{Batch, Family, SliceId};
@@ -216,6 +216,65 @@ impl Clocks {
                 entry.joined.join(&written.joined);
             }
         }
+    }
+}
+
+// The stored form of the slice clocks.
+//
+// ```text
+//   clock/s | partition u16 | n u8                     the joined peer clocks         big-endian
+//   clock/o | shard u16 | shards u16 | origin u64      the own dots of an origin: counter u64
+// ```
+//
+// The clocks are stored in the column family of node metadata. A store that can't read this family refuses to open:
+// otherwise a lost clock entry could hide that a slice has lost a record.
+
+const SLICE: &[u8] = b"clock/s";
+const OWN: &[u8] = b"clock/o";
+const LEN_MAX: usize = 19;
+
+/// The key of a stored part of a clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClockKey {
+    /// The peer clocks that were joined to the clock of a slice.
+    Slice(SliceId),
+    /// The dots that a shard has minted from an origin. The `u16` is the node's shard count at the time of minting.
+    Own(ShardId, u16, Origin),
+}
+
+impl ClockKey {
+    /// The key range of all stored clock entries.
+    pub const RANGE: (&'static [u8], &'static [u8]) = (b"clock/", b"clock0");
+
+    pub fn to_bytes(self) -> Bytes {
+        let mut bytes = BytesMut::with_capacity(LEN_MAX);
+        match self {
+            Self::Slice(SliceId { partition, n }) => {
+                bytes.put_slice(SLICE);
+                bytes.put_u16(partition.0);
+                bytes.put_u8(n);
+            }
+            Self::Own(shard, shards, origin) => {
+                bytes.put_slice(OWN);
+                bytes.put_u16(shard.0);
+                bytes.put_u16(shards);
+                bytes.put_u64(origin.0);
+            }
+        }
+        bytes.freeze()
+    }
+
+    /// Decodes a stored clock key; `None` for any other key of the column family.
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
+        if let Some([high, low, n]) = bytes.strip_prefix(SLICE) {
+            let partition = PartitionId(u16::from_be_bytes([*high, *low]));
+            return Some(Self::Slice(SliceId { partition, n: *n }));
+        }
+        let (shard, rest) = bytes.strip_prefix(OWN)?.split_first_chunk()?;
+        let (shards, origin) = rest.split_first_chunk()?;
+        let shard = ShardId(u16::from_be_bytes(*shard));
+        let origin = Origin(u64::from_be_bytes(origin.try_into().ok()?));
+        Some(Self::Own(shard, u16::from_be_bytes(*shards), origin))
     }
 }
 

@@ -3,7 +3,6 @@
 //! A slice clock says which writes an owner has processed. The minimum over all owners (the *floor*) becomes the GC
 //! watermark after a grace period, and tombstones at or below the watermark are purged.
 
-mod clock_key;
 mod clocks;
 mod collector;
 mod origins;
@@ -11,7 +10,7 @@ mod slice_clock;
 mod tombstones;
 mod watermark;
 
-pub use clock_key::ClockKey;
+pub use clocks::ClockKey;
 pub use clocks::{ClockChange, Clocks};
 pub use collector::{Collector, GcRound};
 pub use origins::OriginClosing;

@@ -1,8 +1,7 @@
 //! What is wrong with each member.
 
 use super::cause::Cause;
-use super::connectivity::unreachable_from;
-use super::observations::Observations;
+use super::observations::{Observations, unreachable_from};
 use crate::membership::MemberState;
 use crate::message::client::{ClusterMember, ExtensionState, StatusDescription};
 use crate::store::DiskPressure;

@@ -1,6 +1,7 @@
 //! The observations from which the health verdict is computed.
 
 use crate::bucket::Bucket;
+use crate::failure::PeerState;
 use crate::membership::MemberState;
 use crate::message::client::{ClusterDescription, RingDescription, StatusDescription};
 use crate::node::NodeId;
@@ -33,4 +34,28 @@ impl Observations<'_> {
         let needed = members.filter(|own| own.has_data && own.state != MemberState::Removed);
         needed.map(|member| member.node).collect()
     }
+}
+/// For this long after a node starts, links to and from the node may be down without counting as a fault.
+const GRACE_MS: u64 = 5000;
+
+/// The nodes that can't connect to a running target. An isolated node is listed only if the target is isolated too.
+pub(super) fn unreachable_from(seen: &Observations<'_>, target: &StatusDescription) -> Vec<NodeId> {
+    let counts = |peer: &StatusDescription| !is_cut_off(seen, peer) || is_cut_off(seen, target);
+    let peers = seen.statuses.iter();
+    let peers = peers.filter(|peer| misses(peer, target) && counts(peer));
+    peers.map(|peer| peer.node).collect()
+}
+
+/// Whether other nodes are up, and none of them can connect to the target.
+pub(super) fn is_cut_off(seen: &Observations<'_>, target: &StatusDescription) -> bool {
+    let mut others = seen.statuses.iter().filter(|peer| peer.node != target.node);
+    seen.statuses.len() > 1 && others.all(|peer| misses(peer, target))
+}
+
+fn misses(observer: &StatusDescription, target: &StatusDescription) -> bool {
+    let both_up_ms = observer.uptime_ms.min(target.uptime_ms);
+    observer.peers.iter().any(|peer| {
+        let is_down = peer.node == target.node && peer.state == PeerState::Down;
+        is_down && peer.state_ms.min(both_up_ms) >= GRACE_MS
+    })
 }

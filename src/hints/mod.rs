@@ -9,10 +9,9 @@
 
 mod counts;
 mod quota;
-mod scan;
 mod stats;
 
 pub use counts::{HintCounts, OwnerHints};
 pub use quota::{HintBounds, HintQuota};
-pub use scan::HintScan;
+pub use stats::HintScan;
 pub use stats::HintStats;

@@ -1,7 +1,7 @@
 //! Layouts: the owners of each partition, as numbered epochs (REPLICATION.md, section 9).
 //!
 //! Epoch 1 comes from the configuration. The members of each epoch choose the next epoch by Paxos, and a rebalance
-//! moves records to their new owners phase by phase (`wire/layout/view.rs`).
+//! moves records to their new owners phase by phase (`wire/layout.rs`).
 
 pub mod claim;
 mod epoch;

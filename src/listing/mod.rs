@@ -13,7 +13,6 @@ mod cursor;
 mod excerpt;
 mod index_walk;
 mod leaves;
-mod owners;
 mod scan;
 mod walk;
 

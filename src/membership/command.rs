@@ -1,8 +1,8 @@
 //! Validation of operator commands on a member.
 
 use super::MemberState;
+use super::heartbeats::{Presence, Silence};
 use super::list::MemberList;
-use super::presence::{Presence, Silence};
 use crate::message::client::MemberChange;
 use crate::node::NodeId;
 

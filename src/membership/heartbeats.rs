@@ -11,8 +11,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::member::Life;
-use super::presence::Silence;
 use crate::limits::BEAT_INTERVALS_MAX;
+use crate::time::Moment;
 
 /// A heartbeat. Nodes gossip the newest heartbeat of every member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,8 +84,64 @@ impl Heartbeats {
     }
 }
 
+// Measures how long this node has been running, not counting pauses of its process.
+//
+// After a local pause, such as a suspended machine, a node has received no heartbeats for a long time although its
+// peers are up. The silence of a peer is therefore measured only while this node is running.
+
+/// A clock that does not advance while this node's process is paused.
+#[derive(Clone, Debug)]
+pub struct Wakefulness {
+    /// The longest gap between two gossip events that does not count as a pause of this node.
+    pause_min: Duration,
+    input: Moment,
+    awake: Duration,
+}
+
+impl Wakefulness {
+    /// A clock that starts at zero. A gap longer than `pause_min` between two gossip events counts as a pause.
+    pub fn new(pause_min: Duration, now: Moment) -> Self {
+        Self { pause_min, input: now, awake: Duration::ZERO }
+    }
+
+    /// Records a gossip event, which shows that this node is running.
+    pub fn wake(&mut self, now: Moment) {
+        self.awake = self.at(now);
+        self.input = now;
+    }
+
+    /// The time for which this node has been running until `now`, not counting pauses.
+    pub fn at(&self, now: Moment) -> Duration {
+        self.awake + now.since(self.input).min(self.pause_min)
+    }
+}
+
+/// The suspicion (phi) at which a member counts as down: the verdict is wrong one time in 100 million.
+pub const PHI_DOWN: f64 = 8.0;
+
+/// Whether a member is up, silent or down, as one node sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// The member replies to this node.
+    Up,
+    /// The member does not reply to this node, but has a recent heartbeat, so it may be slow or partitioned.
+    Silent(Silence),
+    /// The suspicion that the member is down has reached [`PHI_DOWN`].
+    Down,
+}
+
+/// The silence of a member that does not count as down yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Silence {
+    /// The time since the member's last heartbeat.
+    pub lasts: Duration,
+    /// The time until the member counts as down.
+    pub left: Duration,
+}
+
 #[cfg(test)]
 mod tests {
+
     use super::*;
     use crate::node::IncarnationId;
 
@@ -149,5 +205,17 @@ mod tests {
         let mut heard = heard();
         heard.hear(beat(1, 101), SECOND * 1000, OUTAGE);
         assert!(heard.phi(SECOND * 1023, SECOND) > 9.0);
+    }
+
+    #[test]
+    fn a_local_pause_adds_only_a_bounded_time_to_the_silence_of_peers() {
+        let at = |secs: u64| Moment::from_micros(secs * 1_000_000);
+        let mut awake = Wakefulness::new(Duration::from_secs(3), at(10));
+        awake.wake(at(11));
+        awake.wake(at(12));
+        assert_eq!(awake.at(at(14)), Duration::from_secs(4));
+        assert_eq!(awake.at(at(3600)), Duration::from_secs(5));
+        awake.wake(at(3600));
+        assert_eq!(awake.at(at(3601)), Duration::from_secs(6));
     }
 }

@@ -13,24 +13,21 @@
 
 mod bootstrap;
 mod command;
-mod contact;
 mod gossip;
 mod heartbeats;
 mod linked;
 mod list;
 mod member;
 mod peer_addresses;
-mod presence;
-mod wakefulness;
 
 pub use bootstrap::{Bootstrap, BootstrapError, StartAs, StartFacts};
 pub use cartwheel_wire::membership::MemberState;
 pub use command::{RefusedCommand, check_command, check_force_removal, check_replaced};
-pub use contact::Contact;
+pub use gossip::Contact;
 pub use gossip::{Gossip, GossipOptions, UnknownMember};
 pub use heartbeats::Beat;
+pub use heartbeats::{PHI_DOWN, Presence, Silence};
 pub use linked::{NamedBySeeds, linked_peers};
 pub use list::{MemberList, MemberVersions};
 pub use member::{Life, Member, MemberSettings, Profile, ProfileVersion, PublishedProfile, StateCommand};
 pub use peer_addresses::PeerAddresses;
-pub use presence::{PHI_DOWN, Presence, Silence};

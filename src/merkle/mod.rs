@@ -13,15 +13,13 @@
 
 mod forest;
 mod leaf_key;
-mod leaf_load;
 pub(crate) mod node;
 mod recount;
 mod sum;
-mod tree;
 
 pub use forest::{Forest, Replaced};
 pub use leaf_key::LeafKey;
-pub use leaf_load::LeafLoad;
+pub use leaf_key::LeafLoad;
 pub use node::{LEAVES, TreeNode, leaf_of};
 pub use recount::Recount;
 pub use sum::{Fingerprint, LeafSum, Sum};

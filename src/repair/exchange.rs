@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::numbered::{number, numbered};
+use super::pulling::{number, numbered};
 use super::{Descent, PullError};
 use crate::background::JobProgress;
 use crate::gc::{SliceClock, SliceClocks};

@@ -6,10 +6,7 @@
 mod contents;
 mod descent;
 mod exchange;
-mod known_records;
-mod numbered;
 mod proofs;
-mod pull_rounds;
 mod pulling;
 mod records_reply;
 mod schedule;
@@ -17,10 +14,10 @@ mod scrub;
 mod set_sums;
 
 pub use contents::{Contents, ContentsRead};
+pub use contents::{Detail, PullRounds};
 pub use descent::{Descent, Ended, Found};
 pub use exchange::{Exchange, Exchanged};
 pub use proofs::Proofs;
-pub use pull_rounds::{Detail, PullRounds};
 pub use pulling::{Doubtful, PullError, Pulling};
 pub use records_reply::RecordsReply;
 pub use schedule::{ExchangeStats, RepairSchedule};

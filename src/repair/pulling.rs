@@ -6,15 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::contents::to_bytes;
-use super::numbered::number;
 use super::{Contents, SetSums};
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::SliceClock;
+use crate::gc::{SliceClock, SliceClocks};
 use crate::limits::FINGERPRINTS_LEN_MAX;
 use crate::merkle::TreeNode;
 use crate::merkle::node::leaf_of;
-use crate::message::tree::{NodeContents, RecordsPull, RecordsPulled};
-use crate::store::StoredKey;
+use crate::message::tree::{NodeContents, RecordsPull, RecordsPulled, SliceClocksRead};
+use crate::store::{SliceId, StoredKey};
 
 #[derive(Debug)]
 pub struct Pulling {
@@ -172,5 +171,38 @@ impl Pulling {
             false => (keys.filter(|_| self.is_whole).collect(), BTreeSet::new()),
         };
         Doubtful { obsolete, unclear, held_back }
+    }
+}
+/// The index of a clock in the clock list of a message. A clock that is not in the list is appended.
+pub(super) fn number<C: PartialEq>(clock: C, clocks: &mut Vec<C>) -> u16 {
+    let known = clocks.iter().rposition(|known| *known == clock);
+    let number = known.unwrap_or_else(|| {
+        clocks.push(clock);
+        clocks.len() - 1
+    });
+    u16::try_from(number).unwrap_or(u16::MAX)
+}
+
+/// The clock at index `number`; an empty clock if the index is out of range.
+pub(super) fn numbered(number: u16, clocks: &[Arc<SliceClock>]) -> Arc<SliceClock> {
+    let clock = clocks.get(usize::from(number));
+    clock.cloned().unwrap_or_default()
+}
+
+impl SliceClocksRead {
+    /// Builds a reply with the clocks of these slices.
+    pub fn new(slices: impl IntoIterator<Item = (SliceId, SliceClock)>) -> Self {
+        let mut clocks = Vec::new();
+        let slices = slices.into_iter();
+        let slices = slices.map(|(slice, clock)| (slice, number(clock, &mut clocks)));
+        Self { slices: slices.collect(), clocks }
+    }
+
+    /// The clock of each slice.
+    pub fn into_clocks(self) -> SliceClocks {
+        let clocks: Vec<_> = self.clocks.into_iter().map(Arc::new).collect();
+        let slices = self.slices.into_iter();
+        let slices = slices.map(|(slice, number)| (slice, numbered(number, &clocks)));
+        slices.collect()
     }
 }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::reply::{RecordReply, ReplicaError};
-use super::summary::Summary;
+use super::reply::{RecordReply, ReplicaError, Summary};
 use crate::bucket::ValueType;
 use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};

@@ -15,13 +15,12 @@
 
 mod bulk;
 mod cache;
-mod cache_entry;
 mod command;
-mod committing;
+mod condition;
+mod data_types;
 mod excerpt;
 mod finished;
 mod found;
-mod full_disk;
 mod hints;
 mod holds;
 mod large_reads;
@@ -30,16 +29,10 @@ mod machine;
 mod merge;
 mod mint;
 mod overlay;
-mod peeks;
 mod pipeline;
 mod policy;
-mod postponed;
 mod pruning;
 mod reply;
-mod seen;
-mod stamping;
-mod summary;
-mod terms;
 mod write;
 
 pub use command::{
@@ -48,5 +41,5 @@ pub use command::{
 };
 pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;
+pub use reply::Summary;
 pub use reply::{RecordReply, ReplicaError};
-pub use summary::Summary;

@@ -13,19 +13,17 @@ use bytes::Bytes;
 
 use super::cache::RecordCache;
 use super::command::{Action, Command, Effect, ReplicaReply};
-use super::committing::Committing;
 use super::found::Found;
 use super::hints::{HintChange, HintWriter};
 use super::overlay::Overlay;
-use super::reply::ReplicaError;
-use super::summary::Summary;
+use super::reply::{ReplicaError, Summary};
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::{Clocks, SliceClock};
+use crate::gc::{ClockChange, Clocks, SliceClock};
 use crate::hints::HintQuota;
 use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
-use crate::node::{NodeId, ShardId};
+use crate::node::{NodeId, OperationId, ShardId};
 use crate::store::{Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket, index};
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
@@ -420,4 +418,40 @@ impl<A: Clone> Pipeline<A> {
 fn acknowledges_early(durability: Durability) -> bool {
     failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite)
         || failpoints::is_planted(PlantedBug::AckQueuedBufferedWrite) && durability != Durability::Synced
+}
+/// Replies and notices that are due when a batch is committed.
+#[derive(Debug)]
+pub(super) struct Committing<A> {
+    pub(super) keys: Vec<StoredKey>,
+    pub(super) clocks: ClockChange,
+    pub(super) is_synced: bool,
+    pub(super) bytes: usize,
+    pub(super) replies: Vec<(A, OperationId, ReplicaReply)>,
+    /// Records for observers. The overlay can't provide these records, because the overlay drops a record when its key
+    /// is written again.
+    pub(super) observed: Vec<(StoredKey, Bytes)>,
+}
+
+impl<A> Default for Committing<A> {
+    fn default() -> Self {
+        Self {
+            keys: Vec::new(),
+            clocks: ClockChange::default(),
+            is_synced: false,
+            bytes: 0,
+            replies: Vec::new(),
+            observed: Vec::new(),
+        }
+    }
+}
+
+impl<A> Committing<A> {
+    /// Adds a record for observers, or replaces an older record of the same key.
+    pub(super) fn observe(&mut self, key: &StoredKey, record: &Bytes, replaces: bool) {
+        let mut observed = self.observed.iter_mut().rev();
+        match observed.find(|(known, _)| replaces && known == key) {
+            Some((_, older)) => *older = record.clone(),
+            None => self.observed.push((key.clone(), record.clone())),
+        }
+    }
 }

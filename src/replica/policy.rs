@@ -6,20 +6,22 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::command::{Action, ClientWrite, Command, Delivery, Prepared, PulledRecord, ReplicaReply};
-use super::command::{Terms, Update, WriteResult};
+use super::command::{
+    Action, ClientWrite, Command, Delivery, Prepared, PulledRecord, ReplicaReply, Terms, Update, WriteResult,
+};
+use super::condition;
+use super::data_types;
 use super::finished::FinishedRequests;
-use super::found::Found;
+use super::found::{self, Found};
 use super::hints::HintChange;
 use super::merge::{self, Processed};
 use super::mint::Mint;
 use super::pruning::{Last, Pruning};
 use super::reply::{RecordReply, ReplicaError};
-use super::stamping::{is_restamped, outranking};
-use super::write::{self, Earlier, Written};
-use super::{full_disk, terms};
+use super::write::{self, Earlier, Written, is_restamped, outranking};
 use crate::bucket::ValueType;
 use crate::counters::ReplicaCounters;
+use crate::crdt::set;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::{Clocks, SliceClock};
@@ -28,8 +30,7 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
-use crate::version::Context;
-use crate::version::{ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp};
+use crate::version::{ConflictRule, Context, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp};
 
 /// The replica's response to a command.
 pub(super) enum Decision<'a> {
@@ -112,7 +113,7 @@ impl Policy {
         clocks: &Clocks,
         trees: &Forest,
     ) -> Decision<'a> {
-        if let Some(disk) = full_disk::refuses(self.disk, &command.action, &found) {
+        if let Some(disk) = found::refuses(self.disk, &command.action, &found) {
             return Decision::Reply(command.failure(ReplicaError::DiskFull(disk)));
         }
         match &command.action {
@@ -316,14 +317,15 @@ impl Policy {
         };
         let ours = Processed::of(command, clocks);
         let taken = without_taken(write, &existing, &ours);
-        let deletable = terms::deletable(write, &existing);
+        let deletable = data_types::deletable(write, &existing);
         // The context is ahead of this replica if the replica has missed the value.
         let has_missed_a_value = write.deletes_what_it_saw()
             && !write.context.history.is_within(|dot| existing.history().contains(dot) || ours.covers(dot));
         let (mut found, written) = match write.terms.as_deref().filter(|terms| terms.update == Some(Update::Add)) {
-            Some(terms) => {
-                (terms::found_elements(write, terms, &existing), self.added(command, (write, terms), existing, &ours))
-            }
+            Some(terms) => (
+                data_types::found_elements(write, terms, &existing),
+                self.added(command, (write, terms), existing, &ours),
+            ),
             None => (has_missed_a_value.into(), self.written_by(command, &taken, existing, &ours)),
         };
         match written {
@@ -332,11 +334,11 @@ impl Policy {
                 if command.rule == ConflictRule::Lww {
                     self.outranked = outranking(&written.record, written.stamp, |id| id == write.request);
                 }
-                found = found.max(deletable.saturating_sub(terms::deletable(write, &written.record)));
+                found = found.max(deletable.saturating_sub(data_types::deletable(write, &written.record)));
                 Decision::Write(Box::new(Prepared {
                     result: WriteResult {
                         found: u32::try_from(found).unwrap_or(u32::MAX),
-                        total: terms::total(write, &written.record),
+                        total: data_types::total(write, &written.record),
                     },
                     record: written.record.encode(),
                     dot: written.dot,
@@ -368,9 +370,14 @@ impl Policy {
         existing: Record,
         ours: &Processed<'_>,
     ) -> Result<(Written, bool), RequestError> {
-        let adds = terms::adds(write, terms);
+        let adds = data_types::adds(write, terms);
         let is_new = |add: &&ClientWrite| self.earlier_attempt(&existing, add, command).is_none();
-        terms::check_room(adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0)), write, &existing)?;
+        set::check_room(
+            adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0)),
+            write.time,
+            write.siblings_max as usize,
+            &existing,
+        )?;
         let mut all = Written {
             record: existing,
             dot: None,
@@ -402,11 +409,11 @@ impl Policy {
         }
         let ended = existing.ended_writes(|dot| ours.has_ended(dot));
         let mint = &mut self.mint;
-        terms::check(write, &existing, command.rule)?;
+        condition::check(write, &existing, command.rule)?;
         let written = match write.terms.as_deref().filter(|terms| terms.value_type == ValueType::Counter) {
-            Some(terms) => Ok(terms::change_counter(existing, (write, terms), mint, ours)?),
+            Some(terms) => Ok(data_types::change_counter(existing, (write, terms), mint, ours)?),
             None => {
-                let write = terms::resolved(write, &existing, ours)?;
+                let write = data_types::resolved(write, &existing, ours)?;
                 write::apply(existing, &write, command.rule, || mint.next())
             }
         };

@@ -10,33 +10,31 @@
 //! ```
 
 mod batch;
-mod bulk;
 mod dirty_slice;
 mod hint_key;
 mod identity;
 pub mod index;
 mod range;
-mod sinks;
-mod stats;
 mod stored_key;
 mod unfinished;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::counters::LatencyCounters;
 use crate::node::ShardId;
 
 pub use batch::{Batch, BatchEntry, Family};
-pub use bulk::{Bulk, Table};
+pub use batch::{Bulk, Table};
 pub use cartwheel_wire::store::{DiskPressure, DiskUsage, StoreAge};
 pub use dirty_slice::DirtySlice;
 pub use hint_key::{HintKey, hint_recorded, hint_value};
 pub use identity::{Identity, IdentityError, OLDEST_STORE_FORMAT, STORE_FORMAT};
 pub use range::{Range, RangeRead, ReadPriority, successor};
-pub use sinks::Sinks;
-pub use stats::{CommitStats, StoreStats};
 pub use stored_key::{SliceId, StoredKey, StoredKeyError};
 pub use unfinished::{Delivery, Loaded, Unfinished};
 
@@ -207,5 +205,67 @@ impl fmt::Display for StoreOperation {
             Self::Write => "write",
             Self::Sync => "sync",
         })
+    }
+}
+/// The sink of each attached shard.
+#[derive(Default)]
+pub struct Sinks {
+    attached: BTreeMap<ShardId, Arc<dyn CompletionSink>>,
+}
+
+impl Sinks {
+    /// Sets the sink for the shard's submissions from now on.
+    pub fn attach(&mut self, shard: ShardId, sink: Arc<dyn CompletionSink>) {
+        self.attached.insert(shard, sink);
+    }
+
+    /// The shard's current completion sink. If the shard was never attached, the sink drops all completions.
+    pub fn of(&self, shard: ShardId) -> Arc<dyn CompletionSink> {
+        let attached = self.attached.get(&shard).cloned();
+        attached.unwrap_or_else(|| Arc::new(Discard))
+    }
+}
+
+struct Discard;
+
+impl CompletionSink for Discard {
+    fn complete(&self, _: Vec<Completion>) {}
+}
+
+/// The internals of a store, for metrics.
+#[derive(Clone, Debug, Default)]
+pub struct StoreStats {
+    pub commits: CommitStats,
+    /// Whether the store delays or stops writes until compactions catch up.
+    pub is_stalled: bool,
+    /// The number of tables on each level, over all column families.
+    pub level_files: [u64; 7],
+    pub pending_compaction_bytes: u64,
+    pub memtable_bytes: u64,
+    pub block_cache_bytes: u64,
+    /// Indexes and filters outside the block cache.
+    pub table_reader_bytes: u64,
+}
+
+/// The group commits since the store was opened.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CommitStats {
+    /// Commits with up to each of [`Self::BOUNDS`] writes and more than the previous bound, and then larger commits.
+    pub sizes: [u64; CommitStats::BOUNDS.len() + 1],
+    /// The writes of all commits. A record takes several: itself, its Merkle leaf, and its share of a clock.
+    pub writes: u64,
+    pub syncs: LatencyCounters,
+}
+
+impl CommitStats {
+    pub const BOUNDS: [u64; 7] = [1, 4, 16, 64, 256, 1024, 4096];
+
+    pub fn count_commit(&mut self, writes: u64) {
+        self.sizes[Self::BOUNDS.partition_point(|bound| *bound < writes)] += 1;
+        self.writes += writes;
+    }
+
+    pub fn count_sync(&mut self, took: Duration) {
+        self.syncs.count(took);
     }
 }

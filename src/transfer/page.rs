@@ -1,12 +1,17 @@
-//! Pages: the packed records of a slice, as transfers and backups move them (`wire/message/client/slices.rs`).
+//! Pages: the packed records of a slice, as transfers and backups move them (`wire/message/client/backup.rs`).
+
+use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use crate::failpoints::{self, PlantedBug};
+use crate::gc::SliceClock;
 use crate::key::{KeyHash, PartitionId};
 use crate::limits::RANGE_BYTES_MAX;
 use crate::merkle::{LEAVES, TreeNode};
 use crate::message::client::SliceRead;
-use crate::store::{Family, Range, SliceId, StoredKey, successor};
+use crate::node::NodeId;
+use crate::store::{Family, Range, SliceId, StoredKey, Table, successor};
 use crate::version::Record;
 
 /// The bytes of the two lengths before each key.
@@ -82,10 +87,93 @@ fn take(rest: &mut Bytes) -> Option<(StoredKey, Bytes)> {
     Some((StoredKey::parse(record.split_to(key_len)).ok()?, record))
 }
 
+// The records of a stream that a node may ingest without a merge (REPLICATION.md, section 12).
+
+/// A table is ingested once it has this many bytes or records. Both bound the memory, and the time of a hold.
+const BYTES_MAX: usize = 16 << 20;
+const RECORDS_MAX: usize = 64 * 1024;
+
+/// Records of one slice in key order, on their way into a table.
+#[derive(Debug, Default)]
+pub struct NewTable {
+    records: Vec<(StoredKey, Bytes)>,
+    bytes: usize,
+}
+
+impl NewTable {
+    /// Adds the records of the next page. Returns false, and adds nothing, unless they follow the earlier records.
+    #[must_use]
+    pub fn add(&mut self, records: Vec<(StoredKey, Bytes)>) -> bool {
+        let ends = self.records.last().zip(records.first());
+        if ends.is_some_and(|((last, _), (first, _))| last >= first) {
+            return false;
+        }
+        self.bytes += records.iter().map(|(key, record)| key.as_bytes().len() + record.len()).sum::<usize>();
+        self.records.extend(records);
+        true
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= BYTES_MAX || self.records.len() >= RECORDS_MAX
+    }
+
+    /// The key range to hold, with an exclusive end; `None` without records.
+    pub fn range(&self) -> Option<(Bytes, Bytes)> {
+        let ((first, _), (last, _)) = self.records.first().zip(self.records.last())?;
+        Some((Bytes::copy_from_slice(first.as_bytes()), successor(last.as_bytes())))
+    }
+
+    /// Leaves out the keys of these local records, which are in key order: a local record may be newer.
+    pub fn leave_out(&mut self, local: &[(Bytes, Bytes)]) {
+        if !local.is_empty() && !failpoints::is_planted(PlantedBug::IngestOverNewerWrites) {
+            self.records.retain(|(key, _)| local.binary_search_by(|(own, _)| own.cmp(key.as_bytes())).is_err());
+        }
+    }
+
+    /// The table of the records that a merge would store unchanged: the local slice clock proves none of them obsolete.
+    pub fn finish(mut self, clock: &SliceClock, is_known: impl Fn(&StoredKey) -> bool) -> Table {
+        let covers = |dot| clock.covers(dot);
+        let is_new = |record: Record| !record.dots().any(covers) && !record.is_purgeable(covers);
+        self.records.retain(|(key, record)| is_known(key) && Record::decode_unchecked(record).is_ok_and(is_new));
+        Table { records: self.records, file: None }
+    }
+}
+
+/// The owners that offer each slice.
+#[derive(Debug, Default)]
+pub struct Streams(BTreeMap<SliceId, Vec<NodeId>>);
+
+/// A slice to stream, and its sources in the order in which to try them.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Stream {
+    pub slice: SliceId,
+    pub sources: Vec<NodeId>,
+}
+
+impl Streams {
+    pub fn offer(&mut self, source: NodeId, slices: impl IntoIterator<Item = SliceId>) {
+        slices.into_iter().for_each(|slice| self.0.entry(slice).or_default().push(source));
+    }
+
+    /// Takes each slice from the node's own zone if possible, and otherwise from the source with the fewest slices so far.
+    pub fn plan(self, is_near: impl Fn(NodeId) -> bool) -> Vec<Stream> {
+        let mut assigned = BTreeMap::<NodeId, usize>::new();
+        let stream = |(slice, mut sources): (SliceId, Vec<NodeId>)| {
+            sources.sort_by_key(|source| (!is_near(*source), assigned.get(source).copied()));
+            if let Some(first) = sources.first() {
+                *assigned.entry(*first).or_default() += 1;
+            }
+            Stream { slice, sources }
+        };
+        self.0.into_iter().map(stream).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
+
     use super::*;
-    use crate::key::BucketId;
+    use crate::key::{BucketId, PartitionId};
 
     const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
 
@@ -111,5 +199,18 @@ mod tests {
     fn records_out_of_order_are_refused() {
         let reversed: Vec<_> = entries().into_iter().rev().collect();
         assert_eq!(Page::unpack(&Page::pack(&reversed), SLICE, 0).unwrap_err().fault, "is out of order");
+    }
+
+    fn first_sources(is_near: impl Fn(NodeId) -> bool) -> Vec<u64> {
+        let mut streams = Streams::default();
+        let slices = (0..4).map(|partition| SliceId { partition: PartitionId(partition), n: 3 });
+        (1..=3).for_each(|source| streams.offer(NodeId(source), slices.clone()));
+        streams.plan(is_near).iter().map(|stream| stream.sources[0].0).collect()
+    }
+
+    #[test]
+    fn transfers_rotate_over_the_source_owners_and_prefer_the_local_zone() {
+        assert_eq!(first_sources(|_| true), [1, 2, 3, 1]);
+        assert_eq!(first_sources(|source| source.0 > 1), [2, 3, 2, 3]);
     }
 }

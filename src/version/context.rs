@@ -14,11 +14,12 @@ use bytes::Bytes;
 use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
-use super::{DedupIds, History, Stamp};
+use super::{DedupIds, History, SecretDigest, Stamp};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN};
 use crate::message::messagepack::Malformed;
+use crate::node::ClusterId;
 use crate::version::ContextError;
 
 const FORMAT: u8 = 1;
@@ -148,8 +149,23 @@ impl Context {
     }
 }
 
+/// Domain separator. The signed bytes of a context begin with a bucket id and a key length. Parsed as a context, this
+/// text has an impossible key length, so no digest can equal the signature of a context.
+const PURPOSE: &[u8] = b"digest of the secret";
+
+impl ContextSecret {
+    /// The digest of this secret in a cluster.
+    pub fn digest(&self, cluster: ClusterId) -> SecretDigest {
+        let mut hasher = SipHasher24::new_with_key(&self.0);
+        hasher.write(PURPOSE);
+        hasher.write(&cluster.0.to_be_bytes());
+        SecretDigest(hasher.finish128().as_bytes())
+    }
+}
+
 #[cfg(test)]
 mod tests {
+
     use super::super::{Dot, Origin, RequestId};
     use super::*;
 
@@ -200,5 +216,13 @@ mod tests {
         let long = vec![1; CONTEXT_LEN_MAX + 1];
         assert_eq!(open(&long, b"cart"), Err(ContextError::too_long(long.len())));
         assert_eq!(open(&[1; 16], b"cart"), Err(ContextError::TooShort { len: 16 }));
+    }
+
+    #[test]
+    fn the_digest_depends_on_the_secret_and_on_the_cluster() {
+        let digest = |secret, cluster| ContextSecret::new([secret; 16]).digest(ClusterId(cluster));
+        assert_eq!(digest(1, 7), digest(1, 7));
+        assert_ne!(digest(1, 7), digest(2, 7));
+        assert_ne!(digest(1, 7), digest(1, 8));
     }
 }

@@ -17,7 +17,8 @@
 use bytes::Bytes;
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
-use super::{DedupIds, Digest, Extras, Record, RecordError, Stamp, Value, Version};
+use super::{DedupIds, Digest, Extras, Record, Stamp, Value, Version};
+use crate::limits::DEDUP_IDS_MAX;
 use crate::message::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
@@ -207,6 +208,34 @@ impl From<Malformed> for Cause {
     fn from(malformed: Malformed) -> Self {
         Self::Malformed(malformed)
     }
+}
+
+/// An invalid encoded record. Such a record is neither served to clients nor sent to other nodes.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RecordError {
+    /// The record is shorter than its header.
+    #[error("a record of {len} bytes is under the minimum of {BODY_AT}")]
+    TooShort { len: usize },
+    /// Unsupported format.
+    #[error("record format {format} is unknown, only {FORMAT} is supported")]
+    UnknownFormat { format: u8 },
+    /// The bytes have changed since they were written.
+    #[error("checksum mismatch: stored {stored:08x}, computed {computed:08x}")]
+    Checksum {
+        /// The checksum in the record.
+        stored: u32,
+        /// The checksum computed from the record's bytes.
+        computed: u32,
+    },
+    /// Unsupported kind of version.
+    #[error("version tag {tag} is unknown")]
+    UnknownTag { tag: u64 },
+    /// The dedup ids are not a list of short ids.
+    #[error("invalid dedup ids: {len} bytes, expected 8 per id (at most {DEDUP_IDS_MAX}) and 24 per retried write")]
+    DedupIds { len: usize },
+    /// The checksum matches, but the body does not decode.
+    #[error("a record of {len} bytes is malformed: {cause}")]
+    Malformed { len: usize, cause: String },
 }
 
 #[cfg(test)]

@@ -23,17 +23,11 @@ mod encoding;
 mod expiry;
 mod fields;
 mod history;
-mod last_writer;
 mod merge;
 mod planted;
 mod record;
-mod record_error;
-mod retried;
 mod sealed_cursor;
-mod secret_digest;
 mod successor;
-mod unseen;
-mod version_vector;
 
 pub use cartwheel_wire::version::{
     Attributes, ConflictRule, ContextError, Dot, Issued, Origin, RequestId, SecretDigest, Stamp, write_id,
@@ -41,8 +35,8 @@ pub use cartwheel_wire::version::{
 pub use context::{Context, ContextSecret};
 pub use dedup_ids::{DedupIds, EndedWrites};
 pub use digest::Digest;
+pub use encoding::RecordError;
 pub use history::History;
+pub(crate) use history::VersionVector;
 pub use merge::Losses;
 pub use record::{Extras, Record, Value, Version};
-pub use record_error::RecordError;
-pub(crate) use version_vector::VersionVector;

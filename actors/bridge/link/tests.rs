@@ -104,3 +104,42 @@ fn a_request_over_the_length_limit_is_refused_before_it_is_queued() {
     let expected = RequestError::CallTooLarge { len, limit };
     assert_eq!(refused.into_refusal(), expected);
 }
+
+const OWN: Kind = Kind(80);
+const OF_EXTENSIONS: Kind = Kind::FIRST_OF_EXTENSIONS;
+
+fn open(calls: &mut PendingCalls, call: u64, kind: Kind) -> Result<(), CreditsSpent> {
+    // Each caller stops waiting at once.
+    calls.open(call, kind, oneshot::channel().0)
+}
+
+#[test]
+fn credits_come_back_only_with_replies() {
+    for (kind, limit) in [(OWN, BACKGROUND_CREDITS), (OF_EXTENSIONS, EXTENSION_CREDITS)] {
+        let mut calls = PendingCalls::default();
+        let (credits, spent) = (u64::from(limit), Err(CreditsSpent { limit }));
+        for call in 0..credits {
+            assert_eq!(open(&mut calls, call, kind), Ok(()));
+        }
+        assert_eq!(open(&mut calls, credits, kind), spent);
+        assert!(calls.close(7).is_some());
+        assert!(calls.close(7).is_none(), "a second reply is ignored");
+        assert_eq!(open(&mut calls, credits, kind), Ok(()));
+        assert_eq!(open(&mut calls, credits + 1, kind), spent);
+    }
+}
+
+#[test]
+fn silent_extensions_use_no_credits_of_nodes() {
+    let mut calls = PendingCalls::default();
+    let mut call = 0;
+    let mut all = |kind| {
+        let before = call;
+        while open(&mut calls, call, kind).is_ok() {
+            call += 1;
+        }
+        call - before
+    };
+    assert_eq!(all(OF_EXTENSIONS), u64::from(EXTENSION_CREDITS));
+    assert_eq!(all(OWN), u64::from(BACKGROUND_CREDITS));
+}

@@ -5,17 +5,15 @@ use std::sync::Arc;
 
 use cartwheel::auth::node_of;
 use cartwheel::node::NodeId;
-use tokio_rustls::rustls::client::Resumption;
-use tokio_rustls::rustls::client::danger::ServerCertVerifier;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
-
-use super::TlsError;
-use super::node_verifier::NodeVerifier;
-use super::subject::Subject;
+use tokio_rustls::rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::{
+    self, CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
+};
 
 /// The contents of the files of the section `[tls]`.
 #[derive(PartialEq, Eq)]
@@ -113,4 +111,89 @@ fn expires(certificates: &[CertificateDer<'_>]) -> i64 {
 
 fn bad(setting: &'static str, wanted: &'static str, cause: impl Display) -> TlsError {
     TlsError::Pem { setting, wanted, cause: cause.to_string() }
+}
+/// Why a node's TLS files can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    #[error("{setting} holds no valid {wanted} in PEM: {cause}")]
+    Pem { setting: &'static str, wanted: &'static str, cause: String },
+    #[error("tls.certificate must have one common name, such as node-1, but has {found:?}")]
+    NoNode { found: String },
+    #[error("tls.certificate belongs to {found}, but this is {node}")]
+    OtherNode { node: NodeId, found: NodeId },
+    #[error("tls.certificate must be valid now, signed by tls.ca, and allow serverAuth and clientAuth: {0}")]
+    Untrusted(rustls::Error),
+    #[error("tls.key does not fit tls.certificate: {0}")]
+    Key(rustls::Error),
+    /// Ring refuses an EC key without its public key, as keytool writes it, or with a padded scalar, as certtool may.
+    #[error(
+        "tls.key is no RSA (2048 bits or more), P-256, P-384 or Ed25519 key in a standard encoding: replace an EC key of keytool or certtool with the new.key of `openssl ec -in KEY -out new.key`"
+    )]
+    KeyEncoding,
+}
+
+/// How a node verifies another node: by CA and common name, and not by host name, since addresses change.
+#[derive(Debug)]
+pub(super) struct NodeVerifier {
+    pub(super) roots: Arc<RootCertStore>,
+    pub(super) algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for NodeVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms.all)?;
+        let node = Subject::of(certificate).and_then(|subject| node_of(&subject.common_name?));
+        node.map(|_| ServerCertVerified::assertion()).ok_or(CertificateError::NotValidForName.into())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+/// The fields of a certificate that rustls does not expose.
+pub(super) struct Subject {
+    /// `None` unless the subject has exactly one common name.
+    pub(super) common_name: Option<String>,
+    /// The end of the validity, in seconds since 1970.
+    pub(super) expires: i64,
+}
+
+impl Subject {
+    /// Parses a certificate in DER, without verifying it.
+    pub(super) fn of(certificate: &[u8]) -> Option<Self> {
+        let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+        let names: Vec<_> = parsed.subject().iter_common_name().collect();
+        let common_name = match names[..] {
+            [name] => name.as_str().ok().map(str::to_owned),
+            _ => None,
+        };
+        Some(Self { common_name, expires: parsed.validity().not_after.timestamp() })
+    }
 }

@@ -4,9 +4,6 @@
 //! optional in the TLS handshake, so that the node can refuse a missing or wrong one with a typed error afterwards.
 
 mod configs;
-mod error;
-mod node_verifier;
-mod subject;
 
 use std::io;
 use std::sync::Arc;
@@ -24,11 +21,11 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use self::configs::Configs;
-use self::subject::Subject;
 use super::{Snapshot, Stream};
+use configs::Subject;
 
+pub use configs::TlsError;
 pub use configs::TlsPem;
-pub use error::TlsError;
 
 /// The first byte of a TLS handshake (RFC 8446, section 5.1). No frame and no HTTP request begins with it.
 const HANDSHAKE_RECORD: u8 = 22;

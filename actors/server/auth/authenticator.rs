@@ -4,24 +4,25 @@ use std::collections::BTreeMap;
 use std::hash::Hash;
 use std::io;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel::auth::{PasswordHash, Principal, node_of};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::message::Kind;
 use cartwheel::message::client::{Login, Password, RequestError};
-use cartwheel::message::{Message, hello::Hello};
+use cartwheel::message::hello::Hello;
+use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
 use siphasher::sip128::{Hasher128, SipHasher};
 use tokio_rustls::rustls;
 
 use super::Caller;
-use super::UserSource;
-use super::failed_logins::FailedLogins;
-use super::throttle::{Throttle, Turn};
+use super::throttle::{FailedLogins, Throttle, Turn};
+use crate::cluster::{AskForBuckets, KnownBuckets};
 use crate::runtime::tls::Security;
-use crate::runtime::{EntropySource, Locked, Passwords, SharedStats};
+use crate::runtime::{EntropySource, Locked, Passwords, SharedStats, Snapshot, StoreRebuild};
 
 /// The delay of the reply to a wrong password.
 const PENALTY: Duration = Duration::from_secs(1);
@@ -242,4 +243,43 @@ fn overloaded() -> RequestError {
 
 fn unauthenticated(cause: &str) -> RequestError {
     RequestError::Unauthenticated { cause: cause.to_owned() }
+}
+/// The users that a node logs in. A node with a new store has only the users of a new cluster, among them an `admin`
+/// whom its cluster may have deleted.
+pub struct UserSource {
+    node: NodeId,
+    metadata: KnownBuckets,
+    rebuild: Arc<StoreRebuild>,
+    /// Whether a majority of the members has sent its metadata since the start.
+    has_asked: AtomicBool,
+}
+
+impl UserSource {
+    pub fn new(node: NodeId, metadata: KnownBuckets, rebuild: Arc<StoreRebuild>) -> Self {
+        Self { node, metadata, rebuild, has_asked: AtomicBool::new(false) }
+    }
+
+    pub(super) fn ring(&self) -> &Snapshot<Ring> {
+        &self.metadata.ring
+    }
+
+    /// Fails unless the node has the users of its cluster, or gets them now from a majority of the members.
+    pub(super) async fn fetch(&self) -> Result<(), RequestError> {
+        if self.has_asked.load(Ordering::Relaxed) || self.has_saved_users() {
+            return Ok(());
+        }
+        if !matches!(self.metadata.ask.send(AskForBuckets).await, Ok(Ok(()))) {
+            let cause = "its store is new, and it accepts logins once a majority of the members has sent it the users";
+            return Err(RequestError::NotServing { node: self.node, cause: cause.to_owned() });
+        }
+        self.has_asked.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// The store of a node without slices is complete before the node has heard from any member.
+    fn has_saved_users(&self) -> bool {
+        let ring = self.ring().read();
+        let has_heard = ring.is_in_epoch(self.node) || ring.layout().state().epoch.metadata.revision > 0;
+        has_heard && !self.rebuild.is_rebuilding()
+    }
 }

@@ -2,10 +2,8 @@
 
 mod authenticator;
 mod caller;
-mod failed_logins;
 mod throttle;
-mod user_source;
 
+pub use authenticator::UserSource;
 pub use authenticator::{AuthStats, Authenticator};
 pub use caller::Caller;
-pub use user_source::UserSource;

@@ -9,12 +9,12 @@ use cartwheel::node::NodeId;
 use clap::{Args, ValueHint};
 
 use crate::certificates::{self, Authority, DAYS};
-use crate::configuration::Sources;
-use crate::endpoint::{BadEndpoint, Endpoint};
-use crate::failure::Failure;
+use crate::connection::{BadEndpoint, Endpoint};
+use crate::error::failure::Failure;
+use crate::error::usage::UsageError;
 use crate::node::members_as_toml;
+use crate::node::sources::Sources;
 use crate::output::{self, Format};
-use crate::usage_error::UsageError;
 
 /// The value of `--tls` if the flag is given; `CARTWHEEL_TLS` in the environment does not count.
 const FLAG_GIVEN: &str = "-";

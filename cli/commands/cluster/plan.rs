@@ -7,9 +7,8 @@ use cartwheel::message::client::{JobState, PlanWarning, PlannedLayout};
 use cartwheel_client::{Client, JobKind};
 use indicatif::{DecimalBytes, HumanDuration};
 
-use crate::failure::Failure;
-use crate::output;
-use crate::output::Format;
+use crate::error::failure::Failure;
+use crate::output::{self, Format};
 
 /// The rates at which a node receives data, in bytes per second, as `benches/README.md` has measured them.
 const IDLE_RATE: u64 = 100_000_000;

@@ -8,8 +8,8 @@ use cartwheel_storage::OfflineStore;
 use clap::{Args, ValueHint};
 use serde_json::json;
 
-use crate::configuration::{self, Sources};
-use crate::failure::Failure;
+use crate::error::failure::Failure;
+use crate::node::sources::{self, Sources};
 use crate::node::{FirstContact, ServeError};
 use crate::output::{self, Format};
 
@@ -48,7 +48,7 @@ impl Reidentify {
     fn sources(&self) -> Result<Sources, Failure> {
         let mut sources = Sources::default();
         sources.file(&self.config)?;
-        sources.environment(configuration::variables())?;
+        sources.environment(sources::variables())?;
         if let Some(data) = &self.data {
             sources.setting("--data", "node.data_dir", data)?;
         }

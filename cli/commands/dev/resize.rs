@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::{START_POLL, START_WAIT, answers, unusable};
 use crate::commands::cluster::{change, move_data, settled};
 use crate::connection;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::local_cluster::{ClusterFileError, Plan, PlannedNode, as_text};
 use crate::output::{self, Format};
 

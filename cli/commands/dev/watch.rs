@@ -11,9 +11,9 @@ use futures::future::select_all;
 use tokio::time::{sleep, timeout};
 
 use super::START_POLL;
-use crate::configuration::Setting;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 use crate::local_cluster::{NodeProcess, Plan, ProcessError};
+use crate::node::sources::Setting;
 use crate::output;
 
 /// Interval and timeout of the check whether exited nodes are still cluster members.

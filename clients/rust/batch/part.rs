@@ -8,13 +8,11 @@ use tokio::time::sleep;
 
 use super::Item;
 use crate::attempt::{Attempt, AttemptError};
-use crate::attempts::Effect;
+use crate::attempts::{Effect, Pauses, Route};
 use crate::connection_error::BadAnswer;
 use crate::error::Error;
 use crate::exchange::Exchange;
-use crate::pauses::Pauses;
 use crate::restamping::RESTAMPS_MAX;
-use crate::route::Route;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
 use crate::write_clock::WriteClock;

@@ -12,15 +12,11 @@
 
 mod calls;
 mod open;
-mod read;
 mod run;
-mod timer;
-mod write;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use calls::{Calls, Entered, Lost};
 use cartwheel_wire::message::Kind;
 use cartwheel_wire::message::frame::{Flags, Frame, HEADER_LEN};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
@@ -29,6 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::attempt::{AttemptError, Failure};
 use crate::connection_error::ConnectionError;
 use crate::error::Error;
+use calls::{Calls, Entered, Lost};
 
 pub(crate) use open::{Credentials, Handshake, Opened};
 

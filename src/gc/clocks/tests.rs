@@ -138,3 +138,15 @@ fn a_slice_clock_reset_survives_a_change_of_the_shard_count() {
     shard.commit(true);
     assert_eq!(shard.reopened(1).of(SLICES[0]), SliceClock::default());
 }
+
+#[test]
+fn a_clock_key_round_trips() {
+    let (partition, n) = (PartitionId(u16::MAX), u8::MAX);
+    for key in [ClockKey::Slice(SliceId { partition, n }), ClockKey::Own(ShardId(258), 772, Origin(u64::MAX - 1))] {
+        let stored = key.to_bytes();
+        assert_eq!(ClockKey::parse(&stored), Some(key));
+        assert_eq!(ClockKey::parse(&stored[1..]), None);
+        let (from, until) = ClockKey::RANGE;
+        assert!(from < &stored[..] && &stored[..] < until);
+    }
+}

@@ -11,23 +11,20 @@
 //! spread. The same input gives the same layout on every machine.
 
 mod balance;
-mod fill;
 mod owner_sets;
 mod places;
 mod preference;
 mod request;
-mod roster;
 mod shares;
 mod spread;
 
 pub use request::{Candidate, ClaimError, ClaimRequest};
 
+use crate::node::NodeId;
 use balance::Balance;
 use owner_sets::OwnerSets;
-use roster::{Former, Roster};
+use request::{Former, Roster};
 use shares::{Bounds, Shares};
-
-use crate::node::NodeId;
 
 /// The owners of each partition in order of preference: a bucket with n = k uses the first k owners. A partition has
 /// [`ClaimRequest::depth`] owners, or all nodes with a capacity if there are fewer such nodes.
@@ -39,7 +36,7 @@ pub fn claim(request: &ClaimRequest<'_>) -> Result<Vec<Vec<NodeId>>, ClaimError>
     let shares = Shares::new(&roster, request.partitions, depth);
     let mut sets = OwnerSets::new(&roster, &former, &shares, depth);
     let mut places = sets.kept(request.partitions);
-    fill::fill(&mut places, &sets, &shares.nodes);
+    spread::fill(&mut places, &sets, &shares.nodes);
     let bounds = [&shares.nodes[..], &[Bounds { least: 0, most: 0 }]].concat();
     Balance::new(&mut places, &mut sets, &bounds).settle();
     spread::spread(&mut places, &sets);

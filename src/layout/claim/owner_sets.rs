@@ -2,7 +2,7 @@
 
 use super::balance::Rules;
 use super::places::Places;
-use super::roster::{Former, Roster};
+use super::request::{Former, Roster};
 use super::shares::{Bounds, Shares};
 
 /// The rules for choosing the full set of owners of each partition. A place without an owner belongs to *nobody*, a

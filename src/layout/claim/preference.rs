@@ -7,7 +7,7 @@
 
 use super::balance::{Balance, Rules};
 use super::places::Places;
-use super::roster::{Former, Roster};
+use super::request::{Former, Roster};
 use super::shares::{Bounds, Shares};
 
 /// The rules for choosing which owners of each partition come before the last owner.

@@ -9,7 +9,7 @@
 //! a layout of whole replicas therefore exists in which each node and each zone has its share rounded down or up
 //! (Ahuja, Magnanti, Orlin: Network Flows, chapter 9).
 
-use super::roster::Roster;
+use super::request::Roster;
 
 /// A share, rounded down and up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

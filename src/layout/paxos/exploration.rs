@@ -10,7 +10,6 @@
 //! - No refusal arrives, and no request times out. Both end an attempt, which may end at any time.
 
 mod cluster;
-mod value;
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -62,3 +62,59 @@ pub struct RecordMerge {
 /// Records in the cluster metadata that a backup is complete now, for the metric of the last backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupEnd {}
+// Bulk reads and writes of the records of one slice: for transfers between nodes, backups and restores.
+//
+// Records travel packed, in key order: `key length u32 | record length u32 | stored key | record`, big-endian.
+
+/// Reads the next page of a slice from one of its owners. A node that may lack writes of the slice refuses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SliceRead {
+    pub partition: u16,
+    /// The replication factor of the slice's buckets.
+    pub n: u8,
+    /// The first Merkle leaf to read, and the leaf after the last one. A slice has 1024 leaves.
+    pub leaves: (u16, u16),
+    /// The cursor from the previous page; empty for the first page.
+    pub after: Bytes,
+    /// The page ends with the record that reaches this many bytes, or one mebibyte.
+    pub bytes_max: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlicePage {
+    /// The packed records, tombstones included.
+    pub records: Bytes,
+    /// The cursor of the next page; empty if this page is the last.
+    pub through: Bytes,
+    /// The node's counts of answered and of slow client requests since its start, which throttle the reader.
+    pub requests: (u64, u64),
+}
+
+/// Reads the sums of a slice's Merkle leaves. A node that may lack writes of the slice refuses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SliceLeaves {
+    pub partition: u16,
+    pub n: u8,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SliceSums {
+    /// One sum for each leaf; `None` if the sum is unknown.
+    pub sums: Vec<Option<u64>>,
+}
+
+/// Adds records to one owner of a slice, durably, during a restore. A key that the owner has, or has deleted, stays unchanged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SliceWrite {
+    pub partition: u16,
+    pub n: u8,
+    /// The packed records.
+    pub records: Bytes,
+}
+
+/// The counts of records that were added, and that were left out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SliceWritten {
+    pub stored: u32,
+    pub skipped: u32,
+}

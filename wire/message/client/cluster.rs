@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::JobKind;
+use super::{JobKind, MemberDescription};
 use crate::layout::View;
 use crate::membership::MemberState;
 use crate::message::hello::VersionRange;
 use crate::node::NodeId;
 use crate::store::DiskUsage;
+use crate::version::SecretDigest;
 
 /// Requests the members, and the progress of a layout change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -204,3 +205,19 @@ pub struct MemberShare {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterUpgrade {}
+/// Requests the settings with which the cluster was created.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Founding {}
+
+/// The settings that all nodes share. The secret itself is not included.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundingDescription {
+    /// The cluster, in hex.
+    pub cluster: String,
+    /// The number of partitions.
+    pub partitions: u32,
+    /// The founding members, as listed in the node's configuration. Some of these nodes may be decommissioned.
+    pub members: Vec<MemberDescription>,
+    /// The digest of the secret.
+    pub secret: SecretDigest,
+}

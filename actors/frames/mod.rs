@@ -1,0 +1,36 @@
+//! Connections as streams of frames: reading, queueing, writing, and reply handles.
+
+mod batch_reply;
+mod byte_budget;
+mod forwarded_replies;
+mod frame_reader;
+mod outbox;
+mod reply_to;
+mod writer;
+
+use bytes::Bytes;
+use cartwheel::message::client::RequestError;
+use cartwheel::message::frame::{Flags, Frame};
+use cartwheel::message::{Kind, encode};
+
+pub use batch_reply::BatchReply;
+pub use byte_budget::ByteBudget;
+pub use forwarded_replies::ForwardedReplies;
+pub use forwarded_replies::packed;
+pub use frame_reader::{FrameReader, ReadError};
+pub use outbox::{Closed, Outbox};
+pub use reply_to::ReplyTo;
+pub use writer::{send, write_out};
+/// Builds a request frame. Batches use the call id 0, since their items carry their own ids.
+pub fn request_frame(kind: Kind, call: u64, remaining_ms: u32, body: Bytes) -> Frame {
+    Frame { kind, flags: Flags::REQUEST, call, remaining_ms, body }
+}
+
+/// A reply frame: the encoded reply, or an error.
+pub fn reply_frame(kind: Kind, call: u64, outcome: Result<Bytes, RequestError>) -> Frame {
+    let (flags, body) = match outcome {
+        Ok(body) => (Flags::REPLY, body),
+        Err(error) => (Flags::ERROR, encode(&error)),
+    };
+    Frame { kind, flags, call, remaining_ms: 0, body }
+}

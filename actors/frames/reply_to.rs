@@ -1,0 +1,164 @@
+//! The reply handle of a request.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel::limits::CONTEXT_LEN_MAX;
+use cartwheel::message::client::{ClientReply, GetBatch, RequestError};
+use cartwheel::message::replica::ForwardedItem;
+use cartwheel::message::{Access, Kind, Message};
+use cartwheel::node::{NodeId, OperationId};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+use super::batch_reply::BatchReply;
+use super::forwarded_replies::{ForwardedReplies, send_forwarded};
+use super::outbox::Outbox;
+use super::reply_frame;
+
+/// Delivers exactly one reply: to a client, a slot of a batch, another node, an extension or an actor of
+/// this node. A handle
+/// that is dropped unused replies `Restarted`, so that every request gets a reply.
+#[derive(Debug)]
+pub struct ReplyTo {
+    node: NodeId,
+    target: Option<Destination>,
+}
+
+#[derive(Debug)]
+enum Destination {
+    Client {
+        outbox: Arc<Outbox>,
+        kind: Kind,
+        call: u64,
+        bytes: usize,
+    },
+    BatchSlot {
+        batch: Arc<BatchReply>,
+        slot: usize,
+    },
+    Peer {
+        outbox: Arc<Outbox>,
+        kind: Kind,
+        operation: OperationId,
+    },
+    Local {
+        sender: oneshot::Sender<Result<ClientReply, RequestError>>,
+        /// The request's credit, which is released with the reply even if the sender has stopped waiting.
+        credit: OwnedSemaphorePermit,
+    },
+}
+
+impl ReplyTo {
+    /// A handle that replies on a client's connection. The request holds `bytes` of the connection's credits.
+    pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
+        let target = Some(Destination::Client { outbox, kind, call, bytes });
+        Self { node, target }
+    }
+
+    /// A handle that replies to one item of a client's batch.
+    pub fn batch_slot(node: NodeId, batch: Arc<BatchReply>, slot: usize) -> Self {
+        let target = Some(Destination::BatchSlot { batch, slot });
+        Self { node, target }
+    }
+
+    /// A handle that replies to a request that another node has forwarded.
+    pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
+        let target = Some(Destination::Peer { outbox, kind, operation });
+        Self { node, target }
+    }
+
+    /// A handle that replies to an extension or an actor of this node.
+    pub fn local(
+        node: NodeId,
+        sender: oneshot::Sender<Result<ClientReply, RequestError>>,
+        credit: OwnedSemaphorePermit,
+    ) -> Self {
+        let target = Some(Destination::Local { sender, credit });
+        Self { node, target }
+    }
+
+    /// Whether the request is a batch of reads.
+    pub(super) fn is_read_batch(&self) -> bool {
+        matches!(&self.target, Some(Destination::Client { kind, .. }) if *kind == GetBatch::KIND)
+    }
+
+    /// Whether the client has too many unread bytes for a large reply.
+    pub(super) fn is_full(&self) -> bool {
+        matches!(&self.target, Some(Destination::Client { outbox, .. }) if outbox.is_full())
+    }
+
+    pub fn reply(mut self, outcome: Result<ClientReply, RequestError>) {
+        if let Some(target) = self.target.take() {
+            target.reply(outcome);
+        }
+    }
+
+    /// Sends the reply. A reply to another node is added to the current burst's batch for that node.
+    pub fn reply_in(mut self, burst: &mut ForwardedReplies, outcome: Result<ClientReply, RequestError>) {
+        match self.target.take() {
+            Some(Destination::Peer { outbox, kind, operation }) => {
+                let outcome = unless_full(&outbox, kind, encoded(outcome));
+                burst.push(outbox, ForwardedItem { operation, outcome });
+            }
+            Some(target) => target.reply(outcome),
+            None => {}
+        }
+    }
+}
+
+impl Drop for ReplyTo {
+    fn drop(&mut self) {
+        if let Some(target) = self.target.take() {
+            target.reply(Err(RequestError::Restarted { node: self.node }));
+        }
+    }
+}
+
+impl Destination {
+    fn reply(self, outcome: Result<ClientReply, RequestError>) {
+        match self {
+            Self::Client { outbox, kind, call, bytes } => {
+                let outcome = unless_full(&outbox, kind, encoded(outcome));
+                // A closed connection gets no reply, but the request's credits are still released.
+                let _ = outbox.push(&reply_frame(kind, call, outcome).in_epoch(outbox.epoch()));
+                outbox.request_answered(bytes);
+            }
+            Self::BatchSlot { batch, slot } => batch.fill(slot, encoded(outcome)),
+            Self::Local { sender, credit } => {
+                // Release the credit before replying, because the sender may send its next request at once.
+                drop(credit);
+                // The sender may have stopped waiting.
+                let _ = sender.send(outcome);
+            }
+            Self::Peer { outbox, kind, operation } => {
+                let outcome = unless_full(&outbox, kind, encoded(outcome));
+                send_forwarded(&outbox, vec![ForwardedItem { operation, outcome }]);
+            }
+        }
+    }
+}
+
+fn encoded(outcome: Result<ClientReply, RequestError>) -> Result<Bytes, RequestError> {
+    outcome.map(ClientReply::into_bytes)
+}
+
+/// Replaces a large reply by `Overloaded` while the receiver, client or node, has too many unread bytes. An
+/// acknowledged write is never replaced, however long its reply, because `Overloaded` tells the client that the request
+/// was not started.
+fn unless_full(outbox: &Outbox, kind: Kind, outcome: Result<Bytes, RequestError>) -> Result<Bytes, RequestError> {
+    let large = match &outcome {
+        Ok(body) => body.len() > CONTEXT_LEN_MAX * 2 && !is_write(kind),
+        Err(error) => error.values_len() > CONTEXT_LEN_MAX * 2,
+    };
+    if large && outbox.is_full() {
+        return Err(RequestError::overloaded());
+    }
+    outcome
+}
+
+fn is_write(kind: Kind) -> bool {
+    kind.entry().is_some_and(|entry| entry.access == Access::Write)
+}
+
+#[cfg(test)]
+mod tests;

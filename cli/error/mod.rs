@@ -1,0 +1,5 @@
+//! Failures of commands: their messages, exit codes and advice.
+
+pub mod advice;
+pub mod failure;
+pub mod usage;

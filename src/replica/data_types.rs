@@ -1,0 +1,153 @@
+//! Client writes to sets and counters, and the results of writes (REPLICATION.md, section 16).
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::slice::from_ref;
+
+use super::command::Update;
+use super::command::{ClientWrite, Terms};
+use super::condition::known;
+use super::merge::Processed;
+use super::mint::Mint;
+use super::write::Written;
+use crate::bucket::ValueType;
+use crate::crdt::counter::{self, Increment};
+use crate::crdt::set;
+use crate::failpoints::{self, PlantedBug};
+use crate::limits::CONTEXT_LEN_MAX;
+use crate::message::Message;
+use crate::message::client::{Put, RequestError};
+use crate::version::write_id;
+use crate::version::{ConflictRule, Context, Dot, Origin, Record, Stamp};
+use bytes::Bytes;
+
+/// The context of a read names every run, so merged runs must leave it room.
+const COUNTER_LEN_MAX: usize = CONTEXT_LEN_MAX / 2;
+
+struct CounterOwner<'a> {
+    mint: &'a mut Mint,
+    ours: &'a Processed<'a>,
+}
+
+impl counter::Owner for CounterOwner<'_> {
+    fn origin(&self) -> Origin {
+        self.mint.origin()
+    }
+
+    fn mint(&mut self) -> Dot {
+        self.mint.next()
+    }
+
+    fn is_settled(&self, dot: Dot) -> bool {
+        self.ours.has_ended(dot)
+    }
+}
+
+/// Applies an increment, a merge of increments, or a delete to a counter.
+pub(super) fn change_counter(
+    mut record: Record,
+    (write, terms): (&ClientWrite, &Terms),
+    mint: &mut Mint,
+    ours: &Processed<'_>,
+) -> Result<Written, RequestError> {
+    let (owner, mut context) = (&mut CounterOwner { mint, ours }, Context::default());
+    let (now, expires_ms) = (terms.now, terms.expires_ms);
+    let dot = match (&write.value, terms.update) {
+        (None, _) => {
+            let dot;
+            (dot, context) = counter::delete(&mut record, &write.context, owner)?;
+            dot
+        }
+        (_, Some(Update::Increment(delta))) => {
+            record.check_time(now)?;
+            let mut expires_ms = expires_ms;
+            if counter::expiry(&record, now).is_none() && !failpoints::is_planted(PlantedBug::RestartCounterExpiry) {
+                expires_ms =
+                    counter::expiry(&known(terms, &record, ConflictRule::Siblings)?, now).unwrap_or(expires_ms);
+            }
+            counter::increment(&mut record, Increment { delta, now, expires_ms }, owner)?
+        }
+        (Some((value, _)), _) => {
+            let has_room = record.values_len() + value.len() <= COUNTER_LEN_MAX;
+            let dot = has_room.then(|| counter::merge(&mut record, value, expires_ms, owner)).flatten();
+            dot.ok_or_else(|| RequestError::Malformed {
+                kind: Put::KIND.0,
+                cause: format!(
+                    "{} bytes are no increments of a lost node, or take the counter over {COUNTER_LEN_MAX}",
+                    value.len()
+                ),
+            })?
+        }
+    };
+    context.history.insert(dot);
+    Ok(Written { record, dot: Some(dot), stamp: Stamp::ZERO, context, dedup_ids_dropped: 0 })
+}
+
+/// An add as one write for each of its elements.
+pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
+    let add = |element: &Bytes| ClientWrite {
+        request: write_id::of_element(write.request, element),
+        value: Some((element.clone(), None)),
+        context: Context::default(),
+        terms: Some(Box::new(Terms { elements: Vec::new(), found: Record::new(), ..*terms })),
+        ..*write
+    };
+    terms.elements.iter().map(add).collect()
+}
+
+/// The values of a record before a delete; zero before other writes.
+pub(super) fn deletable(write: &ClientWrite, record: &Record) -> usize {
+    match write.terms.as_ref().map_or(ValueType::Bytes, |terms| terms.value_type) {
+        _ if write.value.is_some() => 0,
+        ValueType::Bytes => record.visible(write.time).count(),
+        ValueType::Set => set::elements(record, write.time).len(),
+        ValueType::Counter => counter::total(record, write.time).is_some().into(),
+    }
+}
+
+/// The elements of an add that another write had added, in the local record or in the replies to the read.
+pub(super) fn found_elements(write: &ClientWrite, terms: &Terms, local: &Record) -> usize {
+    let mut record = local.clone();
+    record.merge(&terms.found, ConflictRule::Siblings);
+    let added = record.visible(write.time).filter_map(|version| Some((version.bytes()?, version.request)));
+    let found = added.filter(|(element, id)| {
+        terms.elements.binary_search(element).is_ok() && *id != write_id::of_element(write.request, element)
+    });
+    BTreeSet::from_iter(found.map(|(element, _)| element)).len()
+}
+
+/// The total after an increment, with the increments that only the read has found.
+pub(super) fn total(write: &ClientWrite, written: &Record) -> Option<i64> {
+    let terms = write.terms.as_ref().filter(|terms| matches!(terms.update, Some(Update::Increment(_))))?;
+    let mut record = written.clone();
+    if !failpoints::is_planted(PlantedBug::ReportLocalTotal) {
+        record.merge(&terms.found, ConflictRule::Siblings);
+    }
+    let total = counter::total(&record, terms.now).unwrap_or(0);
+    Some(i64::try_from(total).unwrap_or(if total < 0 { i64::MIN } else { i64::MAX }))
+}
+
+/// An add as the put that replaces the element's earlier versions.
+pub(super) fn resolved<'a>(
+    write: &'a ClientWrite,
+    local: &Record,
+    ours: &Processed<'_>,
+) -> Result<Cow<'a, ClientWrite>, RequestError> {
+    if let Some(element) =
+        write.context.observed.as_ref().filter(|_| failpoints::is_planted(PlantedBug::ObserveAtEachAttempt))
+    {
+        let mut write = write.clone();
+        write.context.history.join(&set::adds_of(from_ref(element), local, |_| true).history);
+        return Ok(Cow::Owned(write));
+    }
+    let terms = write.terms.as_ref().filter(|terms| terms.update == Some(Update::Add));
+    let (Some(_), Some((element, _))) = (terms, &write.value) else {
+        return Ok(Cow::Borrowed(write));
+    };
+    // Concurrent adds of one element are several versions, which must not count against the limit.
+    Ok(Cow::Owned(ClientWrite {
+        context: set::replaced_by_add(element, local, write.repeated, |dot| ours.has_ended(dot)),
+        siblings_max: u32::MAX,
+        ..write.clone()
+    }))
+}

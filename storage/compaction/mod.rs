@@ -1,0 +1,7 @@
+//! The pace of compactions, and the compactions that reclaim space.
+
+pub mod backlog;
+pub mod cpu_yield;
+pub mod level_0;
+pub mod reclaim;
+pub mod throttle;

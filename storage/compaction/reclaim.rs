@@ -1,0 +1,224 @@
+//! Reclaims the disk space of removed records.
+//!
+//! RocksDB compacts when new writes fill a level. Removals are small and fill none, so a store that has purged its
+//! tombstones, or drained slices to new owners, would keep its size until the same amount of data is written again.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::{Duration, SystemTime};
+use std::{io, thread};
+
+use bytes::Bytes;
+use cartwheel::key::PartitionId;
+use cartwheel::store::{SliceId, StoredKey};
+use rocksdb::properties::LIVE_SST_FILES_SIZE;
+
+use crate::engine::{Engine, Entries};
+use crate::ingestion::named;
+
+/// The interval between samples of the removal count. Tombstone GC, while it has work, purges more often than this.
+const COUNT_EVERY: Duration = Duration::from_secs(10);
+
+/// A compaction is due when one in this many entries is a removal. This bounds the entries rewritten per removal.
+const ENTRIES_PER_REMOVAL: u64 = 8;
+
+/// Compact after this many samples (one hour), even if deletes continue.
+const COUNTS_MAX: u32 = 360;
+
+/// A marker file that exists from the start of a compaction until the compaction has succeeded. It is empty unless the
+/// compaction has failed, or follows an unfinished one: a single crash may have had another cause.
+const MARK: &str = "cartwheel.compacting";
+
+/// The backoff after a failed compaction. On a damaged table or a full disk the compaction fails the store, and the
+/// node must not crash again right after each start.
+const BACKOFF: Duration = Duration::from_secs(24 * 3600);
+
+/// Compacts the store after each wave of removals, until the sender of `closed` is dropped.
+pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
+    let (mut slices, mut logged) = (0, String::new());
+    let (mut waves, mark) = (Waves::default(), engine.path().join(MARK));
+    while closed.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
+        let reclaimed =
+            reclaim(engine, &mut waves, &mark).and_then(|()| reclaim_dropped(engine, partitions, &mut slices, &mark));
+        engine.throttle.set_reclaiming(slices > 0 && reclaimed.is_ok());
+        if let Err(error) = reclaimed
+            && std::mem::replace(&mut logged, error.to_string()) != logged
+        {
+            tracing::warn!(%error, "could not reclaim the disk space of removed records");
+        }
+    }
+}
+
+fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
+    match waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
+        true => attempt(mark, || flushing(engine, || engine.compact())),
+        false => Ok(()),
+    }
+}
+
+/// Compacts the ranges of dropped slices, once their number is the same as at the last call.
+fn reclaim_dropped(engine: &Engine, partitions: u32, seen: &mut usize, mark: &Path) -> io::Result<()> {
+    let mut slices = list(engine.path())?;
+    if std::mem::replace(seen, slices.len()) != slices.len() || slices.is_empty() {
+        return Ok(());
+    }
+    let slice_bytes = engine.property(LIVE_SST_FILES_SIZE).sum::<u64>() / u64::from(partitions.max(1));
+    let ranges = ranges(slices.keys().copied(), slice_bytes);
+    let compact = |(from, until): &(Bytes, Bytes)| {
+        let mut files = slices.extract_if(.., |slice, _| StoredKey::range_of(*slice).0 < *until);
+        // A compaction that a close has cancelled begins again after the next opening.
+        engine.compact_records(from, until)
+            && (engine.is_closing() || files.all(|(_, file)| fs::remove_file(file).is_ok()))
+    };
+    attempt(mark, || flushing(engine, || ranges.iter().all(compact)))
+}
+
+/// Runs a throttled compaction. It waits for a flush, which RocksDB may drop if another flush begins at the same
+/// moment, so the flush is requested repeatedly.
+fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
+    engine.throttle.set_reclaiming(true);
+    let (running, ended) = sync_channel::<()>(0);
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            while ended.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
+                // A failed flush fails the store, which the compaction reports.
+                let _ = engine.flush_if_idle();
+            }
+        });
+        let _running = running;
+        compact()
+    })
+}
+
+/// Runs `compact` unless a recent compaction failed. `compact` returns whether it succeeded.
+fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
+    let postponed = || {
+        io::Error::other(format!(
+            "a compaction has failed: the next one waits a day, or until {} is removed",
+            mark.display()
+        ))
+    };
+    let back_off = || fs::write(mark, "Remove this file to allow the next compaction within a day.\n");
+    let is_recent = |began: SystemTime| began.elapsed().is_ok_and(|age| age < BACKOFF);
+    match fs::metadata(mark) {
+        Ok(last) if last.len() > 0 && last.modified().is_ok_and(is_recent) => {
+            return Err(postponed());
+        }
+        Ok(_) => back_off()?,
+        Err(_) => fs::write(mark, "")?,
+    }
+    match compact() {
+        true => fs::remove_file(mark),
+        false => back_off().and(Err(postponed())),
+    }
+}
+
+impl Entries {
+    pub(crate) fn has_many_removals(self) -> bool {
+        self.removals > 0 && self.removals * ENTRIES_PER_REMOVAL >= self.all
+    }
+}
+
+/// Finds the end of a wave of removals.
+#[derive(Default)]
+struct Waves {
+    /// The removal count at the last sample.
+    removals: u64,
+    /// The highest number of new removals per sample since the last compaction.
+    peak: u64,
+    /// The number of consecutive samples with many removals.
+    counts: u32,
+}
+
+impl Waves {
+    /// A wave of removals ends when its rate falls to an eighth of the peak, since deletes never stop entirely.
+    fn has_ended(&mut self, entries: Entries) -> bool {
+        let (removals, are_many) = (entries.removals, entries.has_many_removals());
+        let new = removals.saturating_sub(self.removals);
+        (self.removals, self.peak) = (removals, self.peak.max(new));
+        self.counts = if are_many { self.counts + 1 } else { 0 };
+        let has_ended = are_many && new <= self.peak / 8 || self.counts > COUNTS_MAX;
+        if has_ended {
+            *self = Self::default();
+        }
+        has_ended
+    }
+}
+
+// Dropped slices whose space has not returned yet. A range deletion starts no compaction, so each dropped slice has an
+// empty file until its range is compacted.
+
+/// The name of such a file begins with this, and goes on with `PARTITION-N`.
+const PREFIX: &str = "cartwheel.dropped-";
+
+/// Slices are compacted one by one only if they have this many bytes: the two tables at a range's ends are rewritten.
+const APART_BYTES_MIN: u64 = 128 << 20;
+
+pub(crate) fn note(directory: &Path, SliceId { partition, n }: SliceId) {
+    if let Err(error) = File::create(directory.join(format!("{PREFIX}{}-{n}", partition.0))) {
+        tracing::warn!(%error, "the space of a dropped slice returns only with later compactions");
+    }
+}
+
+/// The dropped slices with their files.
+pub(crate) fn list(directory: &Path) -> io::Result<BTreeMap<SliceId, PathBuf>> {
+    let parse = |(path, rest): (PathBuf, String)| {
+        let (partition, n) = rest.split_once('-')?;
+        Some((SliceId { partition: PartitionId(partition.parse().ok()?), n: n.parse().ok()? }, path))
+    };
+    Ok(named(directory, PREFIX)?.into_iter().filter_map(parse).collect())
+}
+
+/// The key ranges to compact for these slices, which are in order and have about `slice_bytes` each.
+pub(crate) fn ranges(slices: impl Iterator<Item = SliceId>, slice_bytes: u64) -> Vec<(Bytes, Bytes)> {
+    let each = slices.map(StoredKey::range_of);
+    if slice_bytes >= APART_BYTES_MIN {
+        return each.collect();
+    }
+    each.reduce(|(from, _), (_, until)| (from, until)).into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn first_end(all: u64, counts: &[u64]) -> Option<usize> {
+        let (mut waves, mut counts) = (Waves::default(), counts.iter());
+        counts.position(|&removals| waves.has_ended(Entries { all, removals }))
+    }
+
+    #[test]
+    fn a_compaction_waits_until_removals_slow_down() {
+        assert_eq!(first_end(1000, &[0, 200, 400, 500, 503]), Some(4));
+    }
+
+    #[test]
+    fn few_removals_cause_no_compaction() {
+        assert_eq!(first_end(1000, &[100, 100, 100]), None);
+        assert_eq!(first_end(0, &[0, 0]), None);
+    }
+
+    #[test]
+    fn steady_removals_are_compacted_after_an_hour() {
+        assert_eq!(first_end(1000, &Vec::from_iter((1..400).map(|count| 200 * count))), Some(360));
+    }
+
+    #[test]
+    fn no_compaction_follows_one_that_has_failed() {
+        let directory = tempfile::tempdir().unwrap();
+        let mark = directory.path().join(MARK);
+        attempt(&mark, || true).unwrap();
+        attempt(&mark, || false).unwrap_err();
+        attempt(&mark, || panic!("it would fail the store again")).unwrap_err();
+    }
+
+    #[test]
+    fn one_crash_during_a_compaction_postpones_nothing_but_two_do() {
+        let directory = tempfile::tempdir().unwrap();
+        let mark = directory.path().join(MARK);
+        let crashes = || std::panic::catch_unwind(|| attempt(&mark, || panic!("crash"))).is_err();
+        assert_eq!([crashes(), crashes(), crashes()], [true, true, false]);
+    }
+}

@@ -1,0 +1,187 @@
+//! The directory of a store: durable creation, and a lock against a second process.
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel::fixed_settings::FixedSettings;
+use cartwheel::store::{Batch, Family, Identity, OLDEST_STORE_FORMAT, STORE_FORMAT, StoreError};
+
+use crate::OpenError;
+use crate::commit::journal::{self, Journal};
+use crate::engine::Engine;
+
+/// The file that is locked while the store is open. RocksDB's own lock reports a conflict only as error text, and does
+/// not cover the time before the database exists.
+const LOCK_FILE: &str = "cartwheel.lock";
+
+/// RocksDB's pointer to its newest manifest: without this file there is no database.
+const CURRENT_FILE: &str = "CURRENT";
+
+/// Files that may exist before the database: our lock, the directory of a new ext4 volume, and the files
+/// that RocksDB writes before `CURRENT`.
+const BEFORE_CREATION: [&str; 8] =
+    [LOCK_FILE, PREFIX, "lost+found", "LOCK", "LOG", "IDENTITY", "MANIFEST-", "OPTIONS-"];
+
+/// Whether a directory holds a store, even a damaged one.
+pub fn holds_store(path: &Path) -> bool {
+    path.join(CURRENT_FILE).exists() || journal::is_set(path)
+}
+
+/// Whether another process has the store open, as far as this process can tell.
+pub fn is_open(path: &Path) -> bool {
+    let file = File::options().write(true).open(path.join(LOCK_FILE));
+    file.is_ok_and(|file| match file.try_lock() {
+        Ok(()) => {
+            drop(Lock { file });
+            false
+        }
+        Err(error) => matches!(error, TryLockError::WouldBlock),
+    })
+}
+
+/// The lock of an open store; the kernel releases it when the process dies.
+pub(crate) struct Lock {
+    file: File,
+}
+
+impl Drop for Lock {
+    /// Unlocks explicitly: a forked child briefly holds a copy of the file descriptor, which would keep the lock if the
+    /// file were only closed.
+    fn drop(&mut self) {
+        // Unlocking fails only if no lock is held.
+        let _ = self.file.unlock();
+    }
+}
+
+/// Creates the directory if necessary, and locks it.
+pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
+    let failed = |source| OpenError::Io { path: path.to_owned(), source };
+    create(path).map_err(failed)?;
+    let lock = lock(path)?;
+    match foreign_file(path).map_err(failed)? {
+        None => Ok(lock),
+        Some(file) => Err(OpenError::NotAStore { path: path.to_owned(), file }),
+    }
+}
+
+/// Creates a directory and syncs every changed parent directory. Otherwise a power cut could lose the new directory,
+/// including the synced files inside.
+fn create(path: &Path) -> io::Result<()> {
+    if path.is_dir() {
+        return Ok(());
+    }
+    let parent = path.parent().filter(|parent| *parent != Path::new(""));
+    let parent = parent.unwrap_or(Path::new("."));
+    create(parent)?;
+    match fs::create_dir(path) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        _ => File::open(parent)?.sync_all(),
+    }
+}
+
+fn lock(path: &Path) -> Result<Lock, OpenError> {
+    let file = path.join(LOCK_FILE);
+    let failed = |source| OpenError::Io { path: file.clone(), source };
+    let mut options = File::options();
+    let options = options.create(true).truncate(false).write(true);
+    let opened = options.open(&file).map_err(failed)?;
+    match opened.try_lock() {
+        Ok(()) => Ok(Lock { file: opened }),
+        Err(TryLockError::Error(error)) => Err(failed(error)),
+        Err(TryLockError::WouldBlock) => Err(OpenError::AlreadyOpen { path: path.to_owned() }),
+    }
+}
+
+/// Finds an unexpected file in a directory without a database. Such a file may belong to a damaged store, which RocksDB
+/// would destroy by creating an empty database and removing files that look like its own.
+fn foreign_file(path: &Path) -> io::Result<Option<String>> {
+    if path.join(CURRENT_FILE).exists() {
+        return Ok(None);
+    }
+    for entry in fs::read_dir(path)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        let early = BEFORE_CREATION.iter().any(|early| name.starts_with(early));
+        let early = early || name.ends_with(".dbtmp");
+        // The synced mark is created before the database, and set at the first sync.
+        if !early && (name != journal::FILE || journal::is_set(path)) {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+/// Returns the identity of the store. A new store saves the wanted identity durably.
+pub(crate) fn identity(
+    engine: &Arc<Engine>,
+    path: &Path,
+    wanted: Identity,
+    settings: &FixedSettings,
+) -> Result<Identity, OpenError> {
+    let failed = |source| OpenError::Failed { path: path.to_owned(), source };
+    match engine.get(Family::Meta, Identity::KEY).map_err(failed)? {
+        Some(stored) => {
+            let found = known(&stored, wanted);
+            let found = found.map_err(|error| OpenError::of_identity(path.to_owned(), error))?;
+            let stored = engine.get(Family::Meta, FixedSettings::KEY);
+            check_settings(stored.map_err(failed)?, path, settings)?;
+            Ok(found)
+        }
+        None if engine.is_new() => mint(engine, wanted, settings).map_err(failed),
+        None => Err(OpenError::NoIdentity { path: path.to_owned() }),
+    }
+}
+
+fn known(stored: &[u8], wanted: Identity) -> Result<Identity, cartwheel::store::IdentityError> {
+    let found = Identity::decode(stored)?;
+    found.check(&wanted)?;
+    Ok(found)
+}
+
+fn check_settings(stored: Option<Bytes>, path: &Path, wanted: &FixedSettings) -> Result<(), OpenError> {
+    let path = path.to_owned();
+    let damaged = |cause| OpenError::DamagedSettings { path: path.clone(), cause };
+    let stored = stored.ok_or_else(|| {
+        damaged("there are none, as in stores of earlier versions; start with a new directory".to_owned())
+    })?;
+    let found = FixedSettings::decode(&stored).map_err(|error| damaged(error.cause))?;
+    let checked = found.check(wanted);
+    checked.map_err(|conflict| OpenError::SettingDiffers { path, conflict })
+}
+
+/// Writes the identity and the fixed settings in one batch, so that a store has either both or neither.
+fn mint(engine: &Arc<Engine>, wanted: Identity, settings: &FixedSettings) -> Result<Identity, StoreError> {
+    let mut batch = Batch::new();
+    let key = Bytes::from_static(Identity::KEY);
+    batch.put(Family::Meta, key, wanted.encode());
+    let key = Bytes::from_static(FixedSettings::KEY);
+    batch.put(Family::Meta, key, settings.encode());
+    engine.write([&batch].into_iter())?;
+    engine.sync()?;
+    Ok(wanted)
+}
+
+// The store's format version, kept in the name of an empty file. The version must be readable without RocksDB: opening
+// RocksDB replays logs and writes tables, which could damage a store of another format.
+
+pub(crate) const PREFIX: &str = "cartwheel.format-";
+
+/// Refuses a store with a format that is too old or too new, without changing any file.
+pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
+    // An unreadable directory is reported when the store is opened.
+    let files = fs::read_dir(path).into_iter().flatten().flatten();
+    let formats = files.filter_map(|file| file.file_name().to_str()?.strip_prefix(PREFIX)?.parse().ok());
+    match formats.max() {
+        Some(found) if !(OLDEST_STORE_FORMAT..=STORE_FORMAT).contains(&found) => {
+            Err(OpenError::UnknownFormat { path: path.to_owned(), found, supported: STORE_FORMAT })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Creates the store's format file. If a power cut loses the file, the store's identity still has the format.
+pub(crate) fn record(path: &Path) -> Result<(), OpenError> {
+    let path = path.join(format!("{PREFIX}{STORE_FORMAT}"));
+    File::create(&path).map(drop).map_err(|source| OpenError::Io { path, source })
+}
