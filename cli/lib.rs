@@ -31,7 +31,6 @@ mod policy;
 mod process_time;
 mod removal;
 mod request_options;
-mod standard_streams;
 mod survey;
 mod tokens;
 mod whole_number;

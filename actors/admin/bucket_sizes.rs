@@ -8,7 +8,7 @@ use cartwheel::listing::{SizeSample, runs_of};
 use cartwheel::message::client::{BucketSize, RequestError};
 use cartwheel::repair::Scrub;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Family, Range, SliceId};
+use cartwheel::store::{Range, SliceId};
 
 use super::list::ListAdmin;
 use crate::runtime::StoreReader;
@@ -45,14 +45,7 @@ impl ListAdmin {
         let slices = || leaves.iter().filter(|(slice, _)| slice.n == bucket.n);
         let runs = slices().flat_map(|(slice, buckets)| runs_of(bucket.id, *slice, buckets, bits));
         for (from, until, count) in runs.take(reads) {
-            let range = Range {
-                family: Family::Objects,
-                from: from.clone(),
-                until,
-                entries_max: usize::MAX,
-                bytes_max: READ_BYTES_MAX,
-                is_reversed: false,
-            };
+            let range = Range::of_records(from.clone(), until, usize::MAX, READ_BYTES_MAX);
             sample.add(bucket.id, (&from, count), &self.reader.read(range).await?, bits, self.cluster_clock.now());
         }
         let marked = slices().flat_map(|(_, buckets)| buckets).filter(|own| **own & bucket.id.bit() != 0).count();

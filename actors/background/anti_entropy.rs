@@ -15,6 +15,7 @@ use cartwheel::transfer::SliceState;
 
 use super::context::NodeContext;
 use super::exchange::ExchangeError;
+use super::exchange::Exchanges;
 use super::gc::{ExchangeEnded, GcActor};
 use super::scheduler::RESUME_POLL;
 use crate::bridge::Call;
@@ -73,7 +74,7 @@ impl AntiEntropyActor {
         }
         let (node, began) = (Arc::clone(&self.node), self.node.now());
         let complete_as_of = self.schedule.complete_as_of(peer);
-        let exchange = async move { node.run_exchange(JobKind::Repair, peer, complete_as_of).await };
+        let exchange = async move { Exchanges(&node).run_exchange(JobKind::Repair, peer, complete_as_of).await };
         (self.timer, self.began) = (None, began);
         context.spawn(exchange.into_actor(self).map(move |outcome, actor, context| {
             actor.ended(peer, began, outcome);
@@ -91,7 +92,7 @@ impl AntiEntropyActor {
         }
         self.announced += 1;
         let (node, peer) = (Arc::clone(&self.node), peers[self.announced % peers.len()]);
-        context.spawn(async move { node.announce_age(peer).await }.into_actor(self));
+        context.spawn(async move { Exchanges(&node).announce_age(peer).await }.into_actor(self));
     }
 
     fn ended(&mut self, peer: NodeId, began: Moment, outcome: Result<(ExchangeStats, Exchanged), ExchangeError>) {

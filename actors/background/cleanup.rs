@@ -20,13 +20,15 @@ use cartwheel::message::tree::SliceClocksQuery;
 use cartwheel::node::NodeId;
 use cartwheel::replica::BulkStep;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Family, HintKey, Range, SliceId, StoredKey, successor};
+use cartwheel::store::{HintKey, Range, SliceId, StoredKey, successor};
 use cartwheel::transfer::{Cleanup, DropProof};
 use futures::future::join_all;
 
 use super::context::NodeContext;
+use super::deliveries::Deliveries;
 use super::ingestion::Hold;
 use super::streams::page_bytes;
+use super::trees::Trees;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -49,9 +51,9 @@ pub async fn cleanup(node: Arc<NodeContext>) {
         if !cleanup.is_due(view, is_member, has_hints) || node.is_paused(JobKind::Cleanup) {
             continue;
         }
-        match node.drain_all(&ring).await {
+        match CleanupJob(&node).drain_all(&ring).await {
             Ok(pass) => {
-                node.report_pass(pass);
+                CleanupJob(&node).report_pass(pass);
                 if pass.tried > 0 && pass.tried == pass.delivered {
                     wait = CHECK_AFTER;
                 }
@@ -62,25 +64,28 @@ pub async fn cleanup(node: Arc<NodeContext>) {
     }
 }
 
-impl NodeContext {
-    fn report_pass(&self, Delivered { tried, delivered }: Delivered) {
-        self.scheduler.set_idle(JobKind::Cleanup);
+#[derive(Clone, Copy)]
+struct CleanupJob<'a>(&'a NodeContext);
+
+impl CleanupJob<'_> {
+    fn report_pass(self, Delivered { tried, delivered }: Delivered) {
+        self.0.scheduler.set_idle(JobKind::Cleanup);
         if delivered < tried {
             let cause = "an owner has not stored them, they are unreadable, or cleanup is paused";
             tracing::warn!(tried, delivered, cause, "undrained records remain: keep this node running");
             let waits_for = "an owner to store its records".to_owned();
-            self.scheduler.set_wait(JobKind::Cleanup, Some(waits_for));
+            self.0.scheduler.set_wait(JobKind::Cleanup, Some(waits_for));
         } else if tried > 0 {
             tracing::info!(delivered, "cleanup has drained records to their owners");
         }
     }
 
-    async fn drain_all(&self, ring: &Ring) -> Result<Delivered, RequestError> {
+    async fn drain_all(self, ring: &Ring) -> Result<Delivered, RequestError> {
         let ((slices, total), mut all) = (self.foreign_slices(ring).await?, Delivered::default());
         if slices.is_empty() {
             return Ok(all);
         }
-        self.scheduler.set_progress(JobKind::Cleanup, JobProgress { done: 0, total });
+        self.0.scheduler.set_progress(JobKind::Cleanup, JobProgress { done: 0, total });
         let (clocks, view) = (self.clocks_of_peers().await, ring.layout().view());
         for slice in slices {
             let clock = common_clock(slice, ring.placement(slice).owners(), &clocks);
@@ -102,15 +107,15 @@ impl NodeContext {
 
     /// The slices that this node stores but does not own, and their record count. Once the store shows no such slice in
     /// this epoch, the Merkle trees are queried instead: until compaction, each store seek skips all deleted records.
-    async fn foreign_slices(&self, ring: &Ring) -> Result<(Vec<SliceId>, u64), RequestError> {
-        let is_foreign = |slice: &SliceId| !ring.placement(*slice).owners().contains(&self.node);
+    async fn foreign_slices(self, ring: &Ring) -> Result<(Vec<SliceId>, u64), RequestError> {
+        let is_foreign = |slice: &SliceId| !ring.placement(*slice).owners().contains(&self.0.node);
         let foreign: Vec<_> = ring.slices().filter(is_foreign).collect();
-        let was_drained = **self.published.drained_epoch.read() == ring.layout().view().epoch;
+        let was_drained = **self.0.published.drained_epoch.read() == ring.layout().view().epoch;
         let (mut slices, mut records) = (Vec::new(), 0);
-        let read = self.shards.read_slices(&foreign).await?;
+        let read = self.0.shards.read_slices(&foreign).await?;
         for (slice, sum, _) in read.into_iter().flat_map(|read| read.slices) {
             let is_empty = was_drained && sum.map(Sum::short) == Some(Sum::EMPTY);
-            if !is_empty && self.has_records(slice).await.unwrap_or(true) {
+            if !is_empty && Trees(self.0).has_records(slice).await.unwrap_or(true) {
                 slices.push(slice);
                 records += sum.map_or(0, |sum| u64::from(sum.records));
             }
@@ -119,15 +124,15 @@ impl NodeContext {
     }
 
     /// Fetches the slice clocks of the peers. A peer that does not reply is assumed to lack every record.
-    async fn clocks_of_peers(&self) -> BTreeMap<NodeId, SliceClocks> {
-        let clocks = self.peers.nodes().map(|node| async move {
-            let read = self.peers.call(node, SliceClocksQuery {}).await;
+    async fn clocks_of_peers(self) -> BTreeMap<NodeId, SliceClocks> {
+        let clocks = self.0.peers.nodes().map(|node| async move {
+            let read = self.0.peers.call(node, SliceClocksQuery {}).await;
             Some((node, read.ok()?.into_clocks()))
         });
         join_all(clocks).await.into_iter().flatten().collect()
     }
 
-    async fn drop_or_drain(&self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
+    async fn drop_or_drain(self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
         if let Some(known) = &known
             && let Some(dropped) = self.drop_slice(slice, known).await?
         {
@@ -137,32 +142,25 @@ impl NodeContext {
     }
 
     /// Hands off the records that the owners' clocks don't imply, and drops the others. `None` if records remain.
-    async fn drop_slice(&self, slice: SliceId, known: &Known) -> Result<Option<Delivered>, RequestError> {
+    async fn drop_slice(self, slice: SliceId, known: &Known) -> Result<Option<Delivered>, RequestError> {
         let ((mut from, until), mut proof, mut all) =
             (StoredKey::range_of(slice), DropProof::default(), Delivered::default());
         loop {
-            let Ok(permit) = self.scheduler.admit(JobKind::Cleanup).await else {
+            let Ok(permit) = self.0.scheduler.admit(JobKind::Cleanup).await else {
                 return Ok(None);
             };
-            let range = Range {
-                family: Family::Objects,
-                from,
-                until: until.clone(),
-                entries_max: usize::MAX,
-                bytes_max: page_bytes(permit.grant),
-                is_reversed: false,
-            };
-            let read = self.reader.read(range).await?;
+            let range = Range::of_records(from, until.clone(), usize::MAX, page_bytes(permit.grant));
+            let read = self.0.reader.read(range).await?;
             let records =
                 read.entries.iter().filter_map(|(key, record)| Some((StoredKey::parse(key.clone()).ok()?, record)));
             let unproven = records.filter(|(key, record)| !proof.add(key, record, &known.clock));
-            let hints: Vec<_> = unproven.map(|(key, _)| HintKey { owner: self.node, key }).collect();
-            let mut report = self.hand_off_all(hints.into_iter(), Some(known), permit.grant.size).await;
+            let hints: Vec<_> = unproven.map(|(key, _)| HintKey { owner: self.0.node, key }).collect();
+            let mut report = Deliveries(self.0).hand_off_all(hints.into_iter(), Some(known), permit.grant.size).await;
             let failed = report.outcome.tried - report.outcome.delivered;
             let tried = u32::try_from(read.entries.len()).unwrap_or(u32::MAX);
             report.outcome = Delivered { tried, delivered: tried - failed };
             report.bytes = read.entries.iter().map(|(key, record)| (key.len() + record.len()) as u64).sum();
-            report.delay_factor = self.delay_factor(JobKind::Cleanup);
+            report.delay_factor = self.0.delay_factor(JobKind::Cleanup);
             all += report.outcome;
             permit.finish(report);
             match read.entries.last() {
@@ -171,27 +169,20 @@ impl NodeContext {
                 _ => break,
             }
         }
-        if self.ring().layout().view() != known.view {
+        if self.0.ring().layout().view() != known.view {
             return Ok(None);
         }
         let dropped = async {
-            Hold::take(self, slice, StoredKey::range_of(slice)).await?.execute(BulkStep::Drop(proof.sum)).await
+            Hold::take(self.0, slice, StoredKey::range_of(slice)).await?.execute(BulkStep::Drop(proof.sum)).await
         };
         Ok(dropped.await.ok().map(|()| all))
     }
 
-    async fn drain(&self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
+    async fn drain(self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
         let ((mut from, until), mut all) = (StoredKey::range_of(slice), Delivered::default());
-        while let Ok(permit) = self.scheduler.admit(JobKind::Cleanup).await {
+        while let Ok(permit) = self.0.scheduler.admit(JobKind::Cleanup).await {
             let size = permit.grant.size;
-            let read = self.reader.read(Range {
-                family: Family::Objects,
-                from,
-                until: until.clone(),
-                entries_max: size.into(),
-                bytes_max: RANGE_BYTES_MAX,
-                is_reversed: false,
-            });
+            let read = self.0.reader.read(Range::of_records(from, until.clone(), size.into(), RANGE_BYTES_MAX));
             let entries = read.await?.entries;
             let Some((last, _)) = entries.last() else {
                 return Ok(all);
@@ -199,10 +190,10 @@ impl NodeContext {
             from = successor(last);
             let keys = entries.iter().filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
             // Hint each record for this node. This node is not an owner, so handoff sends the record to all owners.
-            let hints = keys.map(|key| HintKey { owner: self.node, key });
-            let mut report = self.hand_off_all(hints, known.as_ref(), size).await;
+            let hints = keys.map(|key| HintKey { owner: self.0.node, key });
+            let mut report = Deliveries(self.0).hand_off_all(hints, known.as_ref(), size).await;
             report.outcome.tried = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-            report.delay_factor = self.delay_factor(JobKind::Cleanup);
+            report.delay_factor = self.0.delay_factor(JobKind::Cleanup);
             all += report.outcome;
             permit.finish(report);
         }

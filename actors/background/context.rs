@@ -5,10 +5,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Supervised};
+use cartwheel::background::delay_factor;
 use cartwheel::config::RepairSection;
 use cartwheel::counters::ScrubCounters;
 use cartwheel::gc::SliceClocks;
 use cartwheel::hints::{HintQuota, HintStats};
+use cartwheel::message::Message;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -18,6 +20,7 @@ use cartwheel::transfer::Rebalance;
 
 use super::scheduler::SchedulerHandle;
 use crate::bridge::Peers;
+use crate::bridge::Router;
 use crate::cluster::{Members, RingActor, SaveStoreState};
 use crate::runtime::{EntropySource, Snapshot, StoreReader, StoreRebuild};
 use crate::shard::ShardDispatcher;
@@ -62,6 +65,18 @@ pub struct Published {
 }
 
 impl NodeContext {
+    pub(super) fn route<M, F>(
+        self: &Arc<Self>,
+        router: &mut Router,
+        handler: impl Fn(Arc<Self>, M) -> F + Send + Sync + 'static,
+    ) where
+        M: Message<Reply: 'static> + 'static,
+        F: Future<Output = Result<M::Reply, RequestError>> + 'static,
+    {
+        let node = Arc::clone(self);
+        router.route(move |message| handler(Arc::clone(&node), message));
+    }
+
     pub(super) fn ring(&self) -> Arc<Ring> {
         self.shards.ring.current()
     }
@@ -72,6 +87,15 @@ impl NodeContext {
 
     pub(super) fn repair_interval(&self) -> Duration {
         Duration::from_millis(self.config.interval_ms.into())
+    }
+
+    pub(super) fn partition_bits(&self) -> u8 {
+        self.shards.ring.read().layout().partition_bits()
+    }
+
+    pub(super) fn delay_factor(&self, kind: JobKind) -> u32 {
+        let only_moves = self.shards.ring.read().only_moves();
+        delay_factor(kind, only_moves, self.config.rebalance_delay_factor)
     }
 
     pub(super) fn is_paused(&self, kind: JobKind) -> bool {

@@ -17,6 +17,7 @@ use futures::future::join_all;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::NodeContext;
+use super::local_records::LocalRecords;
 use crate::frames::ReplyTo;
 
 /// The timeout for an owner to store one record.
@@ -28,27 +29,30 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Hints per page, as a multiple of the concurrent deliveries: a page takes at most eight handoff timeouts.
 const TURNS_PER_PULL: usize = 8;
 
-impl NodeContext {
+#[derive(Clone, Copy)]
+pub(super) struct Deliveries<'a>(pub(super) &'a NodeContext);
+
+impl Deliveries<'_> {
     /// Delivers one page of an owner's hints after a cursor, as one step of the job `hints`. `remote` counts the client
     /// requests of the owner since the last page.
     pub(super) async fn deliver(
-        &self,
+        self,
         owner: NodeId,
         after: Bytes,
         remote: ClientLoad,
     ) -> Result<HintsPulled, RequestError> {
         let nothing = |through| HintsPulled { tried: 0, delivered: 0, through };
         // Most pulls find no hint, and need no permit from the scheduler.
-        if self.reader.read(range(owner, &after, 1)).await?.entries.is_empty() {
+        if self.0.reader.read(range(owner, &after, 1)).await?.entries.is_empty() {
             return Ok(nothing(Bytes::new()));
         }
-        let admitted = tokio::time::timeout(ADMISSION_TIMEOUT, self.scheduler.admit(JobKind::Hints));
+        let admitted = tokio::time::timeout(ADMISSION_TIMEOUT, self.0.scheduler.admit(JobKind::Hints));
         let Ok(Ok(permit)) = admitted.await else {
             return Ok(nothing(after));
         };
         let at_once = permit.grant.concurrency;
         let page = range(owner, &after, TURNS_PER_PULL * usize::from(at_once));
-        let read = self.reader.read(page).await?;
+        let read = self.0.reader.read(page).await?;
         let hints = read.entries.iter().filter(|(_, value)| !self.forgets(value));
         let hints = hints.filter_map(|(key, _)| HintKey::parse(key).ok());
         let report = self.hand_off_all(hints, None, at_once).await;
@@ -63,18 +67,18 @@ impl NodeContext {
 
     /// Delivers hinted records with bounded concurrency. Skips records that the owners' slice clocks in `known` cover.
     pub(super) async fn hand_off_all(
-        &self,
+        self,
         hints: impl Iterator<Item = HintKey>,
         known: Option<&Known>,
         at_once: u16,
     ) -> StepReport {
         let credits = Arc::new(Semaphore::new(at_once.into()));
         let hints: Vec<_> = hints.collect();
-        let gone = self.gone(hints.iter().map(|hint| hint.key.bucket()), None).await;
+        let gone = LocalRecords(self.0).gone(hints.iter().map(|hint| hint.key.bucket()), None).await;
         let hand_offs = hints.into_iter().map(async |hint| {
             if gone.contains(&hint.key.bucket()) {
                 let _credit = credits.acquire().await.ok()?;
-                return self.discard_hinted(hint).await.then_some(0);
+                return LocalRecords(self.0).discard_hinted(hint).await.then_some(0);
             }
             self.hand_off(hint, known.cloned(), &credits).await
         });
@@ -88,26 +92,26 @@ impl NodeContext {
     }
 
     /// Whether a planted bug hides this hint because the hint was stored before the node started.
-    fn forgets(&self, value: &[u8]) -> bool {
+    fn forgets(self, value: &[u8]) -> bool {
         if !failpoints::is_planted(PlantedBug::LoseHintsAtRestart) {
             return false;
         }
-        let (clock, recorded) = (&self.shards.clock, hint_recorded(value));
+        let (clock, recorded) = (&self.0.shards.clock, hint_recorded(value));
         let age_ms = clock.now().as_micros() / 1000;
         recorded.is_none_or(|recorded| recorded.0 + age_ms < clock.wall().0)
     }
 
     /// Delivers one hinted record. Returns the record's size if the owner has stored the record.
-    async fn hand_off(&self, hint: HintKey, known: Option<Known>, credits: &Arc<Semaphore>) -> Option<u64> {
-        let ring = self.ring();
+    async fn hand_off(self, hint: HintKey, known: Option<Known>, credits: &Arc<Semaphore>) -> Option<u64> {
+        let ring = self.0.ring();
 
         let HintKey { owner, key } = hint;
         let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
         let credit = Arc::clone(credits).acquire_owned().await.ok()?;
         let (sender, handed_off) = oneshot::channel();
-        let reply_to = ReplyTo::local(self.node, sender, credit);
+        let reply_to = ReplyTo::local(self.0.node, sender, credit);
         let missed = Missed { owner, target, known };
-        self.shards.hand_off(reply_to, missed, self.now().after(HANDOFF_TIMEOUT));
+        self.0.shards.hand_off(reply_to, missed, self.0.now().after(HANDOFF_TIMEOUT));
         decode(HintPull::KIND, &handed_off.await.ok()?.ok()?.into_bytes()).ok()
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::background::{Paused, RemoteLoad, delay_factor};
+use cartwheel::background::{Paused, RemoteLoad};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::SliceClocks;
 use cartwheel::key::shard_of;
@@ -28,6 +28,8 @@ use cartwheel::version::Origin;
 
 use super::NodeContext;
 use super::record_pulls::Pulled;
+use super::record_pulls::RecordPulls;
+use super::streams::SliceStreams;
 use super::trees::sums;
 use crate::bridge::CallError;
 use crate::runtime::post;
@@ -85,16 +87,19 @@ impl ExchangeError {
     }
 }
 
-impl NodeContext {
+#[derive(Clone, Copy)]
+pub(super) struct Exchanges<'a>(pub(super) &'a NodeContext);
+
+impl Exchanges<'_> {
     /// Pulls every record that a peer has and this node lacks, and afterwards merges the peer's slice clocks into the
     /// local clocks. A node without peers passes its own id.
     pub(super) async fn run_exchange(
-        &self,
+        self,
         kind: JobKind,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
     ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
-        if peer == self.node {
+        if peer == self.0.node {
             return Ok((ExchangeStats::default(), self.alone().await?));
         }
         let outcome = self.exchange(kind, peer, complete_as_of).await;
@@ -108,13 +113,13 @@ impl NodeContext {
     }
 
     async fn exchange(
-        &self,
+        self,
         kind: JobKind,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
     ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
         let began_in = self.conditions();
-        let mut exchange = self.begin_after_streams(kind, peer, complete_as_of).await?;
+        let mut exchange = SliceStreams(self.0).begin_after_streams(kind, peer, complete_as_of).await?;
         if failpoints::is_planted(PlantedBug::MergeClockBeforeRecords) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
         }
@@ -125,20 +130,20 @@ impl NodeContext {
         };
         let mut load = RemoteLoad::default();
         while !exchange.descent.is_done() {
-            let permit = self.scheduler.admit(kind).await?;
+            let permit = self.0.scheduler.admit(kind).await?;
             self.check_conditions(began_in)?;
             match exchange.descent.next(permit.grant.size.into()) {
                 Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
                 Found::Records(nodes) => {
                     self.check_disk(nodes.iter().map(|node| node.slice))?;
                     found.nodes += nodes.len() as u64;
-                    let outcome = self.pull_records(peer, &nodes, &exchange).await;
+                    let outcome = RecordPulls(self.0).pull_records(peer, &nodes, &exchange).await;
                     let goes_on = exchange.descent.ended(&nodes, end_of(&outcome));
                     match outcome {
                         Ok(pulled) => {
                             found.add(pulled.merged);
                             found.compared += pulled.compared;
-                            permit.finish(pulled.report(&mut load, self.delay_factor(kind)));
+                            permit.finish(pulled.report(&mut load, self.0.delay_factor(kind)));
                         }
                         Err(error) if error.is_final() || !goes_on => return Err(error),
                         Err(error) => tracing::debug!(%peer, %error, "could not compare records"),
@@ -159,35 +164,35 @@ impl NodeContext {
 
     /// Skips the slices that belong to another job, and reports the progress of a transfer. Returns the number of
     /// slices that a repair skips.
-    fn choose_slices(&self, kind: JobKind, peer: NodeId, exchange: &mut Exchange) -> u64 {
-        let (ring, node) = (self.ring(), self.node);
+    fn choose_slices(self, kind: JobKind, peer: NodeId, exchange: &mut Exchange) -> u64 {
+        let (ring, node) = (self.0.ring(), self.0.node);
         let Some(slices) = self.slices_to_transfer(kind) else {
             return exchange.defer_transfers(|slice| ring.gains(slice, node), |slice| ring.gains(slice, peer));
         };
         exchange.restrict_to(&slices);
         if let Some(progress) = exchange.progress(&slices) {
-            self.scheduler.set_progress(kind, progress);
+            self.0.scheduler.set_progress(kind, progress);
         }
         0
     }
 
     /// The slices that a job transfers to this node; `None` for a repair.
-    pub(super) fn slices_to_transfer(&self, kind: JobKind) -> Option<BTreeSet<SliceId>> {
+    pub(super) fn slices_to_transfer(self, kind: JobKind) -> Option<BTreeSet<SliceId>> {
         match kind {
-            JobKind::Rebuild => Some(self.ring().slices_of(self.node, self.node).into_iter().collect()),
-            JobKind::Rebalance => Some(Rebalance::slices(&self.ring(), self.node)),
+            JobKind::Rebuild => Some(self.0.ring().slices_of(self.0.node, self.0.node).into_iter().collect()),
+            JobKind::Rebalance => Some(Rebalance::slices(&self.0.ring(), self.0.node)),
             _ => None,
         }
     }
 
     /// The view of the layout, and whether the store is rebuilding.
-    pub(super) fn conditions(&self) -> (View, bool) {
-        (self.shards.ring.read().layout().view(), self.rebuild.is_rebuilding())
+    pub(super) fn conditions(self) -> (View, bool) {
+        (self.0.shards.ring.read().layout().view(), self.0.rebuild.is_rebuilding())
     }
 
     /// A throttled exchange can last for hours. After a layout change cleanup may drain the records that it has pulled, and
     /// its clocks would then cover records that this node lacks. A rebuild must not wait for it either.
-    pub(super) fn check_conditions(&self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
+    pub(super) fn check_conditions(self, (view, was_rebuilding): (View, bool)) -> Result<(), ExchangeError> {
         let (now, is_rebuilding) = self.conditions();
         let has_changed = now != view && !failpoints::is_planted(PlantedBug::ExchangeAcrossLayouts);
         if has_changed || is_rebuilding && !was_rebuilding {
@@ -197,42 +202,33 @@ impl NodeContext {
     }
 
     /// Tells a peer the age of this store, as the start of an exchange does.
-    pub(super) async fn announce_age(&self, peer: NodeId) {
+    pub(super) async fn announce_age(self, peer: NodeId) {
         // Exchanges report a peer that fails.
         let _ = self.begin(peer, None).await;
     }
 
-    pub(super) fn delay_factor(&self, kind: JobKind) -> u32 {
-        let only_moves = self.shards.ring.read().only_moves();
-        delay_factor(kind, only_moves, self.config.rebalance_delay_factor)
-    }
-
     /// Stops a transfer to this node at the low disk watermark.
-    pub(super) fn check_disk(&self, mut slices: impl Iterator<Item = SliceId>) -> Result<(), ExchangeError> {
-        let disk = self.store.upgrade().and_then(|store| store.disk_usage());
-        let ring = self.shards.ring.read();
-        let mut is_transfer = || slices.any(|slice| ring.gains(slice, self.node));
+    pub(super) fn check_disk(self, mut slices: impl Iterator<Item = SliceId>) -> Result<(), ExchangeError> {
+        let disk = self.0.store.upgrade().and_then(|store| store.disk_usage());
+        let ring = self.0.shards.ring.read();
+        let mut is_transfer = || slices.any(|slice| ring.gains(slice, self.0.node));
         let low = DiskUsage::reaches(disk, DiskPressure::Low).filter(|_| is_transfer());
         low.map_or(Ok(()), |disk| Err(ExchangeError::DiskLow(disk)))
     }
 
     /// Reads the Merkle roots of the slices that both nodes own: first the peer's roots, then this node's roots.
-    pub(super) async fn begin(
-        &self,
-        peer: NodeId,
-        complete_as_of: Option<WallTime>,
-    ) -> Result<Exchange, ExchangeError> {
-        let age = self.rebuild.next_age();
+    pub(super) async fn begin(self, peer: NodeId, complete_as_of: Option<WallTime>) -> Result<Exchange, ExchangeError> {
+        let age = self.0.rebuild.next_age();
         // Save the store state first: after a restart, the peer that knows of the lost writes may be down.
-        if age.is_some() || self.rebuild.has_lost() {
-            self.save_store_state().await?;
+        if age.is_some() || self.0.rebuild.has_lost() {
+            self.0.save_store_state().await?;
         }
-        let roots = TreeRoots { owner: self.node, age, complete_as_of };
-        let call = self.peers.call_within(peer, roots, REPLY_TIMEOUT);
+        let roots = TreeRoots { owner: self.0.node, age, complete_as_of };
+        let call = self.0.peers.call_within(peer, roots, REPLY_TIMEOUT);
         let there: TreeRootsRead = call.await?;
-        self.rebuild.heard(peer, there.state);
-        let slices = self.ring().slices_of(self.node, self.node);
-        let read = self.shards.read_slices(&slices).await?;
+        self.0.rebuild.heard(peer, there.state);
+        let slices = self.0.ring().slices_of(self.0.node, self.0.node);
+        let read = self.0.shards.read_slices(&slices).await?;
         let origins = read.iter().map(|read| read.origin).collect();
         let here = read.into_iter().flat_map(|read| read.slices);
         let mut exchange = Exchange::new(there, here.collect(), origins);
@@ -241,10 +237,10 @@ impl NodeContext {
     }
 
     /// The result of an exchange on a node without peers: the clocks of all its slices.
-    async fn alone(&self) -> Result<Exchanged, RequestError> {
-        let ring = self.ring();
-        let slices = ring.slices_of(self.node, self.node);
-        let read = self.shards.read_slices(&slices).await?;
+    async fn alone(self) -> Result<Exchanged, RequestError> {
+        let ring = self.0.ring();
+        let slices = ring.slices_of(self.0.node, self.0.node);
+        let read = self.0.shards.read_slices(&slices).await?;
         let own_origins = read.iter().map(|read| read.origin).collect();
         let slices = read.into_iter().flat_map(|read| read.slices);
         Ok(Exchanged {
@@ -257,9 +253,9 @@ impl NodeContext {
     }
 
     /// Merges a peer's slice clocks into the local clocks. Each replica first applies the records merged earlier.
-    pub(super) fn join_clocks(&self, clocks: &SliceClocks, origins: &[Origin]) {
-        let shards = self.shards.shards();
-        for (shard, (replica, origin)) in (0..).map(ShardId).zip(self.shards.replicas.iter().zip(origins)) {
+    pub(super) fn join_clocks(self, clocks: &SliceClocks, origins: &[Origin]) {
+        let shards = self.0.shards.shards();
+        for (shard, (replica, origin)) in (0..).map(ShardId).zip(self.0.shards.replicas.iter().zip(origins)) {
             let own = |(slice, _): &(&SliceId, _)| shard_of(slice.partition, shards) == shard;
             let own = clocks.iter().filter(own);
             let joined =
@@ -268,11 +264,11 @@ impl NodeContext {
         }
     }
 
-    async fn descend(&self, peer: NodeId, nodes: Vec<TreeNode>, exchange: &mut Exchange) -> Result<(), ExchangeError> {
+    async fn descend(self, peer: NodeId, nodes: Vec<TreeNode>, exchange: &mut Exchange) -> Result<(), ExchangeError> {
         let children = nodes.iter().copied().flat_map(TreeNode::children);
-        let here = sums(&self.shards, &children.collect::<Vec<_>>()).await?;
+        let here = sums(&self.0.shards, &children.collect::<Vec<_>>()).await?;
         let request = TreeChildren { nodes: nodes.clone() };
-        let call = self.peers.call_within(peer, request, REPLY_TIMEOUT);
+        let call = self.0.peers.call_within(peer, request, REPLY_TIMEOUT);
         match exchange.compare(&nodes, &here, &call.await?)? {
             true => Ok(()),
             false => Err(ExchangeError::OtherSums),

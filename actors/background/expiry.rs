@@ -12,6 +12,7 @@ use cartwheel::store::{Family, Range, index, successor};
 use cartwheel::time::WallTime;
 
 use super::context::NodeContext;
+use super::local_records::LocalRecords;
 use crate::cluster::ClusterClock;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,15 +34,18 @@ pub async fn expire(node: Arc<NodeContext>, clock: ClusterClock) {
         // A restore ends by comparing the stored records with its backup.
         if node.ring().restoring().is_none()
             && let Some(now) = clock.certain()
-            && let Err(error) = node.expire_until(&mut from, now).await
+            && let Err(error) = ExpiryJob(&node).expire_until(&mut from, now).await
         {
             tracing::warn!(%error, "could not read the index of expiries");
         }
     }
 }
 
-impl NodeContext {
-    async fn expire_until(&self, from: &mut Bytes, now: WallTime) -> Result<(), RequestError> {
+#[derive(Clone, Copy)]
+struct ExpiryJob<'a>(&'a NodeContext);
+
+impl ExpiryJob<'_> {
+    async fn expire_until(self, from: &mut Bytes, now: WallTime) -> Result<(), RequestError> {
         let until = index::expiry_entry(now, &[]);
         let range = |from: &Bytes, entries_max| Range {
             family: Family::Index,
@@ -52,16 +56,17 @@ impl NodeContext {
             is_reversed: false,
         };
         // Most passes find nothing, and need no permit.
-        while !self.reader.read(range(from, 1)).await?.entries.is_empty() {
-            let Ok(permit) = self.scheduler.admit(JobKind::Gc).await else {
+        while !self.0.reader.read(range(from, 1)).await?.entries.is_empty() {
+            let Ok(permit) = self.0.scheduler.admit(JobKind::Gc).await else {
                 return Ok(());
             };
             let entries =
-                self.reader.read(range(from, RECORDS_PER_DELIVERY * usize::from(permit.grant.size))).await?.entries;
+                self.0.reader.read(range(from, RECORDS_PER_DELIVERY * usize::from(permit.grant.size))).await?.entries;
             entries.last().into_iter().for_each(|(last, _)| *from = successor(last));
             let due = entries.iter().filter_map(|(entry, _)| index::parse_expiry_entry(entry));
-            let actions = due.filter_map(|(due, key)| Some((self.local_target(key)?, Action::Expire { due, now })));
-            let delivered = self.execute(actions.collect()).await;
+            let actions = due
+                .filter_map(|(due, key)| Some((LocalRecords(self.0).local_target(key)?, Action::Expire { due, now })));
+            let delivered = LocalRecords(self.0).execute(actions.collect()).await;
             permit.finish(StepReport {
                 outcome: Delivered { tried: delivered, delivered },
                 bytes: entries.iter().map(|(entry, _)| entry.len() as u64).sum(),

@@ -16,11 +16,13 @@ use cartwheel::node::NodeId;
 use cartwheel::repair::Exchanged;
 use cartwheel::replica::Action;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Family, Range, StoredKey, successor};
+use cartwheel::store::{Range, StoredKey, successor};
 use cartwheel::time::Moment;
 use cartwheel::version::{Origin, Record};
 
 use super::context::NodeContext;
+use super::exchange::Exchanges;
+use super::local_records::LocalRecords;
 use crate::bridge::Call;
 use actix::AsyncContext;
 
@@ -110,7 +112,7 @@ impl Handler<ExchangeEnded> for GcActor {
             return;
         }
         if let Some(round) = self.collector.exchanged(&ring, ended.peer, ended.began, ended.exchanged) {
-            self.node.join_clocks(&round.closed, &round.own_origins);
+            Exchanges(&self.node).join_clocks(&round.closed, &round.own_origins);
             self.node.published.gc_watermark.replace(round.watermark);
         }
         self.report_wait();
@@ -123,7 +125,8 @@ impl Handler<Collect> for GcActor {
     fn handle(&mut self, Collect { keys, awaited }: Collect, _: &mut Self::Context) -> Self::Result {
         self.follow();
         self.collector.await_origins(awaited);
-        Box::pin(Arc::clone(&self.node).purge(keys))
+        let node = Arc::clone(&self.node);
+        Box::pin(async move { Purges(&node).purge(keys).await })
     }
 }
 
@@ -132,7 +135,7 @@ impl Handler<Call<Tombstone>> for GcActor {
 
     fn handle(&mut self, Call(request): Call<Tombstone>, _: &mut Self::Context) -> Self::Result {
         let node = Arc::clone(&self.node);
-        let tombstone = async move { node.tombstone(&request).await };
+        let tombstone = async move { Purges(&node).tombstone(&request).await };
         Box::pin(tombstone.into_actor(self).map(|tombstone, actor, _| {
             actor.follow();
             let (watermark, now) = (actor.node.published.gc_watermark.current(), actor.node.now());
@@ -142,23 +145,26 @@ impl Handler<Call<Tombstone>> for GcActor {
     }
 }
 
-impl NodeContext {
+#[derive(Clone, Copy)]
+struct Purges<'a>(&'a NodeContext);
+
+impl Purges<'_> {
     /// Purges tombstones and superseded write ids, unless their records have changed since the scrub. While GC is
     /// paused nothing is purged, and a later pass of the scrub finds the same records again.
-    async fn purge(self: Arc<Self>, keys: Vec<StoredKey>) {
-        if keys.is_empty() || self.ring().restoring().is_some() {
+    async fn purge(self, keys: Vec<StoredKey>) {
+        if keys.is_empty() || self.0.ring().restoring().is_some() {
             return;
         }
-        let admitted = tokio::time::timeout(ADMISSION_TIMEOUT, self.scheduler.admit(JobKind::Gc));
+        let admitted = tokio::time::timeout(ADMISSION_TIMEOUT, self.0.scheduler.admit(JobKind::Gc));
         let Ok(Ok(permit)) = admitted.await else {
             return;
         };
-        let watermark = self.published.gc_watermark.current();
+        let watermark = self.0.published.gc_watermark.current();
         let actions = keys.iter().filter_map(|key| {
             let clock = Arc::clone(watermark.get(&key.slice())?);
-            Some((self.target(key.as_bytes().clone())?, Action::Purge(clock)))
+            Some((LocalRecords(self.0).target(key.as_bytes().clone())?, Action::Purge(clock)))
         });
-        let delivered = self.execute(actions.collect()).await;
+        let delivered = LocalRecords(self.0).execute(actions.collect()).await;
         permit.finish(StepReport {
             outcome: Delivered { tried: delivered, delivered },
             bytes: keys.iter().map(|key| key.as_bytes().len() as u64).sum(),
@@ -166,13 +172,13 @@ impl NodeContext {
         });
     }
 
-    async fn tombstone(&self, Tombstone { bucket, key }: &Tombstone) -> Result<Option<KeptTombstone>, RequestError> {
-        let ring = self.shards.unknown.buckets.ring_of(bucket).await?;
+    async fn tombstone(self, Tombstone { bucket, key }: &Tombstone) -> Result<Option<KeptTombstone>, RequestError> {
+        let ring = self.0.shards.unknown.buckets.ring_of(bucket).await?;
         let target = ring.locate(bucket, key)?;
-        let (node, slice) = (self.node, target.stored.slice());
+        let (node, slice) = (self.0.node, target.stored.slice());
         let record = self.stored_record(&target.stored).await?;
         let record = record.filter(|record| record.siblings() == 0 && target.owners().contains(&node));
-        let read = self.shards.read_slices(&[slice]).await?.into_iter();
+        let read = self.0.shards.read_slices(&[slice]).await?.into_iter();
         let clock = read.flat_map(|read| read.slices).next();
         Ok(record.zip(clock).map(|(record, (.., clock))| KeptTombstone {
             node,
@@ -184,16 +190,9 @@ impl NodeContext {
     }
 
     /// Reads the record of a key; `None` if the record is corrupt.
-    async fn stored_record(&self, key: &StoredKey) -> Result<Option<Record>, RequestError> {
-        let range = Range {
-            family: Family::Objects,
-            from: key.as_bytes().clone(),
-            until: successor(key.as_bytes()),
-            entries_max: 1,
-            bytes_max: RANGE_BYTES_MAX,
-            is_reversed: false,
-        };
-        let entry = self.reader.read(range).await?.entries.pop();
+    async fn stored_record(self, key: &StoredKey) -> Result<Option<Record>, RequestError> {
+        let range = Range::of_records(key.as_bytes().clone(), successor(key.as_bytes()), 1, RANGE_BYTES_MAX);
+        let entry = self.0.reader.read(range).await?.entries.pop();
         Ok(entry.and_then(|(_, record)| Record::decode(&record).ok()))
     }
 }

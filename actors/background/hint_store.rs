@@ -22,6 +22,7 @@ use cartwheel::message::replica::{HintPull, HintsPulled};
 use cartwheel::node::NodeId;
 
 use super::context::NodeContext;
+use super::deliveries::Deliveries;
 use super::trees::{dirty_slices_of, post_removals};
 use crate::bridge::{Call, CallError};
 use crate::runtime::StoreReader;
@@ -155,16 +156,19 @@ async fn count(reader: StoreReader) -> Result<HintCounts, RequestError> {
     }
 }
 
-impl NodeContext {
+#[derive(Clone, Copy)]
+struct FormerMembers<'a>(&'a NodeContext);
+
+impl FormerMembers<'_> {
     /// Replays the hints for former members to the current owners, since former members no longer pull hints. If all
     /// owners of a key were lost, only fallbacks have the key's later writes.
-    async fn replay_for_former_members(&self) -> Result<(), RequestError> {
-        let (ring, stats) = (self.ring(), self.published.hint_stats.current());
+    async fn replay_for_former_members(self) -> Result<(), RequestError> {
+        let (ring, stats) = (self.0.ring(), self.0.published.hint_stats.current());
         let is_former = |owner: &NodeId| ring.layout().member(*owner).is_none();
         for owner in stats.owners().into_iter().filter(is_former) {
             let (mut after, mut delivered) = (Bytes::new(), 0);
-            while !self.is_paused(JobKind::Hints) {
-                let page = self.deliver(owner, after, ClientLoad::default()).await?;
+            while !self.0.is_paused(JobKind::Hints) {
+                let page = Deliveries(self.0).deliver(owner, after, ClientLoad::default()).await?;
                 (after, delivered) = (page.through, delivered + page.delivered);
                 if after.is_empty() {
                     tracing::info!(%owner, delivered, "replayed the hints of a former member to the current owners");
@@ -174,8 +178,8 @@ impl NodeContext {
         }
         // Clear the dirty slices of former members: the exchange that would clear them will never run.
         for owner in stats.dirty_owners().into_iter().filter(is_former) {
-            let dirty = self.reader.read(dirty_slices_of(owner)).await?.entries;
-            post_removals(&self.shards, dirty.into_iter().map(|(key, _)| key));
+            let dirty = self.0.reader.read(dirty_slices_of(owner)).await?.entries;
+            post_removals(&self.0.shards, dirty.into_iter().map(|(key, _)| key));
         }
         Ok(())
     }
@@ -191,7 +195,7 @@ impl Actor for HintStoreActor {
         context.spawn(actix::fut::wrap_future(async move {
             loop {
                 tokio::time::sleep(REPLAY_INTERVAL).await;
-                if let Err(error) = node.replay_for_former_members().await {
+                if let Err(error) = FormerMembers(&node).replay_for_former_members().await {
                     tracing::warn!(%error, "could not read the hints for former members");
                 }
             }
@@ -211,7 +215,7 @@ impl Handler<Call<HintPull>> for HintStoreActor {
     fn handle(&mut self, Call(pull): Call<HintPull>, _: &mut Self::Context) -> Self::Result {
         let (node, owner) = (Arc::clone(&self.node), pull.owner);
         let remote = self.loads.entry(owner).or_default().observe(pull.requests);
-        let page = async move { node.deliver(owner, pull.after, remote).await };
+        let page = async move { Deliveries(&node).deliver(owner, pull.after, remote).await };
         Box::pin(page.into_actor(self).map(move |page, actor, _| {
             if let Ok(HintsPulled { delivered: records @ 1.., .. }) = &page {
                 actor.stats.delivered(owner, (*records).into(), actor.node.now());

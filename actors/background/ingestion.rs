@@ -9,7 +9,7 @@ use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::RequestError;
 use cartwheel::node::OperationId;
 use cartwheel::replica::{Action, BulkStep, Command, ReplicaError};
-use cartwheel::store::{Durability, Family, Range, SliceId, StoredKey, Table, successor};
+use cartwheel::store::{Durability, Range, SliceId, StoredKey, Table, successor};
 use cartwheel::transfer::NewTable;
 use cartwheel::version::ConflictRule;
 use tokio::sync::{mpsc, oneshot};
@@ -19,44 +19,40 @@ use crate::shard::Requester;
 
 pub(super) const COMPACTION_POLL: Duration = Duration::from_millis(20);
 
-impl NodeContext {
+#[derive(Clone, Copy)]
+pub(super) struct Ingestion<'a>(pub(super) &'a NodeContext);
+
+impl Ingestion<'_> {
     /// Ingestions ignore the write stalls of RocksDB, and clients should not compete with a stream and its compaction.
-    pub(super) async fn wait_for_compactions(&self) {
+    pub(super) async fn wait_for_compactions(self) {
         while self.has_compaction_backlog() {
             tokio::time::sleep(COMPACTION_POLL).await;
         }
     }
 
-    pub(super) fn has_compaction_backlog(&self) -> bool {
-        let store = self.store.upgrade();
+    pub(super) fn has_compaction_backlog(self) -> bool {
+        let store = self.0.store.upgrade();
         store.is_some_and(|store| store.has_compaction_backlog())
     }
 
     /// Stores the records whose keys have no local record, durably. Returns their number.
-    pub(super) async fn ingest(&self, slice: SliceId, mut records: NewTable) -> Result<u32, RequestError> {
+    pub(super) async fn ingest(self, slice: SliceId, mut records: NewTable) -> Result<u32, RequestError> {
         let Some((mut from, until)) = records.range() else {
             return Ok(0);
         };
-        let hold = Hold::take(self, slice, (from.clone(), until.clone())).await?;
+        let hold = Hold::take(self.0, slice, (from.clone(), until.clone())).await?;
         loop {
-            let range = Range {
-                family: Family::Objects,
-                from,
-                until: until.clone(),
-                entries_max: usize::MAX,
-                bytes_max: RANGE_BYTES_MAX,
-                is_reversed: false,
-            };
+            let range = Range::of_records(from, until.clone(), usize::MAX, RANGE_BYTES_MAX);
             // Client requests for the held keys wait meanwhile.
-            let local = self.reader.foreground().read(range).await?;
+            let local = self.0.reader.foreground().read(range).await?;
             records.leave_out(&local.entries);
             match local.entries.last() {
                 Some((last, _)) if !local.whole => from = successor(last),
                 _ => break,
             }
         }
-        let read = self.shards.read_slices(&[slice]).await?.into_iter().flat_map(|read| read.slices).next();
-        let (clock, ring) = (read.map(|(.., clock)| clock).unwrap_or_default(), self.ring());
+        let read = self.0.shards.read_slices(&[slice]).await?.into_iter().flat_map(|read| read.slices).next();
+        let (clock, ring) = (read.map(|(.., clock)| clock).unwrap_or_default(), self.0.ring());
         let table =
             records.finish(&clock, |key| ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.n == slice.n));
         let stored = u32::try_from(table.records.len()).unwrap_or(u32::MAX);
@@ -66,15 +62,15 @@ impl NodeContext {
         Ok(stored)
     }
 
-    async fn stage(&self, table: Table) -> Result<Table, RequestError> {
+    async fn stage(self, table: Table) -> Result<Table, RequestError> {
         let (sender, staged) = oneshot::channel();
-        if let Some(store) = self.store.upgrade() {
+        if let Some(store) = self.0.store.upgrade() {
             // The job may have stopped waiting.
             store.stage(table, Box::new(|table| _ = sender.send(table)));
         } else {
             drop(sender);
         }
-        staged.await.map_err(|_| RequestError::Restarted { node: self.node })
+        staged.await.map_err(|_| RequestError::Restarted { node: self.0.node })
     }
 }
 // A job's hold on a key range of a replica, for one bulk change (REPLICATION.md, section 12).

@@ -19,6 +19,7 @@ mod expiry;
 mod gc;
 mod hint_store;
 mod ingestion;
+mod local_records;
 mod record_pulls;
 mod scheduler;
 mod scrub;
@@ -26,6 +27,14 @@ mod slice_pages;
 mod streams;
 mod transfer;
 mod trees;
+
+use std::sync::Arc;
+
+use cartwheel::message::tree::{RecordsPull, SliceClocksQuery, TreeChildren, TreeRoots};
+
+use crate::bridge::Router;
+use record_pulls::RecordPulls;
+use trees::Trees;
 
 pub use anti_entropy::AntiEntropyActor;
 pub use cleanup::cleanup;
@@ -38,3 +47,12 @@ pub use hint_store::HintStoreActor;
 pub use scheduler::{SchedulerActor, SchedulerHandle};
 pub use scrub::scrub;
 pub use transfer::TransferActor;
+
+/// Routes the requests that peers, backups and restores send to the jobs of this node.
+pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
+    node.route(router, async |node, roots: TreeRoots| Trees(&node).roots(roots).await);
+    node.route(router, async |node, children: TreeChildren| Trees(&node).children(children.nodes).await);
+    node.route(router, async |node, SliceClocksQuery {}| Trees(&node).slice_clocks().await);
+    node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
+    slice_pages::routes(node, router);
+}

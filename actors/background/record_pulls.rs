@@ -1,28 +1,21 @@
 //! Pulls the records under differing Merkle tree nodes from a peer, and serves such pulls for peers.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use cartwheel::background::{ClientLoad, Delivered, RemoteLoad, StepReport};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::tree::{RecordsPull, RecordsPulled};
-use cartwheel::node::{NodeId, OperationId};
+use cartwheel::node::NodeId;
 use cartwheel::repair::{Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply};
-use cartwheel::replica::{Action, Command, PulledRecord, ReplicaError};
-use cartwheel::ring::Target;
-use cartwheel::store::{Durability, StoredKey};
+use cartwheel::replica::{Action, PulledRecord};
+use cartwheel::store::StoredKey;
 use cartwheel::version::Record;
-use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::NodeContext;
 use super::exchange::{ExchangeError, REPLY_TIMEOUT};
-use crate::frames::ReplyTo;
-use crate::shard::Requester;
-
-/// The most concurrent actions on local records: less than half of a shard's limit of concurrent disk loads.
-const ACTIONS_AT_ONCE: usize = 200;
+use super::local_records::LocalRecords;
+use super::trees::Trees;
 
 /// The result of a pull.
 #[derive(Clone, Copy, Debug)]
@@ -62,20 +55,23 @@ impl Pulled {
     }
 }
 
-impl NodeContext {
+#[derive(Clone, Copy)]
+pub(super) struct RecordPulls<'a>(pub(super) &'a NodeContext);
+
+impl RecordPulls<'_> {
     /// Reads the records that a peer lacks.
-    pub(super) async fn records_pull(self: Arc<Self>, pull: RecordsPull) -> Result<RecordsPulled, RequestError> {
-        let mut reply = RecordsReply::new(pull, self.partition_bits(), self.published.gc_watermark.current());
+    pub(super) async fn records_pull(self, pull: RecordsPull) -> Result<RecordsPulled, RequestError> {
+        let mut reply = RecordsReply::new(pull, self.0.partition_bits(), self.0.published.gc_watermark.current());
         while let Some(range) = reply.range() {
-            reply.read(self.reader.read(range).await?);
+            reply.read(self.0.reader.read(range).await?);
         }
-        let ClientLoad { answered, slow } = self.shards.client_load();
-        Ok(RecordsPulled { requests: (answered, slow), ..reply.finish(self.origins_digest()) })
+        let ClientLoad { answered, slow } = self.0.shards.client_load();
+        Ok(RecordsPulled { requests: (answered, slow), ..reply.finish(Trees(self.0).origins_digest()) })
     }
 
     /// Pulls and merges the records that this node lacks under the given tree nodes.
     pub(super) async fn pull_records(
-        &self,
+        self,
         peer: NodeId,
         nodes: &[TreeNode],
         exchange: &Exchange,
@@ -91,7 +87,7 @@ impl NodeContext {
 
     /// Pulls the records under Merkle tree nodes, in as few messages as possible. Returns the records to pull again.
     async fn pull_all(
-        &self,
+        self,
         peer: NodeId,
         nodes: Vec<TreeNode>,
         detail: Detail,
@@ -112,22 +108,22 @@ impl NodeContext {
     }
 
     async fn pull(
-        &self,
+        self,
         peer: NodeId,
         mut pulling: Pulling,
         exchange: &Exchange,
         pulled: &mut Pulled,
     ) -> Result<Doubtful, ExchangeError> {
         while let Some(pull) = pulling.next() {
-            let call = self.peers.call_within(peer, pull, REPLY_TIMEOUT);
+            let call = self.0.peers.call_within(peer, pull, REPLY_TIMEOUT);
             let reply: RecordsPulled = call.await?;
             pulled.requests = Some(reply.requests);
             pulled.bytes += bytes_of(&reply.records);
-            pulling.take(&reply, self.partition_bits())?;
+            pulling.take(&reply, self.0.partition_bits())?;
             self.merge(peer, reply.records, exchange, pulled).await;
         }
         pulled.is_whole &= pulling.is_whole();
-        let mut doubtful = pulling.doubtful(self.partition_bits());
+        let mut doubtful = pulling.doubtful(self.0.partition_bits());
         // Merging an empty record removes the values that the peer has superseded and purged.
         let nothing = Record::new().encode();
         let obsolete = std::mem::take(&mut doubtful.obsolete).into_iter();
@@ -138,17 +134,17 @@ impl NodeContext {
 
     /// Reads the records under a tree node.
     async fn contents(
-        &self,
+        self,
         node: TreeNode,
         exchange: &Exchange,
         detail: Detail,
         pulled: &mut Pulled,
     ) -> Result<Contents, RequestError> {
         let theirs = exchange.clock(node.slice);
-        let contents = ContentsRead::new(node, self.partition_bits(), theirs);
+        let contents = ContentsRead::new(node, self.0.partition_bits(), theirs);
         let mut contents = contents.telling(detail, exchange.own_clock(node.slice));
         loop {
-            let read = self.reader.read(contents.range()).await?;
+            let read = self.0.reader.read(contents.range()).await?;
             pulled.compared += read.entries.len() as u64;
             if let Some(contents) = contents.read(&read) {
                 return Ok(contents);
@@ -157,17 +153,17 @@ impl NodeContext {
     }
 
     /// Merges records of a peer into the replicas, and waits until the records are written.
-    async fn merge(&self, peer: NodeId, mut records: Vec<(Bytes, Bytes)>, exchange: &Exchange, pulled: &mut Pulled) {
+    async fn merge(self, peer: NodeId, mut records: Vec<(Bytes, Bytes)>, exchange: &Exchange, pulled: &mut Pulled) {
         let bucket = |key: &Bytes| Some(StoredKey::parse(key.clone()).ok()?.bucket());
-        let gone = self.gone(records.iter().filter_map(|(key, _)| bucket(key)), Some(peer)).await;
+        let gone = LocalRecords(self.0).gone(records.iter().filter_map(|(key, _)| bucket(key)), Some(peer)).await;
         records.retain(|(key, _)| bucket(key).is_none_or(|bucket| !gone.contains(&bucket)));
         let actions = records.iter().cloned().filter_map(|(key, record)| {
-            let target = self.target(key)?;
+            let target = LocalRecords(self.0).target(key)?;
             let clock = exchange.clock(target.stored.slice());
             let exchanged = Box::new(PulledRecord { record, clock });
             Some((target, Action::Exchange(exchanged)))
         });
-        let delivered = self.execute(actions.collect()).await;
+        let delivered = LocalRecords(self.0).execute(actions.collect()).await;
         if (delivered as usize) < records.len() {
             // No later pull could store a malformed record either, so it counts as one that the peer can't read.
             let all = records.len();
@@ -176,82 +172,6 @@ impl NodeContext {
         }
         let tried = u32::try_from(records.len()).unwrap_or(u32::MAX);
         pulled.merged += Delivered { tried, delivered };
-    }
-
-    /// Executes actions on local records, a few hundred at a time, since clients share the disk. Returns the number of
-    /// successful actions.
-    pub(super) async fn execute(&self, actions: Vec<(Target, Action)>) -> u32 {
-        let (mut actions, mut succeeded) = (actions.into_iter(), 0);
-        loop {
-            let next: Vec<_> = actions.by_ref().take(ACTIONS_AT_ONCE).collect();
-            if next.is_empty() {
-                return succeeded;
-            }
-            succeeded += self.execute_at_once(next).await;
-        }
-    }
-
-    /// Executes actions, and repairs records that are corrupt.
-    async fn execute_at_once(&self, actions: Vec<(Target, Action)>) -> u32 {
-        let (sender, mut outcomes) = mpsc::channel(actions.len().max(1));
-        let (mut commands, mut targets) = (self.shards.commands(), Vec::new());
-        for (number, (target, action)) in actions.into_iter().enumerate() {
-            let requester = Requester::AntiEntropy(sender.clone(), number);
-            let shard = target.shard(self.shards.shards());
-            commands.push(shard, command(requester, &target, action));
-            targets.push(target);
-        }
-        commands.send();
-        drop(sender);
-        let mut succeeded = 0;
-        // If a replica restarts, it drops the reply senders of its commands, which ends this loop.
-        while let Some((number, outcome)) = outcomes.recv().await {
-            succeeded += u32::from(outcome.is_ok());
-            if outcome == Err(ReplicaError::Corrupt) {
-                self.repair_key(&targets[number]).await;
-            }
-        }
-        succeeded
-    }
-
-    /// Repairs a corrupt record from the other owners.
-    async fn repair_key(&self, target: &Target) {
-        let credit = Arc::new(Semaphore::new(1)).try_acquire_owned();
-        let (sender, read) = oneshot::channel();
-        let Ok(credit) = credit else {
-            return;
-        };
-        self.shards.repair_local(ReplyTo::local(self.node, sender, credit), target.clone());
-        // The next exchange shows whether the repair worked.
-        let _ = read.await;
-    }
-
-    /// Locates a stored key; `None` if this node does not know the key's bucket.
-    pub(super) fn target(&self, key: Bytes) -> Option<Target> {
-        let key = StoredKey::parse(key).ok()?;
-        let ring = self.ring();
-        let target = ring.target(ring.bucket_of(key.bucket())?, &key.key());
-        (target.stored == key && target.owners().contains(&self.node)).then_some(target)
-    }
-
-    pub(super) fn partition_bits(&self) -> u8 {
-        self.shards.ring.read().layout().partition_bits()
-    }
-}
-
-/// In a synced bucket, a read must return nothing that a power cut could lose.
-fn command(requester: Requester, target: &Target, action: Action) -> Command<Requester> {
-    Command {
-        requester,
-        operation: OperationId::default(),
-        key: target.stored.clone(),
-        rule: target.bucket.conflict,
-        durability: match target.bucket.durability.is_synced() {
-            true => Durability::Synced,
-            false => Durability::SyncLater,
-        },
-        stands_in_for: None,
-        action,
     }
 }
 

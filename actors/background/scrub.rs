@@ -7,21 +7,18 @@ use std::time::Duration;
 use actix::Addr;
 use cartwheel::background::{Delivered, JobProgress, StepReport};
 use cartwheel::counters::ScrubCounters;
-use cartwheel::key::{BucketId, KeyHash};
+use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
-use cartwheel::message::layout::LayoutPull;
-use cartwheel::node::NodeId;
 use cartwheel::repair::{Scrub, Scrubbed};
 use cartwheel::replica::Action;
 use cartwheel::store::StoredKey;
 use tokio::time::sleep;
 
 use super::context::NodeContext;
-use super::exchange::REPLY_TIMEOUT;
 use super::gc::{Collect, GcActor};
+use super::local_records::LocalRecords;
 use super::scheduler::RESUME_POLL;
-use crate::cluster::AskForBuckets;
 
 /// The delay between scrub passes, so that a small store is read at most once a second.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,7 +68,7 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
     let watermark = node.published.gc_watermark.current();
     let read = node.reader.read(scrub.range(permit.grant.is_under_load)).await;
     if let Ok(read) = &read {
-        node.discard_deleted(&read.entries).await;
+        LocalRecords(&node).discard_deleted(&read.entries).await;
     }
     let scrubbed = read.map(|read| scrub.read(&read, &watermark));
     // A failed read is throttled like a full range, so that the read is not retried at once.
@@ -98,40 +95,7 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
 async fn rewrite(node: &NodeContext, keys: &[StoredKey]) {
     let actions = keys.iter().filter_map(|key| {
         tracing::warn!(key = %key.key().escape_ascii(), "a record is corrupt");
-        Some((node.target(key.as_bytes().clone())?, Action::Rewrite))
+        Some((LocalRecords(&node).target(key.as_bytes().clone())?, Action::Rewrite))
     });
-    node.execute(actions.collect()).await;
-}
-impl NodeContext {
-    /// Those of these buckets whose records no client can ever read: deleted buckets, and buckets that neither a
-    /// majority of the members nor the `sender` of the records knows.
-    pub(super) async fn gone(
-        &self,
-        buckets: impl Iterator<Item = BucketId>,
-        sender: Option<NodeId>,
-    ) -> BTreeSet<BucketId> {
-        let ring = self.ring();
-        let (mut gone, mut unknown): (BTreeSet<_>, BTreeSet<_>) =
-            buckets.filter(|id| ring.bucket_of(*id).is_none()).partition(|id| ring.is_deleted(*id));
-        if unknown.is_empty() {
-            return gone;
-        }
-        // A node stores records only of buckets that it knows, so the sender may be the first to know a new bucket.
-        if let Some(sender) = sender {
-            let Ok(layout) = self.peers.call_within(sender, LayoutPull {}, REPLY_TIMEOUT).await else {
-                return gone;
-            };
-            unknown.retain(|id| layout.epoch.metadata.buckets.iter().all(|bucket| bucket.id != *id));
-        }
-        if !matches!(self.shards.unknown.buckets.ask.send(AskForBuckets).await, Ok(Ok(()))) {
-            return gone;
-        }
-        let ring = self.ring();
-        unknown.retain(|id| ring.bucket_of(*id).is_none());
-        for BucketId(bucket) in &unknown {
-            tracing::warn!(bucket, "skipping records of a bucket that the cluster does not know");
-        }
-        gone.append(&mut unknown);
-        gone
-    }
+    LocalRecords(&node).execute(actions.collect()).await;
 }

@@ -24,8 +24,10 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 
 use super::context::NodeContext;
+use super::exchange::Exchanges;
 use super::exchange::{ExchangeError, REPLY_TIMEOUT};
 use super::ingestion::COMPACTION_POLL;
+use super::ingestion::Ingestion;
 use crate::bridge::CallError;
 
 /// The slices that are streamed at once: while one table is written, the pages of the others arrive.
@@ -54,23 +56,26 @@ struct Position {
     stored: u64,
 }
 
-impl NodeContext {
+#[derive(Clone, Copy)]
+pub(super) struct SliceStreams<'a>(pub(super) &'a NodeContext);
+
+impl SliceStreams<'_> {
     /// Begins an exchange. A transfer first streams the slices that this node mostly lacks.
     pub(super) async fn begin_after_streams(
-        &self,
+        self,
         kind: JobKind,
         peer: NodeId,
         complete_as_of: Option<WallTime>,
     ) -> Result<Exchange, ExchangeError> {
-        let mut exchange = self.begin(peer, complete_as_of).await?;
-        let slices = self.slices_to_transfer(kind).unwrap_or_default();
+        let mut exchange = Exchanges(self.0).begin(peer, complete_as_of).await?;
+        let slices = Exchanges(self.0).slices_to_transfer(kind).unwrap_or_default();
         for _ in 0..ROUNDS_MAX {
             if exchange.to_stream(&slices).is_empty() {
                 break;
             }
-            exchange.progress(&slices).into_iter().for_each(|progress| self.scheduler.set_progress(kind, progress));
+            exchange.progress(&slices).into_iter().for_each(|progress| self.0.scheduler.set_progress(kind, progress));
             let stored = self.stream_all(kind, &slices).await?;
-            exchange = self.begin(peer, complete_as_of).await?;
+            exchange = Exchanges(self.0).begin(peer, complete_as_of).await?;
             if stored == 0 {
                 break;
             }
@@ -79,20 +84,21 @@ impl NodeContext {
     }
 
     /// Returns the number of records that were stored.
-    async fn stream_all(&self, kind: JobKind, slices: &BTreeSet<SliceId>) -> Result<u64, ExchangeError> {
-        let (ring, began_in, mut streams) = (self.ring(), self.conditions(), Streams::default());
-        let sources = self.exchange_peers(&ring);
+    async fn stream_all(self, kind: JobKind, slices: &BTreeSet<SliceId>) -> Result<u64, ExchangeError> {
+        let (ring, began_in, mut streams) = (self.0.ring(), Exchanges(self.0).conditions(), Streams::default());
+        let sources = self.0.exchange_peers(&ring);
         let interval = OFFER_INTERVAL.min(OFFERS_WITHIN / sources.len().max(1) as u32);
         let offers = sources.into_iter().zip(0..).map(async |(source, turn): (NodeId, u32)| {
             tokio::time::sleep(interval * turn).await;
-            let exchange = tokio::time::timeout(OFFER_TIMEOUT, self.begin(source, None)).await.ok()?.ok()?;
+            let exchange =
+                tokio::time::timeout(OFFER_TIMEOUT, Exchanges(self.0).begin(source, None)).await.ok()?.ok()?;
             let is_reader = |slice: &SliceId| ring.placement(*slice).readers().contains(&source);
             Some((source, exchange.to_stream(slices).into_iter().filter(is_reader).collect::<Vec<_>>()))
         });
         join_all(offers).await.into_iter().flatten().for_each(|(source, slices)| streams.offer(source, slices));
-        let zone = ring.layout().zone(self.node);
+        let zone = ring.layout().zone(self.0.node);
         let planned = streams.plan(|source| ring.layout().zone(source) == zone);
-        let transfer = Transfer { node: self, kind, began_in, loads: RefCell::default(), failed: RefCell::default() };
+        let transfer = Transfer { node: self.0, kind, began_in, loads: RefCell::default(), failed: RefCell::default() };
         let streamed = futures::stream::iter(planned).map(|stream| transfer.stream(stream));
         streamed.buffer_unordered(STREAMS_AT_ONCE).try_fold(0, async |sum, stored| Ok(sum + stored)).await
     }
@@ -136,7 +142,8 @@ impl Transfer<'_> {
             if is_last || position.table.is_full() {
                 self.wait_for_compactions().await;
                 self.check(slice)?;
-                position.stored += u64::from(self.node.ingest(slice, std::mem::take(&mut position.table)).await?);
+                position.stored +=
+                    u64::from(Ingestion(&self.node).ingest(slice, std::mem::take(&mut position.table)).await?);
             }
             if is_last {
                 return Ok(());
@@ -175,10 +182,10 @@ impl Transfer<'_> {
     /// Names the wait in `cartwheel jobs` at each poll, since a step of another stream clears the name.
     async fn wait_for_compactions(&self) {
         let scheduler = &self.node.scheduler;
-        if !self.node.has_compaction_backlog() {
+        if !Ingestion(&self.node).has_compaction_backlog() {
             return;
         }
-        while self.node.has_compaction_backlog() {
+        while Ingestion(&self.node).has_compaction_backlog() {
             scheduler.set_wait(self.kind, Some("a compaction".to_owned()));
             tokio::time::sleep(COMPACTION_POLL).await;
         }
@@ -186,8 +193,8 @@ impl Transfer<'_> {
     }
 
     fn check(&self, slice: SliceId) -> Result<(), ExchangeError> {
-        self.node.check_conditions(self.began_in)?;
-        self.node.check_disk([slice].into_iter())
+        Exchanges(&self.node).check_conditions(self.began_in)?;
+        Exchanges(&self.node).check_disk([slice].into_iter())
     }
 }
 

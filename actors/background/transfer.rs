@@ -15,6 +15,7 @@ use cartwheel::transfer::Rebalance;
 
 use super::context::NodeContext;
 use super::exchange::ExchangeError;
+use super::exchange::Exchanges;
 
 /// How often the idle actor checks for a rebuild. A change of the layout wakes the actor at once.
 const IDLE_POLL: Duration = Duration::from_secs(1);
@@ -87,7 +88,7 @@ impl TransferActor {
         let source = source.copied().unwrap_or(self.node.node);
         self.last = Some((kind, source));
         let node = Arc::clone(&self.node);
-        let exchange = async move { node.run_exchange(kind, source, None).await };
+        let exchange = async move { Exchanges(&node).run_exchange(kind, source, None).await };
         context.spawn(exchange.into_actor(self).map(move |outcome, actor, context| {
             match outcome {
                 Ok((_, exchanged)) => actor.exchanged(kind, source, &exchanged, context),

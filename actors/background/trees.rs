@@ -9,37 +9,25 @@ use cartwheel::key::shard_of;
 use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
 use cartwheel::merkle::{Sum, TreeNode};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::tree::{
-    RecordsPull, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead, TreeRoots, TreeRootsRead,
-};
+use cartwheel::message::tree::{SliceClocksRead, TreeChildrenRead, TreeRoots, TreeRootsRead};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::store::{DirtySlice, Family, Range, SliceId, StoredKey, hint_recorded};
 use cartwheel::time::WallTime;
 
 use super::NodeContext;
-use crate::bridge::Router;
 use crate::cluster::SaveStoreState;
 use crate::runtime::post;
 use crate::shard::{ReadSums, RemoveDirtySlices, ShardDispatcher};
 
-impl NodeContext {
-    /// Adds the handlers of requests from other owners.
-    pub fn routes(self: Arc<Self>, router: &mut Router) {
-        let own = self.clone();
-        router.route(move |roots: TreeRoots| own.clone().roots(roots));
-        let own = self.clone();
-        router.route(move |children: TreeChildren| own.clone().children(children.nodes));
-        let own = self.clone();
-        router.route(move |SliceClocksQuery {}| own.clone().slice_clocks());
-        self.slice_routes(router);
-        router.route(move |pull: RecordsPull| self.clone().records_pull(pull));
-    }
+#[derive(Clone, Copy)]
+pub(super) struct Trees<'a>(pub(super) &'a NodeContext);
 
-    async fn roots(self: Arc<Self>, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
-        let (owner, as_of) = (request.owner, self.shards.clock.wall());
+impl Trees<'_> {
+    pub(super) async fn roots(self, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
+        let (owner, as_of) = (request.owner, self.0.shards.clock.wall());
         // Save the age of the peer's store. The reply need not wait for the disk: the next request repeats the age.
-        if request.age.is_some_and(|age| self.rebuild.hear_age(owner, age)) {
-            post(&self.ring_actor, SaveStoreState);
+        if request.age.is_some_and(|age| self.0.rebuild.hear_age(owner, age)) {
+            post(&self.0.ring_actor, SaveStoreState);
         }
         if let Some(complete) = request.complete_as_of {
             self.remove_dirty_slices(owner, complete).await?;
@@ -47,10 +35,10 @@ impl NodeContext {
         if request.age.is_none() && !failpoints::is_planted(PlantedBug::SkipQueueInRebuild) {
             self.write_queued().await?;
         }
-        let (origins_digest, ring) = (self.origins_digest(), self.ring());
-        let was_rebuilding = self.rebuild.is_rebuilding();
-        let shared = ring.slices_of(self.node, owner);
-        let read = self.shards.read_slices(&ring.slices_of(owner, owner)).await?;
+        let (origins_digest, ring) = (self.origins_digest(), self.0.ring());
+        let was_rebuilding = self.0.rebuild.is_rebuilding();
+        let shared = ring.slices_of(self.0.node, owner);
+        let read = self.0.shards.read_slices(&ring.slices_of(owner, owner)).await?;
         let origins = read.iter().map(|read| read.origin).collect();
         let slices = read.into_iter().flat_map(|read| read.slices);
         let is_shared = |(slice, ..): &(SliceId, _, _)| shared.binary_search(slice).is_ok();
@@ -67,7 +55,7 @@ impl NodeContext {
             }
         }
         Ok(TreeRootsRead::new(
-            (as_of, self.rebuild.state().since(was_rebuilding), ring.layout().view()),
+            (as_of, self.0.rebuild.state().since(was_rebuilding), ring.layout().view()),
             origins_digest,
             origins,
             slices,
@@ -77,55 +65,48 @@ impl NodeContext {
 
     /// Waits until all queued records are visible to range reads. A rebuilding peer needs them: its lost store may have
     /// counted for the quorum of a queued write. The store writes in order, so any write serves as a barrier.
-    async fn write_queued(&self) -> Result<(), RequestError> {
-        if self.shards.replica_states.iter().any(|state| state.has_unwritten()) {
-            self.save_store_state().await?;
+    async fn write_queued(self) -> Result<(), RequestError> {
+        if self.0.shards.replica_states.iter().any(|state| state.has_unwritten()) {
+            self.0.save_store_state().await?;
         }
         Ok(())
     }
 
     /// The clocks of the slices that this node owns.
-    async fn slice_clocks(self: Arc<Self>) -> Result<SliceClocksRead, RequestError> {
-        let owned = self.ring().slices_of(self.node, self.node);
-        let read = self.shards.read_slices(&owned).await?.into_iter();
+    pub(super) async fn slice_clocks(self) -> Result<SliceClocksRead, RequestError> {
+        let owned = self.0.ring().slices_of(self.0.node, self.0.node);
+        let read = self.0.shards.read_slices(&owned).await?.into_iter();
         let slices = read.flat_map(|read| read.slices);
         Ok(SliceClocksRead::new(slices.map(|(slice, _, clock)| (slice, clock))))
     }
 
     /// Whether the store has records of a slice. Queries the store, not the Merkle trees.
-    pub(super) async fn has_records(&self, slice: SliceId) -> Result<bool, RequestError> {
+    pub(super) async fn has_records(self, slice: SliceId) -> Result<bool, RequestError> {
         let (from, until) = StoredKey::range_of(slice);
-        let first = Range {
-            family: Family::Objects,
-            from,
-            until,
-            entries_max: 1,
-            bytes_max: RANGE_BYTES_MAX,
-            is_reversed: false,
-        };
-        Ok(!self.reader.read(first).await?.entries.is_empty())
+        let first = Range::of_records(from, until, 1, RANGE_BYTES_MAX);
+        Ok(!self.0.reader.read(first).await?.entries.is_empty())
     }
 
     /// A digest of the shards' origins, which changes whenever this node may have lost a record.
-    pub(super) fn origins_digest(&self) -> u64 {
-        let origins = self.shards.replica_states.iter().map(|state| state.origin());
+    pub(super) fn origins_digest(self) -> u64 {
+        let origins = self.0.shards.replica_states.iter().map(|state| state.origin());
         origins.fold(0, |sum, origin| sum.wrapping_add(origin.0))
     }
 
     /// Clears the dirty slices that were marked for an owner before a given time. A slice marked concurrently may be
     /// cleared too, which is safe: dirty slices only inform operators, and the next exchange finds all differences.
-    async fn remove_dirty_slices(&self, owner: NodeId, before: WallTime) -> Result<(), RequestError> {
-        let marks = self.reader.read(dirty_slices_of(owner)).await?.entries.into_iter();
+    async fn remove_dirty_slices(self, owner: NodeId, before: WallTime) -> Result<(), RequestError> {
+        let marks = self.0.reader.read(dirty_slices_of(owner)).await?.entries.into_iter();
         let marks = marks.filter(|(_, value)| hint_recorded(value) < Some(before));
-        post_removals(&self.shards, marks.map(|(key, _)| key));
+        post_removals(&self.0.shards, marks.map(|(key, _)| key));
         Ok(())
     }
 
-    async fn children(self: Arc<Self>, nodes: Vec<TreeNode>) -> Result<TreeChildrenRead, RequestError> {
+    pub(super) async fn children(self, nodes: Vec<TreeNode>) -> Result<TreeChildrenRead, RequestError> {
         let nodes = nodes.into_iter().take(TREE_NODES_MAX);
         let nodes = nodes.filter(|node| node.is_valid());
         let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();
-        let sums = sums(&self.shards, &children).await?;
+        let sums = sums(&self.0.shards, &children).await?;
         let origins_digest = self.origins_digest();
         Ok(TreeChildrenRead { sums, origins_digest })
     }

@@ -75,7 +75,7 @@ impl Routes<'_> {
 
     fn background_routes(&self, router: &mut Router) {
         let (node, mailboxes) = (self.identity.node, self.mailboxes);
-        Arc::clone(&self.background).routes(router);
+        crate::background::routes(&self.background, router);
         router.to_actor::<Jobs, _>(node, &mailboxes.scheduler.address());
         router.to_actor::<HintPull, _>(node, &mailboxes.hints.address());
         router.to_actor::<Repair, _>(node, &mailboxes.anti_entropy.address());

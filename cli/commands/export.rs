@@ -59,7 +59,7 @@ impl Export {
     }
 
     /// Whether the export goes to standard output.
-    pub fn is_to_stream(&self) -> bool {
+    fn is_to_stream(&self) -> bool {
         self.path.as_os_str() == STANDARD_STREAM
     }
 

@@ -20,7 +20,7 @@ use crate::import_export::{
 };
 use crate::output::{self, Format};
 use crate::policy::policy;
-use crate::{standard_streams, whole_number};
+use crate::whole_number;
 
 /// Import a directory tree or JSON lines
 ///
@@ -79,9 +79,6 @@ pub struct Import {
 impl Import {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         self.shape().check(&self.path)?;
-        if self.path.as_os_str() == STANDARD_STREAM && standard_streams::input_was_closed() {
-            return Err(UsageError::ImportClosed.into());
-        }
         let may_skip = self.allow_skipped;
         let summary = connection::block_on(self.import(target))?;
         import_export::tell(&summary, "imported", format);

@@ -39,7 +39,6 @@ use crate::connection::{OnCluster, Target};
 use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
 use crate::output::Format;
-use crate::standard_streams;
 
 /// Command with its arguments.
 #[derive(Debug, Subcommand)]
@@ -75,23 +74,8 @@ pub enum Command {
     Completions(completions::Completions),
 }
 
-impl Command {
-    /// Whether the command is useless without standard output.
-    fn is_for_output(&self, format: Option<Format>) -> bool {
-        match self {
-            Self::Serve(_) | Self::Dev(_) | Self::Expire(_) | Self::Counter(_) => false,
-            Self::Put(_) | Self::Delete(_) | Self::Set(_) | Self::Import(_) => format.is_some(),
-            Self::Export(on) => format.is_some() || on.command.is_to_stream(),
-            _ => true,
-        }
-    }
-}
-
 pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failure> {
     let format = arguments.output;
-    if standard_streams::output_was_closed() && arguments.command.is_for_output(format) {
-        return Err(UsageError::StdoutClosed.into());
-    }
     match arguments.command {
         Command::Serve(command) => command.run(format, extensions),
         Command::Dev(command) => command.run(format),

@@ -16,7 +16,7 @@ use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
 use crate::output::{self, Format};
 use crate::request_options::{Expiry, WriteOptions, with_expiry};
-use crate::{standard_streams, tokens};
+use crate::tokens;
 
 /// Write a value
 ///
@@ -110,9 +110,6 @@ fn from_file(path: &Path) -> Result<Bytes, Failure> {
 }
 
 fn from_stdin() -> Result<Bytes, Failure> {
-    if standard_streams::input_was_closed() {
-        return Err(UsageError::StdinClosed.into());
-    }
     read(io::stdin().lock(), Path::new("standard input"))
 }
 

@@ -22,8 +22,6 @@ pub enum UsageError {
          standard input"
     )]
     StdinClosed,
-    #[error("no output possible: standard output is closed; redirect it to /dev/null to discard the output")]
-    StdoutClosed,
     #[error("nothing to import: standard input is closed; give a path, or lines on standard input")]
     ImportClosed,
     #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]

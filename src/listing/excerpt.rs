@@ -8,7 +8,7 @@ use crate::layout::View;
 use crate::limits::{RANGE_BYTES_MAX, RANGE_ENTRIES_MAX};
 use crate::message::client::RequestError;
 use crate::message::replica::{ReplicaList, ReplicaListed};
-use crate::store::{Family, Range, RangeRead, SliceId, StoredKey, successor};
+use crate::store::{Range, RangeRead, SliceId, StoredKey, successor};
 use crate::time::WallTime;
 use crate::version::Record;
 
@@ -34,14 +34,7 @@ impl Excerpt {
             after if failpoints::is_planted(PlantedBug::RepeatLastKeyOfPage) => after.clone(),
             after => successor(after),
         });
-        Range {
-            family: Family::Objects,
-            from,
-            until,
-            entries_max: RANGE_ENTRIES_MAX,
-            bytes_max: RANGE_BYTES_MAX,
-            is_reversed: false,
-        }
+        Range::of_records(from, until, RANGE_ENTRIES_MAX, RANGE_BYTES_MAX)
     }
 
     /// The reply for the entries read.

@@ -9,7 +9,7 @@ use super::{Doubtful, SetSums};
 use crate::gc::SliceClock;
 use crate::limits::RANGE_BYTES_MAX;
 use crate::merkle::{Fingerprint, TreeNode};
-use crate::store::{Family, Range, RangeRead, StoredKey, successor};
+use crate::store::{Range, RangeRead, StoredKey, successor};
 use crate::version::Record;
 
 /// The fewest fingerprints that are sent as sums: a shorter list takes no more bytes than the sums.
@@ -143,14 +143,7 @@ pub(super) fn to_bytes(fingerprints: &[u64]) -> Bytes {
 /// The key range of a tree node after the cursor `after`.
 pub(super) fn range(node: TreeNode, partition_bits: u8, after: &Bytes) -> Range {
     let (first, until) = node.range(partition_bits);
-    Range {
-        family: Family::Objects,
-        from: first.max(successor(after)),
-        until,
-        entries_max: usize::MAX,
-        bytes_max: RANGE_BYTES_MAX,
-        is_reversed: false,
-    }
+    Range::of_records(first.max(successor(after)), until, usize::MAX, RANGE_BYTES_MAX)
 }
 
 /// A key and the short fingerprint of its record; `None` if either is corrupt.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::counters::ScrubCounters;
 use crate::gc::SliceClocks;
 use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
-use crate::store::{Family, Range, RangeRead, StoredKey, successor};
+use crate::store::{Range, RangeRead, StoredKey, successor};
 use crate::version::{Origin, Record};
 
 /// The bytes that the scrub reads per step under client load: a megabyte of small records would occupy a core for
@@ -82,14 +82,12 @@ impl Scrub {
     pub fn range(&self, is_under_load: bool) -> Range {
         let next = self.partition().checked_add(1).filter(|_| self.is_careful);
         let end = Bytes::from_static(&[u8::MAX; 4]);
-        Range {
-            family: Family::Objects,
-            from: successor(&self.after),
-            until: next.map_or(end, |next| Bytes::copy_from_slice(&next.to_be_bytes())),
-            entries_max: usize::MAX,
-            bytes_max: if is_under_load { SHORT_RANGE_BYTES } else { RANGE_BYTES_MAX },
-            is_reversed: false,
-        }
+        Range::of_records(
+            successor(&self.after),
+            next.map_or(end, |next| Bytes::copy_from_slice(&next.to_be_bytes())),
+            usize::MAX,
+            if is_under_load { SHORT_RANGE_BYTES } else { RANGE_BYTES_MAX },
+        )
     }
 
     /// The partition of the next key.

@@ -39,6 +39,11 @@ pub struct RangeRead {
 }
 
 impl Range {
+    /// A forward range of records.
+    pub fn of_records(from: Bytes, until: Bytes, entries_max: usize, bytes_max: usize) -> Self {
+        Self { family: Family::Objects, from, until, entries_max, bytes_max, is_reversed: false }
+    }
+
     /// Collects entries up to the range's limits. All store implementations use this function.
     pub fn read<E>(&self, entries: impl IntoIterator<Item = Result<(Bytes, Bytes), E>>) -> Result<RangeRead, E> {
         let mut read = RangeRead::default();

@@ -11,7 +11,7 @@ use crate::limits::RANGE_BYTES_MAX;
 use crate::merkle::{LEAVES, TreeNode};
 use crate::message::client::SliceRead;
 use crate::node::NodeId;
-use crate::store::{Family, Range, SliceId, StoredKey, Table, successor};
+use crate::store::{Range, SliceId, StoredKey, Table, successor};
 use crate::version::Record;
 
 /// The bytes of the two lengths before each key.
@@ -37,14 +37,12 @@ impl Page {
             ..LEAVES => TreeNode::leaf(slice, leaf).range(partition_bits).0,
             _ => StoredKey::range_of(slice).1,
         };
-        Range {
-            family: Family::Objects,
-            from: start_of(read.leaves.0).max(successor(&read.after)),
-            until: start_of(read.leaves.1),
-            entries_max: usize::MAX,
-            bytes_max: RANGE_BYTES_MAX.min(read.bytes_max as usize),
-            is_reversed: false,
-        }
+        Range::of_records(
+            start_of(read.leaves.0).max(successor(&read.after)),
+            start_of(read.leaves.1),
+            usize::MAX,
+            RANGE_BYTES_MAX.min(read.bytes_max as usize),
+        )
     }
 
     /// Packs stored keys and records, which must be in key order.

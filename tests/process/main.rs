@@ -56,7 +56,6 @@ mod resized;
 mod resumed_import;
 mod salvage;
 mod secure;
-mod standard_streams;
 mod start_and_stop;
 mod streams;
 mod tls_refusals;
