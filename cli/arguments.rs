@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 
 use cartwheel_storage::Library;
 use clap::error::ErrorKind;
-use clap::{Args, Command as Words, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{Args, Command as Words, CommandFactory, FromArgMatches, Parser};
 
 use crate::commands::Command;
 use crate::output::Format;
@@ -59,7 +59,7 @@ fn without_empty_variables(command: Words) -> Words {
 const EXAMPLES: &str = include_str!("examples.txt");
 
 /// Adds the examples to the command with these words, and to its subcommands.
-pub fn with_examples(command: Command, words: &str) -> Command {
+pub fn with_examples(command: Words, words: &str) -> Words {
     let subcommands: Vec<String> = command.get_subcommands().map(|own| format!("{words} {}", own.get_name())).collect();
     let is_own = |line: &&str| !subcommands.iter().any(|words| begins_with(line, words));
     let firsts = subcommands.iter().filter_map(|words| lines_of(words).next());

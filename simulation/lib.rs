@@ -39,7 +39,6 @@
 
 #![warn(missing_docs)]
 
-mod artifacts;
 pub mod campaign;
 pub mod checker;
 mod clients;

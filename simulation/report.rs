@@ -1,11 +1,12 @@
 //! What a run has shown.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
-use crate::artifacts;
 use crate::checker::{Violation, check};
 use crate::feature::Features;
-use crate::history::History;
+use crate::history::{History, json_lines};
 
 /// What a run has shown.
 #[derive(Debug)]
@@ -75,7 +76,7 @@ impl Report {
                 self.readers
             ));
         }
-        let files = match artifacts::write(self) {
+        let files = match write(self) {
             Ok(files) => format!("its history and its trace are in {files}"),
             Err(error) => format!("its history could not be written: {error}"),
         };
@@ -94,3 +95,23 @@ impl Report {
 
 /// How much of what is wrong is told.
 const COMPLAINTS_MAX: usize = 20;
+/// Writes the files of a run; answers where they are.
+pub fn write(report: &Report) -> io::Result<String> {
+    let folder = folder()?;
+    fs::create_dir_all(&folder)?;
+    let name = report.name.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let stem = format!("{name}-seed-{}", report.seed);
+    let history = folder.join(format!("{stem}.jsonl"));
+    fs::write(&history, json_lines(&report.history))?;
+    let trace = folder.join(format!("{stem}.trace"));
+    fs::write(&trace, report.trace.join("\n") + "\n")?;
+    Ok(format!("{} and {}", history.display(), trace.display()))
+}
+
+/// `simulation` in the target directory that this program was built into, or else in `target`.
+fn folder() -> io::Result<PathBuf> {
+    let program = std::env::current_exe()?;
+    let mut above = program.ancestors().skip(1);
+    let target = above.find(|folder| folder.join("CACHEDIR.TAG").is_file());
+    Ok(target.unwrap_or(Path::new("target")).join("simulation"))
+}

@@ -22,7 +22,7 @@ use crate::error::failure::Failure;
 use crate::node::sources::{self, ConfigurationError, Setting, Sources};
 use crate::node::{
     Asking, FirstContact, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles, divide_open_files,
-    host, load, start_logs,
+    load, restart, start_logs,
 };
 use crate::output::{self, Format};
 

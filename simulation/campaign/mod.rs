@@ -3,7 +3,6 @@
 //! A run lives on one thread from its beginning to its end, and panics are counted by thread, so runs don't meet. Only
 //! a planted bug is planted for the whole process.
 
-mod policies;
 mod sometimes;
 mod swarm;
 mod totals;
@@ -12,11 +11,11 @@ use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
-pub use swarm::{simulation, simulation_with};
-pub use totals::Totals;
-
 use crate::report::Report;
 use crate::simulation::Simulation;
+
+pub use swarm::{simulation, simulation_with};
+pub use totals::Totals;
 
 /// Runs the simulation of each seed, on so many threads. `done` sees the reports in any order.
 pub fn campaign(

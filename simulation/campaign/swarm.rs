@@ -4,11 +4,11 @@ use std::iter;
 use std::ops::Range;
 use std::time::Duration;
 
+use cartwheel::bucket::{Bucket, BucketDurability};
+use cartwheel::version::ConflictRule;
 use futures::future::try_join;
 
-use super::policies::policies;
-use crate::clients::HTTP_PORT;
-use crate::clients::{ClientResult, Cluster, RetryPolicy, TypedLoad, WriteJournal, operate, work};
+use crate::clients::{ClientResult, Cluster, HTTP_PORT, RetryPolicy, TypedLoad, WriteJournal, operate, work};
 use crate::convergence::Alone;
 use crate::dice::Dice;
 use crate::faults::{FaultKind, Mix};
@@ -124,4 +124,32 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
 fn shifts(until: Duration, features: &Features) -> Vec<Range<Duration>> {
     let again = features.has(Feature::TombstoneGc).then_some(until + REST..until + REST + WORK_AGAIN);
     iter::once(secs(0)..until).chain(again).collect()
+}
+/// Quorums that meet each other, as n, r and w. A write needs two owners at least: what destroys
+/// a record destroys one.
+const QUORUMS: [(u8, u8, u8); 6] = [(3, 2, 2), (3, 1, 3), (2, 1, 2), (5, 3, 3), (5, 2, 4), (5, 4, 2)];
+
+/// The policies of the buckets that the clients of a run create.
+pub fn policies(seed: u64, nodes: u64) -> Vec<Bucket> {
+    let mut dice = Dice::new(seed, "policies");
+    let mut other = drawn("other", &mut dice, nodes);
+    if dice.one_in(2) {
+        other.conflict = ConflictRule::Refuse;
+    }
+    let latest = Bucket { conflict: ConflictRule::Lww, ..drawn("latest", &mut dice, nodes) };
+    let quick = Bucket {
+        // What power cuts may take is known of owners, not of fallbacks.
+        strict: true,
+        durability: BucketDurability::Buffered,
+        ..drawn("quick", &mut dice, nodes)
+    };
+    vec![other, latest, quick]
+}
+
+fn drawn(name: &str, dice: &mut Dice, nodes: u64) -> Bucket {
+    let fit = QUORUMS.iter().filter(|(n, ..)| u64::from(*n) <= nodes);
+    let fit: Vec<_> = fit.collect();
+    let at = usize::try_from(dice.below(fit.len() as u64)).unwrap_or(0);
+    let (n, r, w) = *fit[at];
+    Bucket { strict: dice.one_in(2), name: name.to_owned(), r: r.into(), w: w.into(), ..Bucket::default_bucket(n) }
 }

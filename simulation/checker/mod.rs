@@ -26,10 +26,7 @@
 //! Sets, counters, expiry and conditions are in `typed.rs`, and operator commands in `metadata.rs`.
 
 mod bucket_ids;
-mod contexts;
 mod covering;
-mod deadlines;
-mod deletes;
 mod ending;
 mod key;
 mod listing;
@@ -42,12 +39,13 @@ mod unrecorded;
 mod violation;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cartwheel::version::ConflictRule;
 
-pub use violation::Violation;
+use crate::history::{Asked, BucketKey, History, Page, Read, Write};
 
-use crate::history::{BucketKey, History};
+pub use violation::Violation;
 
 /// All violations of a history.
 pub fn check(history: &History) -> Vec<Violation> {
@@ -71,8 +69,8 @@ pub fn check(history: &History) -> Vec<Violation> {
     violations.extend(ending::check(history, &writes));
     violations.extend(history.too_few.iter().cloned().map(Violation::QuorumNotMet));
     violations.extend(history.twice.iter().cloned().map(Violation::DotReused));
-    violations.extend(deadlines::requests(&history.writes, &history.reads));
-    violations.extend(deadlines::pages(&history.pages));
+    violations.extend(requests(&history.writes, &history.reads));
+    violations.extend(pages(&history.pages));
     violations
 }
 
@@ -89,4 +87,33 @@ fn check_key(history: &History, name: &BucketKey, key: key::KeyHistory<'_>) -> V
     versions.extend(told);
     let lww = lww::Lww { key: name, versions, shows_stay: promise.shows_stay() };
     lww.check(&key)
+}
+/// How long after its time a request may end: two of the longest steps of our campaigns.
+const GRACE: Duration = Duration::from_millis(20);
+
+pub(super) fn requests(writes: &[Write], reads: &[Read]) -> Vec<Violation> {
+    let writes = writes.iter().map(|write| {
+        let ended = write.ended.map(|ended| ended.at);
+        (&write.key, write.asked, ended)
+    });
+    let reads = reads.iter().map(|read| {
+        let ended = read.ended.as_ref().map(|ended| ended.at);
+        (&read.key, read.asked, ended)
+    });
+    let late = writes.chain(reads);
+    let late = late.filter(|(_, asked, ended)| is_late(*asked, *ended));
+    late.map(|(key, asked, _)| Violation::PastDeadline { asked: asked.at, key: key.clone() }).collect()
+}
+
+pub(super) fn pages(pages: &[Page]) -> Vec<Violation> {
+    let late = pages.iter().filter(|page| {
+        let ended = page.ended.as_ref().map(|ended| ended.at);
+        is_late(page.asked, ended)
+    });
+    late.map(|page| Violation::PagePastDeadline { asked: page.asked.at, bucket: page.bucket.to_string() }).collect()
+}
+
+fn is_late(asked: Asked, ended: Option<Duration>) -> bool {
+    let limit = asked.at + asked.patience + GRACE;
+    ended.is_none_or(|ended| ended > limit)
 }

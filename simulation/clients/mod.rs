@@ -15,7 +15,6 @@ mod operator;
 mod recorded;
 mod recovery;
 mod typed_client;
-mod typed_load;
 mod typed_worker;
 mod work;
 mod worker;
@@ -32,5 +31,5 @@ pub use recorded::{
     RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
     RecordedPut, RecordedPutBatch,
 };
-pub(crate) use typed_load::TypedLoad;
+pub(crate) use typed_worker::TypedLoad;
 pub use work::{RetryPolicy, work};

@@ -3,19 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::Survey;
-use cartwheel::message::client::{Founding, MetadataExport, SliceLeaves, SliceRead};
+use cartwheel::message::client::{Founding, MetadataExport, SliceLeaves, SliceRead, Survey};
 use cartwheel_client::Client;
-use futures::future::OptionFuture;
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 
 use super::backups::back_up;
 use super::cluster::{ClientResult, Cluster};
 use super::layout_commands::change_layout;
 use super::metadata_commands::MetadataCommands;
 use super::recovery::recover;
-use super::typed_load::TypedLoad;
-use super::typed_worker::Workload;
+use super::typed_worker::{TypedLoad, Workload};
 use crate::dice::Dice;
 use crate::feature::{Feature, Features};
 use crate::simulation::{millis, secs};

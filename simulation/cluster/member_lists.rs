@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use cartwheel::node::NodeId;
 use cartwheel_actors::Members;
@@ -34,5 +35,21 @@ impl MemberLists {
             return true;
         };
         kept.all(|(_, list)| list.list() == first.list())
+    }
+}
+/// The nodes that can't go on, with their reasons.
+#[derive(Clone, Default)]
+pub struct ExitedNodes(Arc<Mutex<BTreeMap<u64, String>>>);
+
+impl ExitedNodes {
+    /// A node ends; the first reason is the one that counts.
+    pub fn add(&self, node: u64, reason: &str) {
+        let mut nodes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        nodes.entry(node).or_insert_with(|| reason.to_owned());
+    }
+
+    /// Those that have said so since this was last called.
+    pub fn take(&self) -> BTreeMap<u64, String> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -2,8 +2,6 @@
 
 mod addresses;
 mod clock;
-mod exited_nodes;
-mod machine;
 mod member_lists;
 mod node;
 mod panic_injection;
@@ -11,11 +9,11 @@ mod placement;
 mod processor;
 
 pub use addresses::Addresses;
-pub use exited_nodes::ExitedNodes;
-pub use machine::Machine;
+pub use member_lists::ExitedNodes;
 pub use member_lists::MemberLists;
 pub use node::{
     Configure, DRAINED, NodeEnvironment, client_address, config, duplicate_address, duplicate_name, is_of_node, live,
     name, secret,
 };
 pub use placement::Placement;
+pub use processor::Machine;

@@ -4,8 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::config::Config;
-use cartwheel::config::MemoryParts;
+use cartwheel::config::{Config, MemoryParts};
 use cartwheel::membership::Bootstrap;
 use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
@@ -20,10 +19,9 @@ use toml::Table;
 
 use super::addresses::{Addresses, CLIENT_PORT};
 use super::clock::SimulatedClock;
-use super::exited_nodes::ExitedNodes;
-use super::machine::Machine;
-use super::member_lists::MemberLists;
+use super::member_lists::{ExitedNodes, MemberLists};
 use super::panic_injection::inject_panics;
+use super::processor::Machine;
 use crate::dice::{Dice, seed_of};
 use crate::disk::{Disk, commit};
 use crate::history::SharedHistory;

@@ -12,8 +12,11 @@ use std::rc::Rc;
 use std::task::ready;
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::task::LocalSet;
 use tokio::time::{Sleep, sleep};
+
+use super::clock::WallClock;
 
 /// How often a node that is paused looks whether it still is.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
@@ -78,4 +81,14 @@ impl Processor {
         };
         (time > Duration::ZERO).then(|| Box::pin(sleep(time)))
     }
+}
+/// What a node runs on, beside its disk.
+#[derive(Clone, Default)]
+pub struct Machine {
+    /// What runs its code.
+    pub processor: Processor,
+    /// What tells it the time of day.
+    pub clock: WallClock,
+    /// The signal that makes a running node drain.
+    pub stop: Rc<Notify>,
 }

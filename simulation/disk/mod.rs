@@ -1,28 +1,28 @@
 //! The disk of a simulated node: it outlives the node, and takes its time.
 
-mod lost_logs;
 mod slow_store;
-mod snapshot;
 mod trees;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::gc::Clocks;
+use cartwheel::gc::{ClockKey, Clocks};
+use cartwheel::key::PartitionId;
 use cartwheel::layout::LayoutState;
+use cartwheel::merkle::Recount;
 use cartwheel::message::DecodeError;
 use cartwheel::store::{Family, HintKey, StoreError, StoreOperation, StoredKey};
 use cartwheel::transfer::StoreState;
 use cartwheel::version::{Dot, Record, Value, Version};
-use slow_store::SlowStore;
-use snapshot::DiskSnapshot;
-use trees::wrong_leaf;
+use cartwheel_memory_store::{Image, MemoryStore};
 
 use crate::dice::Dice;
 use crate::history::name_of;
+use slow_store::SlowStore;
+use trees::wrong_leaf;
 
 pub use slow_store::Submitted;
 
@@ -103,7 +103,7 @@ impl Disk {
     /// Loses the records that were written since its copy, and keeps their leaves and clocks until the next opening.
     pub fn lose_logs(&self, partition_bits: u8) -> Result<(), StoreError> {
         let (memory, flushed) = (self.store.memory(), self.snapshot.image());
-        let image = lost_logs::opened_without_logs(memory.snapshot(), &flushed, partition_bits)?;
+        let image = opened_without_logs(memory.snapshot(), &flushed, partition_bits)?;
         memory.restore(image);
         Ok(())
     }
@@ -240,5 +240,53 @@ pub async fn commit(disk: Rc<Disk>, mut dice: Dice) {
             disk.store.memory().sync();
             until_sync = dice.between(1, WRITES_PER_SYNC_MAX);
         }
+    }
+}
+/// The store with the records of an earlier image, as `serve --accept-lost-writes` opens it.
+pub fn opened_without_logs(mut image: Image, flushed: &Image, partition_bits: u8) -> Result<Image, StoreError> {
+    image.roll_back(Family::Objects, flushed);
+    let entries = |family| {
+        let entries = image.entries(family);
+        entries.map(|(key, value)| (key.clone(), value.clone()))
+    };
+    let mut recount = Recount::new(partition_bits, entries(Family::Trees).map(Ok))?;
+    for partition in (0..=u16::MAX).take(1 << partition_bits) {
+        let records = entries(Family::Objects);
+        let records = records.filter(|(key, _)| key.starts_with(&partition.to_be_bytes()));
+        recount.add(PartitionId(partition), records.map(Ok))?;
+    }
+    let keys = entries(Family::Meta).map(|(key, _)| key);
+    let clocks = keys.filter(|key| ClockKey::parse(key).is_some());
+    let mark = entries(Family::Meta).find(|(key, _)| key == StoreState::KEY);
+    let batch = recount.after_lost_writes(clocks, mark.as_ref().map(|(_, mark)| mark));
+    image.apply(&batch);
+    Ok(image)
+}
+
+/// The copy of a directory that lies beside it.
+#[derive(Default)]
+pub struct DiskSnapshot(RefCell<Option<Image>>);
+
+impl DiskSnapshot {
+    /// What the directory holds now is kept, in place of an earlier copy.
+    pub fn make(&self, store: &MemoryStore) {
+        *self.0.borrow_mut() = Some(store.snapshot());
+    }
+
+    /// The copy; empty if none was made.
+    pub fn image(&self) -> Image {
+        self.0.borrow().clone().unwrap_or_default()
+    }
+
+    /// The copy takes the place of the directory, which is kept as the copy: a second time, the
+    /// lives of both have gone on from one past. False if there is no copy.
+    pub fn swap_with_snapshot(&self, store: &MemoryStore) -> bool {
+        let mut copy = self.0.borrow_mut();
+        let Some(older) = copy.take() else {
+            return false;
+        };
+        *copy = Some(store.snapshot());
+        store.restore(older);
+        true
     }
 }

@@ -3,7 +3,6 @@
 //! To add one: a variant of [`Fault`] with its name, and its arm in the saboteur. For it to come
 //! by itself: a [`FaultKind`], its arm in `draw.rs`, and its weight in a [`Mix`].
 
-mod client_kills;
 mod clock_check;
 mod crashes;
 mod destruction;
@@ -18,7 +17,6 @@ mod machine;
 mod mix;
 mod plan;
 mod shapes;
-mod submitted;
 
 use std::time::Duration;
 

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use cartwheel::version::Attributes;
+
 /// The bucket that every cluster has.
 pub const DEFAULT: &str = "default";
 
@@ -38,4 +40,16 @@ impl fmt::Debug for BucketKey {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{:?}", self.to_string())
     }
+}
+// The names of values: every put of a run has its own, kept beside the value, so that two puts
+// of the same bytes are told apart.
+
+/// What a value's name is called among its metadata.
+pub const NAME: &str = "simulation-put";
+
+/// The name of a value; of one that was not put through a recording client, its text.
+pub fn name_of(attributes: Option<&Attributes>, bytes: &[u8]) -> String {
+    let mut metadata = attributes.into_iter().flat_map(|a| &a.metadata);
+    let name = metadata.find_map(|(own, name)| (own == NAME).then(|| name.clone()));
+    name.unwrap_or_else(|| String::from_utf8_lossy(bytes).into_owned())
 }

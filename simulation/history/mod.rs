@@ -2,17 +2,13 @@
 
 mod bucket_key;
 mod command;
-mod context_digest;
 mod damage;
 mod dropped_ids;
 mod json;
-mod names;
 mod operation;
-mod page;
 mod read;
 mod span;
 mod typed;
-mod unsynced_losses;
 mod write;
 
 use std::cell::RefCell;
@@ -27,19 +23,19 @@ use cartwheel::layout::Metadata;
 use cartwheel::version::{self, ConflictRule, Dot, Stamp};
 
 pub use bucket_key::{BucketKey, DEFAULT};
+pub(crate) use bucket_key::{NAME, name_of};
 pub use command::{Command, GRANTED_BUCKET, Setting};
-pub use context_digest::ContextDigest;
 pub use damage::Damage;
+pub use damage::{LostFact, UnsyncedLoss};
 pub use dropped_ids::DroppedIds;
 pub use json::json_lines;
-pub(crate) use names::{NAME, name_of};
 pub use operation::{Asked, Ended};
-pub use page::{Excerpt, Page};
 pub use read::Read;
+pub use read::{Excerpt, Page};
 pub(crate) use span::START;
 pub use span::{NEVER, Span};
 pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite};
-pub use unsynced_losses::{LostFact, UnsyncedLoss};
+pub use write::ContextDigest;
 pub use write::{Outcome, Write};
 
 /// The versions of a key, by what decides between them, each with the name of its value; a delete

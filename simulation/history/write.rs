@@ -1,11 +1,13 @@
 //! A put or a delete, as its client knows it.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::time::Duration;
 
 use cartwheel::version::{Dot, RequestId, Stamp};
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Asked, BucketKey, ContextDigest, Ended};
+use super::{Asked, BucketKey, Ended};
 
 /// What a write ended with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,5 +83,22 @@ impl Write {
     pub fn acknowledged_at(&self) -> Option<Duration> {
         let acknowledged = self.promise() == Outcome::Acknowledged;
         self.ended.filter(|_| acknowledged).map(|ended| ended.at)
+    }
+}
+/// A short name of a context's sealed bytes: whoever hands in what another was answered has the
+/// same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ContextDigest(u64);
+
+impl ContextDigest {
+    /// The name of these bytes; an empty context says nothing, and has none.
+    pub fn of(context: &[u8]) -> Option<Self> {
+        (!context.is_empty()).then(|| Self(xxh3_64(context)))
+    }
+}
+
+impl fmt::Display for ContextDigest {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:016x}", self.0)
     }
 }

@@ -1,6 +1,5 @@
 //! The simulated network, as nodes and as clients use it.
 
-mod backlog;
 mod connecting;
 mod link_ledger;
 mod links;
@@ -20,10 +19,11 @@ use futures::future::{BoxFuture, LocalBoxFuture};
 use tokio::io::split;
 use turmoil::net::TcpListener;
 
+use wires::Wire;
+
 pub use link_ledger::LinkFault;
 pub use outages::Outage;
 pub use tap::Tap;
-use wires::Wire;
 pub use wires::Wires;
 
 /// The longest that a message takes where nothing is slow.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -16,7 +16,6 @@ use futures::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::TcpStream;
 
-use super::backlog::Backlogs;
 use super::links::Links;
 use super::outages::Outages;
 use crate::dice::Dice;
@@ -254,5 +253,34 @@ impl AsyncWrite for Wire {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+/// Less than half of turmoil's 64: as many again may be on their way when a listener stops accepting.
+const BACKLOG_MAX: u32 = 30;
+
+/// The length of the accept queue of each port, with the connects that their callers have cancelled.
+#[derive(Default)]
+pub struct Backlogs(Mutex<BTreeMap<(IpAddr, u16), u32>>);
+
+impl Backlogs {
+    /// Counts a connect, unless the backlog is full.
+    pub fn enter(&self, port: (IpAddr, u16)) -> bool {
+        let mut counts = self.counts();
+        let count = counts.entry(port).or_default();
+        let has_room = *count < BACKLOG_MAX;
+        *count += u32::from(has_room);
+        has_room
+    }
+
+    pub fn refused(&self, port: (IpAddr, u16)) {
+        self.counts().entry(port).and_modify(|count| *count = count.saturating_sub(1));
+    }
+
+    pub fn clear(&self, port: (IpAddr, u16)) {
+        self.counts().remove(&port);
+    }
+
+    fn counts(&self) -> MutexGuard<'_, BTreeMap<(IpAddr, u16), u32>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,10 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_client::{Bucket, Context, DeleteItem, Error, Object, PutItem, Written};
 
-use super::open_read::OpenRead;
+use super::open_read::{OpenRead, names, without_names};
 use super::open_write::{NewWrite, OpenWrite};
 use super::recorder::{Named, Recorder, patience};
-use super::value_names::{names, without_names};
 use super::{as_strict, awaited};
 use crate::history::NAME;
 

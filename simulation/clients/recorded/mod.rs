@@ -11,7 +11,6 @@ mod open_write;
 mod places;
 mod put;
 mod recorder;
-mod value_names;
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use cartwheel::version::Stamp;
 use cartwheel_client::{Error, Object};
 
 use super::recorder::{Recorder, Seen};
-use crate::history::{Asked, BucketKey, ContextDigest, Ended, Read};
+use crate::history::{Asked, BucketKey, ContextDigest, Ended, NAME, Read, name_of};
 
 impl Recorder {
     /// A read begins.
@@ -85,5 +85,19 @@ impl Drop for OpenRead {
             self.recorder.died("a client that died in the middle of a read");
             self.recorder.note(read.asked, &format!("get {} was given up", read.key));
         }
+    }
+}
+/// The names of what was found, in order; one that is there twice is there twice.
+pub(super) fn names(object: &Object) -> Vec<String> {
+    let values = object.values.iter();
+    let mut names: Vec<String> = values.map(|value| name_of(Some(&value.attributes), &value.bytes)).collect();
+    names.sort_unstable();
+    names
+}
+
+/// The names are ours alone.
+pub(super) fn without_names(object: &mut Object) {
+    for value in &mut object.values {
+        value.attributes.metadata.retain(|(own, _)| own != NAME);
     }
 }
