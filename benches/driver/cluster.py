@@ -1,18 +1,20 @@
-"""A cluster of real processes, operated through the command line that both builds share."""
+"""A cluster of real processes, operated through the command line."""
 
 import json
+import os
 import shutil
+import signal
 import subprocess
 import time
+from argparse import ArgumentTypeError
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from .processes import Failure, Process, environment, free_port, poll, require, scratch
+from .processes import Failure, Process, environment, free_ports, poll, require, scratch
 
-FOUNDERS = (1, 2, 3)
 PARTITIONS = 256
 MEMORY_BUDGET = 2 << 30
 START_SECONDS = 60
@@ -26,30 +28,41 @@ class Build:
     name: str
     program: Path
 
-    def has(self, command: str) -> bool:
+    def has(self, command: str, flag: str = "") -> bool:
         asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
-        return asked.returncode == 0
+        return asked.returncode == 0 and flag.encode() in asked.stdout
 
-    def has_flag(self, command: str, flag: str) -> bool:
-        asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
-        return flag.encode() in asked.stdout
+
+def program(text: str) -> Path:
+    if not (os.path.isfile(text) and os.access(text, os.X_OK)):
+        raise ArgumentTypeError(f"{text} is no program")
+    return Path(text).resolve()
+
+
+def positive(text: str) -> int:
+    if int(text) <= 0:
+        raise ArgumentTypeError(f"{text} is not above 0")
+    return int(text)
 
 
 class Cluster:
-    def __init__(self, build: Build, directory: Path) -> None:
+    def __init__(self, build: Build, directory: Path, size: int, has_tls: bool = False) -> None:
         self.build = build
         self.directory = directory
-        self.ports = {node: free_port() for node in FOUNDERS}
+        self.has_tls = has_tls
+        self.ports = dict(enumerate(free_ports(size), 1))
+        self.founders = list(self.ports)
         self.nodes: dict[int, Process] = {}
+        self.variables = environment(CARTWHEEL_ENDPOINTS=self.endpoints())
 
     def address(self, node: int) -> str:
         return f"127.0.0.1:{self.ports[node]}"
 
     def endpoints(self, without: int | None = None) -> str:
-        return ",".join(self.address(node) for node in FOUNDERS if node != without)
+        return ",".join(self.address(node) for node in self.founders if node != without)
 
     def data(self, node: int) -> Path:
-        return self.directory / f"node-{node}"
+        return self.directory / f"data-{node}"
 
     def run(self, *words: object, limit: float = 60) -> str:
         """The output of a command for this cluster."""
@@ -57,7 +70,7 @@ class Cluster:
         try:
             done = subprocess.run(
                 [self.build.program, *command],
-                env=environment(CARTWHEEL_ENDPOINTS=self.endpoints()),
+                env=self.variables,
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
@@ -73,33 +86,45 @@ class Cluster:
     def ask(self, *words: object, limit: float = 60) -> Any:
         return json.loads(self.run(*words, "-o", "json", limit=limit))
 
+    def bench(self, load: str, seconds: int, *flags: object) -> Any:
+        """The report of `bench` for a load such as "put 6 64": workload, connections, depth. "cpu" is that of all."""
+        workload, connections, depth = load.split()
+        words = [f"--workload={workload}", f"--connections={connections}", f"--depth={depth}", f"--seconds={seconds}"]
+        # The deletion of the keys would count as the cost of this run or of the next.
+        keep = ["--keep"] if self.build.has("bench", "--keep") and "--keep" not in flags else []
+        report = self.ask("bench", *words, "--timeout=60000", *keep, *flags, limit=seconds + 3600)
+        if report["server_cpu_us_per_op"] is None:
+            raise Failure(f"no CPU time of {self.build.program}: a node has stopped, or no operation has succeeded")
+        return report | {"cpu": report["server_cpu_us_per_op"] + report["client_cpu_us_per_op"]}
+
     def spawn(self, name: str, *words: object, **options: Any) -> Process:
-        variables = environment(CARTWHEEL_ENDPOINTS=self.endpoints())
-        log = self.directory / f"{name}.log"
-        return Process([self.build.program, *words], log, env=variables, **options)
+        return Process([self.build.program, *words], self.directory / f"{name}.log", env=self.variables, **options)
 
     def found(self) -> None:
-        self.run("cluster", "init", "--dir", self.directory, self.endpoints())
-        for node in FOUNDERS:
+        self.run("cluster", "init", *["--tls"] * self.has_tls, "--dir", self.directory, self.endpoints())
+        if self.has_tls:
+            self.variables["CARTWHEEL_TLS"] = str(self.directory / "admin")
+        for node in self.founders:
             self.start(node)
         require("the cluster serves", self.is_serving, START_SECONDS)
 
     def start(self, node: int) -> None:
         settings = [f"node.id={node}", "node.shards=1", f"memory.budget={MEMORY_BUDGET >> 20}MiB"]
-        if node not in FOUNDERS:
+        if node not in self.founders:
             settings += [
                 f"node.client={self.address(node)}",
                 f"node.bridge=127.0.0.1:{self.ports[node] + 1}",
                 f"node.seed={self.address(1)}",
             ]
-        words = ["serve", "--config", self.directory / "node-1.toml", "--data", self.data(node)]
+        config = self.directory / (f"node-{node}/cartwheel.toml" if self.has_tls else "node-1.toml")
+        words = ["serve", "--config", config, "--data", self.data(node)]
         flags = [f"--set={setting}" for setting in settings]
         self.nodes[node] = self.spawn(f"node-{node}", *words, *flags)
 
     def stage_new_node(self) -> int:
         """Starts a node that gets its share of the data with the next commit."""
         node = max(self.ports) + 1
-        self.ports[node] = free_port()
+        self.ports[node] = free_ports(1)[0]
         self.start(node)
         require(f"all know node {node}", lambda: self.all_know(node), START_SECONDS)
         self.run("cluster", "join", node)
@@ -108,10 +133,6 @@ class Cluster:
     def wipe(self, node: int) -> None:
         self.nodes.pop(node).kill()
         shutil.rmtree(self.data(node))
-
-    def stop(self) -> None:
-        for process in self.nodes.values():
-            process.kill()
 
     def check(self) -> None:
         for process in self.nodes.values():
@@ -123,11 +144,8 @@ class Cluster:
     def all_know(self, node: int) -> bool:
         """A command may reach any founder, and gossip takes a while to tell them all."""
         self.check()
-        views = (self.ask("cluster", "status", "--endpoint", self.address(n)) for n in FOUNDERS)
-        return all(
-            any(member["node"] == node and member["is_up"] for member in view["members"])
-            for view in views
-        )
+        views = (self.ask("cluster", "status", "--endpoint", self.address(n)) for n in self.founders)
+        return all(any(member["node"] == node and member["is_up"] for member in view["members"]) for view in views)
 
     def is_serving(self) -> bool:
         """Whether every node replies, and none rebuilds."""
@@ -153,9 +171,7 @@ class Cluster:
 
     def jobs(self, kind: str) -> dict[int, Any]:
         replies = [member["reply"] for member in self.ask("jobs") if member["reply"]]
-        return {
-            reply["node"]: job for reply in replies for job in reply["jobs"] if job["kind"] == kind
-        }
+        return {reply["node"]: job for reply in replies for job in reply["jobs"] if job["kind"] == kind}
 
     def share(self, node: int) -> float:
         """The part of all keys that a node owns."""
@@ -193,12 +209,27 @@ class Cluster:
 
 
 @contextmanager
-def running(build: Build, parent: Path) -> Iterator[Cluster]:
-    """A new cluster of three nodes, which leaves neither processes nor files behind."""
+def running(build: Build, parent: Path, has_tls: bool = False) -> Iterator[Cluster]:
+    """A new cluster of three nodes with one shard each, which leaves neither processes nor files behind."""
     with scratch(parent, build.name) as directory:
-        cluster = Cluster(build, directory)
+        cluster = Cluster(build, directory, 3, has_tls)
         try:
             cluster.found()
             yield cluster
         finally:
-            cluster.stop()
+            for process in cluster.nodes.values():
+                process.kill()
+
+
+@contextmanager
+def running_dev(build: Build, parent: Path, size: int) -> Iterator[Cluster]:
+    """A new cluster of `cartwheel dev`, whose nodes share all cores and the memory. It takes only commands."""
+    with scratch(parent, build.name) as directory:
+        cluster = Cluster(build, directory, size)
+        dev = cluster.spawn("dev", "dev", "--nodes", size, "--data", directory / "dev", "--port", cluster.ports[1])
+        try:
+            require("the cluster serves", lambda: dev.check() or "Ctrl-C" in dev.log.read_text(), START_SECONDS)
+            yield cluster
+        finally:
+            dev.child.send_signal(signal.SIGINT)
+            dev.child.wait()

@@ -6,9 +6,11 @@ import random
 import signal
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import product
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -18,12 +20,13 @@ PR_SET_PDEATHSIG = 1
 # Below the ephemeral ports, so that no outgoing connection takes a port before its server starts.
 PORTS = range(20000, 32000, 10)
 LIBC = ctypes.CDLL(None)
+DATA = Path(__file__).resolve().parents[2] / "data"
 
 unused_ports = random.sample(PORTS, len(PORTS))
 
 
 class Failure(Exception):
-    """A scenario cannot give a figure."""
+    """A measurement cannot give a figure."""
 
 
 def environment(**variables: str) -> dict[str, str]:
@@ -91,14 +94,17 @@ class Process:
         raise Failure(f"{self.log.stem} has not ended within {limit:g} s")
 
 
-def free_port() -> int:
-    """The first of three free ports: for clients, for the bridge and for HTTP."""
+def free_ports(nodes: int) -> range:
+    """The client ports of some nodes. The two ports after each, for the bridge and for HTTP, are free too."""
     while unused_ports:
-        port = unused_ports.pop()
-        with suppress(OSError):
-            for offset in range(3):
+        first = unused_ports.pop()
+        ports = range(first, first + nodes * PORTS.step, PORTS.step)
+        with suppress(OSError, ValueError):
+            for port in ports[1:]:
+                unused_ports.remove(port)
+            for port, offset in product(ports, range(3)):
                 socket.create_server(("127.0.0.1", port + offset)).close()
-            return port
+            return ports
     raise Failure("no port is free")
 
 
@@ -133,3 +139,18 @@ def disk_bytes(directory: Path) -> int:
 def scratch(parent: Path, name: str) -> Iterator[Path]:
     with TemporaryDirectory(prefix=f"{name}.", dir=parent) as directory:
         yield Path(directory)
+
+
+@contextmanager
+def session(parent: Path = DATA) -> Iterator[Path]:
+    """The directory of a whole run. A signal or a `Failure` ends the run in order, without a traceback."""
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    parent.mkdir(parents=True, exist_ok=True)
+    try:
+        with scratch(parent.resolve(), "bench") as directory:
+            yield directory
+    except KeyboardInterrupt:
+        sys.exit(130)
+    except Failure as failure:
+        sys.exit(str(failure))

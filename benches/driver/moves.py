@@ -2,11 +2,10 @@
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from .clients import Clients, requesting
-from .cluster import FOUNDERS, Cluster
-from .data import Data
+from .clients import Clients, Data, requesting
+from .cluster import Cluster
 from .processes import POLL_SECONDS, Failure, disk_bytes, poll, require
 from .results import Drop, Result
 
@@ -79,7 +78,8 @@ class Move:
                 now = self.sample(self.gained())
                 # Once all is copied, only the proof is left, and the end is worth waiting for.
                 if first and first.records < now.records < 0.95 * self.owed():
-                    return self.window(first, now)
+                    # The phases before the copy are left out: they weigh more in a window than in the whole.
+                    return replace(self.between(first, now), is_window=True)
                 if now.time - self.start.time > window + limit:
                     raise Failure(f"the transfer to node {self.node} neither advances nor ends")
                 due = now.time + PROGRESS_SECONDS
@@ -88,15 +88,8 @@ class Move:
             time.sleep(POLL_SECONDS)
         return self.whole()
 
-    def window(self, first: Sample, last: Sample) -> Result:
-        """Leaves out the phases before the copy, which weigh more in a window than in the whole."""
-        result = self.between(first, last)
-        result.is_window = True
-        return result
-
     def whole(self) -> Result:
-        end = self.sample(0)
-        result = self.between(self.start, Sample(end.time, end.cpu_seconds, self.owed()))
+        result = self.between(self.start, replace(self.sample(0), records=self.owed()))
         # The size follows from the layout, so make sure that the data is really there.
         stored = disk_bytes(self.cluster.data(self.node))
         if not 0 < result.size / 2 < stored:
@@ -112,12 +105,7 @@ class Move:
 
 
 def beside_clients(
-    cluster: Cluster,
-    data: Data,
-    node: int,
-    begin: Callable[[Cluster, Data, int], Move],
-    window: float,
-    limit: float,
+    cluster: Cluster, data: Data, node: int, begin: Callable[[Cluster, Data, int], Move], window: float, limit: float
 ) -> tuple[Move, Result]:
     """Measures a transfer into a node to which no client is connected, and a join's cleanup."""
     with requesting(cluster, data, cluster.endpoints(without=node)) as clients:
@@ -152,7 +140,7 @@ def cleanup_beside(cluster: Cluster, clients: Clients) -> str:
 
 
 def founders_bytes(cluster: Cluster) -> int:
-    return sum(disk_bytes(cluster.data(node)) for node in FOUNDERS)
+    return sum(disk_bytes(cluster.data(node)) for node in cluster.founders)
 
 
 def drop(cluster: Cluster, stored_before: int, handed_over: float) -> Drop:

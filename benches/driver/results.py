@@ -16,6 +16,11 @@ def note(text: str) -> None:
     print(text, flush=True)
 
 
+def table(headings: list[str], rows: list[list[str]]) -> list[str]:
+    head, *body = [f"| {' | '.join(cells)} |" for cells in [headings, *rows]]
+    return ["", head, "|---" * len(headings) + "|", *body] if rows else []
+
+
 def rounded(figure: float) -> str:
     return f"{figure:.1f}" if figure >= 1 else f"{figure:.2g}"
 

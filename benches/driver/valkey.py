@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from .data import Data
-from .processes import Failure, Process, free_port, poll, require, scratch
+from .clients import Data
+from .processes import Failure, Process, free_ports, poll, require, scratch
 from .results import Result
 
 BATCH_BYTES = 1 << 20
@@ -49,7 +49,7 @@ class Server:
 
 @contextmanager
 def serving(program: str, parent: Path) -> Iterator[Server]:
-    port = free_port()
+    port = free_ports(1)[0]
     with scratch(parent, "valkey") as directory:
         command = [program, "--bind", "127.0.0.1", "--port", port, "--dir", directory]
         # By default a primary waits five seconds for more replicas.
@@ -74,6 +74,4 @@ def new_replica(program: str, data: Data, parent: Path, limit: float) -> Result:
         cpu_seconds = sum(each.cpu_seconds() for each in processes) - cpu_before
         if (keys := int(replica.call(b"DBSIZE"))) != data.keys:
             raise Failure(f"the replica has {keys} of {data.keys} keys")
-    return Result(
-        data.size, seconds, cpu_seconds, remarks=[f"a new replica of {Path(program).name}"]
-    )
+    return Result(data.size, seconds, cpu_seconds, remarks=[f"a new replica of {Path(program).name}"])

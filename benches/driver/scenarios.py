@@ -1,4 +1,4 @@
-"""The scenarios that share one filled cluster, in their order."""
+"""The scenarios of transfers. All but the large puts share one filled cluster."""
 
 import time
 from argparse import Namespace
@@ -6,16 +6,18 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from . import backups, moves
+from . import moves
+from .clients import Data
 from .cluster import Build, Cluster, running
-from .data import Data
 from .moves import Move
-from .processes import Failure
+from .processes import Failure, scratch
 from .results import Result, Results, note
 
 # The targets compare the other scenarios with joins, so the old build need not run them.
 ORDER = {"old": ("join", "loaded"), "new": ("backup", "join", "loaded", "rebuild")}
 SETTLE_SECONDS = 180
+LARGE_VALUE_BYTES = 100_000
+LARGE_SETTLE_SECONDS = 6
 
 
 class Series:
@@ -52,8 +54,23 @@ class Series:
 
     def backup(self) -> None:
         # A failure here leaves the cluster fit for the other scenarios.
-        with reported(self.results, f"{self.name}, backup"):
-            backups.back_up_and_restore(self.cluster, self.data, self.options.timeout, self.results)
+        with reported(self.results, f"{self.name}, backup"), scratch(self.cluster.directory, "backup") as directory:
+            self.results.add("backup", self.name, self.copy(self.cluster, "backup", "create", directory / "backup"))
+            with running(self.cluster.build, directory) as empty:
+                restored = self.copy(empty, "restore", directory / "backup")
+                self.data.probe(empty)
+                self.results.add("restore", self.name, restored)
+
+    def copy(self, cluster: Cluster, *words: object) -> Result:
+        """A backup or a restore. The CPU of the command counts too, since the data passes through it."""
+        for node in cluster.nodes.values():
+            node.reset_peak_memory()
+        began, cpu_before = time.monotonic(), cluster.cpu_seconds()
+        with cluster.spawn(str(words[0]), *words) as process:
+            command_cpu, command_memory = process.finish(self.options.timeout)
+        seconds, cpu_seconds = time.monotonic() - began, cluster.cpu_seconds() - cpu_before + command_cpu
+        node_memory = max(node.peak_memory() for node in cluster.nodes.values())
+        return Result(self.data.size, seconds, cpu_seconds, command_memory=command_memory, node_memory=node_memory)
 
     def join(self, is_last: bool) -> None:
         node = self.cluster.stage_new_node()
@@ -105,3 +122,24 @@ def run(build: Build, data: Data, options: Namespace, parent: Path, results: Res
     if scenarios:
         with reported(results, build.name), running(build, parent) as cluster:
             Series(cluster, data, options, results).run(scenarios)
+
+
+def large_puts(old: Build, new: Build, seconds: int, parent: Path, results: Results) -> None:
+    totals = {old: Result(0, 0, 0), new: Result(0, 0, 0)}
+    # In this order, a machine that becomes steadily slower is equally slow for both.
+    for build in (old, new, new, old):
+        total = totals[build]
+        # Each turn has a new cluster, so that no build pays for the compactions of the other.
+        with running(build, parent) as cluster:
+            cpu_before = cluster.cpu_seconds()
+            report = cluster.bench("put 6 4", seconds, f"--value-size={LARGE_VALUE_BYTES}")
+            if report["errors"] or not report["operations"]:
+                raise Failure(f"puts of the {build.name} build failed: {report['errors_by_kind']}")
+            # The flushes and compactions that the puts leave behind are part of their cost.
+            if not cluster.settle(LARGE_SETTLE_SECONDS):
+                total.remarks = ["compactions were still running"]
+            total.cpu_seconds += cluster.cpu_seconds() - cpu_before
+        total.size += report["operations"] * LARGE_VALUE_BYTES
+        total.seconds += report["seconds"]
+    for build, total in totals.items():
+        results.add("large", build.name, total)
