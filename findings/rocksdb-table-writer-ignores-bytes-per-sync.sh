@@ -7,7 +7,7 @@
 # What happens: the writer takes both settings from its other argument, the EnvOptions. With default EnvOptions it
 # writes pieces of about 1 MiB, and never calls sync_file_range. No error says that the Options have no effect.
 #
-# Why it matters: a sync of the write-ahead log waits behind a table's large writes (decision 63). The Rust crate
+# Why it matters: a sync of the write-ahead log waits behind a table's large writes (decision 60). The Rust crate
 # rocksdb 0.25 always passes default EnvOptions, so a transfer can't write its tables in small pieces as a flush does.
 #
 # Needs Linux, g++, strace and micromamba; CONDA=conda or CONDA=mamba takes one of these instead. Exits with 1 if the
