@@ -1,5 +1,4 @@
-# Every target is a cargo line or two, so nobody needs make; it only saves typing.
-# Plain `make` lists them.
+# Plain `make` lists the targets. A line `##@` begins a group, and `##` describes a target.
 
 # Flags live in .cargo/config.toml. A RUSTFLAGS in the environment, even an empty one, replaces them.
 ifneq ($(origin RUSTFLAGS),undefined)
@@ -25,17 +24,20 @@ FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -
 # run. The planted bugs use one core, so the campaign runs beside them.
 CHECKS := demo test fmt-check lint doc planted+sim-short
 
-.PHONY: help demo setup tools install release measure test test-python test-fast planted flips system-test sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release measure test test-python test-fast planted flips fuzz system-test sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
-help: ## list the targets
-	@sed -n 's/^\([a-z0-9-]*\):[^#]*## /\1\t/p' Makefile | while IFS="$$(printf '\t')" read -r name text; do printf '  make %-10s %s\n' "$$name" "$$text"; done
+help:
+	@awk -F ':.*## ' '/^##@ / { print substr($$0, 5) ":" } /^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' Makefile
 
 tools:
 	@scripts/setup
 
-setup: tools ## provide RocksDB, prebuilt or compiled once for all clones; instant if cached
-	@scripts/rocksdb
+##@ Use
+
+demo: setup ## run local clusters with real data through a crash, a join, a decommission and a partition
+	cargo build $(TESTED) --bin cartwheel
+	@scripts/demo
 
 install: release ## put an optimised `cartwheel` on the PATH, beside cargo; or in PREFIX=/usr/local
 	@scripts/install $(TARGET)/release/cartwheel "$(or $(PREFIX:~/%=$(HOME)/%),$(CARGO_HOME),$(HOME)/.cargo)/bin"
@@ -43,34 +45,27 @@ install: release ## put an optimised `cartwheel` on the PATH, beside cargo; or i
 release: tools ## build the program with full link-time optimisation, in target/release
 	$(STATIC) cargo build --locked --release -p cartwheel-cli
 
-measure: tools ## build optimised programs that link faster, for measurements, in target/measure
-	$(STATIC) cargo build --profile measure -p cartwheel-cli -p cartwheel-system-tests
+setup: tools ## provide RocksDB, prebuilt or compiled once for all clones; instant if cached
+	@scripts/rocksdb
 
-demo: setup ## run local clusters with real data through a crash, a join, a decommission and a partition
-	cargo build $(TESTED) --bin cartwheel
-	@scripts/demo
+doc: setup ## build the documentation, with warnings denied
+	RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
+
+##@ Test
+
+check: ## run the CI checks: demo, tests, format, lints, docs, planted bugs, simulated clusters
+	@scripts/steps $(CHECKS)
 
 test: setup ## run all tests; faster where cargo-nextest is installed
 	scripts/test $(TESTED)
 	@$(MAKE) --no-print-directory test-python
 
-test-python: setup ## run the tests in Python: client, console, documents, OpenAPI
-	cargo build $(TESTED) --bin cartwheel
-	@scripts/python test
-
 test-fast: ## run the tests that need no RocksDB
 	cargo test $(FAST)
 
-planted: setup ## check that a test catches each planted bug
-	cargo test $(TESTED) --test store planted
-	cargo test $(TESTED) --test process planted:: -- --ignored
-	cargo test $(TESTED) --test simulation_planted
-
-flips: setup ## flip bits on one node's disk, and check that the corruption does not spread: RUNS=200 FROM=0
-	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture
-
-system-test: measure ## run real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help
-	@$(TARGET)/measure/system-test --program $(TARGET)/measure/cartwheel $(TEST)
+test-python: setup ## run the tests in Python: client, console, documents, OpenAPI
+	cargo build $(TESTED) --bin cartwheel
+	@scripts/python test
 
 sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause or WITHOUT=Panics
 	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(ONLY),--only $(ONLY)) $(if $(WITHOUT),--without $(WITHOUT))
@@ -81,27 +76,22 @@ sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hin
 sim-short: setup ## simulate the first seeds of the random mix, with the test build
 	cargo test $(TESTED) --test simulation mix:: -- --ignored
 
+planted: setup ## check that a test catches each planted bug
+	cargo test $(TESTED) --test store planted
+	cargo test $(TESTED) --test process planted:: -- --ignored
+	cargo test $(TESTED) --test simulation_planted
+
+flips: setup ## flip bits on one node's disk, and check that the corruption does not spread: RUNS=200 FROM=0
+	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture
+
+fuzz: ## fuzz frames, contexts, records and HTTP parameters: SECONDS=600 for each; ONLY=frames
+	scripts/fuzz $(or $(SECONDS),600) $(ONLY)
+
+system-test: measure ## run real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help
+	@$(TARGET)/measure/system-test --program $(TARGET)/measure/cartwheel $(TEST)
+
 golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden
-
-bench: release ## benchmark the core, then clusters of three and five nodes
-	cargo bench -p cartwheel-benches
-	@scripts/bench
-
-compare: release ## benchmark against Redis and etcd, if installed: ROUNDS=3 SECONDS=5
-	CARTWHEEL=$(abspath $(TARGET))/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell sh -c 'command -v protoc'),etcd,peers) --bench peers
-
-figure8: ## compare load balance with figures 8 and 6 of the Dynamo paper
-	cargo bench -p cartwheel-benches --bench placement
-
-check: ## run the CI checks: demo, tests, format, lints, docs, planted bugs, simulated clusters
-	@scripts/steps $(CHECKS)
-
-fmt: ## format the code
-	cargo fmt --all
-
-fmt-check: ## check the formatting
-	cargo fmt --all -- --check
 
 lint: setup ## run clippy with warnings denied; check licences and sources where cargo-deny is installed
 	cargo clippy --workspace --all-targets -- -D warnings
@@ -110,5 +100,23 @@ lint: setup ## run clippy with warnings denied; check licences and sources where
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check bans licenses sources; \
 	else echo "lint: SKIPPED licences, bans and sources: cargo-deny is not installed (cargo install cargo-deny --locked)"; fi
 
-doc: setup ## build the documentation, with warnings denied
-	RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
+fmt: ## format the code
+	cargo fmt --all
+
+fmt-check: ## check the formatting
+	cargo fmt --all -- --check
+
+##@ Measure
+
+bench: release ## benchmark the core, then clusters of three and five nodes
+	cargo bench -p cartwheel-benches
+	@benches/bench
+
+compare: release ## benchmark against Redis and etcd, if installed: ROUNDS=3 SECONDS=5
+	CARTWHEEL=$(abspath $(TARGET))/release/cartwheel cargo bench -p cartwheel-benches --features $(if $(shell sh -c 'command -v protoc'),etcd,peers) --bench peers
+
+figure8: ## compare load balance with figures 8 and 6 of the Dynamo paper
+	cargo bench -p cartwheel-benches --bench placement
+
+measure: tools ## build optimised programs that link faster, for measurements, in target/measure
+	$(STATIC) cargo build --profile measure -p cartwheel-cli -p cartwheel-system-tests
