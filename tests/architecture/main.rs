@@ -5,6 +5,7 @@ mod biased_select;
 mod core_dependencies;
 mod cycles;
 mod dependency_reasons;
+mod document_paths;
 mod exceptions;
 mod extending;
 mod file_length;
