@@ -1,6 +1,6 @@
 """Tests of the console in headless Chromium, against real nodes.
 
-pip install -r tests/console/requirements.txt
+pip install msgpack -r tests/console/requirements.txt
 CARTWHEEL=target/debug/cartwheel pytest tests/console
 """
 
@@ -39,7 +39,8 @@ def browser():
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
     """Three nodes with TLS. `operator` may read all buckets, `clerk` only `carts`, and `monitor` none."""
-    with Cluster(tmp_path_factory.mktemp("tls"), size=3, has_tls=True).running() as cluster:
+    with Cluster(tmp_path_factory.mktemp("tls"), tls=True) as cluster:
+        cluster.wait_until_healthy()
         cluster.run("bucket", "create", "carts")
         cluster.run("user", "add", "operator", "--role", "read", stdin=PASSWORD)
         cluster.run("user", "add", "clerk", "--role", "read", "--bucket", "carts", stdin=PASSWORD)
@@ -50,7 +51,8 @@ def cluster(tmp_path_factory):
 @pytest.fixture(scope="session")
 def open_cluster(tmp_path_factory):
     """One node without TLS, and so without users."""
-    with Cluster(tmp_path_factory.mktemp("open"), size=1, has_tls=False).running() as cluster:
+    with Cluster(tmp_path_factory.mktemp("open"), nodes=1) as cluster:
+        cluster.wait_until_healthy()
         yield cluster
 
 

@@ -17,7 +17,7 @@ def test_a_killed_node_shows_within_five_seconds_and_focus_and_selection_stay(cl
     expect(verdict(page)).to_have_text("Healthy")
     link = page.get_by_role("link", name="All jobs")
     link.focus()
-    node_row(page, 3).get_by_text(cluster.addresses[2]).evaluate(SELECT)
+    node_row(page, 3).get_by_text(cluster.endpoints[2]).evaluate(SELECT)
 
     started = time.monotonic()
     with cluster.killed(3):
@@ -32,7 +32,7 @@ def test_a_killed_node_shows_within_five_seconds_and_focus_and_selection_stay(cl
 
     expect(verdict(page)).to_have_text("Healthy")
     expect(link).to_be_focused()
-    assert page.evaluate("getSelection().toString()") == cluster.addresses[2]
+    assert page.evaluate("getSelection().toString()") == cluster.endpoints[2]
 
 
 def test_a_frozen_own_node_voids_the_verdict_and_requests_do_not_pile_up(cluster, page):

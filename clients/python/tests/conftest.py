@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 from fake_node import FakeNode
-from secure_node import SecureNode
-from support import PATIENT, Connect, OverAsyncio
+from support import PASSWORD, PATIENT, Connect, OverAsyncio
 
 from cartwheel_client import Client
+from cartwheel_client.testing import LocalCluster
 
 
 @pytest.fixture(params=[Client, OverAsyncio], ids=["blocking", "asyncio"])
@@ -35,6 +35,10 @@ def key(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture(scope="session")
-def secure_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureNode]:
-    with SecureNode(tmp_path_factory.mktemp("secure")) as node:
+def secure_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
+    """Has the user `shop`, who may write `default`, with a password, and `ca-only/ca.crt`."""
+    with LocalCluster(tmp_path_factory.mktemp("secure"), nodes=1, tls=True) as node:
+        node.run("user", "add", "shop", "--role=write", "--bucket=default", stdin=PASSWORD)
+        (node.directory / "ca-only").mkdir()
+        (node.directory / "ca-only" / "ca.crt").symlink_to(node.directory / "admin" / "ca.crt")
         yield node

@@ -19,6 +19,7 @@ Connect: TypeAlias = Callable[..., Client]
 
 PACKAGE = Path(__file__).resolve().parents[1]
 ROOT = PACKAGE.parents[1]
+PASSWORD = "correct horse"
 PATIENCE = 60.0
 PATIENT: dict[str, Any] = {"timeout": PATIENCE, "attempt_timeout": 20, "connect_timeout": 20}
 

@@ -14,8 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from secure_node import PASSWORD, SecureNode
-from support import PACKAGE, PATIENCE, ROOT
+from support import PACKAGE, PASSWORD, PATIENCE, ROOT
 
 from cartwheel_client.testing import LocalCluster
 
@@ -99,9 +98,9 @@ def test_the_readme_of_the_project(reader: Reader) -> None:
 
 
 def test_the_readme_of_the_client(
-    reader: Reader, secure_node: SecureNode, monkeypatch: pytest.MonkeyPatch
+    reader: Reader, secure_node: LocalCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    reader.addresses["db-1:7400"] = secure_node.endpoint
+    reader.addresses["db-1:7400"] = secure_node.endpoints[0]
     reader.addresses["/etc/shop/cartwheel"] = str(secure_node.directory / "ca-only")
     monkeypatch.setenv("SHOP_PASSWORD", PASSWORD)
     reader.follow((PACKAGE / "README.md").read_text())

@@ -22,7 +22,6 @@ from fake_node import (
     reply,
     stored,
 )
-from secure_node import SecureNode
 from support import PATIENCE, PATIENT, Connect, eventually
 
 import cartwheel_client as cw
@@ -102,11 +101,14 @@ def test_a_write_whose_send_fails_is_not_in_doubt(
     # As if the node stopped between the check of the idle connection and the send.
     monkeypatch.setattr(blocking.Connection, "is_alive", lambda _: True)
     with contextlib.ExitStack() as clients:
-        with LocalCluster(tmp_path / "plain", nodes=1) as plain, SecureNode(tmp_path) as secure:
+        with (
+            LocalCluster(tmp_path / "plain", nodes=1) as plain,
+            LocalCluster(tmp_path, nodes=1, tls=True) as secure,
+        ):
             tls = cw.Tls.from_directory(tmp_path / "admin")
             both = [
                 cw.Client(plain.endpoints, **PATIENT),
-                cw.Client(secure.endpoint, tls=tls, **PATIENT),
+                cw.Client(secure.endpoints, tls=tls, **PATIENT),
             ]
             buckets = [clients.enter_context(client).bucket("default") for client in both]
             for bucket in buckets:

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 from fake_node import FakeNode, echo, ignore, refuse
-from secure_node import SecureNode
 from support import PATIENCE, Connect, eventually
 
 import cartwheel_client as cw
 from cartwheel_client._core import names
 from cartwheel_client._core.settings import address
+from cartwheel_client.testing import LocalCluster
 
 Fake = Callable[..., FakeNode]
 
@@ -108,10 +108,10 @@ def test_one_address_of_each_family_is_one_endpoint(connect: Connect, fake: Fake
 
 
 def test_tls_verifies_the_name_at_each_address(
-    connect: Connect, secure_node: SecureNode, dns: Dns
+    connect: Connect, secure_node: LocalCluster, dns: Dns
 ) -> None:
     tls = cw.Tls.from_directory(secure_node.directory / "admin")
     for other in ("127.0.0.1:1", "[::1]:1"):
-        dns.addresses = [secure_node.endpoint, other]
+        dns.addresses = [secure_node.endpoints[0], other]
         with pytest.raises(cw.Unreachable, match=r"mismatch.*'db.test'"):
             connect(NAME, tls=tls).bucket("default").get("k")

@@ -9,36 +9,36 @@ from pathlib import Path
 
 import pytest
 from fake_node import FakeNode, echo
-from secure_node import PASSWORD, SecureNode
-from support import Connect, eventually
+from support import PASSWORD, Connect, eventually
 
 import cartwheel_client as cw
+from cartwheel_client.testing import LocalCluster
 
 
-def tls(node: SecureNode, name: str = "ca-only") -> cw.Tls:
+def tls(node: LocalCluster, name: str = "ca-only") -> cw.Tls:
     return cw.Tls.from_directory(node.directory / name)
 
 
-def test_login_by_certificate(connect: Connect, secure_node: SecureNode, key: str) -> None:
-    bucket = connect(secure_node.endpoint, tls=tls(secure_node, "admin")).bucket("default")
+def test_login_by_certificate(connect: Connect, secure_node: LocalCluster, key: str) -> None:
+    bucket = connect(secure_node.endpoints[0], tls=tls(secure_node, "admin")).bucket("default")
     value = bytes(range(256)) * 4000
     bucket.put(key, value)
     assert bucket.get(key).value() == value
 
 
-def test_login_by_password(connect: Connect, secure_node: SecureNode, key: str) -> None:
+def test_login_by_password(connect: Connect, secure_node: LocalCluster, key: str) -> None:
     context = ssl.create_default_context(cafile=secure_node.directory / "admin" / "ca.crt")
     # The default since Python 3.13.
     context.verify_flags |= ssl.VERIFY_X509_STRICT
-    client = connect(secure_node.endpoint, tls=context, user="shop", password=PASSWORD)
+    client = connect(secure_node.endpoints[0], tls=context, user="shop", password=PASSWORD)
     client.bucket("default").put(key, b"v")
-    secure_node.admin("bucket", "create", "private")
+    secure_node.run("bucket", "create", "private")
     with pytest.raises(cw.Forbidden):
         client.bucket("private").get(key)
 
 
-def test_refused_logins(connect: Connect, secure_node: SecureNode) -> None:
-    endpoint, trust = secure_node.endpoint, tls(secure_node)
+def test_refused_logins(connect: Connect, secure_node: LocalCluster) -> None:
+    endpoint, trust = secure_node.endpoints[0], tls(secure_node)
     with pytest.raises(cw.TlsRequired):
         connect(endpoint).bucket("default").get("k")
     with pytest.raises(cw.Unauthenticated):
@@ -49,9 +49,9 @@ def test_refused_logins(connect: Connect, secure_node: SecureNode) -> None:
     assert "guesswork" not in repr(refused.value)
 
 
-def test_a_revoked_login_is_renewed(connect: Connect, secure_node: SecureNode) -> None:
-    secure_node.add_user("temp", "--role=read")
-    client = connect(secure_node.endpoint, tls=tls(secure_node), user="temp", password=PASSWORD)
+def test_a_revoked_login_is_renewed(connect: Connect, secure_node: LocalCluster) -> None:
+    secure_node.run("user", "add", "temp", "--role=read", stdin=PASSWORD)
+    client = connect(secure_node.endpoints[0], tls=tls(secure_node), user="temp", password=PASSWORD)
 
     def is_served() -> bool:
         try:
@@ -61,28 +61,28 @@ def test_a_revoked_login_is_renewed(connect: Connect, secure_node: SecureNode) -
         return True
 
     assert is_served()
-    secure_node.admin("user", "delete", "temp")
+    secure_node.run("user", "delete", "temp")
     eventually(lambda: not is_served())
-    secure_node.add_user("temp", "--role=read")
+    secure_node.run("user", "add", "temp", "--role=read", stdin=PASSWORD)
     eventually(is_served)
-    secure_node.admin("user", "delete", "temp")
+    secure_node.run("user", "delete", "temp")
 
 
 def test_a_node_of_another_ca_is_not_trusted(
-    connect: Connect, secure_node: SecureNode, tmp_path: Path
+    connect: Connect, secure_node: LocalCluster, tmp_path: Path
 ) -> None:
     secure_node.run("cert", "ca", f"--dir={tmp_path / 'ca'}")
-    client = connect(secure_node.endpoint, tls=cw.Tls.from_directory(tmp_path / "ca"))
+    client = connect(secure_node.endpoints[0], tls=cw.Tls.from_directory(tmp_path / "ca"))
     with pytest.raises(cw.Unreachable, match="CERTIFICATE_VERIFY_FAILED"):
         client.bucket("default").get("k")
 
 
 def test_the_host_name_is_verified(
-    connect: Connect, secure_node: SecureNode, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, secure_node: LocalCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     resolve = socket.getaddrinfo
     monkeypatch.setattr(socket, "getaddrinfo", lambda _, *rest: resolve("127.0.0.1", *rest))
-    endpoint = secure_node.endpoint.replace("127.0.0.1", "impostor.test")
+    endpoint = secure_node.endpoints[0].replace("127.0.0.1", "impostor.test")
     with pytest.raises(cw.Unreachable, match="mismatch"):
         connect(endpoint, tls=tls(secure_node, "admin")).bucket("default").get("k")
 

@@ -1,4 +1,4 @@
-"""A throw-away local cluster for tests, run by `cartwheel dev`. Needs a Unix system."""
+"""A throw-away local cluster for tests. Needs a Unix system."""
 
 import contextlib
 import json
@@ -63,13 +63,19 @@ class LocalCluster:
         *,
         nodes: int = 3,
         cuttable: bool = False,
+        tls: bool = False,
         settings: Mapping[str, object] | None = None,
     ) -> None:
-        """`directory` takes the data; `settings` maps names like `gossip.round_ms` to values."""
-        self.directory = Path(directory)
+        """`directory` takes the data; `settings` maps names like `gossip.round_ms` to values.
+
+        With `tls`, the cluster has users, and `directory/admin` has the certificate of `admin`.
+        """
+        if tls and cuttable:
+            raise ValueError("`tls` and `cuttable` exclude each other")
+        self.directory = Path(directory).absolute()
         self.program = find_program()
         self.endpoints: list[str] = []
-        self._nodes, self._is_cuttable = nodes, cuttable
+        self._nodes, self._is_cuttable, self._has_tls = nodes, cuttable, tls
         self._settings = [f"--set={name}={value}" for name, value in (settings or {}).items()]
         self._children: list[subprocess.Popen[bytes]] = []
         self._running: dict[int, int] = {}
@@ -77,17 +83,12 @@ class LocalCluster:
 
     def __enter__(self) -> "LocalCluster":
         self.directory.mkdir(parents=True, exist_ok=True)
-        port = free_port(self._nodes)
-        arguments = ["dev", "-o", "json", f"--data={self.directory}", f"--port={port}"]
-        arguments += [f"--nodes={self._nodes}", *(["--cuttable"] if self._is_cuttable else [])]
+        start = self._start_with_tls if self._has_tls else self._start_dev
         try:
-            nodes = json.loads(self._first_line(self._spawn(arguments, "dev.log")))
+            start(free_port(self._nodes))
         except BaseException:
             self.__exit__()
             raise
-        self.endpoints = [node["client"] for node in nodes]
-        self._running = {node["node"]: node["process_id"] for node in nodes}
-        self._originals = set(self._running)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -104,14 +105,17 @@ class LocalCluster:
     def http_urls(self) -> list[str]:
         """The address of each node's HTTP port."""
         addresses = (endpoint.rpartition(":") for endpoint in self.endpoints)
-        return [f"http://{host}:{int(port) + 2}" for host, _, port in addresses]
+        scheme = "https" if self._has_tls else "http"
+        return [f"{scheme}://{host}:{int(port) + 2}" for host, _, port in addresses]
 
-    def run(self, *arguments: str) -> str:
+    def run(self, *arguments: str, stdin: str = "") -> str:
         """Runs `cartwheel` with these arguments against this cluster, and returns its output."""
         environment = _environment() | {"CARTWHEEL_ENDPOINTS": ",".join(self.endpoints)}
+        if self._has_tls:
+            environment["CARTWHEEL_TLS"] = str(self.directory / "admin")
         command = [self.program, *arguments]
         done = subprocess.run(
-            command, env=environment, capture_output=True, text=True, timeout=_PATIENCE
+            command, env=environment, input=stdin, capture_output=True, text=True, timeout=_PATIENCE
         )
         if done.returncode != 0:
             raise RuntimeError(f"{command} exited with {done.returncode}: {done.stderr}")
@@ -146,9 +150,7 @@ class LocalCluster:
 
     def restart(self, node: int) -> None:
         """Starts a killed or stopped node, and waits until it accepts requests."""
-        config = self.directory / f"node-{node}" / "config.toml"
-        arguments = ["serve", f"--config={config}", "--stop-on-stdin-close"]
-        self._running[node] = self._spawn(arguments, f"node-{node}/log").pid
+        self._serve(node)
         self._wait_for_bucket(node, "default")
 
     @contextlib.contextmanager
@@ -172,6 +174,29 @@ class LocalCluster:
             yield
         finally:
             file.unlink()
+
+    def _start_dev(self, port: int) -> None:
+        arguments = ["dev", "-o", "json", f"--data={self.directory}", f"--port={port}"]
+        arguments += [f"--nodes={self._nodes}", *(["--cuttable"] if self._is_cuttable else [])]
+        nodes = json.loads(self._first_line(self._spawn(arguments, "dev.log")))
+        self.endpoints = [node["client"] for node in nodes]
+        self._running = {node["node"]: node["process_id"] for node in nodes}
+        self._originals = set(self._running)
+
+    def _start_with_tls(self, port: int) -> None:
+        self.endpoints = [f"127.0.0.1:{port + n * _NODE_DISTANCE}" for n in range(self._nodes)]
+        folders = f"--dir={self.directory}", f"--data={self.directory / 'data'}"
+        self.run("cluster", "init", "--tls", *folders, *self.endpoints)
+        for node in range(1, self._nodes + 1):
+            self._serve(node, *(["--bootstrap"] if self._nodes == 1 else []))
+        for node in self._running:
+            self._wait_for_bucket(node, "default")
+
+    def _serve(self, node: int, *flags: str) -> None:
+        name = "cartwheel.toml" if self._has_tls else "config.toml"
+        config = self.directory / f"node-{node}" / name
+        arguments = ["serve", f"--config={config}", "--stop-on-stdin-close", *flags]
+        self._running[node] = self._spawn(arguments, f"node-{node}/log").pid
 
     def _spawn(self, arguments: list[str], log: str) -> "subprocess.Popen[bytes]":
         with open(self.directory / log, "ab") as errors:
