@@ -26,7 +26,10 @@ class CartService(ThreadingHTTPServer):
         # With `notfound_ok`, a cart whose owners are all unreachable starts empty. That version
         # and the unreachable one become siblings later, and the next read merges them.
         updated = self.carts.update(
-            f"carts/{name}", merge, lambda cart: merge([cart or Cart(), change]), notfound_ok=True
+            f"carts/{name}",
+            lambda cart: merge([cart or Cart(), change]),
+            resolve=merge,
+            notfound_ok=True,
         )
         return updated.value
 

@@ -59,7 +59,7 @@ def echo(request: Received) -> None:
 
 
 def stored(request: Received) -> None:
-    request.reply([b"written", None])
+    request.reply([b"written", None, 0, 7])
 
 
 def hang_up(request: Received) -> None:

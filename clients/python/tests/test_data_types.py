@@ -39,7 +39,7 @@ def test_a_value_expires(cartwheel: Client, key: str) -> None:
     bucket = cartwheel.bucket("default")
     bucket.put(f"{key} long", b"1", ttl=timedelta(hours=1))
     bucket.put_many([PutItem(key, b"1")], ttl=0.1)
-    bucket.update(f"{key} updated", max, lambda _: b"1", ttl=0.1)
+    bucket.update(f"{key} updated", lambda _: b"1", ttl=0.1)
     eventually(lambda: not bucket.get(key).values and not bucket.get(f"{key} updated").values)
     assert bucket.get(f"{key} long").values == [b"1"]
 
@@ -93,18 +93,21 @@ def test_scans(endpoints: Any) -> None:
 def test_sets_and_counters(endpoints: Any, connect: Connect, key: str) -> None:
     client = connect(endpoints)
     cart = client.bucket("py-sets", codec=TEXT).set(key)
-    for item in ("tea", "milk", "tea", "eggs"):
-        cart.add(item)
+    assert cart.add("tea", "milk", "tea") == 2
     with pytest.raises(SetFull):
-        cart.add("jam")
-    cart.remove("tea")
-    cart.remove("jam")
+        cart.add("eggs", "jam")
+    assert "eggs" not in cart
+    assert (cart.add("tea", "eggs"), cart.add("tea")) == (1, 0)
+    assert "tea" in cart
+    assert (cart.remove("tea", "jam"), cart.remove("tea")) == (1, 0)
     assert cart.elements() == ["eggs", "milk"]
     hits = client.bucket("py-counters", codec=TEXT).counter(key)
     assert hits.get() == 0
-    hits.add(7)
-    hits.add(-9)
-    assert hits.get() == -2
+    assert (hits.add(7), hits.add(-9), hits.get()) == (7, -2, -2)
+    assert client.bucket("py-counters").delete(key)
+    assert hits.add() == 1
+    assert client.bucket("py-sets").delete(key).found == 2
+    assert cart.elements() == []
     with pytest.raises(WrongType):
         client.bucket("default").counter(key).add()
 
@@ -125,7 +128,7 @@ def test_a_remove_reads_once_and_repeats_only_its_delete(fake: Fake, connect: Co
     node = fake(found(b"x", context=b"adds"), hang_up, stored)
     connect(node.endpoint).bucket("b").set("k").remove(b"x", w=3, strict=True)
     get, delete, retry = node.requests
-    assert get.body[2:] == [b"", [0, 0, 0, 0, 0, False, True, False], b"x"]
+    assert get.body[2:] == [b"", [0, 0, 0, 0, 0, False, True, False], {"Elements": [b"x"]}]
     assert (delete.kind, delete.body[2]) == (messages.DELETE, b"adds")
     assert delete.body[4] == [0, 3, 0, 0, 0, False, True, False]
     assert (delete.flags, retry.flags, retry.body) == (frames.REQUEST, frames.REPEATED, delete.body)
@@ -158,8 +161,8 @@ def test_the_asyncio_methods(fake: Fake) -> None:
             assert [name async for name, _ in bucket.scan_entries()] == [b"a"]
 
     asyncio.run(use())
-    puts = [request.body[8:] for request in node.requests if request.kind == 17]
-    assert puts == [[0, None, "Add", None], [1, None, {"Increment": -2}, None]]
+    puts = [request.body[2::4] for request in node.requests if request.kind == 17]
+    assert puts == [[{"Add": [b"x"]}, "Never"], [{"Increment": -2}, {"After": 1}]]
     assert node.requests[2].kind == messages.DELETE
     assert node.requests[7].body[6] == b"more"
 
@@ -176,7 +179,7 @@ def test_an_increment_is_flagged_once_it_is_in_doubt(fake: Fake, connect: Connec
 @pytest.mark.parametrize(
     "options",
     [
-        *({"ttl": ttl} for ttl in (0, float("nan"), "30m", True)),
+        *({"ttl": ttl} for ttl in (0, float("nan"), "30", "0s", "1h 30", "-1s", True)),
         *({"expires_at": time} for time in (datetime(2200, 1, 1), 1_800_000_000)),
         {"if_absent": True, "if_unchanged": True},
     ],

@@ -51,6 +51,8 @@ class Reader:
         snippets = re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
         assert snippets
         for language, code in snippets:
+            if language == "ini":
+                continue
             for written, real in self.addresses.items():
                 code = code.replace(written, real)
             printed = {"python": self._python, "sh": self._shell}[language](code)
@@ -80,7 +82,10 @@ class Reader:
 
 
 @pytest.fixture
-def reader(cartwheel_cluster: LocalCluster, tmp_path: Path) -> Reader:
+def reader(
+    cartwheel_cluster: LocalCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Reader:
+    monkeypatch.setenv("CARTWHEEL_URL", f"cartwheel://{','.join(cartwheel_cluster.endpoints)}")
     return Reader(cartwheel_cluster, tmp_path)
 
 

@@ -152,7 +152,7 @@ def test_requests_pass_a_frozen_node(connect: Connect, cluster: LocalCluster, ke
         bucket.get(key)
     with cluster.paused(1):
         for _ in range(6):
-            bucket.update(key, max, lambda count: (count or 0) + 1)
+            bucket.update(key, lambda count: (count or 0) + 1, resolve=max)
         assert bucket.get(key).values == [6]
 
 

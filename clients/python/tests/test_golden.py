@@ -86,7 +86,7 @@ def test_get(bucket: Operations[bytes]) -> None:
 def test_quorum_options(bucket: Operations[bytes]) -> None:
     expected = messages.unpack(golden("016_Get", "request: with a context and all options"))
     expected[3][1] = expected[3][3] = expected[3][4] = 0
-    expected[3][5], expected[4] = False, None
+    expected[3][5] = False
     options = {"r": "local", "pr": 3, "strict": True, "notfound_ok": True}
     call = next(bucket.get("cart:1001", CONTEXT, options))
     assert isinstance(call, Call)
@@ -112,26 +112,27 @@ def test_expiry_conditions_and_updates(
 ) -> None:
     for label, steps in {
         "if absent, for half an hour": bucket.put(BLIND, {"ttl": 1800, "if_absent": True}),
-        "add to a set": bucket.add("cart:1001", b"milk", {}),
+        "never expire": bucket.put(BLIND, {"ttl": "never"}),
         "expire at a time": bucket.put(BLIND, {"expires_at": EXPIRY}),
-        "subtract from a counter": bucket.increment("cart:1001", -3, {}),
     }.items():
         converse(steps, "017_Put", label, "done")
+    add = bucket.add("cart:1001", [b"milk", b"tea"], {})
+    assert converse(add, "017_Put", "add to a set", "one element was there") == 1
+    subtract = bucket.increment("cart:1001", -3, {})
+    assert converse(subtract, "017_Put", "subtract from a counter", "the total") == -3
     monkeypatch.setattr("os.urandom", lambda _: (1).to_bytes(16, "big"))
     delete = bucket.delete("cart:1001", CONTEXT, None, {"if_unchanged": True})
     converse(delete, "018_Delete", "if unchanged", "done")
 
 
-def test_a_remove_is_a_get_of_the_element_and_a_delete(
+def test_a_remove_is_a_get_of_the_elements_and_a_delete(
     bucket: Operations[bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("os.urandom", lambda _: (1).to_bytes(16, "big"))
-    blind = messages.unpack(golden("016_Get", "request: blind, as the bucket says"))
-    element = messages.unpack(golden("016_Get", "request: with a context and all options"))[4]
-    steps = bucket.remove("cart:1001", b"milk", {})
+    steps = bucket.remove("cart:1001", [b"milk", b"tea"], {})
     get = next(steps)
     assert isinstance(get, Call)
-    assert messages.unpack(get.encode()) == [*blind[:4], element]
+    assert get.encode() == golden("016_Get", "request: two elements")
     got = golden("016_Get", "reply: two siblings")
     delete = steps.send(Frame(get.kind, frames.REPLY, 2, 1, got))
     assert isinstance(delete, Call)

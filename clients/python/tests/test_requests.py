@@ -15,10 +15,6 @@ def client(connect: Connect, cartwheel_cluster: LocalCluster) -> cw.Client:
     return connect(cartwheel_cluster.endpoints)
 
 
-def never(siblings: list[Any]) -> Any:
-    raise AssertionError(f"nothing to resolve in {siblings}")
-
-
 def test_a_conflict_is_not_mistaken_for_absence(client: cw.Client, key: str) -> None:
     bucket = client.bucket("default", cw.TEXT)
     assert bucket.get(key).value() is None
@@ -34,10 +30,10 @@ def test_a_conflict_is_not_mistaken_for_absence(client: cw.Client, key: str) -> 
 
 def test_update_resolves_only_siblings(client: cw.Client, key: str) -> None:
     bucket = client.bucket("default", cw.JSON)
-    assert bucket.update(key, never, lambda n: [n]).value == [None]
-    bucket.update(key, never, lambda _: 3)
+    assert bucket.update(key, lambda n: [n]).value == [None]
+    bucket.update(key, lambda _: 3)
     bucket.put(key, 7)
-    updated = bucket.update(key, max, lambda n: (n or 0) + 1)
+    updated = bucket.update(key, lambda n: (n or 0) + 1, resolve=max)
     assert bucket.get(key, context=updated.context).values == [8]
 
 
@@ -52,7 +48,7 @@ def test_update_handles_too_many_siblings(
             cartwheel.bucket("few", cw.JSON).put(key, others.pop())
         return (number or 0) + 1
 
-    assert bucket.update(key, sum, change).value == 31
+    assert bucket.update(key, change, resolve=sum).value == 31
     assert bucket.get(key).values == [31]
 
 
@@ -153,7 +149,7 @@ def test_the_asyncio_interface(cartwheel_cluster: LocalCluster, cartwheel_bucket
             bucket = client.bucket(cartwheel_bucket, cw.JSON)
             await bucket.put("a", 1)
             b, c = await bucket.put_many([cw.PutItem("b", 2), cw.PutItem("c", 3)])
-            await bucket.update("a", never, lambda n: (n or 0) + 10)
+            await bucket.update("a", lambda n: (n or 0) + 10)
             assert sorted([key async for key in bucket.keys()]) == [b"a", b"b", b"c"]  # noqa: SIM118
             await bucket.delete("b", b.context)
             await bucket.delete_many([("c", c.context)])

@@ -139,8 +139,8 @@ def test_stamps_follow_the_cluster_time_and_grow(connect: Connect, fake: Fake) -
     bucket.put("k", b"v")
     bucket.put("k", b"v")
     one, two = (request.body for request in node.requests)
-    assert TIME_MS << 16 <= one[7][0] < two[7][0] < (TIME_MS + 60_000) << 16
-    assert one[4] != two[4]
+    assert TIME_MS << 16 <= one[5][0] < two[5][0] < (TIME_MS + 60_000) << 16
+    assert one[3] != two[3]
 
 
 def test_restamping_keeps_the_request_id_and_uses_no_retry(connect: Connect, fake: Fake) -> None:
@@ -150,9 +150,9 @@ def test_restamping_keeps_the_request_id_and_uses_no_retry(connect: Connect, fak
     connect(node.endpoint, retries=0).bucket("b").put("k", b"v")
     one, two, three = (request.body for request in node.requests)
     assert [request.flags for request in node.requests] == [0, 0, 16]
-    assert one[4] == two[4] == three[4]
-    assert earlier << 16 <= two[7][0] < one[7][0]
-    assert (three[3], three[7]) == (b"winner", [two[7][0], True])
+    assert one[3] == two[3] == three[3]
+    assert earlier << 16 <= two[5][0] < one[5][0]
+    assert (three[2]["Store"][2], three[5]) == (b"winner", [two[5][0], True])
 
 
 def test_a_write_in_doubt_gets_no_later_stamp(connect: Connect, fake: Fake) -> None:
@@ -175,7 +175,7 @@ def test_a_given_request_id_depends_on_the_content(connect: Connect, fake: Fake)
     bucket = connect(node.endpoint).bucket("b")
     for key, value in [("ab", b"c"), ("ab", b"c"), ("a", b"bc")]:
         bucket.put(key, value, request_id="order 7")
-    one, again, other = (request.body[4] for request in node.requests)
+    one, again, other = (request.body[3] for request in node.requests)
     assert one == again != other
     assert {request.flags for request in node.requests} == {16}
 
@@ -220,7 +220,7 @@ def test_a_batch_retries_only_the_items_that_may_succeed(connect: Connect, fake:
     assert [type(outcome) for outcome in failed.value.outcomes] == kinds
     assert failed.value.outcome_is_unknown
     (first,), (second,) = (request.body for request in node.requests)
-    assert [item[4] for item in second] == [first[index][4] for index in (1, 3, 4)]
+    assert [item[3] for item in second] == [first[index][3] for index in (1, 3, 4)]
     assert (node.requests[1].flags, second[0]) == (16, first[1])
 
 
@@ -234,9 +234,16 @@ def test_a_lost_batch_leaves_each_item_in_doubt(connect: Connect, fake: Fake) ->
 def test_update_resolves_the_siblings_in_a_refusal(connect: Connect, fake: Fake) -> None:
     full = refuse("Conflict", "TooManySiblings", 3, 2, 0, 0, [[b"b", None], [b"c", None]], b"all")
     node = fake(found(b"a"), full, stored)
-    updated = connect(node.endpoint).bucket("b").update("k", b"".join, lambda v: (v or b"") + b"!")
+    updated = (
+        connect(node.endpoint)
+        .bucket("b")
+        .update("k", lambda v: (v or b"") + b"!", resolve=b"".join)
+    )
     assert updated == cw.Updated(b"bc!", b"written")
-    assert [put.body[2:4] for put in node.requests[1:]] == [[b"a!", b"read"], [b"bc!", b"all"]]
+    assert [put.body[2]["Store"][::2] for put in node.requests[1:]] == [
+        [b"a!", b"read"],
+        [b"bc!", b"all"],
+    ]
 
 
 def test_update_never_changes_twice_after_an_unknown_outcome(connect: Connect, fake: Fake) -> None:
@@ -248,27 +255,34 @@ def test_update_never_changes_twice_after_an_unknown_outcome(connect: Connect, f
         return b"a!"
 
     with pytest.raises(cw.OutcomeUnknown):
-        bucket.update("k", b"".join, change)
+        bucket.update("k", change, resolve=b"".join)
     assert seen == [b"a"]
 
 
 def test_update_merges_a_large_record_before_it_changes_it(connect: Connect, fake: Fake) -> None:
     large = refuse("Conflict", "RecordTooLarge", 3, 9, 8, [[b"a", None], [b"b", None]], b"part")
     node = fake(large, stored, found(b"ab", b"c"), stored)
-    connect(node.endpoint).bucket("b").update("k", b"".join, lambda v: (v or b"") + b"!")
-    assert [put.body[2:4] for put in node.requests[1::2]] == [[b"ab", b"part"], [b"abc!", b"read"]]
+    connect(node.endpoint).bucket("b").update("k", lambda v: (v or b"") + b"!", resolve=b"".join)
+    assert [put.body[2]["Store"][::2] for put in node.requests[1::2]] == [
+        [b"ab", b"part"],
+        [b"abc!", b"read"],
+    ]
 
 
 def test_update_reads_again_if_the_key_was_created_meanwhile(connect: Connect, fake: Fake) -> None:
     node = fake(found(context=b""), refuse("Conflict", "ContextRequired"), found(b"a"), stored)
-    updated = connect(node.endpoint).bucket("b").update("k", b"".join, lambda v: (v or b"") + b"!")
+    updated = (
+        connect(node.endpoint)
+        .bucket("b")
+        .update("k", lambda v: (v or b"") + b"!", resolve=b"".join)
+    )
     assert updated.value == b"a!"
 
 
 def test_update_gives_up(connect: Connect, fake: Fake) -> None:
     node = fake(found(), refuse("Conflict", "TooManySiblings", 3, 2, 0, 0, [[b"b", None]], b"all"))
     with pytest.raises(cw.TooManySiblings):
-        connect(node.endpoint).bucket("b").update("k", b"".join, lambda _: b"v")
+        connect(node.endpoint).bucket("b").update("k", lambda _: b"v", resolve=b"".join)
     assert len(node.requests) == 1 + 8
 
 

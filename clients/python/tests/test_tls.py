@@ -6,10 +6,12 @@ import ssl
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
+from urllib.parse import quote
 
 import pytest
 from fake_node import FakeNode, echo
-from support import PASSWORD, Connect, eventually
+from support import PASSWORD, PATIENT, Connect, eventually
 
 import cartwheel_client as cw
 from cartwheel_client.testing import LocalCluster
@@ -68,6 +70,57 @@ def test_a_revoked_login_is_renewed(connect: Connect, secure_node: LocalCluster)
     secure_node.run("user", "delete", "temp")
 
 
+def test_a_url_logs_in_by_password_or_certificate(secure_node: LocalCluster) -> None:
+    host, files = secure_node.endpoints[0], secure_node.directory / "admin"
+    for url in (
+        f"cartwheels://shop:{quote(PASSWORD)}@{host}?ca={files}/ca.crt",
+        f"cartwheels://{host}?ca={files}/ca.crt&cert={files}/client.crt&key={files}/client.key",
+    ):
+        with cw.Client.from_url(url, **PATIENT) as client:
+            assert not client.bucket("default").get("missing")
+
+
+def test_each_new_connection_asks_for_credentials(
+    connect: Connect, secure_node: LocalCluster
+) -> None:
+    passwords = ["guesswork", PASSWORD]
+    bucket = connect(
+        secure_node.endpoints, tls=tls(secure_node), credentials=lambda: ("shop", passwords.pop(0))
+    ).bucket("default")
+    with pytest.raises(cw.Unauthenticated):
+        bucket.get("k")
+    # The second request uses the connection of the first.
+    assert not bucket.get("k")
+    assert not bucket.get("k")
+    assert not passwords
+
+
+def test_a_failure_of_the_callback_is_a_failed_login(
+    connect: Connect, secure_node: LocalCluster
+) -> None:
+    client = connect(
+        secure_node.endpoints, tls=tls(secure_node), credentials=lambda: Path("/none").read_text()
+    )
+    with pytest.raises(cw.Unauthenticated, match="`credentials` raised FileNotFoundError"):
+        client.bucket("default").get("k")
+
+
+def test_a_user_has_two_passwords_until_the_old_one_is_dropped(secure_node: LocalCluster) -> None:
+    def logs_in(password: str) -> bool:
+        login: Any = {"tls": tls(secure_node), "user": "twice", "password": password}
+        with cw.Client(secure_node.endpoints, **login, **PATIENT) as client:
+            try:
+                return not client.bucket("default").get("k")
+            except cw.Unauthenticated:
+                return False
+
+    secure_node.run("user", "add", "twice", "--role=read", stdin=PASSWORD)
+    secure_node.run("user", "passwd", "twice", "--keep-old", stdin="battery staple")
+    assert (logs_in(PASSWORD), logs_in("battery staple")) == (True, True)
+    secure_node.run("user", "drop-old-password", "twice")
+    assert (logs_in(PASSWORD), logs_in("battery staple")) == (False, True)
+
+
 def test_a_node_of_another_ca_is_not_trusted(
     connect: Connect, secure_node: LocalCluster, tmp_path: Path
 ) -> None:
@@ -90,6 +143,8 @@ def test_the_host_name_is_verified(
 def test_a_password_is_never_sent_without_tls() -> None:
     with pytest.raises(ValueError, match="needs `tls`"):
         cw.Client("localhost:7400", user="shop", password=PASSWORD)
+    with pytest.raises(ValueError, match="needs `tls`"):
+        cw.Client("localhost:7400", credentials=lambda: ("shop", PASSWORD))
     with pytest.raises(TypeError, match="`tls` must be"):
         cw.AsyncClient("localhost:7400", tls=False, user="shop", password=PASSWORD)  # type: ignore[arg-type]
 

@@ -10,6 +10,7 @@ from .errors import (
     BadContext,
     BadValue,
     BatchError,
+    BucketExists,
     ConditionFailed,
     Conflict,
     ContextRequired,
@@ -34,21 +35,26 @@ from .errors import (
     Unavailable,
     UnknownBucket,
     Unreachable,
+    VersionInactive,
     WrongType,
 )
 from .options import (
+    BucketOptions,
+    Credentials,
     DeleteOptions,
+    Duration,
     ExpiringOptions,
     PutOptions,
     Quorum,
     ReadOptions,
+    ReadWriteOptions,
     ScanOptions,
     Ttl,
     UpdateOptions,
     WriteOptions,
 )
 from .tls import Tls
-from .values import Key, Object, PutItem, ScanPage, Sibling, Updated, Written
+from .values import Deleted, Key, Object, PutItem, ScanPage, Sibling, Updated, Written
 
 __all__ = [
     "BYTES",
@@ -63,6 +69,8 @@ __all__ = [
     "BadValue",
     "BatchError",
     "Bucket",
+    "BucketExists",
+    "BucketOptions",
     "Client",
     "Codec",
     "ConditionFailed",
@@ -70,7 +78,10 @@ __all__ = [
     "ContextRequired",
     "Counter",
     "CounterOverflow",
+    "Credentials",
     "DeleteOptions",
+    "Deleted",
+    "Duration",
     "Error",
     "ExpiringOptions",
     "Forbidden",
@@ -87,6 +98,7 @@ __all__ = [
     "PutOptions",
     "Quorum",
     "ReadOptions",
+    "ReadWriteOptions",
     "RecordTooLarge",
     "Refusal",
     "RequestTooLong",
@@ -106,6 +118,7 @@ __all__ = [
     "Unreachable",
     "UpdateOptions",
     "Updated",
+    "VersionInactive",
     "WriteOptions",
     "Written",
     "WrongType",

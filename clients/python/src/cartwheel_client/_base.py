@@ -1,12 +1,22 @@
 """The constructor that both clients share."""
 
+from __future__ import annotations
+
+import os
 import ssl
 from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
 
+from ._core.durations import seconds
 from ._core.exchange import Exchange
 from ._core.follower import Follower
 from ._core.settings import Settings, endpoint_list
+from ._core.url import DEFAULT, arguments
+from .options import Credentials, Duration
 from .tls import Tls
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 
 class BaseClient:
@@ -17,9 +27,10 @@ class BaseClient:
         tls: Tls | ssl.SSLContext | None = None,
         user: str | None = None,
         password: str | None = None,
-        timeout: float = 5.0,
-        attempt_timeout: float = 2.0,
-        connect_timeout: float = 2.0,
+        credentials: Credentials | None = None,
+        timeout: Duration = 5.0,
+        attempt_timeout: Duration = 2.0,
+        connect_timeout: Duration = 2.0,
         retries: int = 4,
         follow_layout: bool = False,
         zone: str | None = None,
@@ -33,9 +44,10 @@ class BaseClient:
             tls: Encrypts connections, and holds the client certificate if there is one.
             user: The user to log in as, in place of the one in the client certificate.
             password: The password of `user`.
-            timeout: Seconds for one call with all its attempts.
-            attempt_timeout: Seconds to wait for one node before trying another.
-            connect_timeout: Seconds for opening a connection, including TLS and the login.
+            credentials: Returns the user and the password, for each new connection.
+            timeout: The time for one call with all its attempts.
+            attempt_timeout: The time to wait for one node before trying another.
+            connect_timeout: The time for opening a connection, including TLS and the login.
             retries: Attempts after the first; endpoints that accept no connection don't count.
             follow_layout: Discovers all members, and sends requests to the owners of their keys.
             zone: With `follow_layout`, prefers the nodes of this zone.
@@ -47,9 +59,10 @@ class BaseClient:
             tls=tls.context if isinstance(tls, Tls) else tls,
             user=user,
             password=password,
-            timeout=timeout,
-            attempt_timeout=attempt_timeout,
-            connect_timeout=connect_timeout,
+            credentials=credentials,
+            timeout=seconds("timeout", timeout),
+            attempt_timeout=seconds("attempt_timeout", attempt_timeout),
+            connect_timeout=seconds("connect_timeout", connect_timeout),
             retries=retries,
             follow_layout=follow_layout,
             zone=zone,
@@ -59,6 +72,20 @@ class BaseClient:
         self._exchange = Exchange(settings)
         self._follower = Follower(self._exchange)
         self._create_transport()
+
+    @classmethod
+    def from_url(cls, url: str, **settings: Any) -> Self:
+        """Creates a client from `cartwheel://[USER[:PASSWORD]@]HOST[:PORT],...[?OPTION=VALUE&...]`.
+
+        `cartwheels://` is TLS. The options are `ca`, `cert`, `key`, `zone`, `timeout` and
+        `follow_layout`. `settings` are arguments of the constructor, and override the URL.
+        """
+        return cls(**(arguments(url) | settings))
+
+    @classmethod
+    def from_env(cls, **settings: Any) -> Self:
+        """Like `from_url` with `CARTWHEEL_URL`, or with `cartwheel://127.0.0.1:7400` if unset."""
+        return cls.from_url(os.environ.get("CARTWHEEL_URL", DEFAULT), **settings)
 
     def _create_transport(self) -> None:
         raise NotImplementedError

@@ -6,20 +6,24 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
+from ._core import buckets, update
 from ._core.operations import Operations
-from ._core.update import Update
 from ._io.asynchronous import Transport
 from .async_data_types import AsyncDataTypes
 from .codec import BYTES, Codec
 from .options import (
+    BucketOptions,
     DeleteOptions,
+    Duration,
     ExpiringOptions,
     PutOptions,
     ReadOptions,
+    ReadWriteOptions,
+    Ttl,
     UpdateOptions,
     WriteOptions,
 )
-from .values import Key, Object, PutItem, Updated, Written
+from .values import Deleted, Key, Object, PutItem, Updated, Written
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -44,6 +48,21 @@ class AsyncClient(BaseClient):
         """The bucket of this name, with values in the type of `codec`. This sends no request."""
         return AsyncBucket(self._transport, Operations(self._exchange, self._follower, name, codec))
 
+    @overload
+    async def create_bucket(
+        self, name: str, **policy: Unpack[BucketOptions]
+    ) -> AsyncBucket[bytes]: ...
+    @overload
+    async def create_bucket(
+        self, name: str, codec: Codec[T], **policy: Unpack[BucketOptions]
+    ) -> AsyncBucket[T]: ...
+    async def create_bucket(
+        self, name: str, codec: Codec[Any] = BYTES, **policy: Unpack[BucketOptions]
+    ) -> AsyncBucket[Any]:
+        """Like `bucket`, after creating it. Raises `BucketExists` if it has another policy."""
+        await self._transport.run(buckets.create(self._exchange, name, policy))
+        return self.bucket(name, codec)
+
     async def close(self) -> None:
         """Closes the connections; calls in flight fail."""
         await self._transport.close()
@@ -64,20 +83,46 @@ class AsyncBucket(AsyncDataTypes[T]):
         """Reads a key. With a `context`, the result is at least as new as that context."""
         return await self._run(self._operations.get(key, context, options))
 
+    async def replace(
+        self,
+        key: Key,
+        value: T,
+        *,
+        content_type: str | None = None,
+        metadata: Mapping[str, str] | None = None,
+        **options: Unpack[UpdateOptions],
+    ) -> Written:
+        """Overwrites all values of a key, and their expiry. A concurrent write survives."""
+        item = PutItem(key, value, b"", content_type, metadata)
+        return await self._run(update.replace(self._operations, item, options))
+
     async def update(
         self,
         key: Key,
-        resolve: Callable[[list[T]], T],
         change: Callable[[T | None], T],
+        *,
+        resolve: Callable[[list[T]], T] | None = None,
+        conditional: bool = False,
         **options: Unpack[UpdateOptions],
     ) -> Updated[T]:
-        """Reads a key, merges its siblings, applies a change, and replaces what was read.
+        """Reads a key, applies a change, and replaces what was read. The key keeps its expiry.
 
-        `resolve` is called only for two or more siblings; `change` gets `None` for a missing key.
-        Both are called again if the write was refused for a conflict, but never after a write
-        that may have been applied.
+        `change` gets `None` for a missing key. `resolve` merges two or more siblings; without it,
+        siblings raise `Conflict`. Both are called again if the write was refused for a conflict,
+        but never after a write that may have been applied.
+        A `conditional` update starts over if the key has changed since the read, and raises
+        `ConditionFailed` once its timeout is used up.
         """
-        return await self._run(Update(self._operations, key, resolve, change, options).run())
+        steps = update.Update(self._operations, key, resolve, options).run(change, conditional)
+        return await self._run(steps)
+
+    async def expire(self, key: Key, ttl: Ttl, **options: Unpack[ReadWriteOptions]) -> bool:
+        """Gives a key a new time to live; false for a missing key. Siblings raise `Conflict`."""
+        return await self._run(update.expire(self._operations, key, ttl, options))
+
+    async def persist(self, key: Key, **options: Unpack[ReadWriteOptions]) -> bool:
+        """Removes the expiry of a key, like `expire` with "never"."""
+        return await self.expire(key, "never", **options)
 
     async def put(
         self,
@@ -101,13 +146,17 @@ class AsyncBucket(AsyncDataTypes[T]):
     async def delete(
         self,
         key: Key,
-        context: bytes,
+        context: bytes | None = None,
         *,
         request_id: str | bytes | None = None,
         **options: Unpack[DeleteOptions],
-    ) -> Written:
-        """Removes the values that `context` covers; a concurrent write survives."""
-        return await self._run(self._operations.delete(key, context, request_id, options))
+    ) -> Deleted:
+        """Removes the values that `context` covers, or else reads the key and removes its values.
+
+        A concurrent write survives, unless the delete has `if_unchanged` and no context: that
+        delete starts over if the key has changed since its read.
+        """
+        return await self._run(update.delete(self._operations, key, context, request_id, options))
 
     async def get_many(
         self, keys: Iterable[Key], **options: Unpack[ReadOptions]
@@ -123,11 +172,11 @@ class AsyncBucket(AsyncDataTypes[T]):
 
     async def delete_many(
         self, items: Iterable[tuple[Key, bytes]], **options: Unpack[WriteOptions]
-    ) -> list[Written]:
+    ) -> list[Deleted]:
         """Deletes pairs of key and context in batches. Raises `BatchError` if any fails."""
         return await self._run(self._operations.delete_many(items, options))
 
-    async def keys(self, *, timeout: float | None = None) -> AsyncIterator[bytes]:
+    async def keys(self, *, timeout: Duration | None = None) -> AsyncIterator[bytes]:
         """Yields all keys, in no useful order. The `timeout` applies to each page of keys.
 
         Raises `IncompleteListing` rather than skip keys whose owners are down.

@@ -26,17 +26,24 @@ class AsyncSet(Generic[T]):
     def __init__(self, transport: Transport, operations: Operations[T], key: Key) -> None:
         self._run, self._operations, self._key = transport.run, operations, key
 
-    async def add(self, element: T, **options: Unpack[ExpiringOptions]) -> None:
-        """Adds an element. A `ttl` or `expires_at` applies to this element alone."""
-        await self._run(self._operations.add(self._key, element, options))
+    async def add(self, *elements: T, **options: Unpack[ExpiringOptions]) -> int:
+        """Adds 1 to 256 elements in one write, and returns how many of them were new.
 
-    async def remove(self, element: T, **options: Unpack[WriteOptions]) -> None:
-        """Removes an element. Removing an element that the set lacks succeeds.
+        A `ttl` or `expires_at` applies to these elements alone.
+        """
+        return await self._run(self._operations.add(self._key, elements, options))
 
-        This reads the element's adds and then deletes exactly these, within one `timeout`.
+    async def remove(self, *elements: T, **options: Unpack[WriteOptions]) -> int:
+        """Removes 1 to 256 elements, and returns how many of them the set had.
+
+        This reads the elements' adds and then deletes exactly these, within one `timeout`.
         It raises `Unavailable` while all owners of the key are down.
         """
-        await self._run(self._operations.remove(self._key, element, options))
+        return await self._run(self._operations.remove(self._key, elements, options))
+
+    async def contains(self, element: T, **options: Unpack[ReadOptions]) -> bool:
+        """Whether the set has an element. The reply carries no other element."""
+        return await self._run(self._operations.contains(self._key, element, options))
 
     async def elements(self, **options: Unpack[ReadOptions]) -> list[T]:
         """The elements, in the order of their bytes."""
@@ -46,19 +53,20 @@ class AsyncSet(Generic[T]):
 class AsyncCounter:
     """A signed 64-bit counter, whose concurrent increments all count.
 
-    The bucket's `delete` needs the context of its `get`, and takes the increments which that saw.
+    The bucket's `delete` takes the increments that it has read: later increments survive.
     """
 
     def __init__(self, transport: Transport, operations: Operations[Any], key: Key) -> None:
         self._run, self._operations, self._key = transport.run, operations, key
 
-    async def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> None:
-        """Adds a number at most once. After `OutcomeUnknown`, another call may count twice.
+    async def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> int:
+        """Adds a number at most once, and returns the total that its read quorum saw.
 
+        Concurrent calls may get the same total. After `OutcomeUnknown`, a new call may count twice.
         With a `ttl`, the whole counter expires that long after its first increment.
         Like `ttl`, `expires_at` applies only to a new counter.
         """
-        await self._run(self._operations.increment(self._key, delta, options))
+        return await self._run(self._operations.increment(self._key, delta, options))
 
     async def get(self, **options: Unpack[ReadOptions]) -> int:
         """The total; zero if the key does not exist."""

@@ -6,20 +6,24 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
+from ._core import buckets, update
 from ._core.operations import Operations
-from ._core.update import Update
 from ._io.blocking import Transport
 from .codec import BYTES, Codec
 from .data_types import DataTypes
 from .options import (
+    BucketOptions,
     DeleteOptions,
+    Duration,
     ExpiringOptions,
     PutOptions,
     ReadOptions,
+    ReadWriteOptions,
+    Ttl,
     UpdateOptions,
     WriteOptions,
 )
-from .values import Key, Object, PutItem, Updated, Written
+from .values import Deleted, Key, Object, PutItem, Updated, Written
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -41,6 +45,19 @@ class Client(BaseClient):
         """The bucket of this name, with values in the type of `codec`. This sends no request."""
         return Bucket(self._transport, Operations(self._exchange, self._follower, name, codec))
 
+    @overload
+    def create_bucket(self, name: str, **policy: Unpack[BucketOptions]) -> Bucket[bytes]: ...
+    @overload
+    def create_bucket(
+        self, name: str, codec: Codec[T], **policy: Unpack[BucketOptions]
+    ) -> Bucket[T]: ...
+    def create_bucket(
+        self, name: str, codec: Codec[Any] = BYTES, **policy: Unpack[BucketOptions]
+    ) -> Bucket[Any]:
+        """Like `bucket`, after creating it. Raises `BucketExists` if it has another policy."""
+        self._transport.run(buckets.create(self._exchange, name, policy))
+        return self.bucket(name, codec)
+
     def close(self) -> None:
         """Closes the connections; calls in other threads finish first."""
         self._transport.close()
@@ -59,20 +76,46 @@ class Bucket(DataTypes[T]):
         """Reads a key. With a `context`, the result is at least as new as that context."""
         return self._run(self._operations.get(key, context, options))
 
+    def replace(
+        self,
+        key: Key,
+        value: T,
+        *,
+        content_type: str | None = None,
+        metadata: Mapping[str, str] | None = None,
+        **options: Unpack[UpdateOptions],
+    ) -> Written:
+        """Overwrites all values of a key, and their expiry. A concurrent write survives."""
+        item = PutItem(key, value, b"", content_type, metadata)
+        return self._run(update.replace(self._operations, item, options))
+
     def update(
         self,
         key: Key,
-        resolve: Callable[[list[T]], T],
         change: Callable[[T | None], T],
+        *,
+        resolve: Callable[[list[T]], T] | None = None,
+        conditional: bool = False,
         **options: Unpack[UpdateOptions],
     ) -> Updated[T]:
-        """Reads a key, merges its siblings, applies a change, and replaces what was read.
+        """Reads a key, applies a change, and replaces what was read. The key keeps its expiry.
 
-        `resolve` is called only for two or more siblings; `change` gets `None` for a missing key.
-        Both are called again if the write was refused for a conflict, but never after a write
-        that may have been applied.
+        `change` gets `None` for a missing key. `resolve` merges two or more siblings; without it,
+        siblings raise `Conflict`. Both are called again if the write was refused for a conflict,
+        but never after a write that may have been applied.
+        A `conditional` update starts over if the key has changed since the read, and raises
+        `ConditionFailed` once its timeout is used up.
         """
-        return self._run(Update(self._operations, key, resolve, change, options).run())
+        steps = update.Update(self._operations, key, resolve, options).run(change, conditional)
+        return self._run(steps)
+
+    def expire(self, key: Key, ttl: Ttl, **options: Unpack[ReadWriteOptions]) -> bool:
+        """Gives a key a new time to live; false for a missing key. Siblings raise `Conflict`."""
+        return self._run(update.expire(self._operations, key, ttl, options))
+
+    def persist(self, key: Key, **options: Unpack[ReadWriteOptions]) -> bool:
+        """Removes the expiry of a key, like `expire` with "never"."""
+        return self.expire(key, "never", **options)
 
     def put(
         self,
@@ -96,13 +139,17 @@ class Bucket(DataTypes[T]):
     def delete(
         self,
         key: Key,
-        context: bytes,
+        context: bytes | None = None,
         *,
         request_id: str | bytes | None = None,
         **options: Unpack[DeleteOptions],
-    ) -> Written:
-        """Removes the values that `context` covers; a concurrent write survives."""
-        return self._run(self._operations.delete(key, context, request_id, options))
+    ) -> Deleted:
+        """Removes the values that `context` covers, or else reads the key and removes its values.
+
+        A concurrent write survives, unless the delete has `if_unchanged` and no context: that
+        delete starts over if the key has changed since its read.
+        """
+        return self._run(update.delete(self._operations, key, context, request_id, options))
 
     def get_many(self, keys: Iterable[Key], **options: Unpack[ReadOptions]) -> list[Object[T]]:
         """Reads keys in batches, and returns them in order. Raises `BatchError` if any fails."""
@@ -116,11 +163,11 @@ class Bucket(DataTypes[T]):
 
     def delete_many(
         self, items: Iterable[tuple[Key, bytes]], **options: Unpack[WriteOptions]
-    ) -> list[Written]:
+    ) -> list[Deleted]:
         """Deletes pairs of key and context in batches. Raises `BatchError` if any fails."""
         return self._run(self._operations.delete_many(items, options))
 
-    def keys(self, *, timeout: float | None = None) -> Iterator[bytes]:
+    def keys(self, *, timeout: Duration | None = None) -> Iterator[bytes]:
         """Yields all keys, in no useful order. The `timeout` applies to each page of keys.
 
         Raises `IncompleteListing` rather than skip keys whose owners are down.

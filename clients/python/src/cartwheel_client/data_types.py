@@ -26,17 +26,27 @@ class Set(Generic[T]):
     def __init__(self, transport: Transport, operations: Operations[T], key: Key) -> None:
         self._run, self._operations, self._key = transport.run, operations, key
 
-    def add(self, element: T, **options: Unpack[ExpiringOptions]) -> None:
-        """Adds an element. A `ttl` or `expires_at` applies to this element alone."""
-        self._run(self._operations.add(self._key, element, options))
+    def add(self, *elements: T, **options: Unpack[ExpiringOptions]) -> int:
+        """Adds 1 to 256 elements in one write, and returns how many of them were new.
 
-    def remove(self, element: T, **options: Unpack[WriteOptions]) -> None:
-        """Removes an element. Removing an element that the set lacks succeeds.
+        A `ttl` or `expires_at` applies to these elements alone.
+        """
+        return self._run(self._operations.add(self._key, elements, options))
 
-        This reads the element's adds and then deletes exactly these, within one `timeout`.
+    def remove(self, *elements: T, **options: Unpack[WriteOptions]) -> int:
+        """Removes 1 to 256 elements, and returns how many of them the set had.
+
+        This reads the elements' adds and then deletes exactly these, within one `timeout`.
         It raises `Unavailable` while all owners of the key are down.
         """
-        self._run(self._operations.remove(self._key, element, options))
+        return self._run(self._operations.remove(self._key, elements, options))
+
+    def contains(self, element: T, **options: Unpack[ReadOptions]) -> bool:
+        """Whether the set has an element. The reply carries no other element."""
+        return self._run(self._operations.contains(self._key, element, options))
+
+    def __contains__(self, element: T) -> bool:
+        return self.contains(element)
 
     def elements(self, **options: Unpack[ReadOptions]) -> list[T]:
         """The elements, in the order of their bytes."""
@@ -46,19 +56,20 @@ class Set(Generic[T]):
 class Counter:
     """A signed 64-bit counter, whose concurrent increments all count.
 
-    The bucket's `delete` needs the context of its `get`, and takes the increments which that saw.
+    The bucket's `delete` takes the increments that it has read: later increments survive.
     """
 
     def __init__(self, transport: Transport, operations: Operations[Any], key: Key) -> None:
         self._run, self._operations, self._key = transport.run, operations, key
 
-    def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> None:
-        """Adds a number at most once. After `OutcomeUnknown`, another call may count twice.
+    def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> int:
+        """Adds a number at most once, and returns the total that its read quorum saw.
 
+        Concurrent calls may get the same total. After `OutcomeUnknown`, a new call may count twice.
         With a `ttl`, the whole counter expires that long after its first increment.
         Like `ttl`, `expires_at` applies only to a new counter.
         """
-        self._run(self._operations.increment(self._key, delta, options))
+        return self._run(self._operations.increment(self._key, delta, options))
 
     def get(self, **options: Unpack[ReadOptions]) -> int:
         """The total; zero if the key does not exist."""

@@ -124,6 +124,10 @@ class CounterOverflow(Conflict):
     """The counter would leave the range of a signed 64-bit number. This error has no values."""
 
 
+class BucketExists(Conflict):
+    """A bucket of that name exists with another policy. This error has no values."""
+
+
 class NotAllowed(Error):
     """The cluster refuses this client or this request."""
 
@@ -138,6 +142,10 @@ class Unauthenticated(NotAllowed):
 
 class Forbidden(NotAllowed):
     """The user lacks the role for this request in this bucket."""
+
+
+class VersionInactive(NotAllowed):
+    """The request needs a cluster version that is not active: see `cartwheel cluster upgrade`."""
 
 
 class ProtocolError(Error):

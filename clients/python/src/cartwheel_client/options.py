@@ -1,20 +1,27 @@
 """The keyword options of requests. An option that is left out takes the bucket's setting."""
 
+from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias, TypedDict
 
 Quorum: TypeAlias = int | Literal["one", "quorum", "all", "local", "each"]
 """A consistency level: a number of replicas, or its name."""
 
-Ttl: TypeAlias = float | timedelta | Literal["never"]
-"""A time to live: seconds, a `timedelta`, or "never" despite the bucket's time to live."""
+Duration: TypeAlias = float | timedelta | str
+"""Seconds, a `timedelta`, or a text such as "500ms", "90s", "30m", "12h", "7d" or "1h30m"."""
+
+Ttl: TypeAlias = Duration
+"""A time to live: a duration, or "never" despite the bucket's time to live."""
+
+Credentials: TypeAlias = Callable[[], tuple[str, str]]
+"""A function that returns a user and a password."""
 
 
 class _Options(TypedDict, total=False):
     strict: bool
     """Only owners count for the quorum, not fallbacks."""
-    timeout: float | None
-    """Seconds for the whole call with its retries; by default the client's timeout."""
+    timeout: Duration | None
+    """The time for the whole call with its retries; by default the client's timeout."""
 
 
 class ReadOptions(_Options, total=False):
@@ -48,14 +55,20 @@ class ExpiringOptions(WriteOptions, total=False):
     """The time of expiry, with a time zone. It overrides `ttl`, and may be in the past."""
 
 
-class DeleteOptions(WriteOptions, total=False):
-    """Options of `delete`."""
-
+class _Conditional(WriteOptions, total=False):
     if_unchanged: bool
     """Raise `ConditionFailed` unless the key has a value, and the context covers all its values."""
 
 
-class PutOptions(ExpiringOptions, DeleteOptions, total=False):
+class ReadWriteOptions(ReadOptions, WriteOptions, total=False):
+    """Options of `expire` and `persist`, which read and write."""
+
+
+class DeleteOptions(ReadOptions, _Conditional, total=False):
+    """Options of `delete`, which reads the key first if it has no context."""
+
+
+class PutOptions(ExpiringOptions, _Conditional, total=False):
     """Options of `put`. Across a network partition, two conditional puts may both succeed."""
 
     if_absent: bool
@@ -72,9 +85,32 @@ class ScanOptions(TypedDict, total=False):
     """The key before which the range ends."""
     reverse: bool
     """Begin with the greatest key."""
-    timeout: float | None
-    """Seconds for each page."""
+    timeout: Duration | None
+    """The time for each page."""
 
 
 class UpdateOptions(ReadOptions, ExpiringOptions, total=False):
-    """Options of `update`, which reads and writes."""
+    """Options of `update` and `replace`, which read and write."""
+
+
+class BucketOptions(TypedDict, total=False):
+    """The policy of a new bucket, with the names and defaults of `cartwheel bucket create`."""
+
+    type: Literal["bytes", "set", "counter"]
+    conflict: Literal["siblings", "lww", "refuse"]
+    durability: Literal["synced", "buffered"]
+    ttl: Ttl
+    ordered: bool
+    n: int
+    r: Quorum
+    w: Quorum
+    pr: int
+    pw: int
+    dw: int
+    strict: bool
+    key_len_max: int
+    value_len_max: int
+    siblings_max: int
+    """The most siblings of a key (100 by default), or elements of a set (1000)."""
+    stamp_on_arrival: bool
+    """Take HTTP writes without the header `Cartwheel-Time`."""

@@ -28,7 +28,7 @@ class Sibling(Generic[T]):
 
 @dataclass(slots=True)
 class Object(Generic[T]):
-    """The result of a read."""
+    """The result of a read; false if the key does not exist."""
 
     values: list[T]
     """No value: the key does not exist. Several values: concurrent writes, to be merged."""
@@ -38,12 +38,15 @@ class Object(Generic[T]):
     """No owner replied, so `values` has only what was written while the owners were down."""
     _stored: Sequence[Any] = field(default=(), repr=False, compare=False)
 
+    def __bool__(self) -> bool:
+        return bool(self.values)
+
     def value(self) -> T | None:
         """The only value, or `None` for a missing key. Raises `Conflict` for siblings."""
         if len(self.values) > 1:
             conflict = Conflict(
-                f"the key has {len(self.values)} siblings: merge `values`, or use `update`; "
-                "in a bucket of sets, use `set(key).elements()`"
+                f"the key has {len(self.values)} siblings: merge `values`, or use `update` with "
+                "`resolve`; in a bucket of sets, use `set(key).elements()`"
             )
             conflict.values, conflict.context = self.values, self.context
             raise conflict
@@ -72,10 +75,21 @@ def _time(ms: int) -> datetime:
 
 @dataclass(frozen=True)
 class Written:
-    """The result of a put or a delete."""
+    """The result of a put or a replace."""
 
     context: bytes
     """A write with this context replaces this write; a read with it is at least as new."""
+
+
+@dataclass(frozen=True)
+class Deleted(Written):
+    """The result of a delete; false if the delete found no value."""
+
+    found: int
+    """The number of values, or elements of a set. A retried delete may count none."""
+
+    def __bool__(self) -> bool:
+        return self.found > 0
 
 
 @dataclass(frozen=True)

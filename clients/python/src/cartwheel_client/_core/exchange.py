@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from ..errors import Attempt, ProtocolError, Refusal, RequestTooLong, TimedOut, Unauthenticated
-from . import frames, messages, refusals
+from ..options import Duration
+from . import durations, frames, messages, refusals
 from .attempts import Attempts, error_of
 from .clock import WriteClock
 from .health import Health
@@ -43,8 +44,9 @@ class Exchange:
         self.epoch = 0
         """The layout epoch of the latest reply."""
 
-    def deadline(self, timeout: float | None) -> float:
-        return time.monotonic() + (self.settings.timeout if timeout is None else timeout)
+    def deadline(self, timeout: Duration | None) -> float:
+        left = self.settings.timeout if timeout is None else durations.seconds("timeout", timeout)
+        return time.monotonic() + left
 
     def attempts(self, kind: int, deadline: float) -> Attempts:
         return Attempts(deadline, self.settings.retries, is_write=kind in messages.WRITES)

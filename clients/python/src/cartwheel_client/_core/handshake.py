@@ -2,7 +2,7 @@
 
 from typing import Any, NamedTuple
 
-from ..errors import ProtocolError
+from ..errors import ProtocolError, Unauthenticated
 from . import frames, messages, refusals
 from .settings import Settings
 from .steps import Failure, Frame
@@ -17,14 +17,24 @@ class Welcome(NamedTuple):
 
 
 def hello_body(settings: Settings) -> bytes:
-    login = {"user": settings.user, "password": settings.password}
     hello = {
         "versions": {"min": 1, "max": 1},
         "cluster": settings.cluster,
         "peer_kind": {"Client": settings.name},
-        "login": None if settings.user is None else login,
+        "login": _login(settings),
     }
     return messages.pack(hello)
+
+
+def _login(settings: Settings) -> dict[str, str | None] | None:
+    user, password = settings.user, settings.password
+    if settings.credentials is not None:
+        try:
+            user, password = settings.credentials()
+        except Exception as cause:
+            # As a failed attempt, so that an earlier attempt in doubt is still reported.
+            raise Failure(Unauthenticated, f"`credentials` raised {cause!r}") from cause
+    return None if user is None else {"user": user, "password": password}
 
 
 def hello(settings: Settings) -> bytes:

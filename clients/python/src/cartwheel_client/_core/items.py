@@ -112,19 +112,12 @@ class Write:
         if not self._is_stamped:
             stamp = self._clock.issue()
             self._is_stamped, self._issued = True, None if stamp is None else (stamp, False)
-        end = (self._options, self._issued)
+        expiry, condition, operation = self._terms
+        common = (self._id, self._options, self._issued)
         if self._value is None:
-            return (self._bucket, self.key, self._context, self._id, *end, self._terms.condition)
-        return (
-            self._bucket,
-            self.key,
-            self._value,
-            self._context,
-            self._id,
-            self._attributes,
-            *end,
-            *self._terms,
-        )
+            return (self._bucket, self.key, self._context, *common, condition)
+        store = (self._value, self._attributes, self._context, condition)
+        return (self._bucket, self.key, operation or {"Store": store}, *common, expiry)
 
     def restamp(self, refusal: Refusal, failed: list[Attempt]) -> bool:
         """Changes the stamp or the context if the refusal asks for it, and says whether it did."""

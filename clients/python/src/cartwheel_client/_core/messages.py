@@ -6,6 +6,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 import msgpack
 
 from ..errors import ProtocolError, Refusal
+from ..values import Deleted, Written
 from .steps import Failure
 
 T = TypeVar("T")
@@ -14,9 +15,9 @@ HELLO = 1
 GET, PUT, DELETE, LIST = 16, 17, 18, 19
 GET_BATCH, PUT_BATCH, DELETE_BATCH = 20, 21, 22
 SCAN = 23
-BUCKET_LIST, RING = 33, 35
+BUCKET_CREATE, BUCKET_LIST, RING = 32, 33, 35
 
-WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH})
+WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH, BUCKET_CREATE})
 
 Stored: TypeAlias = list[list[Any]]
 """Siblings as on the wire: each is a value, its attributes and its expiry."""
@@ -74,9 +75,20 @@ def got(reply: Any) -> Got:
     return stored(reply[0]), expect(bytes, reply[1]), len(reply) > 3 and reply[3] is True
 
 
-def written(reply: Any) -> bytes:
-    """The context of a `PutDone` or a `Deleted`."""
-    return expect(bytes, reply[0])
+def written(reply: Any) -> Written:
+    return Written(expect(bytes, reply[0]))
+
+
+def deleted(reply: Any) -> Deleted:
+    return Deleted(expect(bytes, reply[0]), found(reply))
+
+
+def found(reply: Any) -> int:
+    return expect(int, reply[2])
+
+
+def total(reply: Any) -> int:
+    return expect(int, reply[3])
 
 
 def page(reply: Any) -> Page:

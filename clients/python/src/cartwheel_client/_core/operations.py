@@ -5,7 +5,8 @@ from typing import Any, Generic, TypeVar
 
 from ..codec import BYTES, Codec
 from ..errors import BadValue, BatchError, Conflict, Error, IncompleteListing
-from ..values import Key, Object, PutItem, Written
+from ..options import Duration
+from ..values import Deleted, Key, Object, PutItem, Written
 from . import batch, messages, refusals
 from .exchange import Exchange, Request
 from .follower import Follower
@@ -18,6 +19,8 @@ R = TypeVar("R")
 D = TypeVar("D")
 
 Options = Mapping[str, Any]
+Part = str | dict[str, list[bytes]] | None
+"""What a get reads: "Head", some elements of a set, or everything."""
 
 _PAGE_KEYS = 1000
 _DECIMAL: Codec[int] = Codec(lambda total: b"%d" % total, int)
@@ -32,29 +35,37 @@ class Operations(Generic[T]):
 
     def get(self, key: Key, context: bytes, options: Options) -> Steps[Object[T]]:
         levels = quorums(options, READ_OPTIONS)
-        return self.read(key_bytes(key), context, levels, self.deadline(options))
+        got = yield from self.fetch(key_bytes(key), levels, self.deadline(options), None, context)
+        return self.decoded(got)
 
     def put(self, item: PutItem[T], options: Options) -> Steps[Written]:
-        write = self._put(item, quorums(options, PUT_OPTIONS), terms(options))
-        return self._send(messages.PUT, write, self.deadline(options))
+        levels = quorums(options, PUT_OPTIONS)
+        return self.write(item, levels, terms(options), self.deadline(options))
 
-    def add(self, key: Key, element: T, options: Options) -> Steps[Written]:
-        return self._apply(key, self._encoded(element), "Add", options)
+    def add(self, key: Key, elements: Iterable[T], options: Options) -> Steps[int]:
+        encoded = self._elements(elements)
+        found = yield from self._apply(key, {"Add": encoded}, messages.found, options)
+        return len(encoded) - found
 
-    def remove(self, key: Key, element: T, options: Options) -> Steps[None]:
-        """Reads the element's adds once, so that no retry of the delete takes a later add."""
+    def remove(self, key: Key, elements: Iterable[T], options: Options) -> Steps[int]:
+        """Reads the elements' adds once, so that no retry of the delete takes a later add."""
         levels, deadline = quorums(options, WRITE_OPTIONS), self.deadline(options)
         read_levels = quorums({"strict": options.get("strict")}, READ_OPTIONS)
-        key, encoded = key_bytes(key), self._encoded(element)
-        stored, context, _ = yield from self._get(key, b"", read_levels, deadline, encoded)
+        key, part = key_bytes(key), {"Elements": self._elements(elements)}
+        stored, context, _ = yield from self.fetch(key, read_levels, deadline, part)
         if stored:
-            delete = self._delete(key, context, levels, None)
-            yield from self._send(messages.DELETE, delete, deadline)
+            yield from self.erase(key, context, levels, PLAIN, deadline)
+        return len(stored)
 
-    def increment(self, key: Key, delta: int, options: Options) -> Steps[Written]:
+    def contains(self, key: Key, element: T, options: Options) -> Steps[bool]:
+        levels, part = quorums(options, READ_OPTIONS), {"Elements": [self._encoded(element)]}
+        stored, _, _ = yield from self.fetch(key_bytes(key), levels, self.deadline(options), part)
+        return bool(stored)
+
+    def increment(self, key: Key, delta: int, options: Options) -> Steps[int]:
         if type(delta) is not int or not -(2**63) <= delta < 2**63:
             raise ValueError(f"an increment is a signed 64-bit integer, not {delta!r}")
-        return self._apply(key, b"", {"Increment": delta}, options)
+        return self._apply(key, {"Increment": delta}, messages.total, options)
 
     def total(self, key: Key, options: Options) -> Steps[int]:
         numbers = Operations(self._exchange, self._follower, self._name, _DECIMAL)
@@ -62,41 +73,64 @@ class Operations(Generic[T]):
 
     def delete(
         self, key: Key, context: bytes, request_id: str | bytes | None, options: Options
-    ) -> Steps[Written]:
-        levels = quorums(options, DELETE_OPTIONS)
-        write = self._delete(key, context, levels, request_id, terms(options))
-        return self._send(messages.DELETE, write, self.deadline(options))
+    ) -> Steps[Deleted]:
+        levels, deadline = quorums(options, DELETE_OPTIONS), self.deadline(options)
+        return self.erase(key, context, levels, terms(options), deadline, request_id)
 
-    def read(
-        self, key: bytes, context: bytes, levels: Quorums, deadline: float
-    ) -> Steps[Object[T]]:
-        return self._object((yield from self._get(key, context, levels, deadline)))
+    def fetch(
+        self, key: bytes, levels: Quorums, deadline: float, part: Part = None, context: bytes = b""
+    ) -> Steps[messages.Got]:
+        body = messages.pack((self._name, key, as_bytes("a context", context), levels, part))
+        return self._ask(Request(messages.GET, lambda: body, messages.got), key, deadline)
 
     def write(
-        self, item: PutItem[T], levels: Quorums, expiry: Terms, deadline: float
+        self, item: PutItem[T], levels: Quorums, own: Terms, deadline: float
     ) -> Steps[Written]:
-        return self._send(messages.PUT, self._put(item, levels, expiry), deadline)
+        return self._send(messages.PUT, self._put(item, levels, own), messages.written, deadline)
+
+    def rewrite(
+        self, key: bytes, got: messages.Got, levels: Quorums, own: Terms, deadline: float
+    ) -> Steps[Written]:
+        """Writes the only sibling of a read again, without decoding its value."""
+        [[value, attributes, *_]], context, _ = got
+        clock = self._exchange.clock
+        write = Write(clock, self._name, key, value, context, attributes, levels, None, own)
+        return self._send(messages.PUT, write, messages.written, deadline)
+
+    def erase(
+        self,
+        key: Key,
+        context: bytes,
+        levels: Quorums,
+        own: Terms,
+        deadline: float,
+        request_id: str | bytes | None = None,
+    ) -> Steps[Deleted]:
+        write = self._delete(key, context, levels, request_id, own)
+        return self._send(messages.DELETE, write, messages.deleted, deadline)
 
     def get_many(self, keys: Iterable[Key], options: Options) -> Steps[list[Object[T]]]:
         if isinstance(keys, str | bytes):
             raise TypeError("expected several keys, not one")
         levels = quorums(options, READ_OPTIONS)
         reads = [Read(self._name, key_bytes(key), levels) for key in keys]
-        return self._batch(messages.GET_BATCH, reads, messages.got, self._object, options)
+        return self._batch(messages.GET_BATCH, reads, messages.got, self.decoded, options)
 
     def put_many(self, items: Iterable[PutItem[T]], options: Options) -> Steps[list[Written]]:
         levels, expiry = quorums(options, EXPIRING_OPTIONS), terms(options)
         writes = [self._put(item, levels, expiry) for item in items]
-        return self._batch(messages.PUT_BATCH, writes, messages.written, Written, options)
+        return self._batch(messages.PUT_BATCH, writes, messages.written, lambda done: done, options)
 
     def delete_many(
         self, items: Iterable[tuple[Key, bytes]], options: Options
-    ) -> Steps[list[Written]]:
+    ) -> Steps[list[Deleted]]:
         levels = quorums(options, WRITE_OPTIONS)
         writes = [self._delete(key, context, levels, None) for key, context in items]
-        return self._batch(messages.DELETE_BATCH, writes, messages.written, Written, options)
+        return self._batch(
+            messages.DELETE_BATCH, writes, messages.deleted, lambda done: done, options
+        )
 
-    def page(self, cursor: bytes, timeout: float | None) -> Steps[messages.Page]:
+    def page(self, cursor: bytes, timeout: Duration | None) -> Steps[messages.Page]:
         return self.listing(messages.LIST, (cursor, _PAGE_KEYS), messages.page, timeout)
 
     def listing(
@@ -104,7 +138,7 @@ class Operations(Generic[T]):
         kind: int,
         fields: Sequence[object],
         decode: Callable[[Any], messages.Page],
-        timeout: float | None,
+        timeout: Duration | None,
     ) -> Steps[messages.Page]:
         """Requests one page of a list or a scan; `fields` follow the name of the bucket."""
         body = messages.pack((self._name, *fields))
@@ -121,22 +155,16 @@ class Operations(Generic[T]):
     def _encoded(self, value: T) -> bytes:
         return as_bytes("an encoded value (see `codec`)", self._codec.encode(value))
 
-    def _get(
-        self,
-        key: bytes,
-        context: bytes,
-        levels: Quorums,
-        deadline: float,
-        element: bytes | None = None,
-    ) -> Steps[messages.Got]:
-        body = messages.pack((self._name, key, as_bytes("a context", context), levels, element))
-        return self._ask(Request(messages.GET, lambda: body, messages.got), key, deadline)
+    def _elements(self, elements: Iterable[T]) -> list[bytes]:
+        return list(dict.fromkeys(map(self._encoded, elements)))
 
-    def _apply(self, key: Key, value: bytes, update: Operation, options: Options) -> Steps[Written]:
+    def _apply(
+        self, key: Key, operation: Operation, decode: Callable[[Any], R], options: Options
+    ) -> Steps[R]:
         levels = quorums(options, EXPIRING_OPTIONS)
-        clock, own = self._exchange.clock, terms(options, update)
-        write = Write(clock, self._name, key_bytes(key), value, b"", None, levels, None, own)
-        return self._send(messages.PUT, write, self.deadline(options))
+        clock, own = self._exchange.clock, terms(options, operation)
+        write = Write(clock, self._name, key_bytes(key), b"", b"", None, levels, None, own)
+        return self._send(messages.PUT, write, decode, self.deadline(options))
 
     def _put(self, item: PutItem[T], levels: Quorums, own: Terms = PLAIN) -> Write:
         value = self._encoded(item.value)
@@ -161,10 +189,12 @@ class Operations(Generic[T]):
             clock, self._name, key_bytes(key), None, context, None, levels, request_id, own
         )
 
-    def _send(self, kind: int, write: Write, deadline: float) -> Steps[Written]:
-        request = Request(kind, lambda: messages.pack(write.fields()), messages.written)
+    def _send(
+        self, kind: int, write: Write, decode: Callable[[Any], R], deadline: float
+    ) -> Steps[R]:
+        request = Request(kind, lambda: messages.pack(write.fields()), decode)
         request.restamp = write.restamp
-        return Written((yield from self._ask(request, write.key, deadline, write.is_repeat)))
+        return self._ask(request, write.key, deadline, write.is_repeat)
 
     def _ask(
         self, request: Request[R], key: bytes | None, deadline: float, is_repeat: bool = False
@@ -212,7 +242,7 @@ class Operations(Generic[T]):
             stored, context = carried
             conflict.values, conflict.context = self._values(stored, context), context
 
-    def _object(self, got: messages.Got) -> Object[T]:
+    def decoded(self, got: messages.Got) -> Object[T]:
         stored, context, from_fallbacks = got
         return Object(self._values(stored, context), context, from_fallbacks, stored)
 

@@ -7,6 +7,7 @@ from .steps import Failure
 
 _BY_NAME: dict[str, type[Error]] = {
     "BadContext": errors.BadContext,
+    "BucketExists": errors.BucketExists,
     "ConditionFailed": errors.ConditionFailed,
     "ContextRequired": errors.ContextRequired,
     "CounterOverflow": errors.CounterOverflow,
@@ -20,6 +21,7 @@ _BY_NAME: dict[str, type[Error]] = {
     "TooManySiblings": errors.TooManySiblings,
     "Unauthenticated": errors.Unauthenticated,
     "UnknownBucket": errors.UnknownBucket,
+    "VersionInactive": errors.VersionInactive,
     "WrongType": errors.WrongType,
 }
 

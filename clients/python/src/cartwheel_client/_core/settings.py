@@ -4,6 +4,8 @@ import ssl
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from ..options import Credentials
+
 
 @dataclass(frozen=True)
 class Settings:
@@ -11,6 +13,7 @@ class Settings:
     tls: ssl.SSLContext | None
     user: str | None
     password: str | None = field(repr=False)
+    credentials: Credentials | None = field(repr=False)
     timeout: float
     attempt_timeout: float
     connect_timeout: float
@@ -27,10 +30,12 @@ class Settings:
             address(endpoint)
         if (self.user is None) != (self.password is None):
             raise ValueError("`user` and `password` must be given together")
+        if self.user is not None and self.credentials is not None:
+            raise ValueError("`user` and `credentials` exclude each other")
         # asyncio takes `False` for plain TCP.
         if not isinstance(self.tls, ssl.SSLContext | None):
             raise TypeError("`tls` must be a `Tls`, an `SSLContext` or None")
-        if self.password is not None and self.tls is None:
+        if (self.password is not None or self.credentials) and self.tls is None:
             raise ValueError("a password needs `tls`: it would be sent unencrypted")
         self._check_limits()
 

@@ -1,35 +1,46 @@
 """The expiry, condition and operation of a write, as they are sent."""
 
-import math
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple, TypeAlias
 
 from ..options import DeleteOptions, ExpiringOptions, PutOptions
 from ..values import UNIX_EPOCH
+from . import durations
+from .messages import Stored
 
 DELETE_OPTIONS = DeleteOptions.__optional_keys__
 EXPIRING_OPTIONS = ExpiringOptions.__optional_keys__
 PUT_OPTIONS = PutOptions.__optional_keys__
 
-Operation: TypeAlias = str | dict[str, int]
+Expiry: TypeAlias = str | dict[str, int] | None
+"""`None` is the bucket's time to live."""
+Operation: TypeAlias = dict[str, Any]
 
 
 class Terms(NamedTuple):
-    ttl_ms: int | None = None
+    expiry: Expiry = None
     condition: str | None = None
-    update: Operation | None = None
-    expires_ms: int | None = None
+    operation: Operation | None = None
+    """The change of a set or a counter, in place of a value to store."""
 
 
 PLAIN = Terms()
 
 
-def terms(options: Mapping[str, Any], update: Operation | None = None) -> Terms:
-    if not options and update is None:
+def terms(options: Mapping[str, Any], operation: Operation | None = None) -> Terms:
+    if not options and operation is None:
         return PLAIN
-    ttl_ms, expires_ms = _ttl_ms(options.get("ttl")), _expires_ms(options.get("expires_at"))
-    return Terms(ttl_ms, _condition(options), update, expires_ms)
+    after, at = _after(options.get("ttl")), _at(options.get("expires_at"))
+    return Terms(at or after, _condition(options), operation)
+
+
+def latest_expiry(stored: Stored) -> Expiry:
+    """The expiry that keeps each of these siblings at least as long as it would have lived."""
+    times: list[Any] = [sibling[2] if len(sibling) > 2 else None for sibling in stored]
+    if not times:
+        return None
+    return "Never" if None in times else {"At": max(times)}
 
 
 def _condition(options: Mapping[str, Any]) -> str | None:
@@ -40,22 +51,15 @@ def _condition(options: Mapping[str, Any]) -> str | None:
     return "Absent"
 
 
-def _ttl_ms(ttl: object) -> int | None:
+def _after(ttl: object) -> Expiry:
     if ttl is None:
         return None
-    if ttl == "never":
-        return 0
-    seconds = ttl.total_seconds() if isinstance(ttl, timedelta) else ttl
-    if ttl is True or not isinstance(seconds, int | float) or not 0 < seconds < 2**64 // 1000:
-        raise ValueError(f'ttl must be positive seconds, a timedelta or "never", not {ttl!r}')
-    # Rounds up, since zero would mean no expiry.
-    return math.ceil(seconds * 1000)
+    return {"After": ms} if (ms := durations.ttl_ms(ttl)) else "Never"
 
 
-def _expires_ms(time: object) -> int | None:
+def _at(time: object) -> Expiry:
     if time is None:
         return None
     if not isinstance(time, datetime) or time.utcoffset() is None:
         raise ValueError(f"expires_at must be a datetime with a time zone, not {time!r}")
-    # Zero would mean no expiry.
-    return max((time - UNIX_EPOCH) // timedelta(milliseconds=1), 1)
+    return {"At": max((time - UNIX_EPOCH) // timedelta(milliseconds=1), 0)}

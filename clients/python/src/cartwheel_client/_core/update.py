@@ -1,79 +1,165 @@
-"""Read, resolve, change, write."""
+"""The operations that read a key, and then replace what they have read.
 
-from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
+They start over only after a `Conflict`, which guarantees that nothing was written: a write in doubt
+raises `OutcomeUnknown`, so no change is applied twice.
+"""
 
-from ..errors import ContextRequired, RecordTooLarge, TooManySiblings
-from ..values import Key, Object, PutItem, Updated
-from .items import READ_OPTIONS, key_bytes, quorums
+import dataclasses
+import time
+from collections.abc import Callable
+from typing import Generic, TypeVar, cast
+
+from ..errors import ConditionFailed, Conflict, ContextRequired, RecordTooLarge, TooManySiblings
+from ..options import ReadWriteOptions, Ttl, UpdateOptions
+from ..values import Deleted, Key, PutItem, Updated, Written
+from . import refusals
+from .health import jitter
+from .items import key_bytes, quorums
+from .messages import Got
 from .operations import Operations, Options
-from .steps import Steps
-from .terms import EXPIRING_OPTIONS, terms
+from .steps import Sleep, Steps
+from .terms import DELETE_OPTIONS, Terms, latest_expiry, terms
 
 T = TypeVar("T")
 
 _ROUNDS_MAX = 8
+_PAUSE_MIN, _PAUSE_MAX = 0.001, 0.05
+
+
+class _Rounds:
+    """The rounds of one call, which share one deadline."""
+
+    def __init__(self, deadline: float) -> None:
+        self.deadline, self._count, self._pause = deadline, 0, _PAUSE_MIN
+
+    def start_over(self, error: Conflict) -> Steps[None]:
+        """Raises the error if it ends the call. A lost race is repeated until the deadline."""
+        if isinstance(error, ConditionFailed):
+            pause, self._pause = self._pause * jitter(), min(self._pause * 2, _PAUSE_MAX)
+            # A write that begins just before the deadline would end with an unknown outcome.
+            if time.monotonic() + pause + _PAUSE_MAX >= self.deadline:
+                raise error
+            yield Sleep(pause)
+        else:
+            self._count += 1
+            if self._count == _ROUNDS_MAX:
+                raise error
+
+
+def replace(bucket: Operations[T], item: PutItem[T], options: Options) -> Steps[Written]:
+    levels = quorums({"notfound_ok": True, **options}, UpdateOptions.__optional_keys__)
+    key, own, rounds = key_bytes(item.key), terms(options), _Rounds(bucket.deadline(options))
+    while True:
+        _, context, _ = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
+        try:
+            item = dataclasses.replace(item, context=context)
+            return (yield from bucket.write(item, levels, own, rounds.deadline))
+        except ContextRequired as error:
+            # Another client has created the key since the read.
+            yield from rounds.start_over(error)
+
+
+def delete(
+    bucket: Operations[T],
+    key: Key,
+    context: bytes | None,
+    request_id: str | bytes | None,
+    options: Options,
+) -> Steps[Deleted]:
+    if context is not None:
+        return (yield from bucket.delete(key, context, request_id, options))
+    if request_id is not None:
+        raise ValueError("`request_id` needs a context: a repeat would read, and delete, anew")
+    key, levels = key_bytes(key), quorums(options, DELETE_OPTIONS)
+    own, rounds = terms(options), _Rounds(bucket.deadline(options))
+    while True:
+        stored, context, _ = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
+        if not stored:
+            return Deleted(context, 0)
+        try:
+            done = yield from bucket.erase(key, context, levels, own, rounds.deadline)
+            return Deleted(done.context, len(stored))
+        except ConditionFailed as error:
+            yield from rounds.start_over(error)
+
+
+def expire(bucket: Operations[T], key: Key, ttl: Ttl, options: Options) -> Steps[bool]:
+    key, levels = key_bytes(key), quorums(options, ReadWriteOptions.__optional_keys__)
+    own, rounds = terms({"ttl": ttl, "if_unchanged": True}), _Rounds(bucket.deadline(options))
+    while True:
+        got = yield from bucket.fetch(key, levels, rounds.deadline)
+        if not got[0]:
+            return False
+        if len(got[0]) > 1:
+            # Raises `Conflict`.
+            bucket.decoded(got).value()
+        try:
+            yield from bucket.rewrite(key, got, levels, own, rounds.deadline)
+            return True
+        except ConditionFailed as error:
+            yield from rounds.start_over(error)
 
 
 class Update(Generic[T]):
-    """One update. It starts over only after a `Conflict`, which guarantees that nothing was
-    written: a write in doubt raises `OutcomeUnknown`, so `change` is never applied twice."""
+    """Read, resolve, change, write."""
 
     def __init__(
         self,
         bucket: Operations[T],
         key: Key,
-        resolve: Callable[[list[T]], T],
-        change: Callable[[T | None], T],
+        resolve: Callable[[list[T]], T] | None,
         options: Options,
     ) -> None:
-        self._bucket, self._key, self._resolve, self._change = (
-            bucket,
-            key_bytes(key),
-            resolve,
-            change,
-        )
-        self._levels = quorums(options, READ_OPTIONS | EXPIRING_OPTIONS)
-        self._terms = terms(options)
-        self._deadline = bucket.deadline(options)
-        self._rounds = 0
+        self._bucket, self._key, self._resolve = bucket, key_bytes(key), resolve
+        self._levels = quorums(options, UpdateOptions.__optional_keys__)
+        self._expiry = terms(options).expiry
+        self._rounds = _Rounds(bucket.deadline(options))
 
-    def run(self) -> Steps[Updated[T]]:
-        found = yield from self._read()
+    def run(self, change: Callable[[T | None], T], is_conditional: bool) -> Steps[Updated[T]]:
+        got = yield from self._read()
         while True:
-            value = self._change(self._merged(found.values) if found.values else None)
+            value = change(self._merged(got) if got[0] else None)
+            condition = ("Unchanged" if got[0] else "Absent") if is_conditional else None
             try:
-                context = yield from self._write(value, found.context)
+                return Updated(value, (yield from self._write(value, got, condition)).context)
             except TooManySiblings as error:
-                self._start_over(error)
-                found = Object(list(error.values), error.context)
-            except ContextRequired as error:
-                # Another client has created the key since the read.
-                self._start_over(error)
-                found = yield from self._read()
-            else:
-                return Updated(value, context)
+                yield from self._rounds.start_over(error)
+                got = _carried(error)
+            except (ContextRequired, ConditionFailed) as error:
+                # Another client has written the key since the read.
+                yield from self._rounds.start_over(error)
+                got = yield from self._read()
 
-    def _read(self) -> Steps[Object[T]]:
+    def _read(self) -> Steps[Got]:
         """Reads the whole record, after merging parts of it if it is too large for one reply."""
         while True:
             try:
-                return (yield from self._bucket.read(self._key, b"", self._levels, self._deadline))
+                return (
+                    yield from self._bucket.fetch(self._key, self._levels, self._rounds.deadline)
+                )
             except RecordTooLarge as error:
-                self._start_over(error)
+                yield from self._rounds.start_over(error)
                 if not error.values:
                     raise
-                yield from self._write(self._merged(error.values), error.context)
+                part = _carried(error)
+                yield from self._write(self._merged(part), part)
 
-    def _write(self, value: T, context: bytes) -> Steps[bytes]:
-        item = PutItem(self._key, value, context)
-        write = self._bucket.write(item, self._levels, self._terms, self._deadline)
-        return (yield from write).context
+    def _write(self, value: T, got: Got, condition: str | None = None) -> Steps[Written]:
+        stored, context, _ = got
+        item, own = (
+            PutItem(self._key, value, context),
+            Terms(self._expiry or latest_expiry(stored), condition),
+        )
+        return self._bucket.write(item, self._levels, own, self._rounds.deadline)
 
-    def _merged(self, values: Sequence[T]) -> T:
-        return values[0] if len(values) == 1 else self._resolve(list(values))
+    def _merged(self, got: Got) -> T:
+        found = self._bucket.decoded(got)
+        if len(found.values) > 1 and self._resolve is not None:
+            return self._resolve(found.values)
+        return cast(T, found.value())
 
-    def _start_over(self, error: Exception) -> None:
-        self._rounds += 1
-        if self._rounds == _ROUNDS_MAX:
-            raise error
+
+def _carried(error: Conflict) -> Got:
+    siblings = error.refusal and refusals.siblings(error.refusal)
+    assert siblings
+    return *siblings, False

@@ -97,7 +97,10 @@ class Pipeline(asyncio.Protocol, ForkAware):
         self._identity: os.stat_result = os.fstat(sock.fileno())
         self._descriptor = sock.fileno()
         sockets.configure(sock)
-        self._transport.write(handshake.hello(self._settings))
+        try:
+            self._transport.write(handshake.hello(self._settings))
+        except Failure as failure:
+            self._end(failure)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._end(sockets.broken(exc))
