@@ -16,6 +16,10 @@ function quorumKind(bucket) {
   return [isStrict ? "strict" : "sloppy", ...minimums].join(", ");
 }
 
+function conflictRule({ conflict, stamp_on_arrival }) {
+  return (CONFLICT_RULES[conflict] ?? conflict) + (stamp_on_arrival ? ", stamped on arrival" : "");
+}
+
 export function bucketsPage({ me, buckets }) {
   if (!buckets) return empty("Loading…");
   const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
@@ -23,7 +27,7 @@ export function bucketsPage({ me, buckets }) {
     { title: "Bucket", cell: link },
     ...["n", "r", "w"].map((name) => ({ title: name, cell: (bucket) => bucket[name] })),
     { title: "Quorum", cell: quorumKind },
-    { title: "Conflicts", cell: ({ conflict }) => CONFLICT_RULES[conflict] ?? conflict },
+    { title: "Conflicts", cell: conflictRule },
     { title: "Durability", cell: ({ durability }) => durability },
     { title: "Longest key", class: "number", cell: ({ key_len_max }) => size(key_len_max) },
     { title: "Largest value", class: "number", cell: ({ value_len_max }) => size(value_len_max) },

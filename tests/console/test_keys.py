@@ -86,3 +86,11 @@ def test_the_pages_of_a_listing_have_every_key(open_cluster, page, tmp_path):
     page.get_by_role("button", name="Next page").click()
     expect(keys).to_have_count(10)
     assert sorted(first_page + keys.all_text_contents()) == names
+
+
+def test_a_bucket_that_stamps_on_arrival_says_so(open_cluster, page):
+    open_cluster.create_bucket("stamped", "--conflict=lww", "--stamp-on-arrival")
+    page.goto(f"{open_cluster.url()}/#buckets")
+    rows = section(page, "Buckets").get_by_role("row").filter(has_text="stamped on arrival")
+    expect(rows).to_contain_text(["last writer wins"])
+    expect(rows).to_have_count(1)
