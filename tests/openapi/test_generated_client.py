@@ -103,6 +103,14 @@ def test_siblings_are_read_and_resolved(api: Api) -> None:
     assert api.get("cart").parsed.payload.read() == b"merged"
 
 
+def test_a_value_is_replaced_and_deleted_without_a_context(api: Api) -> None:
+    for value in (b"hello", BINARY):
+        api.put("motto", value, replace=True)
+    assert api.get("motto").parsed.payload.read() == BINARY
+    deletes = [api.call("delete_key", "default", "motto") for _ in range(2)]
+    assert [delete.headers["Cartwheel-Found"] for delete in deletes] == ["1", "0"]
+
+
 def test_keys_are_listed_page_by_page(api: Api) -> None:
     keys = ["notes", "photos/boat", "photos/kite"]
     for key in keys:
