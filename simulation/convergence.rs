@@ -93,7 +93,7 @@ fn configure(simulation: &mut Simulation, change: fn(&mut RepairSection)) {
     });
 }
 
-/// The owners of every key have the same record but for its ghosts; and but for a bit that flipped behind
+/// The owners of every key have the same record but for its dedup ids; and but for a bit that flipped behind
 /// the back of a node that has the record in memory.
 pub fn compare_owners(fault_injector: &FaultInjector, when: &str) {
     for (key, _) in differing(fault_injector) {
@@ -137,7 +137,7 @@ fn records(fault_injector: &FaultInjector, key: &BucketKey) -> Vec<Found> {
     whole.map(|record| record.map(without_dedup_ids)).map(unless_deleted).collect()
 }
 
-/// Nothing for the record of a deleted key: some owners may have forgotten it, and others not yet.
+/// A tombstone counts as no record: some owners may have purged it, and others not yet.
 fn unless_deleted(found: Found) -> Found {
     found.filter(|record| record.as_ref().map_or(true, |record| record.siblings() > 0))
 }

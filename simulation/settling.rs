@@ -73,7 +73,7 @@ fn left_over(fault_injector: &FaultInjector, key: &BucketKey) -> Option<String> 
             (Some(_), false) => "a stray record",
             (Some(Err(_)), _) => "a corrupt record",
             (Some(Ok(record)), _) if record.siblings() == 0 => "a tombstone",
-            (Some(Ok(record)), _) if !record.dedup_ids().is_empty() => "ghosts",
+            (Some(Ok(record)), _) if !record.dedup_ids().is_empty() => "dedup ids",
             (_, true) if found != first => "other bytes than the first owner",
             _ => return None,
         };

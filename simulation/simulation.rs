@@ -235,7 +235,7 @@ impl Simulation {
     }
 
     /// Within this time after the last look, the owners of every key have the same bytes, without tombstones or
-    /// ghosts, and no other node has any. It takes up to six times `repair.max_write_age_ms`, and the comparisons.
+    /// dedup ids, and no other node has any. It takes up to six times `repair.max_write_age_ms`, and the comparisons.
     pub fn settles_within(mut self, time: Duration) -> Self {
         self.settles_within = Some(time);
         self

@@ -1,4 +1,4 @@
-//! The cluster time, and the offset of the local wall clock from it (REPLICATION.md, sections 8 and 13).
+//! The cluster time, and the offset of the local wall clock from it (REPLICATION.md, "Last writer wins" and "Expiry").
 //!
 //! A peer reads its clock at some point between request and reply. Assuming the middle of the round trip is wrong by at
 //! most half the round trip (Cristian: "Probabilistic Clock Synchronization", Distributed Computing 3, 1989). No single

@@ -30,7 +30,7 @@ impl TableLimits {
     }
 }
 
-// Skips the compression of staged tables while it saves nothing, as for encrypted or compressed values (decision 84).
+// Skips the compression of staged tables while it saves nothing, as for encrypted or compressed values (decision 60).
 //
 // Keys are spread by their hash, so all slices with the same replication factor hold the same mix of values.
 

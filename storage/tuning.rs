@@ -60,11 +60,11 @@ const WAL_BYTES_MAX: u64 = 64 * MIB as u64;
 const BACKGROUND_JOBS: i32 = 2;
 
 /// Tables are synced in consecutive pieces of this size: a sync of the log waits for one piece, not for a whole table
-/// (decision 63).
+/// (decision 60).
 const BYTES_PER_SYNC: u64 = 128 * 1024;
 
 /// The table size of the first two levels below level 0; it doubles with each further level. Compactions delete the
-/// tables of upper levels most often, and on a file system with `discard` each deletion delays all syncs (decision 86).
+/// tables of upper levels most often, and on a file system with `discard` each deletion delays all syncs (decision 60).
 const BASE_TABLE_BYTES: u64 = 8 * MIB as u64;
 
 /// RocksDB's default for tables of 64 MiB. The disk reserve has room for one such compaction.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
 
-// The view of a layout: its epoch, and the phase of its layout change (REPLICATION.md, section 9).
+// The view of a layout: its epoch, and the phase of its layout change (REPLICATION.md, "Layout epochs").
 //
 // ```text
 //   phase          reads ask    writes go to     ends when

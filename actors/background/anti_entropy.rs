@@ -1,4 +1,4 @@
-//! The job `repair`: owners compare their Merkle trees, and pull missing records (REPLICATION.md, section 6).
+//! The job `repair`: owners compare their Merkle trees, and pull missing records (REPLICATION.md, "The Merkle tree").
 //!
 //! A node runs one exchange at a time, round-robin over its peers, and passes the result to `GcActor`. An exchange
 //! pulls in one direction only. A restart of the actor loses the exchange in progress.

@@ -2,8 +2,8 @@
 //!
 //! An old owner holds records of slices that it does not own after a rebalance. A fallback holds such records if their
 //! owner is no longer a member. A record is deleted only after all current owners have synced it (REPLICATION.md,
-//! section 9). The owners' slice clocks prove this for most records; only the other records are sent.
-//! The rest of the slice is then dropped as one range.
+//! "Layout epochs"). The owners' slice clocks prove this for most records; only the other records are sent. The rest of
+//! the slice is then dropped as one range.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

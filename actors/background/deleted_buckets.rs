@@ -1,4 +1,4 @@
-//! The part of the job `cleanup` that discards the records of deleted buckets (REPLICATION.md, section 10).
+//! The part of the job `cleanup` that discards the records of deleted buckets (REPLICATION.md, "Buckets").
 
 use std::sync::Arc;
 use std::time::Duration;

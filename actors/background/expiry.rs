@@ -1,4 +1,4 @@
-//! The part of the job `gc` that deletes expired versions, which an index by time finds (REPLICATION.md, section 13).
+//! The part of the job `gc` that deletes expired versions, which an index by time finds (REPLICATION.md, "Expiry").
 
 use std::sync::Arc;
 use std::time::Duration;

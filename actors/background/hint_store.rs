@@ -1,4 +1,4 @@
-//! The job `hints`: hinted handoff (the Dynamo paper, 4.6; REPLICATION.md, section 7).
+//! The job `hints`: hinted handoff (the Dynamo paper, 4.6; REPLICATION.md, "Hints").
 //!
 //! ```text
 //!   owner ── HintPull ──► node with hints ── HandOff ──► coordinator ── ReplicaPut ──► owner

@@ -1,4 +1,4 @@
-//! The ingestion of streamed or restored records (REPLICATION.md, section 12).
+//! The ingestion of streamed or restored records (REPLICATION.md, "Bulk transfer").
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,7 +73,7 @@ impl Ingestion<'_> {
         staged.await.map_err(|_| RequestError::Restarted { node: self.0.node })
     }
 }
-// A job's hold on a key range of a replica, for one bulk change (REPLICATION.md, section 12).
+// A job's hold on a key range of a replica, for one bulk change (REPLICATION.md, "Bulk transfer").
 
 /// Commands for the held keys wait until this is dropped.
 pub(super) struct Hold<'a> {

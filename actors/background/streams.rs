@@ -1,4 +1,4 @@
-//! Streams: the bulk of a transfer, which the following exchanges complete and prove (REPLICATION.md, section 12).
+//! Streams: the bulk of a transfer, which the following exchanges complete and prove (REPLICATION.md, "Bulk transfer").
 //!
 //! ```text
 //!   node ── SliceRead ──► source          page by page, several slices at once

@@ -1,4 +1,4 @@
-//! Advances the phases of a layout change (REPLICATION.md, section 9).
+//! Advances the phases of a layout change (REPLICATION.md, "Layout epochs").
 //!
 //! ```text
 //!   gossip: what each node has reached ─► the next phase ─► ring: saves it ─► gossip: this node has reached it

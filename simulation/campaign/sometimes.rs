@@ -60,7 +60,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a load that overtook another",
     "a hint that was delivered",
     "a write that was refused for a clock",
-    "a deleted key that was forgotten",
+    "a tombstone that was purged",
     "a record that lost old counters",
     "a request that was handed on",
     "a fallback that stood in for an owner",

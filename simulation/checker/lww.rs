@@ -41,7 +41,7 @@ struct Shown<'a> {
     value: Option<&'a str>,
     at: Duration,
     rank: Rank,
-    /// The greatest that it may stand for: once a delete is forgotten, its stamp is that of a later delete with
+    /// The greatest that it may stand for: once a tombstone is purged, its stamp is that of a later delete with
     /// an older context, or none.
     at_most: Rank,
 }

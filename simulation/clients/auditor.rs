@@ -163,7 +163,7 @@ impl Auditor {
         self.cluster.sleep(REPORTING).await;
         if let Ok(counters) = client.unrecorded().counters().await {
             let purged = counters.replicas.purged;
-            self.count("a deleted key that was forgotten", purged);
+            self.count("a tombstone that was purged", purged);
             let settled = counters.replicas.pruned;
             self.count("a record that lost old counters", settled);
         }

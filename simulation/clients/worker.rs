@@ -55,7 +55,7 @@ impl Worker {
     }
 
     /// Deletes every other key once all workers rest. Among their writes a key is hardly ever left without a value, so
-    /// no tombstone would be forgotten.
+    /// no tombstone would be purged.
     async fn clear_keys(&mut self) {
         tokio::time::sleep(Duration::from_secs(1)).await;
         for bucket in 0..self.buckets.len() {

@@ -1,4 +1,5 @@
-//! Cluster administration: the commands of operators, and the phases of a layout change (REPLICATION.md, section 9).
+//! Cluster administration: the commands of operators, and the phases of a layout change (REPLICATION.md,
+//! "Layout epochs").
 
 mod cancel;
 mod decommission;

@@ -1,4 +1,4 @@
-//! The phases of a layout change: which phase is next, and when (REPLICATION.md, section 9).
+//! The phases of a layout change: which phase is next, and when (REPLICATION.md, "Layout epochs").
 //!
 //! Every node decides on the next phase by itself, from the progress that all nodes have gossiped. Phases only advance,
 //! so a node with newer information is merely in a later phase than its peers.

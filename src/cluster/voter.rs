@@ -1,4 +1,5 @@
-//! The rules by which a node votes on the next layout, beyond the rules of a Paxos acceptor (REPLICATION.md, 9).
+//! The rules by which a node votes on the next layout, beyond the rules of a Paxos acceptor (REPLICATION.md,
+//! "Layout epochs").
 
 use crate::layout::paxos::{Ballot, Promise, Refused, Unsaved, Vote};
 use crate::layout::{Epoch, Layout, Phase, Revision, View};

@@ -1,4 +1,4 @@
-//! Repair of a corrupt record, after an operation has found it (REPLICATION.md, sections 4 and 5).
+//! Repair of a corrupt record, after an operation has found it (REPLICATION.md, "Get" and "Slice clocks and GC").
 //!
 //! An owner with a corrupt record refuses all requests for the key until the record is repaired. The repaired owner
 //! counts towards quorums again, so the repair must contain every write that the owner has acknowledged. Each

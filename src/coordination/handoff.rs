@@ -1,4 +1,4 @@
-//! Hinted handoff: the delivery of one record (REPLICATION.md, section 7).
+//! Hinted handoff: the delivery of one record (REPLICATION.md, "Hints").
 //!
 //! ```text
 //!   owner     the local record ─► a put to the owner that missed it, synced ─► the hint is removed

@@ -1,4 +1,4 @@
-//! Recording of hints after a write that some owners have missed (REPLICATION.md, section 7).
+//! Recording of hints after a write that some owners have missed (REPLICATION.md, "Hints").
 //!
 //! The coordinator's own replica stores the hints, since it holds the record. The hints are written once the write has
 //! no more replica requests in flight.

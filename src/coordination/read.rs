@@ -1,4 +1,4 @@
-//! Get (REPLICATION.md, section 4): the coordinator reads its own replica, sends a digest read to the other owners, and
+//! Get (REPLICATION.md, "Get"): the coordinator reads its own replica, sends a digest read to the other owners, and
 //! hedges if they are slow. If the replies differ, the read continues in `read_repair.rs`.
 
 use super::latency::Stopwatch;

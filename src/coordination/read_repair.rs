@@ -1,7 +1,7 @@
 //! Blocking read repair: the write-back of a read whose replies differed.
 //!
 //! The merged record is written to W owners *before* the read replies to the client. Without this write-back, the next
-//! read could miss a value that this read has returned (REPLICATION.md, section 4).
+//! read could miss a value that this read has returned (REPLICATION.md, "Get").
 
 use super::read_merge::{ReadMerge, Verdict};
 use super::step::Step;

@@ -1,4 +1,4 @@
-//! A slab of operations, with ids that are never reused (REPLICATION.md, section 3, 7).
+//! A slab of operations, with ids that are never reused (REPLICATION.md, "Put", step 7).
 
 use crate::node::{OperationId, ShardId};
 

@@ -1,4 +1,4 @@
-//! Put and delete (REPLICATION.md, section 3): the coordinator writes to its own replica, then to all other owners.
+//! Put and delete (REPLICATION.md, "Put"): the coordinator writes to its own replica, then to all other owners.
 
 use bytes::Bytes;
 

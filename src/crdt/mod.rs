@@ -1,4 +1,4 @@
-//! Sets and counters, whose concurrent writes merge by themselves (REPLICATION.md, section 16).
+//! Sets and counters, whose concurrent writes merge by themselves (REPLICATION.md, "Sets and counters").
 //!
 //! Both are ordinary records with siblings: replication, hints, repair and tombstone GC treat them like any other.
 

@@ -1,4 +1,5 @@
-//! Decides when to close an origin in a slice, so that all its dots count as processed (REPLICATION.md, 5, rule c).
+//! Decides when to close an origin in a slice, so that all its dots count as processed (REPLICATION.md,
+//! "Slice clocks and GC", rule c).
 //!
 //! ```text
 //!   a record waits for the origin ─► 1: no shard mints dots from it

@@ -1,4 +1,4 @@
-//! The clock of a slice: the writes that an owner has processed (REPLICATION.md, section 5).
+//! The clock of a slice: the writes that an owner has processed (REPLICATION.md, "Slice clocks and GC").
 //!
 //! After Gonçalves, Almeida, Baquero, Fonte: "DottedDB: Anti-Entropy without Merkle Trees, Deletes without
 //! Tombstones" (SRDS 2017), section IV.

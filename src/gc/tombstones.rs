@@ -1,4 +1,4 @@
-//! When an owner may purge tombstones and dedup ids (REPLICATION.md, sections 3 and 5).
+//! When an owner may purge tombstones and dedup ids (REPLICATION.md, "Put" and "Slice clocks and GC").
 //!
 //! ```text
 //!   floor ── maximum write age ──► no fallback has a record ── an exchange with each owner ──► GC watermark

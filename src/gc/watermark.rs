@@ -1,4 +1,4 @@
-//! The floor of a slice: the minimum of its owners' slice clocks (REPLICATION.md, section 5).
+//! The floor of a slice: the minimum of its owners' slice clocks (REPLICATION.md, "Slice clocks and GC").
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

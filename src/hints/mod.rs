@@ -1,4 +1,4 @@
-//! Hinted handoff (the Dynamo paper, 4.6; REPLICATION.md, section 7): the stats and the quota of a node's hints.
+//! Hinted handoff (the Dynamo paper, 4.6; REPLICATION.md, "Hints"): the stats and the quota of a node's hints.
 //!
 //! ```text
 //!   stored hints ─► HintScan ─► HintCounts ─► HintQuota ─► replicas: a hint, or a dirty slice

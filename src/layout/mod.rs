@@ -1,4 +1,4 @@
-//! Layouts: the owners of each partition, as numbered epochs (REPLICATION.md, section 9).
+//! Layouts: the owners of each partition, as numbered epochs (REPLICATION.md, "Layout epochs").
 //!
 //! Epoch 1 comes from the configuration. The members of each epoch choose the next epoch by Paxos, and a rebalance
 //! moves records to their new owners phase by phase (`wire/layout.rs`).

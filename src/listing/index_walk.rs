@@ -1,4 +1,4 @@
-//! One node's part of a scan: a walk through its index of an ordered bucket (REPLICATION.md, section 14).
+//! One node's part of a scan: a walk through its index of an ordered bucket (REPLICATION.md, "Ordered keys").
 
 use bytes::Bytes;
 

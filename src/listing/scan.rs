@@ -1,4 +1,4 @@
-//! One page of a scan: the merge of the nodes' first keys (REPLICATION.md, section 14).
+//! One page of a scan: the merge of the nodes' first keys (REPLICATION.md, "Ordered keys").
 //!
 //! Keys are placed by hash, so every node has some keys of any range, and a page asks all nodes at once.
 

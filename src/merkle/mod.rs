@@ -1,4 +1,5 @@
-//! Merkle trees, which find the records in which two owners differ (the Dynamo paper, 4.7; REPLICATION.md, section 6).
+//! Merkle trees, which find the records in which two owners differ (the Dynamo paper, 4.7; REPLICATION.md,
+//! "The Merkle tree").
 //!
 //! ```text
 //!   level 0   root    the whole slice, a range of key hashes

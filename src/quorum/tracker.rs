@@ -1,4 +1,4 @@
-//! The replies of one request, counted by place (REPLICATION.md, section 3, 6).
+//! The replies of one request, counted by place (REPLICATION.md, "Put", step 6).
 //!
 //! An owner and the fallback that stands in for it are one place. During a layout change, a request needs a quorum
 //! among the old owners and a quorum among the new owners; a place in both sets counts for both. A zone quorum also

@@ -1,5 +1,5 @@
 //! An anti-entropy exchange: a node pulls the records that it lacks from one peer, and then joins the clocks that the
-//! peer had at the start (REPLICATION.md, section 5, rule b).
+//! peer had at the start (REPLICATION.md, "Slice clocks and GC", rule b).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Anti-entropy repair (the Dynamo paper, 4.7; REPLICATION.md, section 6), and the scrub.
+//! Anti-entropy repair (the Dynamo paper, 4.7; REPLICATION.md, "The Merkle tree"), and the scrub.
 //!
 //! In an *exchange* one owner descends the Merkle trees of another, pulls the records that it lacks, and then joins the
 //! peer's slice clocks. Rebalancing and rebuilds copy records with the same exchange.

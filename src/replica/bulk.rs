@@ -1,4 +1,4 @@
-//! Bulk changes of a replica: the ingestion of a table, and the drop of a slice (REPLICATION.md, section 12).
+//! Bulk changes of a replica: the ingestion of a table, and the drop of a slice (REPLICATION.md, "Bulk transfer").
 
 use bytes::Bytes;
 
@@ -75,7 +75,8 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// The origin and the slice clock must not claim the dots of the dropped records (REPLICATION.md, section 1).
+    /// The origin and the slice clock must not claim the dots of the dropped records (REPLICATION.md,
+    /// "Origins and dots").
     fn forget(&mut self, slice: SliceId, entropy: &mut dyn Entropy) {
         let origin = self.policy.origin();
         if !failpoints::is_planted(PlantedBug::KeepOriginAfterHandoff) {

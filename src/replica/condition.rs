@@ -1,4 +1,4 @@
-//! The condition of a write, decided by the coordinator's own replica (REPLICATION.md, section 15).
+//! The condition of a write, decided by the coordinator's own replica (REPLICATION.md, "Conditional writes").
 
 use super::command::{ClientWrite, Terms};
 use crate::message::client::{Condition, RequestError};

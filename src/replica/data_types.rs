@@ -1,4 +1,4 @@
-//! Client writes to sets and counters, and the results of writes (REPLICATION.md, section 16).
+//! Client writes to sets and counters, and the results of writes (REPLICATION.md, "Sets and counters").
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

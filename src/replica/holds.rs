@@ -1,4 +1,4 @@
-//! Holds: key ranges whose commands wait for a bulk change (REPLICATION.md, section 12).
+//! Holds: key ranges whose commands wait for a bulk change (REPLICATION.md, "Bulk transfer").
 
 use std::collections::BTreeMap;
 

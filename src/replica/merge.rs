@@ -1,7 +1,7 @@
 //! Merges a record from another replica into the local record, using the slice clocks of both sides.
 //!
 //! A slice clock proves a write obsolete even after the record that replaced it is purged: an owner that has processed
-//! a write's dot but lacks its version must have seen the version replaced (REPLICATION.md, section 5).
+//! a write's dot but lacks its version must have seen the version replaced (REPLICATION.md, "Slice clocks and GC").
 
 use bytes::Bytes;
 

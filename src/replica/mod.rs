@@ -11,7 +11,7 @@
 //! - `loads` keeps commands in order while their record is loaded from disk.
 //!
 //! If a shard may have lost a record with a dot that the shard minted, the shard draws a new origin before minting
-//! again (REPLICATION.md, section 1).
+//! again (REPLICATION.md, "Origins and dots").
 
 mod bulk;
 mod cache;

@@ -193,7 +193,7 @@ impl Policy {
     }
 
     /// Changes the hints of a delivered record, unless the local record has changed since the delivery. A newer record
-    /// may still need the hint, since a key has one hint per owner (REPLICATION.md, section 7).
+    /// may still need the hint, since a key has one hint per owner (REPLICATION.md, "Hints").
     fn delivered<'a>(delivery: &'a Delivery, found: &Found) -> Decision<'a> {
         let is_same = match found {
             Found::Record(record) => *record == delivery.record,

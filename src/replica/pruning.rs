@@ -1,4 +1,5 @@
-//! Pruning of version vectors: drops counters of origins whose versions were all replaced (REPLICATION.md, section 5).
+//! Pruning of version vectors: drops counters of origins whose versions were all replaced (REPLICATION.md,
+//! "Slice clocks and GC").
 //!
 //! Each start of a node draws new origins, so the history and contexts of a key that is written for years keep growing.
 //! A counter may be pruned once no store can hold a version of its origin. That is certain once every owner has

@@ -1,4 +1,5 @@
-//! The indexes of the records, whose entries are written in the batch of their record (REPLICATION.md, sections 13 and 14).
+//! The indexes of the records, whose entries are written in the batch of their record (REPLICATION.md, "Expiry" and
+//! "Ordered keys").
 //!
 //! ```text
 //!   1 u8 | bucket u32 | key …             → partition u16 | last expiry u64     a live key of an ordered bucket

@@ -1,4 +1,5 @@
-//! When a node drains the slices that it no longer owns, and when it counts as drained (REPLICATION.md, section 9).
+//! When a node drains the slices that it no longer owns, and when it counts as drained (REPLICATION.md,
+//! "Layout epochs").
 
 use bytes::Bytes;
 
@@ -31,7 +32,7 @@ impl Cleanup {
     }
 }
 
-// The proof that a former owner may drop a whole slice (REPLICATION.md, section 12).
+// The proof that a former owner may drop a whole slice (REPLICATION.md, "Bulk transfer").
 
 /// The sum of the records that all owners can do without. A slice may be dropped once its Merkle root has this sum.
 #[derive(Debug, Default)]

@@ -85,7 +85,7 @@ fn take(rest: &mut Bytes) -> Option<(StoredKey, Bytes)> {
     Some((StoredKey::parse(record.split_to(key_len)).ok()?, record))
 }
 
-// The records of a stream that a node may ingest without a merge (REPLICATION.md, section 12).
+// The records of a stream that a node may ingest without a merge (REPLICATION.md, "Bulk transfer").
 
 /// A table is ingested once it has this many bytes or records. Both bound the memory, and the time of a hold.
 const BYTES_MAX: usize = 16 << 20;

@@ -1,4 +1,4 @@
-//! The transfers of the slices that a node gains in a layout change (REPLICATION.md, section 9).
+//! The transfers of the slices that a node gains in a layout change (REPLICATION.md, "Layout epochs").
 //!
 //! Once an old owner is in the copying phase, its reply counts only for writes that also go to the new owners. A new
 //! owner therefore only has to copy from enough old owners in that phase that each earlier write is on one of them.

@@ -1,4 +1,4 @@
-//! The rebuild of a store that has lost data (REPLICATION.md, sections 4 and 5).
+//! The rebuild of a store that has lost data (REPLICATION.md, "Get" and "Slice clocks and GC").
 //!
 //! ```text
 //!   empty store ── some owner has data ───────────► merge the records of enough owners ──► reply to reads

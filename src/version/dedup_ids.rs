@@ -1,4 +1,4 @@
-//! Dedup ids: the ids of superseded writes, whose versions were replaced or deleted (REPLICATION.md, section 3,
+//! Dedup ids: the ids of superseded writes, whose versions were replaced or deleted (REPLICATION.md, "Put",
 //! "Retries").
 //!
 //! A retried write may have left a duplicate version that no context covers. Every merge drops such a version if the
@@ -197,7 +197,7 @@ fn short(RequestId(id): RequestId) -> ShortId {
     xxh3_64(&id)
 }
 
-// Pinned dedup ids: the ids of retried writes, which later writes don't evict (REPLICATION.md, section 3, "Retries").
+// Pinned dedup ids: the ids of retried writes, which later writes don't evict (REPLICATION.md, "Put", "Retries").
 
 /// The encoded length of an entry: id, origin and counter.
 const ENTRY_LEN: usize = 24;

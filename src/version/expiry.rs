@@ -1,4 +1,4 @@
-//! Expiry of versions (REPLICATION.md, section 13).
+//! Expiry of versions (REPLICATION.md, "Expiry").
 
 use bytes::Bytes;
 

@@ -190,7 +190,7 @@ impl Version {
     }
 }
 
-// Last-writer-wins merge (REPLICATION.md, section 8).
+// Last-writer-wins merge (REPLICATION.md, "Last writer wins").
 //
 // Versions are compared by rank alone, not by history. The greatest stamp wins; on a tie a delete beats a value, and a
 // remaining tie goes to the greatest dot. Every write ranks above the versions that it replaces, so the order of

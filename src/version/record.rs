@@ -264,7 +264,7 @@ impl Record {
         Digest::of(&self.history, &self.versions)
     }
 }
-// The values in a lost node's record that the cluster does not have (REPLICATION.md, section 5).
+// The values in a lost node's record that the cluster does not have (REPLICATION.md, "Slice clocks and GC").
 
 impl Record {
     /// The values of this record that the cluster has never seen, judging by the context of a read from the cluster.

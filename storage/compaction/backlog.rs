@@ -1,4 +1,4 @@
-//! How far compactions lag behind flushes and ingestions (decision 87).
+//! How far compactions lag behind flushes and ingestions (decision 60).
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
@@ -64,7 +64,7 @@ fn share(amount: u64, due: u64, full: u64) -> f64 {
     (amount.saturating_sub(due) as f64 / (full - due) as f64).min(1.0)
 }
 
-// Adjusts the compaction throttle to the backlog, to write stalls and to a low disk (decisions 83 and 87).
+// Adjusts the compaction throttle to the backlog, to write stalls and to a low disk (decision 60).
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 

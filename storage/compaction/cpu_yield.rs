@@ -1,4 +1,4 @@
-//! Cooperative scheduling for threads that copy records in bulk (decision 84).
+//! Cooperative scheduling for threads that copy records in bulk (decision 60).
 //!
 //! Linux lets a busy thread finish its time slice, often 4 ms, while a woken thread waits for the core. A request wakes
 //! several threads in turn, so these waits add up.

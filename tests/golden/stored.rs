@@ -35,7 +35,7 @@ fn records_keep_their_form() {
         ("two siblings, one with attributes", written(&[version(7, milk(None)), version(3, milk(attributes()))])),
         ("deleted: covered counters and single dots, no value", deleted()),
         ("a value beside single dots", beside_single_dots()),
-        ("a value of two attempts, and a ghost", retried()),
+        ("a value of two attempts, and a dedup id", retried()),
         ("a last-writer-wins tombstone", written(&[version(7, Value::Tombstone)])),
     ];
     let mut file = HexFile::new("record", "An encoded record, on disk and between nodes: src/version/encoding.rs.");
@@ -53,7 +53,7 @@ fn sealed_contexts_keep_their_form() {
     let forms = [
         ("nothing seen", Context::default()),
         (
-            "counters, single dots, a stamp and a ghost",
+            "counters, single dots, a stamp and a dedup id",
             Context { history: history(), stamp: Stamp(1 << 40), dedup_ids: dedup_ids(), observed: None },
         ),
     ];

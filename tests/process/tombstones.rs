@@ -7,7 +7,7 @@ use crate::command::run;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-const FORGETFUL: [&str; 4] = ["--set", "repair.interval_ms=200", "--set", "repair.max_write_age_ms=6000"];
+const FAST_GC: [&str; 4] = ["--set", "repair.interval_ms=200", "--set", "repair.max_write_age_ms=6000"];
 
 /// Waits until `explain` says so of the deleted key.
 async fn until_explained(endpoint: &str, is_so: impl Fn(&str) -> bool) {
@@ -25,7 +25,7 @@ async fn until_explained(endpoint: &str, is_so: impl Fn(&str) -> bool) {
 #[tokio::test]
 async fn tombstone_gc_names_the_down_owner_and_purges_after_its_return() {
     let mut cluster = Cluster::planned();
-    (1..=3).for_each(|node| cluster.start_node_with(node, &FORGETFUL));
+    (1..=3).for_each(|node| cluster.start_node_with(node, &FAST_GC));
     cluster.all_serve().await;
     let endpoint = cluster.endpoint(1);
     let repair = async |words: &[&str]| run(&[&["repair", "--endpoint", &endpoint], words].concat()).await;
@@ -40,7 +40,7 @@ async fn tombstone_gc_names_the_down_owner_and_purges_after_its_return() {
     until_explained(&endpoint, |text| text.contains("clock of node-3") && !text.contains("clock of node-2")).await;
     assert!(repair(&[]).await.ok().contains("0 of 256 reported slices"));
 
-    cluster.start_node_with(3, &FORGETFUL);
+    cluster.start_node_with(3, &FAST_GC);
     repair(&["--wait"]).await.ok();
     until_explained(&endpoint, |text| !text.contains("tombstone")).await;
 }

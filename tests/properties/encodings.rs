@@ -121,7 +121,7 @@ mod by_hand {
     /// An array of one in an array of one.
     pub const NEST: u8 = 0x91;
 
-    /// Counters, single dots and versions of a record without ghosts.
+    /// Counters, single dots and versions of a record without dedup ids.
     pub fn record(counters: &[u8], dots: &[u8], versions: &[u8]) -> Vec<u8> {
         [&[0x94], counters, dots, versions, &[0xc4, 0]].concat()
     }

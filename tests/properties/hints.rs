@@ -1,4 +1,4 @@
-//! Hints (REPLICATION.md, section 7): which failures leave one, how it is delivered, and when it goes.
+//! Hints (REPLICATION.md, "Hints"): which failures leave one, how it is delivered, and when it goes.
 
 use std::sync::Arc;
 

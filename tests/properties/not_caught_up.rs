@@ -46,7 +46,7 @@ fn read_behind(has_processed: bool) -> (Coordinator<()>, OperationId, Vec<Effect
     (coordinator, read.operation, effects)
 }
 
-/// All owners have forgotten the record of the deleted key.
+/// All owners have purged the tombstone.
 #[test]
 fn a_read_is_answered_if_the_slice_clock_covers_the_client_context() {
     let (mut coordinator, id, mut effects) = read_behind(true);

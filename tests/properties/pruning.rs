@@ -1,4 +1,4 @@
-//! What a record loses once the floor covers it: ghosts, and the counters of old origins.
+//! Pruning: a record that the floor covers loses its dedup ids, and the counters of old origins.
 
 use std::sync::Arc;
 

@@ -70,7 +70,7 @@ proptest! {
         }
     }
 
-    /// Who covers one attempt covers all of them, as long as the ghosts are remembered.
+    /// A write that covers one attempt covers all attempts, as long as the record keeps the dedup id.
     #[test]
     fn dedup_ids_keep_every_attempt_of_a_superseded_write_from_returning(steps in steps_with_retries()) {
         let mut world = World::after(RULE, &steps);

@@ -8,7 +8,7 @@ use cartwheel_simulation::{Fault, MachineFault, Simulation, links, millis, secs}
 use crate::cases::decommission::{self, NODES, change};
 use crate::cases::keys::{key_on_first_three_nodes, two_keys_in_one_slice};
 
-/// Deletes are forgotten, and origins closed, as soon as they may be.
+/// Tombstones are purged, and origins closed, as soon as they may be.
 fn with_fast_tombstone_gc(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .nodes(NODES)

@@ -14,7 +14,7 @@ fn fast_tombstone_gc(config: &mut Config) {
     config.repair.max_write_age_ms = 3_000;
 }
 
-/// The records of deleted keys that all nodes have forgotten.
+/// The number of tombstones that all nodes have purged.
 async fn purged(cluster: &Cluster) -> Result<u64, cartwheel_client::Error> {
     let mut purged = 0;
     for node in 1..=cluster.nodes() {
@@ -42,7 +42,7 @@ async fn shop(cluster: Cluster, expected: u64) -> ClientResult {
     }
     let purged = purged(&cluster).await?;
     if purged != expected {
-        cluster.fail(format!("{purged} of {expected} records were forgotten"));
+        cluster.fail(format!("{purged} of {expected} tombstones were purged"));
     }
     Ok(())
 }
@@ -58,7 +58,7 @@ fn run(expected: u64, faults: impl FnOnce(Simulation) -> Simulation) -> Report {
 
 #[test]
 fn tombstone_gc_purges_deleted_keys_on_every_owner() {
-    let report = run(3 * CARTS, |simulation| simulation.named("forgotten deletes"));
+    let report = run(3 * CARTS, |simulation| simulation.named("purged tombstones"));
     report.assert_clean();
 }
 
@@ -71,7 +71,7 @@ fn tombstone_gc_purges_nothing_while_a_node_is_down() {
     report.assert_clean();
 }
 
-/// Deletes a cart while all its owners are away or their disks are stuck, and waits until they have forgotten it.
+/// Deletes a cart while all its owners are away or their disks are stuck, and waits for the tombstone's purge.
 async fn delete_and_wait(cluster: Cluster, coordinators: &'static [u64]) -> ClientResult {
     let key = key_on_first_three_nodes(cluster.nodes());
     let carts = cluster.client_of(coordinators.iter().copied(), 4).await;
@@ -82,14 +82,14 @@ async fn delete_and_wait(cluster: Cluster, coordinators: &'static [u64]) -> Clie
     cluster.until(secs(60)).await;
     match purged(&cluster).await? {
         3 => Ok(()),
-        other => Err(format!("{other} of 3 records were forgotten").into()),
+        other => Err(format!("{other} of 3 tombstones were purged").into()),
     }
 }
 
 #[test]
 fn tombstone_gc_purges_a_delete_that_a_fallback_coordinated() {
     let report = Simulation::from_seed(1)
-        .named("forgotten deletes of fallbacks")
+        .named("purged tombstones of fallbacks")
         .nodes(5)
         .configure(fast_tombstone_gc)
         .client("alice", |cluster| delete_and_wait(cluster, &[4, 5]))
@@ -102,7 +102,7 @@ fn tombstone_gc_purges_a_delete_that_a_fallback_coordinated() {
 #[test]
 fn tombstone_gc_purges_a_delete_that_its_coordinator_lost_in_a_crash() {
     let report = Simulation::from_seed(1)
-        .named("forgotten deletes of a coordinator without power")
+        .named("purged tombstones of a coordinator without power")
         .configure(fast_tombstone_gc)
         .client("alice", |cluster| delete_and_wait(cluster, &[1]))
         .at(secs(2), Fault::Stick(vec![1]))

@@ -25,7 +25,7 @@ pub fn all_owners_down(seed: u64) -> Simulation {
 }
 
 /// Fallbacks mint a dot, hand the record over and drop it; later they mint another for the same key, of
-/// whose past they know nothing any more (REPLICATION.md, section 1).
+/// whose past they know nothing any more (REPLICATION.md, "Origins and dots").
 pub fn write_after_handoff(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("fallbacks that write again")
@@ -46,7 +46,7 @@ pub fn write_after_handoff(seed: u64) -> Simulation {
 }
 
 /// Node 3 gets its writes from a fallback over a slow link, while the record changes: the delivery of an
-/// older record must not take away the hint of the newer (REPLICATION.md, section 7).
+/// older record must not take away the hint of the newer (REPLICATION.md, "Hints").
 pub fn handoff_during_writes(seed: u64) -> Simulation {
     let slow = links(&[3], &[4, 5]);
     Simulation::from_seed(seed)
@@ -72,7 +72,7 @@ pub fn handoff_during_writes(seed: u64) -> Simulation {
 }
 
 /// Node 1 is so slow that the only fallback stands in for it, and the disks of the other owners are stuck:
-/// the value is in one place (REPLICATION.md, section 3).
+/// the value is in one place (REPLICATION.md, "Put").
 pub fn slow_owner(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
         .named("fallback of a slow owner")

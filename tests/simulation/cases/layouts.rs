@@ -12,7 +12,7 @@ use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, change_memb
 use super::keys::{key_on_first_three_nodes, keys_moving_to_node_4};
 
 /// Node 4 sleeps while node 1 joins. It then coordinates writes under the layout that it knows, which one of the new
-/// owners gets late: the old ones must not count for them (REPLICATION.md, section 9).
+/// owners gets late: the old ones must not count for them (REPLICATION.md, "Layout epochs").
 pub fn stale_coordinator(seed: u64) -> Simulation {
     let away = links(&[4], &[1, 2, 3]);
     Simulation::from_seed(seed)

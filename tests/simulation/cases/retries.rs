@@ -30,7 +30,7 @@ pub fn replaced_value(seed: u64) -> Simulation {
     })
 }
 
-/// More writes follow than a record has ghosts, and then a delete.
+/// More writes follow than a record keeps dedup ids, and then a delete.
 pub fn value_on_busy_key(seed: u64) -> Simulation {
     simulation(seed, "retries on a busy key", |cluster| async move {
         let mut seen = retry(&cluster).await?;

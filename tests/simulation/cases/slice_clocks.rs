@@ -99,7 +99,7 @@ async fn written_and_found(cluster: Cluster, key: String, after: Duration) -> Cl
 }
 
 /// Node 1 and a fallback have a write. Node 1 loses its record, and has deleted another key of the slice, whose record
-/// waits for the origin of both writes. The fallback is away for long (REPLICATION.md, section 5).
+/// waits for the origin of both writes. The fallback is away for long (REPLICATION.md, "Slice clocks and GC").
 pub fn origin_with_write_on_fallback(seed: u64) -> Simulation {
     let [key, deleted] = two_keys_in_one_slice(5);
     let damaged = Fault::Corrupt { node: 1, key: key.as_str().into(), at: seed as usize };
@@ -165,10 +165,10 @@ async fn change_repair(cluster: &Cluster, change: JobChange) -> ClientResult {
     Ok(())
 }
 
-/// Node 3 is restored from a copy with a value whose delete all owners have forgotten. The key is written again later.
+/// Node 3 is restored from a copy with a value whose tombstone all owners have purged. The key is written again later.
 pub fn old_store_after_tombstone_gc(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
-        .named("clocks of a backup from before a forgotten delete")
+        .named("clocks of a backup from before a purged tombstone")
         .configure(fast_tombstone_gc)
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();

@@ -1,4 +1,4 @@
-//! Slices, clocks and forgetting (rules 5 to 7): what is obsolete stays away, and what is not comes
+//! Slices, clocks and tombstone GC (rules 5 to 7): what is obsolete stays away, and what is not comes
 //! to all its owners.
 
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
