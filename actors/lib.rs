@@ -34,7 +34,7 @@
 //! | `admin/` | admin requests: status, counters, ring, buckets, key listing, membership and layout changes |
 //! | `extension/` | actors of other crates |
 //! | `frames/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
-//! | `supervision/` | restarts after panics |
+//! | `supervision.rs` | restarts after panics |
 //! | `runtime/` | network, TLS, clock, entropy, shards and store as parameters; mailboxes, snapshots, stats |
 //! | `failpoints/` | panics on demand, for tests |
 //!

@@ -36,7 +36,7 @@ fn frames(criterion: &mut Criterion) {
                 let mut bytes = 0;
                 while let Ok(Parsed::Frame(frame)) = Frame::parse(&mut stream, CLIENT_FRAME_LEN_MAX) {
                     let put: Result<Put, DecodeError> = message::decode(frame.kind, &frame.body);
-                    bytes += put.map_or(0, |put| put.value.len());
+                    bytes += put.map_or(0, |put| put.operation.bytes());
                 }
                 bytes
             },
@@ -48,7 +48,7 @@ fn frames(criterion: &mut Criterion) {
 
 fn answers(criterion: &mut Criterion) {
     let done = PutDone { context: vec![7; 40].into(), explain: None, found: 0, total: None };
-    let value = Sibling { value: put(1).value, attributes: None, expires_ms: None };
+    let value = Sibling { value: vec![0; put(1).operation.bytes()].into(), attributes: None, expires_ms: None };
     let got = Got { values: vec![value], context: vec![7; 40].into(), from_fallbacks: false, explain: None };
     let mut group = criterion.benchmark_group("64 answers");
     group.throughput(Throughput::Elements(u64::from(BATCH)));

@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 
 use cartwheel_storage::Library;
 use clap::error::ErrorKind;
-use clap::{Args, Command as Words, CommandFactory, FromArgMatches, Parser};
+use clap::{Command as Words, CommandFactory, FromArgMatches, Parser};
 
 use crate::commands::Command;
 use crate::output::Format;

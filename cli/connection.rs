@@ -1,4 +1,4 @@
-//! Client construction from the arguments: one thread, one connection per endpoint.
+//! The cluster of a command, and its client: one thread, one connection per endpoint.
 
 use std::future::Future;
 use std::str::FromStr;

@@ -8,10 +8,9 @@
 # same, and so does Node with `stdio: 'ignore'`: no flag tells "closed by mistake" from "discarded on
 # purpose".
 #
-# Why it matters here: `cartwheel export default - >&-` would end with 0 and have saved nothing. A
+# Why it matters here: `cartwheel export default - >&-` ends with 0 and has saved nothing. A
 # check by the flags of the stream would also refuse `subprocess.run(["cartwheel", "get", …],
-# stdout=DEVNULL)`, by which scripts ask whether a key exists. So cli/standard_streams.rs looks
-# before the runtime does.
+# stdout=DEVNULL)`, by which scripts ask whether a key exists.
 #
 # Needs rustc and python3; node is asked where it is installed. Ends with 1 if any of it changes.
 set -euo pipefail

@@ -85,9 +85,9 @@ impl From<KeyError> for Problem {
             },
             KeyError::ClientLeft => Self::new(StatusCode::REQUEST_TIMEOUT, "ClientLeft", error.to_string()),
             KeyError::Siblings(_) => Self::new(StatusCode::CONFLICT, "Siblings", error.to_string()),
-            KeyError::NotIdempotent => {
-                Self::bad_request("this operation has no Idempotency-Key, since a retry would be applied again")
-            }
+            KeyError::NotIdempotent => Self::bad_request(
+                "this operation has no Idempotency-Key, since a retry would be applied again: leave the header out, or write with the context of a read",
+            ),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The table counts of level 0 at which RocksDB and transfers react.
+//! The limits and the compression of tables.
 
 use std::collections::BTreeMap;
 

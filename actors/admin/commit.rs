@@ -1,4 +1,4 @@
-//! Commits a layout by Paxos among the members of the current layout (`src/layout/paxos/`).
+//! Commits or cancels a layout change, by Paxos among the members of the current layout (`src/layout/paxos/`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -68,7 +68,7 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
     let watermark = node.published.gc_watermark.current();
     let read = node.reader.read(scrub.range(permit.grant.is_under_load)).await;
     if let Ok(read) = &read {
-        LocalRecords(&node).discard_deleted(&read.entries).await;
+        LocalRecords(node).discard_deleted(&read.entries).await;
     }
     let scrubbed = read.map(|read| scrub.read(&read, &watermark));
     // A failed read is throttled like a full range, so that the read is not retried at once.
@@ -95,7 +95,7 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
 async fn rewrite(node: &NodeContext, keys: &[StoredKey]) {
     let actions = keys.iter().filter_map(|key| {
         tracing::warn!(key = %key.key().escape_ascii(), "a record is corrupt");
-        Some((LocalRecords(&node).target(key.as_bytes().clone())?, Action::Rewrite))
+        Some((LocalRecords(node).target(key.as_bytes().clone())?, Action::Rewrite))
     });
-    LocalRecords(&node).execute(actions.collect()).await;
+    LocalRecords(node).execute(actions.collect()).await;
 }

@@ -143,7 +143,7 @@ impl Transfer<'_> {
                 self.wait_for_compactions().await;
                 self.check(slice)?;
                 position.stored +=
-                    u64::from(Ingestion(&self.node).ingest(slice, std::mem::take(&mut position.table)).await?);
+                    u64::from(Ingestion(self.node).ingest(slice, std::mem::take(&mut position.table)).await?);
             }
             if is_last {
                 return Ok(());
@@ -182,10 +182,10 @@ impl Transfer<'_> {
     /// Names the wait in `cartwheel jobs` at each poll, since a step of another stream clears the name.
     async fn wait_for_compactions(&self) {
         let scheduler = &self.node.scheduler;
-        if !Ingestion(&self.node).has_compaction_backlog() {
+        if !Ingestion(self.node).has_compaction_backlog() {
             return;
         }
-        while Ingestion(&self.node).has_compaction_backlog() {
+        while Ingestion(self.node).has_compaction_backlog() {
             scheduler.set_wait(self.kind, Some("a compaction".to_owned()));
             tokio::time::sleep(COMPACTION_POLL).await;
         }
@@ -193,8 +193,8 @@ impl Transfer<'_> {
     }
 
     fn check(&self, slice: SliceId) -> Result<(), ExchangeError> {
-        Exchanges(&self.node).check_conditions(self.began_in)?;
-        Exchanges(&self.node).check_disk([slice].into_iter())
+        Exchanges(self.node).check_conditions(self.began_in)?;
+        Exchanges(self.node).check_disk([slice].into_iter())
     }
 }
 

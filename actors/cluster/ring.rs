@@ -1,4 +1,4 @@
-//! The actor that owns the ring: layout and buckets.
+//! The actor that owns the ring, which is layout and buckets, and votes on changes of the layout.
 //!
 //! Only this actor writes the ring; all other actors read a snapshot. After a restart the actor rereads the store.
 

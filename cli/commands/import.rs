@@ -12,7 +12,6 @@ use tokio::task::spawn_blocking;
 
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
-use crate::error::usage::UsageError;
 use crate::import_export::json_lines::HELP;
 use crate::import_export::{
     self, CONCURRENCY, CONCURRENCY_MAX, FAILURES_MAX, ImportId, Item, Journal, JournalError, Outcome, Position,

@@ -37,8 +37,6 @@ use clap::Subcommand;
 use crate::arguments::Arguments;
 use crate::connection::{OnCluster, Target};
 use crate::error::failure::Failure;
-use crate::error::usage::UsageError;
-use crate::output::Format;
 
 /// Command with its arguments.
 #[derive(Debug, Subcommand)]

@@ -17,13 +17,6 @@ pub enum UsageError {
     UserName { name: String },
     #[error("no value: give it as an argument, with --file PATH, or on standard input")]
     NoValue,
-    #[error(
-        "no value: standard input is closed; give it as an argument (\"\" for an empty one), with --file PATH, or on \
-         standard input"
-    )]
-    StdinClosed,
-    #[error("nothing to import: standard input is closed; give a path, or lines on standard input")]
-    ImportClosed,
     #[error("`-` is a standard stream, not a directory tree; for a directory of that name write ./-")]
     TreeOfStream,
     #[error("{keys} keys are too few for {workers} workers (connections × depth): each worker needs at least one")]

@@ -1,4 +1,4 @@
-//! Facts about the host, for the status of a node.
+//! The process of a node and its host: facts for the status, log, limits of memory and open files, restart.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;

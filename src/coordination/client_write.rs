@@ -81,7 +81,7 @@ impl Change {
                 check_type(
                     bucket,
                     ValueType::Bytes,
-                    if store.condition.is_some() { "with a condition" } else { "put" },
+                    if store.condition.is_some() { "expire or conditional put" } else { "put" },
                 )?;
                 check_value(&store.value, bucket)?;
                 let len = store.attributes.as_deref().map_or(0, Attributes::len);

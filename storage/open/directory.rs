@@ -1,4 +1,4 @@
-//! The directory of a store: durable creation, and a lock against a second process.
+//! The directory of a store: durable creation, format, and a lock against a second process.
 
 use std::fs::{self, File, TryLockError};
 use std::io;

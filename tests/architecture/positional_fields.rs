@@ -53,7 +53,12 @@ fn forbidden_attributes(source: &str) -> Vec<usize> {
     let attributes = attributes.filter(|start| is_attribute(source, *start));
     let forbidden = attributes.filter(|start| {
         let attribute = &source[*start..];
-        let attribute = &attribute[..attribute.find(")]").unwrap_or(attribute.len())];
+        let end = attribute.find(")]").unwrap_or(attribute.len());
+        // A struct that is only encoded as a map may leave out a new field (decision 76), and has to say so.
+        if attribute[end..].starts_with(")] // Only in maps.") {
+            return false;
+        }
+        let attribute = &attribute[..end];
         let mut words = attribute.split(|c: char| !c.is_alphanumeric() && c != '_');
         words.any(|word| FORBIDDEN.contains(&word))
     });

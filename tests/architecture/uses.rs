@@ -115,5 +115,5 @@ impl<'ast> Visit<'ast> for Uses {
 #[test]
 fn a_path_that_begins_with_a_child_module_is_a_use() {
     let uses = Uses::of("enum Command { Backup(backup::Backup) }", &["commands".to_owned()]);
-    assert!(uses.used.contains(&["commands", "backup", "Backup"].map(str::to_owned).to_vec()));
+    assert!(uses.used.contains(&["commands", "backup", "Backup"].map(str::to_owned)[..]));
 }

@@ -35,9 +35,9 @@ pub(crate) struct Handshake {
 }
 
 /// Returns user and password.
-pub(crate) struct Credentials(
-    pub(crate) Box<dyn Fn() -> BoxFuture<'static, io::Result<(String, String)>> + Send + Sync>,
-);
+pub(crate) struct Credentials(pub(crate) Box<dyn Fn() -> UserAndPassword + Send + Sync>);
+
+type UserAndPassword = BoxFuture<'static, io::Result<(String, String)>>;
 
 impl fmt::Debug for Credentials {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,4 +1,4 @@
-//! Task of a connection, from its handshake to its end.
+//! Task of a connection, from its handshake to its end: reader, writer and timer.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The messages of backup and restore, apart from the reads and writes of whole slices.
+//! The messages of backup and restore, and the reads and writes of whole slices.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The state of a node's anti-entropy.
+//! The state of a node's anti-entropy, and of a tombstone.
 
 use std::collections::BTreeSet;
 

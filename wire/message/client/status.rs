@@ -1,4 +1,4 @@
-//! Status of a node, and the ring.
+//! Status, counters and hints of a node, and the ring.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
