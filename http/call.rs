@@ -71,7 +71,12 @@ impl Call<'_> {
         if !body.trim_ascii_start().starts_with(b"{") {
             return Err(Problem::bad_request("the body must be a JSON object"));
         }
-        serde_json::from_slice(&body).map_err(|error| Problem::bad_request(format!("invalid body: {error}")))
+        let mut reader = serde_json::Deserializer::from_slice(&body);
+        let mut unknown = None;
+        let value = serde_ignored::deserialize(&mut reader, |path| unknown = Some(path.to_string()))
+            .and_then(|value| reader.end().map(|()| value));
+        let value = value.map_err(|error| Problem::bad_request(format!("invalid body: {error}")))?;
+        unknown.map_or(Ok(value), |path| Err(Problem::bad_request(format!("invalid body: unknown field {path}"))))
     }
 
     pub fn reply(&self, status: StatusCode, value: &impl Serialize) -> Result<Response, Problem> {

@@ -188,6 +188,10 @@ pub const DEDUP_IDS_MAX: usize = 8;
 /// watermark has passed its write, and adds 24 bytes to every write of its key.
 pub const RETRIED_DEDUP_IDS_MAX: usize = 256;
 
+/// The most pinned dedup ids of a record. The ids of retried removes and adds have room beyond those of values, which
+/// one request on a set can use up.
+pub const PINNED_DEDUP_IDS_MAX: usize = 2 * RETRIED_DEDUP_IDS_MAX;
+
 /// How many finished requests a shard remembers, so that a retry gets the same reply as the original request.
 pub const FINISHED_REQUESTS_MAX: usize = 4096;
 

@@ -140,14 +140,6 @@ impl LinkTask {
                 LinkError::Refused(error @ RequestError::DuplicateNode { .. }) => {
                     (self.parts.fatal)(&error.to_string());
                 }
-                LinkError::Refused(RequestError::UnsupportedVersion { offered, supported })
-                    if offered.max < supported.min =>
-                {
-                    let (spoken, needed) = (offered.max, supported.min);
-                    (self.parts.fatal)(&format!(
-                        "this program speaks protocol versions up to {spoken}, and the cluster needs version {needed}: upgrade this node"
-                    ));
-                }
                 LinkError::Refused(error @ RequestError::ForceRemoved { .. }) => {
                     (self.parts.force_removed)(self.link.peer, error);
                 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use cartwheel::admission::{ConnectionLimits, ListenerKind};
 use cartwheel::config::{Config, is_loopback_by_name};
+use cartwheel::layout::LayoutState;
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::membership::{Bootstrap, BootstrapError, StartAs, StartFacts};
 use cartwheel::message::hello::VersionRange;
@@ -22,6 +23,7 @@ use cartwheel::node::StoreId;
 use crate::HostFacts;
 use crate::cluster::{Decommission, Members, SaveStoreState, reason_of_loss};
 use crate::extension::{Extension, Registered};
+use crate::runtime::read_metadata;
 use crate::runtime::{Listener, Runtime};
 use crate::server::{Drain, Gateway, Stage, accept_frames};
 use crate::supervision::Supervision;
@@ -105,13 +107,16 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     if let Some(reason) = reason_of_loss(&*options.runtime.store)? {
         return Err(StartError::ForceRemoved(reason));
     }
+    let (stored, spoken) =
+        (read_metadata(&*options.runtime.store, LayoutState::KEY, "layout", LayoutState::parse)?, options.versions);
+    if let Some(active) = stored.map(|layout| layout.epoch.metadata.version)
+        && !(spoken.min..=spoken.max).contains(&active)
+    {
+        return Err(StartError::Version { active, spoken });
+    }
     let extensions = Registered::check(&options.extensions, &options.config)?;
     let mailboxes = Mailboxes::new(options.shards);
     let parts = NodeParts::new(options, &mailboxes, &extensions)?;
-    let (active, spoken) = (parts.ring.read().active_version(), parts.options.versions);
-    if !(spoken.min..=spoken.max).contains(&active) {
-        return Err(StartError::Version { active, spoken });
-    }
     let start_as = parts.decide_start()?;
     parts.start_actors(mailboxes).await?;
     if start_as == StartAs::Founder {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::bucket::Bucket;
+use cartwheel::bucket::{Bucket, ValueType};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::message::client::{
@@ -13,6 +13,7 @@ use cartwheel::message::client::{
     RequestError, Sibling, Store,
 };
 use cartwheel::time::WallTime;
+use cartwheel::version::ConflictRule;
 use cartwheel::version::{Attributes, Issued, RequestId, Stamp, write_id};
 use tokio::time::Instant;
 
@@ -138,6 +139,10 @@ impl<'a> KeyCall<'a> {
         expiry: Option<Expiry>,
     ) -> Result<PutDone, KeyError> {
         self.refuse_idempotency_key()?;
+        if self.bucket().await?.conflict == ConflictRule::Lww {
+            // A context would lift the stamp of a delayed write above that of a later write.
+            return self.put(Operation::Store(Store { value, attributes, ..Store::default() }), expiry).await;
+        }
         self.options.notfound_ok = true;
         let mut rounds = 1..ROUNDS_MAX;
         loop {
@@ -169,6 +174,7 @@ impl<'a> KeyCall<'a> {
     /// Changes the expiry of the key's value, by a conditional put of that value. `None` if the key has no value.
     pub async fn expire(&mut self, expiry: Expiry) -> Result<Option<PutDone>, KeyError> {
         self.refuse_idempotency_key()?;
+        self.options.strict = true;
         let mut rounds = 1..ROUNDS_MAX;
         loop {
             let Got { values, context, .. } = self.get(Bytes::new(), None).await?;
@@ -176,7 +182,7 @@ impl<'a> KeyCall<'a> {
             let Some(Sibling { value, attributes, .. }) = values.into_iter().next() else {
                 return Ok(None);
             };
-            if siblings > 1 && self.bucket().await?.value_type == cartwheel::bucket::ValueType::Bytes {
+            if siblings > 1 && self.bucket().await?.value_type == ValueType::Bytes {
                 return Err(KeyError::Siblings(siblings));
             }
             let store = Store { value, attributes, context, condition: Some(Condition::Unchanged) };

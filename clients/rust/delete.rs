@@ -52,7 +52,7 @@ impl Delete {
     }
 
     /// Sets the id of a delete with a context: see [`Put::request_id`](crate::Put::request_id). Repeating a delete with
-    /// the same context is safe. Without a context, a second request removes the values that it finds, whatever its id.
+    /// the same context is safe. Without a context the error is [`Error::IdWithoutContext`].
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.request_id = Some(id);
         self
@@ -74,6 +74,9 @@ impl Delete {
         if let Some(context) = self.context {
             call.given = self.request_id.map(|id| (id, true));
             return call.delete(context.to_bytes(), self.condition, write_id::of_delete).await;
+        }
+        if self.request_id.is_some() {
+            return Err(Error::IdWithoutContext);
         }
         loop {
             match call.delete_part(Part::Head, self.condition, write_id::of_delete).await {

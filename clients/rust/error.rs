@@ -74,6 +74,9 @@ pub enum Error {
         /// The partitions.
         partitions: Vec<u16>,
     },
+    /// A delete has a request id and no context, so its retry would delete a later value. Nothing was sent.
+    #[error("a delete with a request id needs a context: read the key first")]
+    IdWithoutContext,
     /// A connection URL is invalid.
     #[error(transparent)]
     Url(#[from] UrlError),
@@ -128,6 +131,7 @@ impl Error {
             Self::Conflict(_) => ErrorKind::Conflict,
             Self::RequestTooLong { .. }
             | Self::Codec { .. }
+            | Self::IdWithoutContext
             | Self::Url(_)
             | Self::NoEndpoints
             | Self::LoginWithoutTls => ErrorKind::FixRequest,

@@ -8,6 +8,7 @@ use crate::membership::{Member, MemberVersions};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersPull {
     /// For each member, the version of the sender's entry.
+    #[serde(with = "compact")]
     pub digest: Vec<MemberVersions>,
 }
 
@@ -17,6 +18,7 @@ pub struct MembersPulled {
     /// The entries that are newer than the request's digest. Further entries may follow in later replies.
     pub newer: Vec<Member>,
     /// For each member, the version of the replying peer's entry.
+    #[serde(with = "compact")]
     pub digest: Vec<MemberVersions>,
 }
 
@@ -24,4 +26,22 @@ pub struct MembersPulled {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembersPush {
     pub newer: Vec<Member>,
+}
+
+/// A digest travels in every round, so it is a byte string of arrays: field names would make it four times as long.
+mod compact {
+    use bytes::Bytes;
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::MemberVersions;
+    use crate::message::{Kind, decode, encode};
+
+    pub fn serialize<S: Serializer>(digest: &[MemberVersions], serializer: S) -> Result<S::Ok, S::Error> {
+        encode(&digest).serialize(serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<MemberVersions>, D::Error> {
+        decode(Kind(0), &Bytes::deserialize(deserializer)?).map_err(Error::custom)
+    }
 }

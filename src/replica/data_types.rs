@@ -17,6 +17,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::limits::CONTEXT_LEN_MAX;
 use crate::message::Message;
 use crate::message::client::{Put, RequestError};
+use crate::version::RequestId;
 use crate::version::write_id;
 use crate::version::{ConflictRule, Context, Dot, Origin, Record, Stamp};
 use bytes::Bytes;
@@ -83,10 +84,15 @@ pub(super) fn change_counter(
     Ok(Written { record, dot: Some(dot), stamp: Stamp::ZERO, context, dedup_ids_dropped: 0 })
 }
 
+/// The request id of one element's version.
+fn id_of(add: &ClientWrite, element: &[u8]) -> RequestId {
+    if add.elements().len() == 1 { add.request } else { write_id::of_element(add.request, element) }
+}
+
 /// An add as one write for each of its elements.
 pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
     let add = |element: &Bytes| ClientWrite {
-        request: write_id::of_element(write.request, element),
+        request: id_of(write, element),
         value: Some((element.clone(), None)),
         context: Context::default(),
         terms: Some(Box::new(Terms { elements: Vec::new(), found: Record::new(), ..*terms })),
@@ -110,9 +116,8 @@ pub(super) fn found_elements(write: &ClientWrite, terms: &Terms, local: &Record)
     let mut record = local.clone();
     record.merge(&terms.found, ConflictRule::Siblings);
     let added = record.visible(write.time).filter_map(|version| Some((version.bytes()?, version.request)));
-    let found = added.filter(|(element, id)| {
-        terms.elements.binary_search(element).is_ok() && *id != write_id::of_element(write.request, element)
-    });
+    let found =
+        added.filter(|(element, id)| terms.elements.binary_search(element).is_ok() && *id != id_of(write, element));
     BTreeSet::from_iter(found.map(|(element, _)| element)).len()
 }
 

@@ -30,7 +30,7 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
-use crate::version::{ConflictRule, Context, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp};
+use crate::version::{ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp};
 
 /// The replica's response to a command.
 pub(super) enum Decision<'a> {
@@ -330,6 +330,9 @@ impl Policy {
         };
         match written {
             Ok((mut written, repeated)) => {
+                if let Some(dot) = written.dot.filter(|_| !repeated) {
+                    self.finished.remember(write.request, &command.key, (dot, written.stamp));
+                }
                 self.settle(command, before.as_ref(), &mut written, &ours);
                 if command.rule == ConflictRule::Lww {
                     self.outranked = outranking(&written.record, written.stamp, |id| id == write.request);
@@ -367,31 +370,30 @@ impl Policy {
         &mut self,
         command: &Command<A>,
         (write, terms): (&ClientWrite, &Terms),
-        existing: Record,
+        mut existing: Record,
         ours: &Processed<'_>,
     ) -> Result<(Written, bool), RequestError> {
         let adds = data_types::adds(write, terms);
-        let is_new = |add: &&ClientWrite| self.earlier_attempt(&existing, add, command).is_none();
-        set::check_room(
-            adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0)),
-            write.time,
-            write.siblings_max as usize,
-            &existing,
-        )?;
-        let mut all = Written {
-            record: existing,
-            dot: None,
-            stamp: Stamp::ZERO,
-            context: Context::default(),
-            dedup_ids_dropped: 0,
+        let (mut all, is_retry) = match self.earlier_attempt(&existing, write, command) {
+            Some(earlier) => {
+                adds.iter().filter(|add| add.repeated).for_each(|add| existing.mark_repeated(add.request));
+                (write::repeat(existing, write, earlier), true)
+            }
+            None => {
+                let is_new = |add: &&ClientWrite| existing.written_by(add.request).is_none();
+                let added = adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0));
+                set::check_room(added, write.time, write.siblings_max as usize, &existing)?;
+                let mut all = Written::unchanged(existing);
+                for add in &adds {
+                    let (written, _) = self.written_by(command, add, std::mem::take(&mut all.record), ours)?;
+                    all.follow(written);
+                }
+                (all, false)
+            }
         };
-        let mut is_retry = true;
-        for add in &adds {
-            let (written, repeated) = self.written_by(command, add, all.record, ours)?;
-            all.context.history.join(&written.context.history);
-            all.context.dedup_ids.join(&written.context.dedup_ids);
-            (all.record, all.dot) = (written.record, written.dot.or(all.dot));
-            is_retry &= repeated;
+        // One id recognizes a retry, even when the record has no room for the ids of all removed elements.
+        if let Some(dot) = all.dot.filter(|_| write.repeated && adds.len() > 1) {
+            all.record.pin_dedup_id(write.request, dot);
         }
         Ok((all, is_retry))
     }
@@ -429,10 +431,6 @@ impl Policy {
         written.record.unpin_dedup_ids(|dot| ours.has_ended(dot));
         written.context.dedup_ids.unpin(|dot| ours.has_ended(dot));
         self.counters.dedup_ids_dropped += written.dedup_ids_dropped as u64;
-        if let Some(dot) = written.dot {
-            let finished = (dot, written.stamp);
-            self.finished.remember(write.request, &command.key, finished);
-        }
         Ok((written, false))
     }
 

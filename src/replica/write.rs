@@ -22,6 +22,17 @@ pub(super) struct Written {
 }
 
 impl Written {
+    pub(super) fn unchanged(record: Record) -> Self {
+        Self { record, dot: None, stamp: Stamp::ZERO, context: Context::default(), dedup_ids_dropped: 0 }
+    }
+
+    /// Takes the record of the next write of the same request, and extends the context by that write.
+    pub(super) fn follow(&mut self, next: Self) {
+        self.context.history.join(&next.context.history);
+        self.context.dedup_ids.join(&next.context.dedup_ids);
+        (self.record, self.dot) = (next.record, next.dot.or(self.dot));
+    }
+
     /// Removes the dedup ids of ended writes from the record, and from the context, which would reintroduce the ids.
     pub(super) fn remove_dedup_ids(&mut self, ended: &EndedWrites) {
         self.record.remove_dedup_ids(ended);

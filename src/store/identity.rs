@@ -124,11 +124,11 @@ mod tests {
         let hex: String = IDENTITY.encode().iter().map(|b| format!("{b:02x}")).collect();
         assert_eq!(
             hex,
-            "00000006\
+            "00000007\
              0102030405060708\
              0000000000000003\
              000000000000000000000000000000c1\
-             851aeba9"
+             df23c086"
         );
     }
 

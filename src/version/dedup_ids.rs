@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Dot, Origin, RequestId};
 use crate::failpoints::{self, PlantedBug};
-use crate::limits::{DEDUP_IDS_MAX, RETRIED_DEDUP_IDS_MAX};
+use crate::limits::{DEDUP_IDS_MAX, PINNED_DEDUP_IDS_MAX, RETRIED_DEDUP_IDS_MAX};
 
 /// A 64-bit hash of a request id. 64 bits are enough, since ids are compared only within one key.
 type ShortId = u64;
@@ -61,6 +61,13 @@ impl DedupIds {
 
     /// Protects the id of a retried write from eviction. `dot` is the dot of one attempt of the write.
     pub fn pin(&mut self, request: RequestId, dot: Dot) {
+        if self.retried.0.len() < RETRIED_DEDUP_IDS_MAX {
+            self.pin_request(request, dot);
+        }
+    }
+
+    /// Like [`pin`](Self::pin), for a request that has no version of its own.
+    pub(super) fn pin_request(&mut self, request: RequestId, dot: Dot) {
         if !failpoints::is_planted(PlantedBug::EvictRetriedDedupIds) {
             self.retried.insert(short(request), dot);
         }
@@ -202,7 +209,7 @@ fn short(RequestId(id): RequestId) -> ShortId {
 /// The encoded length of an entry: id, origin and counter.
 const ENTRY_LEN: usize = 24;
 
-/// Short request ids, each with the dot of one attempt of its write; at most [`RETRIED_DEDUP_IDS_MAX`].
+/// Short request ids, each with the dot of one attempt of its write; at most [`PINNED_DEDUP_IDS_MAX`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Retried(Vec<(u64, Dot)>);
 
@@ -217,7 +224,7 @@ impl Retried {
 
     /// Adds an id. A full set keeps its oldest ids: retries from the start of a network partition reappear as it heals.
     pub(super) fn insert(&mut self, id: u64, dot: Dot) {
-        if self.0.len() < RETRIED_DEDUP_IDS_MAX && self.ids().all(|own| own != id) {
+        if self.0.len() < PINNED_DEDUP_IDS_MAX && self.ids().all(|own| own != id) {
             self.0.push((id, dot));
         }
     }
@@ -245,7 +252,7 @@ impl Retried {
     /// Decodes the entries; `None` if the bytes are not a whole number of entries, from one up to the limit.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let entries = bytes.len() / ENTRY_LEN;
-        if !bytes.len().is_multiple_of(ENTRY_LEN) || !(1..=RETRIED_DEDUP_IDS_MAX).contains(&entries) {
+        if !bytes.len().is_multiple_of(ENTRY_LEN) || !(1..=PINNED_DEDUP_IDS_MAX).contains(&entries) {
             return None;
         }
         let entries = bytes.as_chunks::<8>().0.as_chunks::<3>().0.iter();

@@ -210,7 +210,7 @@ impl Record {
 
     /// Remembers a write that has left no version, so that its retries change nothing.
     pub fn pin_dedup_id(&mut self, request: RequestId, dot: Dot) {
-        self.dedup_ids.pin(request, dot);
+        self.dedup_ids.pin_request(request, dot);
     }
 
     /// Lets later writes evict the dedup ids of retried writes whose attempts have ended.

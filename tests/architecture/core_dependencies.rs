@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 15] = [
+const ALLOWED: [(&str, &str); 16] = [
     ("cartwheel-wire", "the types that clients share"),
     ("bytes", "values travel from frame to store as slices of one buffer"),
     ("chacha20poly1305", "the cipher that seals cursors; key and nonce are arguments"),
@@ -17,6 +17,7 @@ const ALLOWED: [(&str, &str); 15] = [
     ("schemars", "schemas of the wire types, derived at compile time; only with the feature `schema`"),
     ("serde", "messages and configuration derive their encoding"),
     ("serde_bytes", "byte strings in MessagePack without seven times the cost"),
+    ("serde_ignored", "names the fields that a decoder would skip, a pure function"),
     ("siphasher", "the keyed hash that seals contexts; the key is an argument"),
     ("strsim", "how much two names are alike, a pure function"),
     ("thiserror", "error types with numbers, at compile time only"),

@@ -105,6 +105,9 @@ impl<'ast> Visit<'ast> for Uses {
         visit::visit_path(self, path);
     }
 
+    // The path in `pub(super)` uses nothing.
+    fn visit_visibility(&mut self, _: &'ast Visibility) {}
+
     fn visit_item_mod(&mut self, item: &'ast ItemMod) {
         if item.ident != "tests" {
             visit::visit_item_mod(self, item);

@@ -172,6 +172,15 @@ impl Cluster {
         (started.await.unwrap(), said)
     }
 
+    /// Why a node of this build does not start on the store of the first node.
+    pub async fn refusal_of_stored_layout(&self) -> StartError {
+        let (config, store) = (config(0, &self.network.ports, ""), Arc::clone(&self.stores[0]));
+        NEWEST_VERSIONS.take();
+        let clock = WrongClock(MonotonicClock::new(), 0);
+        let started = start_node(config, Arc::clone(&self.network), store, clock, Vec::new(), local(), panicking());
+        started.await.err().expect("the node does not start")
+    }
+
     /// The settings that all nodes have in common.
     pub fn settings(&self) -> FixedSettings {
         config(0, &self.network.ports, "").fixed_settings()

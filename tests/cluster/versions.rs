@@ -42,6 +42,8 @@ fn after_an_upgrade_an_old_node_is_refused_and_an_old_client_is_served() {
         let error = Raw::with_hello_of_member(&cluster, 0, 3).await.error().await;
         assert!(matches!(error, RequestError::UnsupportedVersion { supported, .. } if supported.min == 2), "{error}");
         Raw::greeted(&cluster).await.assert_alive().await;
+        let error = cluster.refusal_of_stored_layout().await.to_string();
+        assert!(error.starts_with("cluster version 2 is active"), "{error}");
     });
 }
 

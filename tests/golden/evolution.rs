@@ -110,3 +110,10 @@ fn the_newest_common_version_is_chosen() {
     assert_eq!(range(1, 3).negotiate(range(2, 5)), Some(3));
     assert_eq!(range(1, 1).negotiate(range(2, 5)), None);
 }
+
+#[test]
+fn a_huge_list_of_elements_is_refused_while_it_is_decoded() {
+    let body = encoded(&Value::Map(vec![("Add".into(), vec![Value::from(""); 100_000].into())]));
+    let error = decode::<cartwheel::message::client::Operation>(Kind(0), &body).unwrap_err();
+    assert!(error.cause.contains("split the request"), "{error}");
+}

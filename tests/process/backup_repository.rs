@@ -175,7 +175,7 @@ async fn a_backup_of_another_format_is_not_called_damaged() {
     let target = repository.path().to_str().unwrap();
     on(&original, &["backup", "create", target]).await.ok();
     let is_manifest = |(_, bytes): &(_, Vec<u8>)| bytes.starts_with(b"cartwheel-backup-");
-    for (path, mut bytes) in files(repository.path(), "backups").into_iter().filter(is_manifest) {
+    for (path, mut bytes) in files(repository.path(), "manifests").into_iter().filter(is_manifest) {
         bytes["cartwheel-backup-".len()] = b'9';
         fs::write(path, bytes).unwrap();
     }

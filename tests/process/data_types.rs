@@ -231,7 +231,7 @@ async fn sets_and_counters_by_http(user: &User) {
         (cart, r#"{"remove":"tea"}"#),
         (hits, r#"{"increment":-3}"#),
     ] {
-        assert_eq!(user.post(path, operation).await.status, 204, "{operation}");
+        assert_eq!(user.post(path, operation).await.status, 200, "{operation}");
     }
     assert_eq!(user.post(cart, r#"{"increment":1}"#).await.problem(), "400 WrongType");
     let two = user.post(cart, r#"{"add":"jam","remove":"milk"}"#).await;

@@ -43,7 +43,7 @@ async fn the_http_api_serves_values_and_siblings_and_deduplicates_retries() {
     let merged = http(&put, &[&context_of(&two)], "both").await;
     assert_eq!(http(&get, &[], "").await.body, b"both");
     assert_eq!(http("GET /v1/buckets/default/keys", &[], "").await.json()["keys"], json!([{ "base64": "YS//AA==" }]));
-    assert_eq!(http(&delete, &[], "").await.problem(), "428 ContextRequired");
+    assert_eq!(http(&delete, &["Cartwheel-Context: "], "").await.problem(), "428 ContextRequired");
     http(&delete, &[&context_of(&merged)], "").await;
     assert_eq!(http(&get, &[], "").await.status, 404);
 }

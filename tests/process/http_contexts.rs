@@ -5,6 +5,7 @@ use cartwheel_client::TcpConnect;
 use crate::backup::{on, start};
 use crate::cluster::Cluster;
 use crate::http::{Reply, address_of, send};
+use crate::secure::eventually;
 
 const CART: &str = "/v1/buckets/default/keys/cart";
 
@@ -68,7 +69,8 @@ async fn a_long_context_is_a_digest_that_works_while_the_key_is_unchanged() {
         cluster.kill(1).await;
         cluster.start_node_with(1, &["--set", "ring.partitions=4"]);
         cluster.serves(1).await;
-        while request(&cluster, "POST", VIEWS, "", r#"{"increment":1}"#).await.status != 204 {}
+        let increment = async || request(&cluster, "POST", VIEWS, "", r#"{"increment":1}"#).await.status;
+        eventually(async || (increment().await == 200).then_some(())).await;
         context = request(&cluster, "GET", VIEWS, "", "").await.header("cartwheel-context").to_owned();
     }
     let delete =

@@ -42,7 +42,7 @@ async fn logins_of_unknown_users_are_throttled_like_those_of_known_users() {
 #[tokio::test]
 async fn a_password_is_rotated_without_a_failed_request() {
     const NEW: &str = "battery staple";
-    let secure = Secure::of(1).await;
+    let secure = Secure::start().await;
     secure.add("shop", Some((Role::Write, "default"))).await;
     let vault = Arc::new(Mutex::new(PASSWORD));
     let secret = Arc::clone(&vault);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel_client::RequestId;
 use cartwheel_client::{BucketPolicy, Client, ConflictRule, Context, Error, RequestError, TcpConnect, ValueType};
 use futures::future::try_join_all;
 
@@ -106,6 +107,27 @@ async fn sets_and_counters_return_their_results() {
 }
 
 #[tokio::test]
+async fn retries_are_deduplicated_after_the_removal_of_hundreds_of_elements() {
+    let (cluster, _client) = start().await;
+    let [first, second] =
+        [cluster.client_of(1).await, cluster.client_of(2).await].map(|client| client.bucket("sets").set("key"));
+    let elements = |add: u32| (200 * add..200 * (add + 1)).map(|number| number.to_string());
+    let id = |number: u32| RequestId::new(number.into());
+    for add in 0..2 {
+        first.add_all(elements(add)).request_id(id(add)).w(3).await.unwrap();
+        first.remove_all(elements(add)).w(3).await.unwrap();
+    }
+    first.add("x").w(3).await.unwrap();
+    first.remove("x").request_id(id(2)).w(3).await.unwrap();
+    first.add("x").w(3).await.unwrap();
+    for add in 0..2 {
+        second.add_all(elements(add)).request_id(id(add)).w(3).await.unwrap();
+    }
+    second.remove("x").request_id(id(2)).w(3).await.unwrap();
+    assert_eq!(first.elements().await.unwrap(), ["x"]);
+}
+
+#[tokio::test]
 async fn http_has_the_plain_operations() {
     let (cluster, _client) = start().await;
     let address = address_of(&cluster.endpoint(1));
@@ -137,6 +159,13 @@ async fn http_has_the_plain_operations() {
     assert_eq!(with("DELETE /default:k", &["Cartwheel-Context: "], "").await.problem(), "428 ContextRequired");
     assert_eq!(with("PUT /default:k?replace=true", &["Idempotency-Key: 1"], "").await.problem(), "400 BadRequest");
     assert_eq!(with("PUT /default:k?replace=true", &["If-None-Match: *"], "").await.problem(), "400 BadRequest");
+    let time = format!("Cartwheel-Time: {}", with("GET /cache:k", &[], "").await.header("cartwheel-time"));
+    tokio::time::sleep(Duration::from_millis(5)).await;
+    assert_eq!(with("PUT /cache:k", &[], "later").await.status, 204);
+    assert_eq!(with("PUT /cache:k?replace=true", &[&time], "delayed").await.problem(), "409 Outranked");
+    let json = ["Content-Type: application/json"];
+    let upgrade = send(&TcpConnect, &address, "POST /api/v1/cluster/upgrade", &json, br#"{"dry_run": true}"#).await;
+    assert_eq!(upgrade.problem(), "400 BadRequest");
     assert_eq!(post("/counters:k", r#"{"increment": 7}"#).await, r#"{"total":7}"#);
     assert_eq!(post("/sets:k", r#"{"add": ["a", "b"]}"#).await, r#"{"found":0}"#);
     assert_eq!(post("/sets:k", r#"{"remove": "a"}"#).await, r#"{"found":1}"#);

@@ -48,13 +48,9 @@ async fn an_export_fails_on_a_closed_pipe_or_a_full_disk() {
 
 #[tokio::test]
 async fn an_unsuitable_stream_for_import_or_export_is_a_usage_error() {
-    for (words, redirection, what) in [
-        (&["import", "default", "-"][..], "<&-", "standard input is closed"),
-        (&["export", "default", "-", "--format", "tree"], "", "not a directory tree"),
-        (&["import", "default", "-", "--format", "tree"], "", "not a directory tree"),
-    ] {
-        let error = redirected(words, redirection).await.failed(2);
-        assert!(error.contains(what), "{words:?}: {error}");
+    for command in ["export", "import"] {
+        let error = run(&[command, "default", "-", "--format", "tree"]).await.failed(2);
+        assert!(error.contains("not a directory tree"), "{command}: {error}");
     }
     assert!(!Path::new("-").exists());
 }

@@ -1,9 +1,9 @@
 //! Encoding of message bodies: MessagePack, decoded without copying.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 
 use bytes::Bytes;
-use serde::de::Error;
+use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::Kind;
@@ -54,6 +54,36 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Exact<T> {
             None => Ok(Self(value)),
         }
     }
+}
+
+/// Decodes a list of items that take a byte or two in a body, and tens of bytes in memory. A list that is only a little
+/// over its own limit is left to the check that has a typed error for it.
+pub(crate) fn short_list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
+    const ITEMS_MAX: usize = 2048;
+
+    struct Items<T>(Vec<T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for Items<T> {
+        type Value = Vec<T>;
+
+        fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+            out.write_str("an array")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Vec<T>, A::Error> {
+            while let Some(item) = items.next_element()? {
+                if self.0.len() == ITEMS_MAX {
+                    return Err(Error::custom(format!(
+                        "over {ITEMS_MAX} elements or metadata entries: split the request"
+                    )));
+                }
+                self.0.push(item);
+            }
+            Ok(self.0)
+        }
+    }
+
+    deserializer.deserialize_seq(Items(Vec::new()))
 }
 
 pub(super) fn unknown_field<E: Error>(name: impl Display) -> E {

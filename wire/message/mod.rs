@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use self::client::{UserChange, UserDescription, UserList};
 use crate::layout::EpochRecord;
 
+pub(crate) use codec::short_list;
 pub use codec::{DecodeError, decode, decode_exact, decode_stored, encode, encode_as, encode_stored};
 pub use table::{Access, Encoding, Kind, Path, Permission, Sender, TABLE, TableEntry};
 

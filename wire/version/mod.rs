@@ -75,6 +75,7 @@ impl Stamp {
 
 /// The timestamp that a client has given to a write and to all its retries (decision 72).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Issued {
     /// The client's estimate of the cluster time just before the write was first sent.
     pub stamp: Stamp,
@@ -102,10 +103,12 @@ impl fmt::Debug for RequestId {
 
 /// Content type and user metadata of a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Attributes {
     /// Media type, or empty.
     pub content_type: String,
     /// Names and values chosen by the client.
+    #[serde(deserialize_with = "crate::message::short_list")]
     pub metadata: Vec<(String, String)>,
 }
 

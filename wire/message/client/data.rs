@@ -68,7 +68,7 @@ pub enum Part {
     Head,
     /// Those of 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) elements that a set has. The context covers only their
     /// adds, so a [`Delete`] with it removes the elements, and takes no later add however often it is sent.
-    Elements(Vec<Bytes>),
+    Elements(#[serde(deserialize_with = "crate::message::short_list")] Vec<Bytes>),
 }
 
 /// One value of a key.
@@ -123,7 +123,7 @@ pub enum Operation {
     /// Stores a value in a bucket of bytes.
     Store(Store),
     /// Adds 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) elements to a set: all of them, or none.
-    Add(Vec<Bytes>),
+    Add(#[serde(deserialize_with = "crate::message::short_list")] Vec<Bytes>),
     /// Adds a number to a counter. An increment that may have been applied is never applied again.
     Increment(i64),
     /// Adds the encoded increments that `cartwheel salvage` has found on a lost node. Needs the role `admin`.

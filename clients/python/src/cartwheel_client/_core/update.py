@@ -84,7 +84,9 @@ def delete(
 
 
 def expire(bucket: Operations[T], key: Key, ttl: Ttl, options: Options) -> Steps[bool]:
-    key, levels = key_bytes(key), quorums(options, ReadWriteOptions.__optional_keys__)
+    # With a fallback in its quorum, the read could miss the value.
+    strict = {**options, "strict": True}
+    key, levels = key_bytes(key), quorums(strict, ReadWriteOptions.__optional_keys__)
     own, rounds = terms({"ttl": ttl, "if_unchanged": True}), _Rounds(bucket.deadline(options))
     while True:
         got = yield from bucket.fetch(key, levels, rounds.deadline)
