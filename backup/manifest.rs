@@ -45,8 +45,7 @@ pub struct Summary {
 
 impl Manifest {
     pub fn segments(&self) -> impl Iterator<Item = (&SliceIndex, &Segment)> {
-        let slices = self.slices.iter();
-        slices.flat_map(|index| index.segments.iter().map(move |segment| (index, segment)))
+        self.slices.iter().flat_map(|index| index.segments.iter().map(move |segment| (index, segment)))
     }
 
     /// This backup without some of its segments.

@@ -80,8 +80,7 @@ impl Nodes {
     pub fn slices(&self, buckets: &[Bucket]) -> Vec<SliceId> {
         let ns: BTreeSet<u8> = buckets.iter().map(|bucket| bucket.n).collect();
         let partitions = (0..=u16::MAX).take(self.ring.owners.len()).map(PartitionId);
-        let slices = partitions.flat_map(|partition| ns.iter().map(move |&n| SliceId { partition, n }));
-        slices.collect()
+        partitions.flat_map(|partition| ns.iter().map(move |&n| SliceId { partition, n })).collect()
     }
 
     pub fn owners(&self, slice: SliceId) -> &[NodeId] {
@@ -102,8 +101,7 @@ impl Nodes {
     }
 
     pub fn down_as_text(&self) -> String {
-        let down = self.down.iter().map(|(node, cause)| format!("{node}: {cause}"));
-        down.collect::<Vec<_>>().join("; ")
+        self.down.iter().map(|(node, cause)| format!("{node}: {cause}")).collect::<Vec<_>>().join("; ")
     }
 }
 

@@ -173,9 +173,10 @@ impl Repository {
     /// Reads a segment, and verifies its checksum.
     pub(crate) async fn read_segment(&self, segment: &Segment) -> Result<Bytes, BackupError> {
         let bytes = self.read(&segment.file).await?;
-        match checksum(&bytes) == segment.checksum {
-            true => Ok(bytes),
-            false => Err(self.damaged(&segment.file, "wrong checksum")),
+        if checksum(&bytes) == segment.checksum {
+            Ok(bytes)
+        } else {
+            Err(self.damaged(&segment.file, "wrong checksum"))
         }
     }
 

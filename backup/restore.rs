@@ -125,10 +125,7 @@ async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupErro
     let checks = replicas.map(|(SliceId { partition, n }, (node, client))| async move {
         let partition = partition.0;
         let sums = client.ask(&SliceLeaves { partition, n }).await?.sums;
-        match sums == vec![Some(Sum::EMPTY); sums.len()] {
-            true => Ok(()),
-            false => Err(BackupError::NotEmpty { node, partition }),
-        }
+        if sums == vec![Some(Sum::EMPTY); sums.len()] { Ok(()) } else { Err(BackupError::NotEmpty { node, partition }) }
     });
     stream::iter(checks).buffer_unordered(CHECKS_AT_ONCE).try_collect().await
 }

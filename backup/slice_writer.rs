@@ -54,9 +54,10 @@ impl SliceWriter<'_> {
         // The records are in the order of their hashes, so the records of a new partition are adjacent.
         for records in records.chunk_by(|(one, _), (other, _)| self.slice_of(one) == self.slice_of(other)) {
             let slice = self.slice_of(&records[0].0);
-            totals += match packed.len() <= PACKED_LEN_MAX {
-                true => self.write_packed(slice, pack(slice, records)).await?,
-                false => self.write_siblings(slice, records, segment).await?,
+            totals += if packed.len() <= PACKED_LEN_MAX {
+                self.write_packed(slice, pack(slice, records)).await?
+            } else {
+                self.write_siblings(slice, records, segment).await?
             };
         }
         Ok(totals)
@@ -152,9 +153,10 @@ impl SliceWriter<'_> {
 /// Packs records under the stored keys of this slice.
 fn pack(slice: SliceId, records: &[(StoredKey, Bytes)]) -> Bytes {
     let entry = |(key, record): &(StoredKey, Bytes)| {
-        let key = match key.slice() == slice {
-            true => key.as_bytes().clone(),
-            false => StoredKey::new(slice, key.hash(), key.bucket(), &key.key()).as_bytes().clone(),
+        let key = if key.slice() == slice {
+            key.as_bytes().clone()
+        } else {
+            StoredKey::new(slice, key.hash(), key.bucket(), &key.key()).as_bytes().clone()
         };
         (key, record.clone())
     };

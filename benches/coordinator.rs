@@ -251,8 +251,7 @@ fn node(id: NodeId, all: &[NodeId], ring: &Arc<Ring>, numbers: &mut Numbers) -> 
     let secret = ContextSecret::new([7; 16]);
     let replica = Replica::new(SHARD, secret.clone(), CACHE_BYTES, numbers);
     let mut coordinator = Coordinator::new(id, SHARD, 0, Arc::clone(ring), secret, options);
-    let peers = all.iter().filter(|peer| **peer != id);
-    peers.for_each(|peer| coordinator.on_peer_up(*peer));
+    all.iter().filter(|peer| **peer != id).for_each(|peer| coordinator.on_peer_up(*peer));
     let store = MemoryStore::new(MemoryMode::Immediate);
     let inbox = Arc::<Inbox>::default();
     store.attach(SHARD, inbox.clone());

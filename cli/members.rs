@@ -63,8 +63,7 @@ pub async fn ask_each_and_joining<T>(
     let client = target.connect().await?;
     let (ring, cluster) = (client.ring().await?, client.cluster().await?);
     let is_in_ring = |node| ring.members.iter().any(|own| own.node == node);
-    let listed = cluster.members.iter();
-    let listed = listed.filter(|member| is_in_ring(member.node) || !member.is_gone());
+    let listed = cluster.members.iter().filter(|member| is_in_ring(member.node) || !member.is_gone());
     let members = listed.map(|member| described(member, &ring)).collect();
     Ok(replies_of(target, members, request).await)
 }

@@ -37,8 +37,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 16] {
 
 /// The fields in which an existing policy differs from the requested one, as text.
 pub fn differences(there: &Policy, wanted: &Policy) -> String {
-    let pairs = settings(there).into_iter().zip(settings(wanted));
-    let different = pairs.filter(|(there, wanted)| there != wanted);
+    let different = settings(there).into_iter().zip(settings(wanted)).filter(|(there, wanted)| there != wanted);
     let texts = different.map(|((name, there), (_, wanted))| format!("{name} is {there}, requested {wanted}"));
     texts.collect::<Vec<_>>().join("; ")
 }

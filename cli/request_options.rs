@@ -126,10 +126,7 @@ macro_rules! with_numbers {
         $(if let Some(number) = $options.$numbers.$number {
             request = request.$number(number);
         })*
-        match $options.counted.strict {
-            true => request.strict(),
-            false => request,
-        }
+        if $options.counted.strict { request.strict() } else { request }
     }};
 }
 

@@ -68,9 +68,10 @@ impl Survey {
     }
 
     pub fn stop(&self, node: NodeId) -> Result<StopVerdict, UsageError> {
-        match self.cluster.members.iter().any(|member| member.node == node) {
-            true => Ok(self.judge(|seen| StopVerdict::of(seen, node))),
-            false => Err(UsageError::NoMember { node }),
+        if self.cluster.members.iter().any(|member| member.node == node) {
+            Ok(self.judge(|seen| StopVerdict::of(seen, node)))
+        } else {
+            Err(UsageError::NoMember { node })
         }
     }
 

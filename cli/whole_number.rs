@@ -12,8 +12,7 @@ pub fn between<T: TryFrom<i64>>(least: i64, most: i64) -> impl Fn(&str) -> Resul
     move |text| {
         let number = text.parse::<i64>().ok();
         let number = number.filter(|number| (least..=most).contains(number));
-        let number = number.and_then(|number| T::try_from(number).ok());
-        number.ok_or(OutOfBounds(Rule::Between(least, most)))
+        number.and_then(|number| T::try_from(number).ok()).ok_or(OutOfBounds(Rule::Between(least, most)))
     }
 }
 

@@ -106,10 +106,7 @@ async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> R
         key: key.into(),
     });
     let response = handled.await.unwrap_or_else(Problem::into_response);
-    Ok(match is_key_value {
-        true => with_time(response, gateway.time()),
-        false => response,
-    })
+    Ok(if is_key_value { with_time(response, gateway.time()) } else { response })
 }
 
 fn authorize(gateway: &Gateway, caller: &Caller, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {

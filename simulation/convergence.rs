@@ -131,8 +131,7 @@ type Found = Option<Result<Record, RecordError>>;
 fn records(fault_injector: &FaultInjector, key: &BucketKey) -> Vec<Found> {
     let placement = fault_injector.ledger.placement();
     let stored = placement.stored(key);
-    let owners = placement.owners(key).into_iter();
-    let whole = owners.map(|owner| disk(&fault_injector.disks, owner).found(&stored));
+    let whole = placement.owners(key).into_iter().map(|owner| disk(&fault_injector.disks, owner).found(&stored));
     let whole = whole.filter(|record| record.as_ref().is_none_or(is_whole));
     whole.map(|record| record.map(without_dedup_ids)).map(unless_deleted).collect()
 }

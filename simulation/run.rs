@@ -77,8 +77,7 @@ pub fn run(mut simulation: Simulation) -> Report {
 }
 
 fn names_of(extensions: &[(Extension, Table)]) -> Vec<String> {
-    let names = extensions.iter().map(|(extension, _)| extension.name());
-    names.map(str::to_owned).collect()
+    extensions.iter().map(|(extension, _)| extension.name()).map(str::to_owned).collect()
 }
 
 fn cluster(simulation: &Simulation, clients: usize) -> Cluster {

@@ -20,8 +20,7 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
     let before: Vec<_> = keys.iter().map(|key| values_of(fault_injector, key)).collect();
     let all = fault_injector.history.borrow().all_keys();
     let left = |fault_injector: &FaultInjector| {
-        let left = all.iter().find_map(|key| left_over(fault_injector, key));
-        left.or_else(|| of_deleted_buckets(fault_injector))
+        all.iter().find_map(|key| left_over(fault_injector, key)).or_else(|| of_deleted_buckets(fault_injector))
     };
     while let Some(left) = left(fault_injector) {
         if sim.elapsed() > until {
@@ -48,8 +47,7 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
 fn values_of(fault_injector: &FaultInjector, key: &BucketKey) -> BTreeSet<String> {
     let placement = fault_injector.ledger.placement();
     let found = |owner| disk(&fault_injector.disks, owner).found(&placement.stored(key));
-    let all = placement.owners(key).into_iter().flat_map(|owner| values(found(owner).as_ref()));
-    all.map(|(_, name)| name).collect()
+    placement.owners(key).into_iter().flat_map(|owner| values(found(owner).as_ref())).map(|(_, name)| name).collect()
 }
 
 fn of_deleted_buckets(fault_injector: &FaultInjector) -> Option<String> {

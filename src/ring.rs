@@ -56,8 +56,7 @@ impl Ring {
         let deleted = &layout.state().epoch.metadata.deleted;
         let is_kept =
             |own: &&Arc<Bucket>| before.iter().all(|bucket| bucket.id != own.id) && !deleted.contains(&own.id);
-        let kept = self.buckets().filter(is_kept);
-        let kept: Vec<_> = kept.map(|bucket| Bucket::clone(bucket)).collect();
+        let kept: Vec<_> = self.buckets().filter(is_kept).map(|bucket| Bucket::clone(bucket)).collect();
         let buckets = layout.state().epoch.metadata.buckets.clone();
         let mut ring = Self::new(Arc::new(layout), kept.into_iter().chain(buckets));
         let emptied = self.emptied.iter().filter(|(id, _)| ring.names.contains_key(id));
@@ -152,13 +151,11 @@ impl Ring {
 
     /// Every slice that can have records, in order.
     pub fn slices(&self) -> impl Iterator<Item = SliceId> {
-        let buckets = self.buckets.values();
-        let ns: BTreeSet<u8> = buckets.map(|bucket| bucket.n).collect();
+        let ns: BTreeSet<u8> = self.buckets.values().map(|bucket| bucket.n).collect();
         let partitions = (0..=u16::MAX).take(self.layout.preference_lists().len());
         partitions.flat_map(move |partition| {
             let partition = PartitionId(partition);
-            let slices = ns.clone().into_iter();
-            slices.map(move |n| SliceId { partition, n })
+            ns.clone().into_iter().map(move |n| SliceId { partition, n })
         })
     }
 
@@ -182,8 +179,7 @@ impl Ring {
     /// The owners of a slice other than `node`.
     pub fn other_owners(&self, slice: SliceId, node: NodeId) -> Vec<NodeId> {
         let placement = self.placement(slice);
-        let others = placement.owners().iter().filter(|owner| **owner != node);
-        others.copied().collect()
+        placement.owners().iter().filter(|owner| **owner != node).copied().collect()
     }
 
     /// The fewest owners of a slice that acknowledge a write, whatever consistency level the request asks for.
@@ -198,8 +194,7 @@ impl Ring {
 
     fn least(&self, slice: SliceId, owners: &[NodeId], of: impl Fn(&Bucket) -> QuorumKind) -> usize {
         let buckets = self.buckets().filter(|bucket| bucket.n == slice.n);
-        let least = buckets.map(|bucket| self.layout.least(of(bucket), owners));
-        let least = least.min();
+        let least = buckets.map(|bucket| self.layout.least(of(bucket), owners)).min();
         usize::from(least.unwrap_or(1).max(1))
     }
 

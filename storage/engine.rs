@@ -76,8 +76,7 @@ impl Engine {
         let db = database(path, resources, extensions, &throttle, true)?;
         log_check::check_tables(&db, path)?;
         let found = db.latest_sequence_number();
-        let lost = synced.filter(|synced| *synced > found);
-        let lost = lost.map(|synced| loss_of(path, synced, found));
+        let lost = synced.filter(|synced| *synced > found).map(|synced| loss_of(path, synced, found));
         let lost = lost.or_else(|| {
             let path = path.to_owned();
             families_differ(&db).then_some(OpenError::FamiliesDiffer { path })
@@ -139,8 +138,7 @@ impl Engine {
             Family::Objects => &self.uncached,
             _ => &self.from_disk,
         };
-        let value = self.value(family, key, options)?;
-        let value = value.map_err(|error| failed(StoreOperation::Read, error))?;
+        let value = self.value(family, key, options)?.map_err(|error| failed(StoreOperation::Read, error))?;
         Ok(value.as_ref().map(copied))
     }
 

@@ -133,8 +133,7 @@ impl Bucket {
     /// Checks a policy against the limits and the number of members. A small cluster is assumed to grow.
     pub fn check(&self, members: usize) -> Result<(), BucketError> {
         self.check_name()?;
-        let most = u8::try_from(members).unwrap_or(limits::N_MAX);
-        let most = most.clamp(limits::N_DEFAULT, limits::N_MAX);
+        let most = u8::try_from(members).unwrap_or(limits::N_MAX).clamp(limits::N_DEFAULT, limits::N_MAX);
         if self.n == 0 || self.n > most {
             let n = self.n;
             return Err(BucketError::N { n, most });
@@ -212,10 +211,7 @@ impl Bucket {
             pr: pick("pr", options.pr, self.pr)?,
             pw: pick("pw", options.pw, self.pw)?,
         };
-        Ok(match options.strict || self.is_strict() {
-            true => quorum.strict(),
-            false => quorum,
-        })
+        Ok(if options.strict || self.is_strict() { quorum.strict() } else { quorum })
     }
 
     /// Whether only owners count for a quorum. A bucket that counts by zone is always strict. A bucket that refuses

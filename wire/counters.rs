@@ -101,8 +101,7 @@ impl LatencyCounters {
 
 impl AddAssign for LatencyCounters {
     fn add_assign(&mut self, other: Self) {
-        let counts = self.counts.iter_mut().zip(other.counts);
-        counts.for_each(|(own, other)| *own += other);
+        self.counts.iter_mut().zip(other.counts).for_each(|(own, other)| *own += other);
         self.sum += other.sum;
     }
 }
@@ -238,8 +237,7 @@ impl SiblingCounters {
 
 impl AddAssign for SiblingCounters {
     fn add_assign(&mut self, other: Self) {
-        let reads = self.reads.iter_mut().zip(other.reads);
-        reads.for_each(|(own, other)| *own += other);
+        self.reads.iter_mut().zip(other.reads).for_each(|(own, other)| *own += other);
         self.values += other.values;
     }
 }

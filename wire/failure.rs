@@ -72,10 +72,8 @@ impl Latencies {
 
     /// Returns the median latency of the other peers if a peer with the latency `own` is slow compared with them.
     pub fn exceeded_by(&self, own: u32, was_slower: bool) -> Option<u32> {
-        let (times, margin) = match was_slower {
-            true => (SLOWER_STILL_TIMES, SLOWER_STILL_MARGIN_US),
-            false => (SLOWER_TIMES, SLOWER_MARGIN_US),
-        };
+        let (times, margin) =
+            if was_slower { (SLOWER_STILL_TIMES, SLOWER_STILL_MARGIN_US) } else { (SLOWER_TIMES, SLOWER_MARGIN_US) };
         let others = self.median_without(own)?;
         let (scaled, raised) = (others.saturating_mul(times), others.saturating_add(margin));
         (own > scaled.max(raised)).then_some(others)

@@ -78,8 +78,7 @@ impl TryFrom<u8> for Phase {
     type Error = UnknownPhase;
 
     fn try_from(number: u8) -> Result<Self, UnknownPhase> {
-        let phase = Self::ALL.get(usize::from(number)).copied();
-        phase.ok_or(UnknownPhase(number))
+        Self::ALL.get(usize::from(number)).copied().ok_or(UnknownPhase(number))
     }
 }
 

@@ -24,8 +24,7 @@ use crate::cluster::{Follow, FollowChosen, Proposer, VOTE_TIMEOUT};
 /// The error for a commit that another proposal has superseded. The winning epoch may still include `lost` nodes.
 fn overtaken(epoch: &Epoch, lost: &[NodeId]) -> RequestError {
     let members = epoch.members.iter().map(|member| member.node);
-    let lost = members.filter(|node| lost.contains(node));
-    let lost: Vec<String> = lost.map(|node| node.to_string()).collect();
+    let lost: Vec<String> = members.filter(|node| lost.contains(node)).map(|node| node.to_string()).collect();
     let force_remove = |are: &str, them: &str| {
         let names = lost.join(", ");
         format!(
@@ -51,10 +50,7 @@ impl LayoutAdmin {
     /// Commits the next layout: with the staged changes, or without permanently lost members.
     pub(super) async fn commit(self, commit: LayoutCommit) -> Result<PlannedLayout, RequestError> {
         let LayoutCommit { without: lost, force } = commit;
-        let (ring, next) = match lost.is_empty() {
-            true => self.plan().await?,
-            false => self.plan_without(&lost).await?,
-        };
+        let (ring, next) = if lost.is_empty() { self.plan().await? } else { self.plan_without(&lost).await? };
         if !force && lost.is_empty() {
             self.check_ready(&mut ring.describe_plan(&next)).await?;
         }
@@ -76,9 +72,10 @@ impl LayoutAdmin {
     /// Runs Paxos, then adopts and returns the chosen epoch, which may differ from `next`. `timeout` applies to each
     /// vote.
     pub(super) async fn agree(&self, ring: &Ring, next: &Epoch, timeout: Duration) -> Result<Epoch, RequestError> {
-        let epoch = match ring.may_propose(self.node, next) {
-            true => self.clone().propose(next.clone(), timeout).await?,
-            false => self.propose_through_a_member(ring, next).await?,
+        let epoch = if ring.may_propose(self.node, next) {
+            self.clone().propose(next.clone(), timeout).await?
+        } else {
+            self.propose_through_a_member(ring, next).await?
         };
         let state = ring.layout().state().next(epoch.clone());
         flatten(self.node, self.ring_actor.send(Follow(state)).await)?;
@@ -95,8 +92,7 @@ impl LayoutAdmin {
         let (ring, gossip) = (self.ring.current(), self.members.current());
         let is_lost = |node: &NodeId| lost.contains(node) || gossip.list().is_lost(*node);
         let members = ring.layout().members().iter().map(|member| member.node);
-        let down = self.without_reply(members.filter(|node| !is_lost(node)));
-        let down = down.await;
+        let down = self.without_reply(members.filter(|node| !is_lost(node))).await;
         let lineage = self.entropy.fork().next_u64();
         let next = ring.plan_without(gossip.list(), (lost, &down), lineage);
         Ok((Arc::clone(&ring), next.map_err(|error| refused(&error))?))

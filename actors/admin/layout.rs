@@ -227,10 +227,7 @@ fn describe(member: &Member, ring: &Ring, gossip: &Gossip, now: Moment) -> Clust
     let (capacity, zone) = committed.unwrap_or((next_capacity, next_zone));
     ClusterMember {
         node: member.node,
-        state: match is_lost || gossip.list().is_lost(member.node) {
-            true => MemberState::Removed,
-            false => member.command.state,
-        },
+        state: if is_lost || gossip.list().is_lost(member.node) { MemberState::Removed } else { member.command.state },
         client: profile.client,
         bridge: profile.bridge,
         zone: zone.to_owned(),

@@ -37,8 +37,7 @@ pub fn routes(router: &mut Router, buckets: &KnownBuckets, members: &Members, co
 
 fn describe(ring: &Ring, addresses: &Addresses) -> RingDescription {
     let layout = ring.layout();
-    let members = layout.members().iter();
-    let members = members.map(|member| describe_member(layout, member, addresses));
+    let members = layout.members().iter().map(|member| describe_member(layout, member, addresses));
     let owners = layout.preference_lists().iter().map(|list| list.to_vec());
     RingDescription {
         epoch: layout.view().epoch,

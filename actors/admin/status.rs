@@ -90,8 +90,7 @@ impl StatusAdmin {
 
     async fn status(&self) -> StatusDescription {
         let shards = self.shards();
-        let described = (0..).zip(&shards);
-        let described = described.map(|(shard, stats)| self.shard(shard, stats));
+        let described = (0..).zip(&shards).map(|(shard, stats)| self.shard(shard, stats));
         StatusDescription {
             node: self.identity.node,
             store: self.identity.store,
@@ -131,8 +130,7 @@ impl StatusAdmin {
 
     /// The stats of each shard.
     pub(super) fn shards(&self) -> Vec<ShardStats> {
-        let stats = self.shards.stats.iter();
-        stats.map(|own| own.lock().clone()).collect()
+        self.shards.stats.iter().map(|own| own.lock().clone()).collect()
     }
 
     fn shard(&self, shard: u16, stats: &ShardStats) -> ShardStatus {
@@ -153,18 +151,15 @@ impl StatusAdmin {
     }
 
     pub(super) fn peers(&self, shards: &[ShardStats]) -> Vec<PeerStatus> {
-        let lanes = self.links.lanes().iter().map(Snapshot::current);
-        let lanes: Vec<Arc<ShardLinks>> = lanes.collect();
+        let lanes: Vec<Arc<ShardLinks>> = self.links.lanes().iter().map(Snapshot::current).collect();
         let peers = lanes.first().into_iter().flat_map(|lane| lane.iter());
         // Omit decommissioned nodes, which would show as down. Their links are kept because they may rejoin.
         let (ring, gossip) = (self.shards.ring.current(), self.members.current());
         let peers = peers.filter(|(peer, _)| !ring.has_left(**peer, gossip.list()));
         let status = peers.map(|(peer, link)| {
-            let own = lanes.iter().filter_map(|lane| lane.get(peer));
-            let up = own.filter(|link| link.is_up()).count();
+            let up = lanes.iter().filter_map(|lane| lane.get(peer)).filter(|link| link.is_up()).count();
             let health = self.peer_states.of(*peer);
-            let in_flight = shards.iter().flat_map(|shard| &shard.in_flight);
-            let in_flight = in_flight.filter(|(to, _)| to == peer);
+            let in_flight = shards.iter().flat_map(|shard| &shard.in_flight).filter(|(to, _)| to == peer);
             PeerStatus {
                 node: *peer,
                 bridge: link.address(),
@@ -222,8 +217,7 @@ impl StatusAdmin {
     fn restarts(&self) -> Vec<(String, u64)> {
         let mut restarts: BTreeMap<_, _> = self.supervision.restarts_by_actor();
         restarts.extend(self.extensions.iter().map(Inspection::restarts));
-        let named = restarts.into_iter();
-        named.map(|(actor, count)| (actor.to_owned(), count)).collect()
+        restarts.into_iter().map(|(actor, count)| (actor.to_owned(), count)).collect()
     }
 }
 

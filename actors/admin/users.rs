@@ -31,10 +31,7 @@ impl UserAdmin {
     }
 
     fn list(&self) -> Vec<UserDescription> {
-        match self.has_tls {
-            true => self.metadata.layouts.ring.read().users().describe(),
-            false => Vec::new(),
-        }
+        if self.has_tls { self.metadata.layouts.ring.read().users().describe() } else { Vec::new() }
     }
 
     async fn change(

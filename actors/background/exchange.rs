@@ -269,10 +269,7 @@ impl Exchanges<'_> {
         let here = sums(&self.0.shards, &children.collect::<Vec<_>>()).await?;
         let request = TreeChildren { nodes: nodes.clone() };
         let call = self.0.peers.call_within(peer, request, REPLY_TIMEOUT);
-        match exchange.compare(&nodes, &here, &call.await?)? {
-            true => Ok(()),
-            false => Err(ExchangeError::OtherSums),
-        }
+        if exchange.compare(&nodes, &here, &call.await?)? { Ok(()) } else { Err(ExchangeError::OtherSums) }
     }
 }
 

@@ -152,10 +152,7 @@ fn command(requester: Requester, target: &Target, action: Action) -> Command<Req
         operation: OperationId::default(),
         key: target.stored.clone(),
         rule: target.bucket.conflict,
-        durability: match target.bucket.durability.is_synced() {
-            true => Durability::Synced,
-            false => Durability::SyncLater,
-        },
+        durability: if target.bucket.durability.is_synced() { Durability::Synced } else { Durability::SyncLater },
         stands_in_for: None,
         action,
     }

@@ -84,8 +84,7 @@ impl TransferActor {
             return self.exchange_later(context);
         };
         let is_next = |source: &&NodeId| self.last.is_none_or(|(_, last)| **source > last);
-        let source = sources.iter().find(is_next).or(sources.first());
-        let source = source.copied().unwrap_or(self.node.node);
+        let source = sources.iter().find(is_next).or(sources.first()).copied().unwrap_or(self.node.node);
         self.last = Some((kind, source));
         let node = Arc::clone(&self.node);
         let exchange = async move { Exchanges(&node).run_exchange(kind, source, None).await };

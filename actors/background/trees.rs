@@ -103,8 +103,7 @@ impl Trees<'_> {
     }
 
     pub(super) async fn children(self, nodes: Vec<TreeNode>) -> Result<TreeChildrenRead, RequestError> {
-        let nodes = nodes.into_iter().take(TREE_NODES_MAX);
-        let nodes = nodes.filter(|node| node.is_valid());
+        let nodes = nodes.into_iter().take(TREE_NODES_MAX).filter(|node| node.is_valid());
         let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();
         let sums = sums(&self.0.shards, &children).await?;
         let origins_digest = self.origins_digest();
@@ -123,9 +122,7 @@ pub async fn sums(shards: &Arc<ShardDispatcher>, nodes: &[TreeNode]) -> Result<V
             continue;
         }
         let node = shards.node;
-        let read = replica.send(ReadSums(nodes)).await;
-        let read = read.ok().flatten();
-        let read = read.ok_or(RequestError::Restarted { node })?;
+        let read = replica.send(ReadSums(nodes)).await.ok().flatten().ok_or(RequestError::Restarted { node })?;
         for (place, sum) in places.into_iter().zip(read) {
             sums[place] = sum;
         }

@@ -37,10 +37,8 @@ impl LinkKeeper {
     /// Opens, redirects and closes links to match the members.
     pub fn follow(&self, members: &MemberList) {
         let ring = self.ring.current();
-        let owners = ring.layout().members().iter();
-        let owners = owners.filter(|owner| !ring.layout().lineage().has_lost(owner.node));
-        let owners = owners.map(|owner| (owner.node, owner.bridge.as_str()));
-        let owners: BTreeMap<NodeId, &str> = owners.collect();
+        let owners = ring.layout().members().iter().filter(|owner| !ring.layout().lineage().has_lost(owner.node));
+        let owners: BTreeMap<NodeId, &str> = owners.map(|owner| (owner.node, owner.bridge.as_str())).collect();
         let peers = linked_peers(self.identity.node, members, &owners, &self.configured, &self.named);
         for (number, lane) in (0..).zip(self.links.lanes()) {
             self.follow_in(number, lane, &peers);

@@ -81,13 +81,11 @@ impl Peers {
             return Err(CallError::NotOfExtensions { kind: M::KIND });
         }
         if node == self.node {
-            let router = self.router.get();
-            let router = router.ok_or(CallError::Unreachable { peer: node })?;
+            let router = self.router.get().ok_or(CallError::Unreachable { peer: node })?;
             let handled = tokio::time::timeout(wait, router.local(message, wait)).await;
             return handled.unwrap_or(Err(CallError::TimedOut { peer: node, wait }));
         }
-        let link = self.link(node);
-        let link = link.ok_or(CallError::Unreachable { peer: node })?;
+        let link = self.link(node).ok_or(CallError::Unreachable { peer: node })?;
         let body: Bytes = link.call(M::KIND, encode_as(M::KIND, &message), wait).await?;
         // This node would store or pass on a layout or a member without the fields that it does not know.
         let is_internal = M::KIND.entry().is_some_and(|entry| entry.sender == Sender::Node);

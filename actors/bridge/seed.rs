@@ -100,8 +100,5 @@ async fn exchange<M: Message>(
     let mut replies = Vec::new();
     reader.frames(&mut replies).await?;
     let Frame { flags, body, .. } = replies.remove(0);
-    match flags.is_error() {
-        true => Err(SeedError::Refused(decode(M::KIND, &body)?)),
-        false => Ok(decode(M::KIND, &body)?),
-    }
+    if flags.is_error() { Err(SeedError::Refused(decode(M::KIND, &body)?)) } else { Ok(decode(M::KIND, &body)?) }
 }

@@ -44,8 +44,7 @@ impl Decommission {
         }
         let members = ring.layout().members().iter();
         let pulls = members.map(|member| self.peers.call(member.node, MembersPull { digest: gossip.digest() }));
-        let replies = join_all(pulls).await.into_iter().flatten();
-        let digests: Vec<_> = replies.map(|reply| reply.digest).collect();
+        let digests: Vec<_> = join_all(pulls).await.into_iter().flatten().map(|reply| reply.digest).collect();
         self.ring.current().may_end(self.node, self.members.current().list(), &digests, refusing)
     }
 }

@@ -55,8 +55,7 @@ impl ForceRemoved {
         // A node that has lost its disk may have belonged to another lineage. Such a node shuts down too, so that
         // clients can't write to it, but may be restarted where only nodes of its own lineage reach it.
         if !self.rebuild.is_rebuilding() {
-            let saved = self.ring_actor.send(SaveReason(reason.clone())).await;
-            let saved = saved.map_err(|error| error.to_string());
+            let saved = self.ring_actor.send(SaveReason(reason.clone())).await.map_err(|error| error.to_string());
             if let Err(error) = saved.and_then(|saved| saved.map_err(|error| error.to_string())) {
                 tracing::warn!(%error, "could not record that this node was force-removed");
             }

@@ -74,8 +74,7 @@ impl Proposer<'_> {
         loop {
             match proposal.step() {
                 ProposalStep::Send(request, voters) => {
-                    let asked = voters.into_iter();
-                    let asked = asked.map(|voter| self.ask(voter, after, request.clone()));
+                    let asked = voters.into_iter().map(|voter| self.ask(voter, after, request.clone()));
                     replies = asked.collect();
                 }
                 ProposalStep::Wait => match replies.next().await {

@@ -168,13 +168,14 @@ impl Handler<Follow> for RingActor {
         let known = self.newest();
         if !known.leads_to(&state, self.node) {
             let epoch = state.epoch.number;
-            let cause = match state.epoch.lineage.has_lost(self.node) {
-                true => format!(
+            let cause = if state.epoch.lineage.has_lost(self.node) {
+                format!(
                     "epoch {epoch} was committed without this node, which was force-removed: commit through one of its members"
-                ),
-                false => format!(
+                )
+            } else {
+                format!(
                     "the cluster has split: this node committed a layout without other members, which have continued with epoch {epoch}. The two sides never merge, so commit on the side that you want to change"
-                ),
+                )
             };
             return Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }));
         }

@@ -44,8 +44,7 @@ impl<A: Actor<Context = Context<A>>> MailboxProxy<A> {
         if let Some(refusal) = self.state.refusal() {
             return Err(refusal);
         }
-        let slot = self.state.slot(bytes);
-        let slot = slot.ok_or_else(RequestError::overloaded)?;
+        let slot = self.state.slot(bytes).ok_or_else(RequestError::overloaded)?;
         let incarnation = self.state.incarnation();
         let (sender, receiver) = oneshot::channel();
         let proxy = self.clone();

@@ -59,8 +59,7 @@ impl Registered {
 
     /// Reads the states of the extensions for the status of the node.
     pub fn inspections(&self, shards: &Arc<dyn Shards>) -> Vec<Inspection> {
-        let extensions = self.extensions.iter();
-        extensions.map(|extension| extension.inspection(shards)).collect()
+        self.extensions.iter().map(|extension| extension.inspection(shards)).collect()
     }
 
     /// Starts the actors in order, and waits for their start until a timeout.

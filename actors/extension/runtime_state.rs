@@ -81,8 +81,7 @@ impl RuntimeState {
 
     /// Takes a slot for a request of `bytes` bytes, if the quota allows. Dropping the slot returns it to the quota.
     pub(super) fn slot(self: &Arc<Self>, bytes: usize) -> Option<Slot> {
-        let taken = self.quota().take(bytes);
-        taken.then(|| Slot { state: Arc::clone(self), bytes })
+        self.quota().take(bytes).then(|| Slot { state: Arc::clone(self), bytes })
     }
 
     pub(super) fn restarts(&self) -> u64 {

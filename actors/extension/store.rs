@@ -167,8 +167,7 @@ impl Credit {
     async fn of(credits: &Arc<Semaphore>, count: usize) -> Result<Self, ExtensionStoreError> {
         // The size limit of a batch is far below `u32::MAX`, so the count always fits.
         let count = u32::try_from(count).unwrap_or(u32::MAX);
-        let credits = Arc::clone(credits).acquire_many_owned(count).await;
-        let credits = credits.map_err(|_| ExtensionStoreError::Closed)?;
+        let credits = Arc::clone(credits).acquire_many_owned(count).await.map_err(|_| ExtensionStoreError::Closed)?;
         Ok(Self(vec![credits]))
     }
 

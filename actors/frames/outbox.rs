@@ -148,8 +148,7 @@ impl Outbox {
             joined += cut.len;
             joined <= max
         };
-        let begun = queue.cut.iter().take(CHUNK_STREAMS_MAX);
-        begun.take_while(fits).count().max(queue.cut.len().min(1))
+        queue.cut.iter().take(CHUNK_STREAMS_MAX).take_while(fits).count().max(queue.cut.len().min(1))
     }
 
     /// Records that bytes from `take` were written to the socket.

@@ -38,8 +38,7 @@ impl Clock for MonotonicClock {
 
     #[allow(clippy::disallowed_methods)] // The only code that reads the time.
     fn wall(&self) -> WallTime {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
-        let since = since.unwrap_or(Duration::ZERO).as_millis();
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO).as_millis();
         WallTime(u64::try_from(since).unwrap_or(u64::MAX))
     }
 }

@@ -45,8 +45,7 @@ impl StoreRebuild {
         runtime: &Runtime,
     ) -> Result<Self, StoreError> {
         let (store, key) = (&*runtime.store, StoreState::KEY);
-        let store_state = read_metadata(store, key, "store state", StoreState::parse)?;
-        let store_state = store_state.unwrap_or_default();
+        let store_state = read_metadata(store, key, "store state", StoreState::parse)?.unwrap_or_default();
         let completeness = Completeness::new(node, store_state.started(id, incarnation));
         // Tolerate a scan error: a damaged first SST file must not keep the node from starting.
         let first = store.scan(Family::Objects, &[], &[u8::MAX; 4], 1);
@@ -165,9 +164,7 @@ impl StoreRebuild {
             return 0;
         }
         let ring = self.ring.current();
-        let slices = ring.slices_of(self.node, self.node).into_iter();
-        let in_state = slices.filter(|slice| self.state_of(&ring, *slice) == state);
-        in_state.count()
+        ring.slices_of(self.node, self.node).into_iter().filter(|slice| self.state_of(&ring, *slice) == state).count()
     }
 
     /// The progress of the rebuild; `None` if the store is marked complete, or has no slices. Until the mark, a slice
@@ -181,10 +178,7 @@ impl StoreRebuild {
     /// The longest delay until the next exchange; `None` unless the store is rebuilding.
     pub fn pause(&self) -> Option<Duration> {
         let waits = self.count(SliceState::First) > 0 && self.count(SliceState::Missing) == 0;
-        let pause = match waits {
-            true => FIRST_PAUSE,
-            false => REBUILD_PAUSE,
-        };
+        let pause = if waits { FIRST_PAUSE } else { REBUILD_PAUSE };
         self.is_rebuilding().then_some(pause)
     }
 

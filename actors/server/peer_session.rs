@@ -175,8 +175,7 @@ impl PeerSession {
         if !failed.is_empty() {
             self.sync_if_unknown(failed.iter().map(|(_, error)| error));
             let view = ring.layout().view();
-            let failed = failed.into_iter();
-            let items = failed.map(|(operation, error)| (operation, RecordReply::Failed(error))).collect();
+            let items = failed.into_iter().map(|(operation, error)| (operation, RecordReply::Failed(error))).collect();
             self.reply::<ReplicaGet>(&ReplicaGot { view, items });
         }
     }
@@ -260,9 +259,10 @@ impl PeerSession {
             let _ = outbox.push(&reply_frame(frame.kind, frame.call, unknown));
             return;
         }
-        let (credits, len_max) = match of_extensions {
-            true => (&self.extension_calls, CLIENT_REPLY_LEN_MAX),
-            false => (&self.calls, PEER_REPLY_LEN_MAX),
+        let (credits, len_max) = if of_extensions {
+            (&self.extension_calls, CLIENT_REPLY_LEN_MAX)
+        } else {
+            (&self.calls, PEER_REPLY_LEN_MAX)
         };
         let Ok(credit) = Arc::clone(credits).try_acquire_owned() else {
             let overloaded = Err(RequestError::overloaded());

@@ -124,9 +124,10 @@ impl Services {
     pub fn check_age(&self, sent: WallTime) -> Result<(), ReplicaError> {
         let age_ms = self.cluster_clock.age_ms(sent);
         let life_ms = self.record_life.as_millis() as u64;
-        match age_ms > life_ms && !failpoints::is_planted(PlantedBug::IgnoreMaxWriteAge) {
-            true => Err(ReplicaError::Late { age_ms, life_ms }),
-            false => Ok(()),
+        if age_ms > life_ms && !failpoints::is_planted(PlantedBug::IgnoreMaxWriteAge) {
+            Err(ReplicaError::Late { age_ms, life_ms })
+        } else {
+            Ok(())
         }
     }
 

@@ -208,8 +208,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
     );
     // Read the links' states directly: after a restart, no event reports the links that are already up.
     let links = parts.links.current();
-    let up = links.values().filter(|link| link.is_up());
-    up.for_each(|link| machine.on_peer_up(link.peer()));
+    links.values().filter(|link| link.is_up()).for_each(|link| machine.on_peer_up(link.peer()));
     machine
 }
 
@@ -386,8 +385,7 @@ impl CoordinatorActor {
             self.machine.on_outranked(peer, operation, stamp, now, &mut self.effects);
         }
         let stored = reply.stored.into_iter().map(|operation| (operation, Ok(())));
-        let failed = reply.failed.into_iter();
-        let failed = failed.map(|(operation, error): (_, ReplicaError)| (operation, Err(error)));
+        let failed = reply.failed.into_iter().map(|(operation, error): (_, ReplicaError)| (operation, Err(error)));
         for (operation, outcome) in stored.chain(failed) {
             step(Step::CoordinatorReplies);
             let effects = &mut self.effects;

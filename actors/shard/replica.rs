@@ -174,8 +174,7 @@ impl ReplicaActor {
 
     /// Handles a completion during the replica's startup.
     fn open(&mut self, completion: Completion) {
-        let trees = self.startup.as_mut();
-        let trees = trees.and_then(|startup| startup.complete(completion));
+        let trees = self.startup.as_mut().and_then(|startup| startup.complete(completion));
         let Some(trees) = trees else {
             return self.load_leaves();
         };

@@ -54,8 +54,7 @@ impl UnknownBuckets {
     /// Asks the peers for a request's bucket within the request's deadline, and returns the updated ring.
     async fn ask(&self, request: &ClientRequest<ReplyTo>) -> Result<Arc<Ring>, RequestError> {
         let wait = request.deadline.since(self.clock.now());
-        let asked = tokio::time::timeout(wait, self.buckets.ring_of(request.key_request.bucket()));
-        let asked = asked.await;
+        let asked = tokio::time::timeout(wait, self.buckets.ring_of(request.key_request.bucket())).await;
         asked.unwrap_or_else(|_| Err(RequestError::no_reply_within(wait)))
     }
 }
@@ -147,8 +146,7 @@ mod tests {
     fn a_request_for_an_unknown_bucket_ends_at_its_deadline() {
         System::new().block_on(async {
             let reply = send(&unknown(), 1, Duration::from_millis(20));
-            let reply = tokio::time::timeout(Duration::from_secs(10), reply).await;
-            let reply = reply.expect("it ends").unwrap();
+            let reply = tokio::time::timeout(Duration::from_secs(10), reply).await.expect("it ends").unwrap();
             assert!(matches!(reply, Err(RequestError::TimedOut { .. })));
         });
     }

@@ -51,8 +51,7 @@ impl Load {
             workers.extend((0..self.depth).map(|_| connection.clone()));
         }
         let (began, until) = (Instant::now(), Instant::now() + duration);
-        let workers = (0..).zip(workers);
-        let workers = workers.map(|(seed, connection)| self.work(connection, seed, until));
+        let workers = (0..).zip(workers).map(|(seed, connection)| self.work(connection, seed, until));
         let all = try_join_all(workers).await?;
         let mut latencies_us = histogram()?;
         for own in all {

@@ -54,9 +54,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
 async fn start(cartwheel: &Path, directory: &Path) -> Result<Vec<Store>, Box<dyn Error>> {
     let mut running = Vec::new();
     for plan in stores::plans(cartwheel) {
-        match plan.is_installed() {
-            true => running.push(plan.start(directory).await?),
-            false => println!("{} is skipped: `apt install {}` installs it", plan.name, plan.package),
+        if plan.is_installed() {
+            running.push(plan.start(directory).await?)
+        } else {
+            println!("{} is skipped: `apt install {}` installs it", plan.name, plan.package)
         }
     }
     Ok(running)

@@ -53,8 +53,7 @@ fn row(svg: &mut String, report: &Report, columns: &[Column], mut top: f64) -> f
 /// The longest bar of a group has the whole width.
 fn group(svg: &mut String, report: &Report, load: Load, column: Column, (x, mut y): (f64, f64)) {
     let figure = |store: &&'static str| report.median(store, load, column.1);
-    let figures = report.stores().iter().map(figure);
-    let most = figures.fold(f64::MIN_POSITIVE, f64::max);
+    let most = report.stores().iter().map(figure).fold(f64::MIN_POSITIVE, f64::max);
     for (store, colour) in report.stores().iter().zip(COLOURS) {
         let width = BAR_WIDTH_MAX * figure(store) / most;
         bar(svg, (x, y), width, colour, &report.cell(store, load, column));

@@ -63,9 +63,10 @@ impl Report {
     /// The median of a column, with its ratio against the first store.
     pub fn cell(&self, store: &'static str, load: Load, (_, figure, decimals): Column) -> String {
         let [own, first] = [store, self.stores[0]].map(|store| self.median(store, load, figure));
-        match store == self.stores[0] {
-            true => format!("{own:.decimals$}"),
-            false => format!("{own:.decimals$} ({:.2})", own / first),
+        if store == self.stores[0] {
+            format!("{own:.decimals$}")
+        } else {
+            format!("{own:.decimals$} ({:.2})", own / first)
         }
     }
 

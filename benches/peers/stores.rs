@@ -115,8 +115,7 @@ impl Plan {
     fn etcd(&self, directory: &Path, port: u16, all: &[u16]) -> Command {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let (client, peer) = (url(port), url(port + 1));
-        let members = all.iter().map(|port| format!("{port}={}", url(port + 1)));
-        let members = members.collect::<Vec<_>>().join(",");
+        let members = all.iter().map(|port| format!("{port}={}", url(port + 1))).collect::<Vec<_>>().join(",");
         let mut command = Command::new(&self.program);
         command.args(["--name", &port.to_string(), "--initial-cluster", &members]);
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);

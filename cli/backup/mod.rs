@@ -75,8 +75,7 @@ pub async fn on_cluster<T>(
 /// Parses the value of `--rate`.
 pub fn rate(word: &str) -> Result<NonZeroU64, &'static str> {
     let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<ByteSize>();
-    let rate = bytes.ok().and_then(|bytes| NonZeroU64::new(bytes.as_u64()));
-    rate.ok_or("expected bytes per second, such as 50MB")
+    bytes.ok().and_then(|bytes| NonZeroU64::new(bytes.as_u64())).ok_or("expected bytes per second, such as 50MB")
 }
 /// The progress bar and the notes of a backup or a restore.
 #[derive(Default)]

@@ -46,10 +46,7 @@ impl KeySpace {
 
     pub fn name(&self, number: u64) -> String {
         let Self { prefix, run, .. } = self;
-        match number < self.count {
-            true => format!("{prefix}{number:010}"),
-            false => format!("{prefix}{run:08x}-{number:010}"),
-        }
+        if number < self.count { format!("{prefix}{number:010}") } else { format!("{prefix}{run:08x}-{number:010}") }
     }
 
     /// A worker's random source. It differs per run, or a run that reuses keys would read only cached keys.
@@ -95,10 +92,7 @@ impl OwnKeys {
 
     /// The next key to write: round-robin, or random if keys are skewed.
     pub fn write_next(&mut self, random: &mut SmallRng) -> (usize, u64) {
-        match self.is_skewed {
-            false => self.next(),
-            true => self.at(self.draw.next(random)),
-        }
+        if self.is_skewed { self.at(self.draw.next(random)) } else { self.next() }
     }
 
     /// The number of the last key.

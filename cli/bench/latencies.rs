@@ -17,8 +17,7 @@ pub struct Latencies {
 
 impl Default for Latencies {
     fn default() -> Self {
-        let nanos = Histogram::new_with_bounds(1, NANOS_MAX, DIGITS);
-        let nanos = nanos.expect("these bounds and digits are allowed");
+        let nanos = Histogram::new_with_bounds(1, NANOS_MAX, DIGITS).expect("these bounds and digits are allowed");
         Self { nanos }
     }
 }

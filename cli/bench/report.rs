@@ -73,8 +73,7 @@ impl Report {
     pub fn new(workload: &Workload, policy: &Policy, recorder: &Recorder, measured: Measured) -> Self {
         let latencies = recorder.all();
         let operations = latencies.count();
-        let by_operation = recorder.by_operation().iter();
-        let by_operation = by_operation.map(|(kind, some)| (kind.name(), some.into()));
+        let by_operation = recorder.by_operation().iter().map(|(kind, some)| (kind.name(), some.into()));
         let seconds = measured.elapsed.as_secs_f64();
         Self {
             workload: workload.mix.name,

@@ -92,9 +92,10 @@ async fn bucket(client: &Client, workload: &Workload) -> Result<Policy, Failure>
 /// Rejects values over the bucket's limit: the run would only measure refusals.
 fn check_values(workload: &Workload, policy: &Policy) -> Result<(), UsageError> {
     let (len, limit) = (workload.values.len(), policy.value_len_max);
-    match u32::try_from(len).is_ok_and(|len| len <= limit) {
-        true => Ok(()),
-        false => Err(UsageError::LongValues { len, limit, bucket: policy.name.clone() }),
+    if u32::try_from(len).is_ok_and(|len| len <= limit) {
+        Ok(())
+    } else {
+        Err(UsageError::LongValues { len, limit, bucket: policy.name.clone() })
     }
 }
 
@@ -121,10 +122,7 @@ async fn connection(target: &Target, number: u32, direct: bool) -> Result<Client
     let count = endpoints.len().max(1);
     endpoints.rotate_left(usize::try_from(number).unwrap_or(0) % count);
     let builder = target.builder(&endpoints)?;
-    let builder = match direct {
-        true => builder.follow_layout(),
-        false => builder.connections(1),
-    };
+    let builder = if direct { builder.follow_layout() } else { builder.connections(1) };
     Ok(builder.build().await?)
 }
 
@@ -179,9 +177,10 @@ pub async fn load(
         let (_, number) = own.next();
         let (name, value) = (space.name(number), workload.values.any(&mut random));
         async move {
-            match is_loaded {
-                true => Ok(bucket.get(name).await?.context),
-                false => Ok(bucket.put(name, value).send().await?.context),
+            if is_loaded {
+                Ok(bucket.get(name).await?.context)
+            } else {
+                Ok(bucket.put(name, value).send().await?.context)
             }
         }
     });
@@ -204,8 +203,7 @@ impl Nodes {
     pub async fn of(client: &Client, target: &Target) -> Result<Self, Error> {
         let members = client.ring().await?.members.into_iter();
         let clients = members.map(async |member| target.connect_member(&member.client, target.timeout()).await);
-        let clients = join_all(clients).await;
-        let clients = clients.into_iter().map(Result::ok).collect();
+        let clients = join_all(clients).await.into_iter().map(Result::ok).collect();
         Ok(Self { clients })
     }
 

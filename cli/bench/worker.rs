@@ -51,9 +51,10 @@ impl Worker {
     async fn perform(&mut self, operation: Operation, workload: &Workload) -> Result<(), String> {
         match operation {
             Operation::Get => {
-                let number = match workload.mix.reads_latest {
-                    true => self.own.latest(&mut self.random),
-                    false => self.space.any(&mut self.random),
+                let number = if workload.mix.reads_latest {
+                    self.own.latest(&mut self.random)
+                } else {
+                    self.space.any(&mut self.random)
                 };
                 self.get(number, workload).await.map(drop)
             }

@@ -129,9 +129,10 @@ impl Cleanup {
 
 async fn delete_prefix(client: &Client, policy: &Policy, prefix: &str) -> Result<(), Failure> {
     let bucket = client.bucket(&policy.name);
-    let keys = match policy.ordered {
-        true => bucket.scan().prefix(prefix).keys(),
-        false => bucket.keys().try_filter(|key| ready(key.starts_with(prefix.as_bytes()))).boxed(),
+    let keys = if policy.ordered {
+        bucket.scan().prefix(prefix).keys()
+    } else {
+        bucket.keys().try_filter(|key| ready(key.starts_with(prefix.as_bytes()))).boxed()
     };
     delete_keys(&bucket, keys, &RequestOptions::default()).await.map(drop)
 }

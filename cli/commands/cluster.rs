@@ -276,8 +276,7 @@ async fn change_each(
         return Err(UsageError::NoMember { node: *stranger }.into());
     }
     // Try nodes that are up first: their force-removal is refused, which stops the command before it removes any node.
-    let up = cluster.members.iter().filter(|member| member.is_up);
-    let up: Vec<NodeId> = up.map(|member| member.node).collect();
+    let up: Vec<NodeId> = cluster.members.iter().filter(|member| member.is_up).map(|member| member.node).collect();
     nodes.sort_by_key(|node| !up.contains(node));
     for (number, &node) in nodes.iter().enumerate() {
         cluster = change(node).await.inspect_err(|_| {

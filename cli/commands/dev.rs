@@ -127,8 +127,7 @@ impl Dev {
         };
         let (_relays, plan) = self.relay(data, plan).await?;
         let mut nodes = Vec::new();
-        let ended = self.start_and_watch(&plan, &mut nodes, &mut stopping, format);
-        let ended = ended.await;
+        let ended = self.start_and_watch(&plan, &mut nodes, &mut stopping, format).await;
         futures::future::join_all(nodes.into_iter().map(NodeProcess::stop)).await;
         ended
     }
@@ -171,8 +170,7 @@ impl Dev {
             return Ok((None, plan));
         }
         let file = data.join(CUT_FILE);
-        let relays = Relays::start(&plan, file).await;
-        let relays = relays.map_err(|cause| unusable(data, cause))?;
+        let relays = Relays::start(&plan, file).await.map_err(|cause| unusable(data, cause))?;
         let plan = plan.through(relays.addresses.clone());
         Ok((Some(relays), plan))
     }
@@ -205,10 +203,8 @@ impl Dev {
 
 /// Waits until every node is ready. Fails if a node exits first.
 async fn all_serve(cluster: ClusterId, nodes: &mut [NodeProcess]) -> Result<(), Failure> {
-    let ids = nodes.iter().map(|process| NodeId(process.node.id.into()));
-    let started: Vec<NodeId> = ids.collect();
-    let waits = nodes.iter_mut().map(|node| serves(cluster, node, &started));
-    let mut waits: FuturesUnordered<_> = waits.collect();
+    let started: Vec<NodeId> = nodes.iter().map(|process| NodeId(process.node.id.into())).collect();
+    let mut waits: FuturesUnordered<_> = nodes.iter_mut().map(|node| serves(cluster, node, &started)).collect();
     while let Some(serves) = waits.next().await {
         serves?;
     }

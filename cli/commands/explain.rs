@@ -192,8 +192,7 @@ impl Kept {
     /// Formats one line for each reason why the tombstone is kept.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         let node = self.node;
-        let reasons = self.reasons.iter();
-        let reasons = reasons.map(move |reason| format!("{node} keeps a tombstone: {reason}"));
+        let reasons = self.reasons.iter().map(move |reason| format!("{node} keeps a tombstone: {reason}"));
         reasons.chain(self.error.as_ref().map(|error| format!("{node}: {error}")))
     }
 }

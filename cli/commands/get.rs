@@ -68,9 +68,10 @@ impl Get {
         let client = target.connect().await?;
         let request = client.bucket(&self.bucket).get(key);
         let object = self.options.read(request).send().await?;
-        let value_type = match format.is_some() || object.is_absent() {
-            true => ValueType::default(),
-            false => policy(&client, &self.bucket).await?.value_type,
+        let value_type = if format.is_some() || object.is_absent() {
+            ValueType::default()
+        } else {
+            policy(&client, &self.bucket).await?.value_type
         };
         Ok((object, value_type))
     }

@@ -59,14 +59,14 @@ impl Health {
             }
             Ok(verdict)
         })?;
-        let shown = output::show(format, &verdict, |verdict| match verdict.is_safe {
-            true => format!("{node} is safe to stop"),
-            false => format!("{node} is not safe to stop:\n- {}", verdict.reasons.join("\n- ")),
+        let shown = output::show(format, &verdict, |verdict| {
+            if verdict.is_safe {
+                format!("{node} is safe to stop")
+            } else {
+                format!("{node} is not safe to stop:\n- {}", verdict.reasons.join("\n- "))
+            }
         });
-        match verdict.is_safe {
-            true => Ok(shown?),
-            false => Err(Failure::Shown(FailureKind::Refused)),
-        }
+        if verdict.is_safe { Ok(shown?) } else { Err(Failure::Shown(FailureKind::Refused)) }
     }
 }
 

@@ -55,17 +55,13 @@ const HEADINGS: [&str; 8] = ["node", "for owner", "hints", "bytes", "oldest", "d
 
 fn as_text(members: &[Member]) -> String {
     let mut table = output::table(&HEADINGS);
-    let owners = members.iter().flat_map(|member| {
-        let hints = member.reply.iter().flat_map(|hints| &hints.owners);
-        hints.map(|owner| (member.node, owner))
-    });
+    let owners = members
+        .iter()
+        .flat_map(|member| member.reply.iter().flat_map(|hints| &hints.owners).map(|owner| (member.node, owner)));
     for (node, owner) in owners.clone() {
         table.add_row(cells(node, owner));
     }
-    let first = match table.is_empty() {
-        true => "no hints".to_owned(),
-        false => table.to_string(),
-    };
+    let first = if table.is_empty() { "no hints".to_owned() } else { table.to_string() };
     let overflows = owners.filter_map(|(node, owner)| overflow(node, owner));
     let notes = members.iter().filter_map(note);
     let lines: Vec<String> = [first].into_iter().chain(overflows).chain(notes).collect();

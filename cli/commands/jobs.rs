@@ -96,8 +96,7 @@ fn as_text(members: &[NodeReply<JobsDescription>]) -> String {
     for node in members.iter().flat_map(|member| &member.reply) {
         table.add_rows(node.jobs.iter().map(|job| cells(node.node, job)));
     }
-    let lines = [table.trim_fmt()].into_iter().chain(members.iter().filter_map(NodeReply::silence));
-    lines.collect::<Vec<_>>().join("\n")
+    [table.trim_fmt()].into_iter().chain(members.iter().filter_map(NodeReply::silence)).collect::<Vec<_>>().join("\n")
 }
 
 fn cells(node: NodeId, job: &JobDescription) -> [String; HEADINGS.len()] {

@@ -108,9 +108,10 @@ impl List {
         let most = if self.values { ENTRIES_MAX } else { LIST_LIMIT_MAX };
         loop {
             let limit = u32::try_from(left).unwrap_or(u32::MAX).min(most);
-            let page = match in_order {
-                true => self.range.scan(bucket).cursor(cursor).limit(limit).page().await?,
-                false => unordered_page(bucket, cursor, limit).await?,
+            let page = if in_order {
+                self.range.scan(bucket).cursor(cursor).limit(limit).page().await?
+            } else {
+                unordered_page(bucket, cursor, limit).await?
             };
             let entries = self.entries(bucket, page.keys).await?;
             left = left.saturating_sub((entries.len() + page.prefixes.len()) as u64);
@@ -192,8 +193,7 @@ fn lines(mut entries: Vec<Entry>, prefixes: Vec<Bytes>, reverse: bool) -> String
         }
     }
     let line = |(key, values): &Entry| {
-        let cells = std::iter::once(key).chain(values).map(|cell| output::readable(cell));
-        cells.collect::<Vec<_>>().join("\t") + "\n"
+        std::iter::once(key).chain(values).map(|cell| output::readable(cell)).collect::<Vec<_>>().join("\t") + "\n"
     };
     entries.iter().map(line).collect()
 }

@@ -99,8 +99,7 @@ impl Report {
             Change::Now => client.repair_now().await,
         };
         let members = members::ask_each(target, request).await?;
-        let repairs = members.iter().flat_map(|member| &member.reply);
-        let proofs = repairs.flat_map(|repair| &repair.slices).copied();
+        let proofs = members.iter().flat_map(|member| &member.reply).flat_map(|repair| &repair.slices).copied();
         let proofs = proofs.filter(|proof| n.is_none_or(|n| proof.n == n));
         let all_replied = members.iter().all(|member| member.reply.is_some());
         let equality = Equality::new(proofs, all_replied);
@@ -130,8 +129,7 @@ impl Report {
 
     fn as_text(&self, with_slices: bool) -> String {
         let slices = with_slices.then(|| self.equality.table());
-        let parts = slices.into_iter().chain([as_text(&self.members), self.equality.summary()]);
-        parts.collect::<Vec<_>>().join("\n")
+        slices.into_iter().chain([as_text(&self.members), self.equality.summary()]).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -146,8 +144,7 @@ fn as_text(members: &[Member]) -> String {
     let notes = members.iter().filter_map(note);
     let deletes = (!members.iter().all(is_complete))
         .then(|| "Tombstone GC is blocked until all exchanges are complete.".to_owned());
-    let lines = [table.to_string()].into_iter().chain(notes).chain(deletes);
-    lines.collect::<Vec<_>>().join("\n")
+    [table.to_string()].into_iter().chain(notes).chain(deletes).collect::<Vec<_>>().join("\n")
 }
 
 fn is_complete(member: &Member) -> bool {
@@ -219,8 +216,7 @@ impl Equality {
             by_slice.entry((proof.partition, proof.n)).or_default().push(proof);
         }
         let slices: Vec<_> = by_slice.into_iter().map(Slice::new).collect();
-        let equal_ms = oldest(slices.iter().map(|slice| slice.equal_ms));
-        let equal_ms = equal_ms.filter(|_| all_replied && !slices.is_empty());
+        let equal_ms = oldest(slices.iter().map(|slice| slice.equal_ms)).filter(|_| all_replied && !slices.is_empty());
         Self { equal_ms, slices }
     }
 

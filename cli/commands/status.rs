@@ -112,8 +112,7 @@ const SILENT_MS: u64 = 1000;
 const HEADINGS: [&str; 8] = ["node", "address", "zone", "state", "data", "free disk", "req/s", "version"];
 
 fn as_text(health: &Health, members: &[Member]) -> String {
-    let causes = health.causes.iter();
-    let mut notes: Vec<String> = causes.map(|cause| format!("- {}", cause.message())).collect();
+    let mut notes: Vec<String> = health.causes.iter().map(|cause| format!("- {}", cause.message())).collect();
     notes.extend(clock_line(members));
     for member in members {
         notes.extend(rebuild_line(member));
@@ -195,8 +194,7 @@ fn rebuild_line(member: &Member) -> Option<String> {
 
 /// One line for each blocked shard of a member.
 fn shard_lines(member: &Member) -> Vec<String> {
-    let shards = member.status.iter().flat_map(|status| &status.shards);
-    let silent = shards.filter(|shard| shard.reported_ms >= SILENT_MS);
+    let silent = member.status.iter().flat_map(|status| &status.shards).filter(|shard| shard.reported_ms >= SILENT_MS);
     let line = |shard: &ShardStatus| {
         let (node, secs) = (member.node, shard.reported_ms / 1000);
         let shard = shard.shard;
@@ -207,8 +205,7 @@ fn shard_lines(member: &Member) -> Vec<String> {
 
 /// One line for each peer that a member finds slow. Peers that are down appear in the health causes.
 fn peer_lines(member: &Member) -> Vec<String> {
-    let peers = member.status.iter().flat_map(|status| &status.peers);
-    let peers = peers.filter(|peer| peer.state == PeerState::Slow);
+    let peers = member.status.iter().flat_map(|status| &status.peers).filter(|peer| peer.state == PeerState::Slow);
     let line = |peer: &PeerStatus| {
         let (node, secs) = (member.node, peer.state_ms / 1000);
         let (peer, state, cause) = (peer.node, peer.state, &peer.cause);
@@ -234,8 +231,7 @@ fn extension_lines(member: &Member) -> Vec<String> {
 fn shown(state: &ExtensionState) -> String {
     match state {
         ExtensionState::Shown(values) => {
-            let shown = values.iter().map(|(name, value)| format!(" {name} {value}"));
-            shown.collect::<Vec<_>>().join(",")
+            values.iter().map(|(name, value)| format!(" {name} {value}")).collect::<Vec<_>>().join(",")
         }
         ExtensionState::Silent => " no reply".to_owned(),
         ExtensionState::BackingOff { delay_ms, cause } => {

@@ -98,8 +98,7 @@ impl Journal {
     /// Writes the file atomically.
     pub fn write(&mut self) -> Result<(), Failure> {
         let text = serde_json::to_string(&self.content).map_err(io::Error::from);
-        let written = text.and_then(|text| self.put(&(text + "\n")));
-        written.map_err(|cause| unusable(&self.path, cause))?;
+        text.and_then(|text| self.put(&(text + "\n"))).map_err(|cause| unusable(&self.path, cause))?;
         self.written = Some(Instant::now());
         Ok(())
     }

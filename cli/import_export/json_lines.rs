@@ -217,8 +217,7 @@ mod tests {
     #[test]
     fn the_example_lines_of_the_help_are_valid() {
         let lines = HELP.lines().filter(|line| line.starts_with("  "));
-        let entries = lines.map(|line| Entry::from_line(line.as_bytes()).unwrap());
-        let entries: Vec<Entry> = entries.collect();
+        let entries: Vec<Entry> = lines.map(|line| Entry::from_line(line.as_bytes()).unwrap()).collect();
         assert_eq!(entries[0], entry(b"cart:1001", b"two apples", ""));
         let mut image = entry(&[0xff], &[0, 1, 2], "image/png");
         image.value.attributes.metadata.push(("by".to_owned(), "ann".to_owned()));

@@ -53,8 +53,7 @@ impl Sink {
 
     fn of_tree(root: &Path) -> io::Result<Self> {
         let tree = Arc::new(FileTree::open(root)?);
-        let rest = tree::rest_of(root)?;
-        let rest = rest.ok_or_else(|| io::Error::other(NoPlace::NotEmpty))?;
+        let rest = tree::rest_of(root)?.ok_or_else(|| io::Error::other(NoPlace::NotEmpty))?;
         if rest.exists() {
             return Err(io::Error::other(NoPlace::Rest { rest }));
         }

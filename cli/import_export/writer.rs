@@ -110,9 +110,10 @@ impl Writer {
     /// Makes the item's values the elements of its set. Returns false if the set is kept.
     pub(super) async fn replace_set(&self, item: Item) -> Result<bool, Error> {
         let mut wanted = elements(item.values.into_iter());
-        let mut held = match self.blind {
-            true => BTreeMap::new(),
-            false => elements(self.bucket.get(&item.key).await?.values.into_iter().map(ItemValue::from)),
+        let mut held = if self.blind {
+            BTreeMap::new()
+        } else {
+            elements(self.bucket.get(&item.key).await?.values.into_iter().map(ItemValue::from))
         };
         if self.only_missing && !held.is_empty() {
             return Ok(false);

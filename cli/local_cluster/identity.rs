@@ -88,8 +88,7 @@ impl Identity {
     }
 
     fn store(self, data: &Path, path: &Path) -> Result<Self, ClusterFileError> {
-        let stored = std::fs::create_dir_all(data);
-        let stored = stored.and_then(|()| files::replace(path, &self.to_toml()));
+        let stored = std::fs::create_dir_all(data).and_then(|()| files::replace(path, &self.to_toml()));
         stored.map_err(|cause| ClusterFileError::Io { path: path.to_owned(), cause })?;
         Ok(self)
     }

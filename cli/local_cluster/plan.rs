@@ -79,8 +79,7 @@ impl Plan {
             return Err(not_running());
         }
         let running = Roster::of(data, identity.nodes).read()?;
-        let port = running.first().and_then(|first| first_port(data, *first));
-        let port = port.ok_or_else(not_running)?;
+        let port = running.first().and_then(|first| first_port(data, *first)).ok_or_else(not_running)?;
         Ok(Self::new(data, port, identity, &running))
     }
 
@@ -178,8 +177,7 @@ impl Plan {
     /// The entry for `member` in the member list of `node`'s configuration.
     fn member(&self, node: &PlannedNode, member: &PlannedNode) -> String {
         let PlannedNode { id, client, .. } = member;
-        let relay = self.relays.get(&(node.id, *id));
-        let bridge = relay.unwrap_or(&member.bridge);
+        let bridge = self.relays.get(&(node.id, *id)).unwrap_or(&member.bridge);
         format!("  {{ id = {id}, client = \"{client}\", bridge = \"{bridge}\" }},\n")
     }
 }

@@ -95,8 +95,7 @@ const ONCE: [&str; 2] = ["--accept-lost-writes", "--bootstrap"];
 
 /// Re-executes this program in the current process. Returns only if the exec fails.
 pub fn restart() -> io::Error {
-    let words = env::args_os().skip(1);
-    let words = words.filter(|word| ONCE.iter().all(|flag| word != flag));
+    let words = env::args_os().skip(1).filter(|word| ONCE.iter().all(|flag| word != flag));
     // The file of the program may have been replaced since the start.
     let program = if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { env::current_exe() };
     match program {

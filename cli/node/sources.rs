@@ -164,9 +164,10 @@ impl Sources {
         let Some(path) = self.text_of("cluster", "secret_file") else {
             return Ok(None);
         };
-        let secret = match self.has("cluster.secret") {
-            true => Err("cluster.secret is set too: remove one of them".to_owned()),
-            false => std::fs::read_to_string(&path).map_err(|cause| cause.to_string()),
+        let secret = if self.has("cluster.secret") {
+            Err("cluster.secret is set too: remove one of them".to_owned())
+        } else {
+            std::fs::read_to_string(&path).map_err(|cause| cause.to_string())
         };
         let key = "cluster.secret_file".to_owned();
         let secret = secret.map_err(|cause| ConfigError::File { key, path, cause })?;

@@ -104,8 +104,7 @@ impl Bucket {
 
     /// Reads several keys, independently.
     pub fn get_batch<K: AsRef<[u8]>>(&self, keys: impl IntoIterator<Item = K>) -> GetBatch {
-        let keys = keys.into_iter();
-        let keys = keys.map(|key| Bytes::copy_from_slice(key.as_ref()));
+        let keys = keys.into_iter().map(|key| Bytes::copy_from_slice(key.as_ref()));
         GetBatch::new(self.target(), keys.collect())
     }
 

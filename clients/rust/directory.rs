@@ -35,8 +35,7 @@ impl Directory {
         let endpoint_of = |client: &str| endpoints.iter().position(|endpoint| **endpoint == *client);
         let endpoints: BTreeMap<NodeId, usize> =
             members.filter_map(|member| Some((member.node, endpoint_of(&member.client)?))).collect();
-        let near = ring.members.iter();
-        let near = near.filter(|member| zone == Some(&member.zone));
+        let near = ring.members.iter().filter(|member| zone == Some(&member.zone));
         let near = near.filter_map(|member| endpoints.get(&member.node).copied());
         // A node without an address gets an index that no connection has.
         let number = |node: &NodeId| endpoints.get(node).copied().unwrap_or(usize::MAX);

@@ -102,8 +102,7 @@ impl Endpoints {
         let health = &mut self.state().health;
         match reply.as_ref().map_err(|failure| &failure.cause) {
             Ok(_) => {
-                let of_one_key = kind.entry().filter(|entry| entry.path == Path::Hot);
-                let access = of_one_key.map(|entry| entry.access);
+                let access = kind.entry().filter(|entry| entry.path == Path::Hot).map(|entry| entry.access);
                 health.replied(endpoint, access, sent, now, entropy);
             }
             Err(AttemptError::NoReply | AttemptError::Refused(RequestError::TimedOut { .. })) => {

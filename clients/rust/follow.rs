@@ -78,9 +78,10 @@ async fn refreshed(exchange: &Exchange) -> Result<Exchange, Error> {
     let endpoints = with_members(&exchange.settings.resolved.concat(), &ring);
     let buckets = buckets.into_iter().map(|description| description.bucket);
     let directory = Directory::new(&ring, buckets, &endpoints, exchange.settings.zone.as_deref());
-    let next = match endpoints == exchange.settings.endpoints {
-        true => exchange.clone(),
-        false => Exchange::open(exchange.settings.with_endpoints(endpoints)).await?,
+    let next = if endpoints == exchange.settings.endpoints {
+        exchange.clone()
+    } else {
+        Exchange::open(exchange.settings.with_endpoints(endpoints)).await?
     };
     Ok(next.directed_by(directory))
 }

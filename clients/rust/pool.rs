@@ -149,8 +149,7 @@ impl Pool {
                 None
             }
         });
-        let found = timeout_at(deadline, found).await;
-        let found = found.unwrap_or(Err(()));
+        let found = timeout_at(deadline, found).await.unwrap_or(Err(()));
         found.map_err(|()| self.endpoints.unconnected(since))
     }
 

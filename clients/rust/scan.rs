@@ -54,9 +54,10 @@ impl From<Scanned> for ScanPage {
 
 impl ScanPage {
     fn complete_keys(self) -> Result<Vec<Bytes>, Error> {
-        match self.incomplete.is_empty() {
-            true => Ok(self.keys),
-            false => Err(Error::IncompleteListing { partitions: self.incomplete }),
+        if self.incomplete.is_empty() {
+            Ok(self.keys)
+        } else {
+            Err(Error::IncompleteListing { partitions: self.incomplete })
         }
     }
 }

@@ -55,9 +55,10 @@ impl Tls {
     pub fn from_directory(directory: impl AsRef<Path>) -> Result<Self, TlsError> {
         let [ca, certificate, key] = ["ca.crt", "client.crt", "client.key"].map(|name| directory.as_ref().join(name));
         let read = |path: PathBuf| std::fs::read(&path).map_err(|source| TlsError::File { path, source });
-        match certificate.exists() || key.exists() {
-            true => Self::from_pem(&read(ca)?, Some((&read(certificate)?, &read(key)?))),
-            false => Self::from_pem(&read(ca)?, None),
+        if certificate.exists() || key.exists() {
+            Self::from_pem(&read(ca)?, Some((&read(certificate)?, &read(key)?)))
+        } else {
+            Self::from_pem(&read(ca)?, None)
         }
     }
 

@@ -169,9 +169,10 @@ pub fn described(route: Route) -> Route {
     let route = route
         .header(IF_MATCH, "The ETag of an earlier response: write only if the key is unchanged since. Or `*`: replace the values that the key has, and fail if it has none.")
         .responds(412, "The condition does not hold. A condition is no lock: across a network partition two writes may win.", None);
-    match route.method == Method::PUT {
-        true => route.header(IF_NONE_MATCH, "`*`: write only if the key has no value."),
-        false => route,
+    if route.method == Method::PUT {
+        route.header(IF_NONE_MATCH, "`*`: write only if the key has no value.")
+    } else {
+        route
     }
 }
 

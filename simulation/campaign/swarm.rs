@@ -147,8 +147,7 @@ pub fn policies(seed: u64, nodes: u64) -> Vec<Bucket> {
 }
 
 fn drawn(name: &str, dice: &mut Dice, nodes: u64) -> Bucket {
-    let fit = QUORUMS.iter().filter(|(n, ..)| u64::from(*n) <= nodes);
-    let fit: Vec<_> = fit.collect();
+    let fit: Vec<_> = QUORUMS.iter().filter(|(n, ..)| u64::from(*n) <= nodes).collect();
     let at = usize::try_from(dice.below(fit.len() as u64)).unwrap_or(0);
     let (n, r, w) = *fit[at];
     Bucket { strict: dice.one_in(2), name: name.to_owned(), r: r.into(), w: w.into(), ..Bucket::default_bucket(n) }

@@ -55,8 +55,7 @@ impl<'a> BucketIds<'a> {
 
     /// The times at which the ids of a bucket were retired.
     pub(super) fn retirements(&self, bucket: TypedBucket) -> Vec<Duration> {
-        let own = self.retired.iter().filter(|(id, _)| self.names[id] == Some(bucket.name()));
-        own.map(|(_, at)| *at).collect()
+        self.retired.iter().filter(|(id, _)| self.names[id] == Some(bucket.name())).map(|(_, at)| *at).collect()
     }
 
     /// The truncations and deletions of a bucket that may have taken effect.

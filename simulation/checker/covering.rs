@@ -33,8 +33,7 @@ pub(super) struct Covering<'a> {
 
 impl<'a> Covering<'a> {
     pub(super) fn of(writes: &[&'a Write], reads: &[&'a Read], promise: &Promise<'a>) -> Self {
-        let puts = writes.iter();
-        let puts = puts.filter_map(|write| Some((write.value.as_deref()?, *write)));
+        let puts = writes.iter().filter_map(|write| Some((write.value.as_deref()?, *write)));
         Self {
             contexts: Contexts::of(writes, reads),
             puts: puts.collect(),

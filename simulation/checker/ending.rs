@@ -15,23 +15,20 @@ use crate::history::{BucketKey, History, LostFact, Outcome, Write};
 
 pub(super) fn check(history: &History, all: &[Write]) -> Vec<Violation> {
     let mut seen: BTreeSet<&String> = history.last.values().flatten().collect();
-    let strict = history.reads.iter().filter(|read| read.strict);
-    let found = strict.filter_map(|read| read.ended.as_ref());
+    let found = history.reads.iter().filter(|read| read.strict).filter_map(|read| read.ended.as_ref());
     seen.extend(found.flat_map(|ended| ended.with.iter().flatten()));
     let mut writes: BTreeMap<&BucketKey, Vec<&Write>> = BTreeMap::new();
     for write in all {
         writes.entry(&write.key).or_default().push(write);
     }
     let none = Vec::new();
-    let keys = history.last.iter();
-    let keys = keys.filter(|(key, _)| history.conflict(key) != ConflictRule::Lww);
+    let keys = history.last.iter().filter(|(key, _)| history.conflict(key) != ConflictRule::Lww);
     let checked = keys.filter_map(|(key, last)| {
         let promise = Promise::of(history, key)?;
         let writes = writes.get(key).unwrap_or(&none);
         Some(check_key(key, &promise, last, writes, &seen))
     });
-    let found = checked.flatten();
-    found.filter(|violation| !is_unrecorded(violation, history)).collect()
+    checked.flatten().filter(|violation| !is_unrecorded(violation, history)).collect()
 }
 
 /// Whether an extension may have done that.
@@ -59,10 +56,7 @@ fn check_key(
     writes: &[&Write],
     seen: &BTreeSet<&String>,
 ) -> Vec<Violation> {
-    let acknowledged = || {
-        let all = writes.iter();
-        all.filter(|write| write.promise() == Outcome::Acknowledged)
-    };
+    let acknowledged = || writes.iter().filter(|write| write.promise() == Outcome::Acknowledged);
     let replaced = replaced(promise, last, writes, seen);
     let gone = taken(writes, |write| write.promise() == Outcome::Acknowledged);
     let surely_gone = taken(writes, |write| write.promise() == Outcome::Acknowledged && write.synced);
@@ -71,8 +65,7 @@ fn check_key(
         let may_be = !write.synced && promise.is_lost_unsynced(LostFact::Value, value);
         !last.contains(*value) && !replaced.contains(value) && !may_be
     });
-    let lost = lost.map(|(_, value)| value);
-    let lost = lost.map(|value| Violation::Lost { key: key.clone(), value: value.clone() });
+    let lost = lost.map(|(_, value)| value).map(|value| Violation::Lost { key: key.clone(), value: value.clone() });
     let twice = writes.iter().filter(|write| !write.once);
     let twice: BTreeSet<&String> = twice.filter_map(|write| write.value.as_ref()).collect();
     let back = last.iter();
@@ -87,13 +80,11 @@ fn check_key(
 
 /// What such writes have taken for good.
 fn taken<'a>(writes: &[&'a Write], such: impl Fn(&Write) -> bool) -> BTreeSet<&'a String> {
-    let puts = writes.iter();
-    let puts = puts.filter_map(|write| Some((write.value.as_ref()?, *write)));
+    let puts = writes.iter().filter_map(|write| Some((write.value.as_ref()?, *write)));
     let puts: BTreeMap<&String, &Write> = puts.collect();
     let such = writes.iter().filter(|write| such(write));
     let taken = such.flat_map(|write| {
-        let covers = write.covers.iter();
-        covers.filter(|value| puts.get(value).is_none_or(|put| takes_at_last(write, put)))
+        write.covers.iter().filter(|value| puts.get(value).is_none_or(|put| takes_at_last(write, put)))
     });
     taken.collect()
 }
@@ -106,10 +97,7 @@ fn replaced<'a>(
     writes: &[&'a Write],
     seen: &BTreeSet<&'a String>,
 ) -> BTreeSet<&'a String> {
-    let mut kept = match promise.is_synced() {
-        true => seen.clone(),
-        false => last.iter().collect(),
-    };
+    let mut kept = if promise.is_synced() { seen.clone() } else { last.iter().collect() };
     loop {
         let before = kept.len();
         let writes = writes.iter().filter(|write| is_kept(write, &kept));

@@ -57,8 +57,7 @@ impl<'a> KeyHistory<'a> {
         let mut shown: Vec<Shown<'_>> = self.reads.iter().filter_map(|read| shown(read)).collect();
         shown.sort_by_key(|shown| shown.read.asked.at);
         let covering = Covering::of(&self.writes, &self.reads, promise);
-        let stays = shown.iter().filter(|shown| shown.read.strict);
-        let stays = stays.filter(|_| promise.shows_stay());
+        let stays = shown.iter().filter(|shown| shown.read.strict).filter(|_| promise.shows_stay());
         let mut sweep = Sweep {
             key,
             lifetimes: self.lifetimes(&first_shown(stays), &covering, extensions_write_after),
@@ -80,8 +79,7 @@ impl<'a> KeyHistory<'a> {
     ) -> BTreeMap<&'a str, Lifetime> {
         let mut lifetimes: BTreeMap<&str, Lifetime> = BTreeMap::new();
         for write in self.writes.iter().filter(|write| write.is_possible()) {
-            let shown = write.value.as_deref().and_then(|v| first_shown.get(v));
-            let shown = shown.copied().unwrap_or(NEVER);
+            let shown = write.value.as_deref().and_then(|v| first_shown.get(v)).copied().unwrap_or(NEVER);
             let kept = write.acknowledged_at().unwrap_or(NEVER).min(shown);
             if let Some(value) = &write.value {
                 let lifetime = lifetimes.entry(value).or_default();
@@ -93,9 +91,10 @@ impl<'a> KeyHistory<'a> {
             for value in &write.covers {
                 let lifetime = lifetimes.entry(value).or_default();
                 lifetime.replaceable_from = lifetime.replaceable_from.min(write.asked.at);
-                match covering.takes(write, value) {
-                    true => lifetime.gone_from = lifetime.gone_from.min(kept),
-                    false => lifetime.returns_from = lifetime.returns_from.min(write.asked.at),
+                if covering.takes(write, value) {
+                    lifetime.gone_from = lifetime.gone_from.min(kept)
+                } else {
+                    lifetime.returns_from = lifetime.returns_from.min(write.asked.at)
                 }
             }
         }
@@ -207,9 +206,10 @@ impl<'a> Sweep<'a> {
                 continue;
             }
             let during = (shown.read.asked.at, shown.at);
-            match self.promise.excuses(LostFact::Value, value, during) {
-                true => drop(waited_for.insert(value)),
-                false => self.missed(value, shown.at, false),
+            if self.promise.excuses(LostFact::Value, value, during) {
+                drop(waited_for.insert(value))
+            } else {
+                self.missed(value, shown.at, false)
             }
         }
     }

@@ -58,8 +58,7 @@ struct Shown<'a> {
 pub(super) fn check(history: &History, writes: &[Write]) -> Vec<Violation> {
     let buckets = history.buckets.values();
     let violations = buckets.flat_map(|bucket| {
-        let pages = history.pages.iter();
-        let pages = pages.filter(|page| *page.bucket == bucket.name);
+        let pages = history.pages.iter().filter(|page| *page.bucket == bucket.name);
         let shown: Vec<Shown<'_>> = pages.filter_map(shown).collect();
         check_bucket(history, bucket, writes, &shown)
     });
@@ -82,8 +81,7 @@ fn check_bucket(history: &History, bucket: &Bucket, all: &[Write], pages: &[Show
             writes.entry(&write.key).or_default().push(write);
         }
     }
-    let keys = writes.into_iter();
-    let keys = keys.filter_map(|(key, writes)| listable(history, bucket, key, &writes));
+    let keys = writes.into_iter().filter_map(|(key, writes)| listable(history, bucket, key, &writes));
     let keys: BTreeMap<Bytes, Listable<'_>> = keys.map(|key| (key.stored.as_bytes().clone(), key)).collect();
     let stored = |name: &String| stored(history, bucket, name);
     let checked = pages.iter().flat_map(|shown| {
@@ -106,8 +104,7 @@ fn listable<'a>(history: &'a History, bucket: &Bucket, key: &BucketKey, writes: 
         ConflictRule::Lww => Deletes::of_stamps(writes, history.versions.get(key)),
         _ => Deletes::of_contexts(writes),
     };
-    let puts = writes.iter().filter(|write| write.value.is_some());
-    let possible = puts.filter(|write| write.is_possible());
+    let possible = writes.iter().filter(|write| write.value.is_some()).filter(|write| write.is_possible());
     let stay = |write: &&'a Write| {
         let after = history.extensions_write_after;
         let extension = replaceable_from(write, after).unwrap_or(Duration::MAX);
@@ -178,8 +175,7 @@ impl OnePage<'_> {
     /// It calls no partition incomplete that it has not come to.
     fn elsewhere(&self) -> Vec<Violation> {
         let Shown { page, excerpt, at } = *self.shown;
-        let incomplete = excerpt.incomplete.iter();
-        let elsewhere = incomplete.filter(|partition| !self.comes_to(**partition));
+        let elsewhere = excerpt.incomplete.iter().filter(|partition| !self.comes_to(**partition));
         let violation = |partition: &u16| Violation::IncompleteElsewhere {
             bucket: page.bucket.to_string(),
             partition: *partition,
@@ -297,13 +293,11 @@ impl<'a> Deletes<'a> {
 
     /// Where the last writer wins: a delete takes what is stamped no later, whatever it has seen.
     pub(super) fn of_stamps(writes: &[&'a Write], versions: Option<&Versions>) -> Self {
-        let deletes = writes.iter().filter(|write| write.value.is_none());
-        let deletes = deletes.filter(|write| write.is_possible());
+        let deletes = writes.iter().filter(|write| write.value.is_none()).filter(|write| write.is_possible());
         // One that was sent again may have another stamp than it has told.
         let told = |write: &Write| Some((write.stamp?, write.dot?)).filter(|_| write.once);
         let asked: Vec<_> = deletes.map(|write| (write.asked.at, told(write))).collect();
-        let all = versions.into_iter().flatten();
-        let ranks = all.filter(|(_, name)| name.is_none());
+        let ranks = versions.into_iter().flatten().filter(|(_, name)| name.is_none());
         let untold = ranks.map(|(rank, _)| *rank).filter(|rank| {
             let mut told = asked.iter().filter_map(|(_, told)| told.as_ref());
             told.all(|told| told != rank)

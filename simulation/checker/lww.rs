@@ -84,10 +84,8 @@ impl Lww<'_> {
 
     /// By context, the greatest that it was answered with.
     fn handed(&self, writes: &[&Write], shown: &[Shown<'_>]) -> BTreeMap<ContextDigest, Rank> {
-        let writes = writes.iter();
-        let writes = writes.filter_map(|write| Some((write.context_out?, self.rank_of(write)?)));
-        let reads = shown.iter();
-        let reads = reads.filter_map(|shown| Some((shown.read.context_out?, shown.rank)));
+        let writes = writes.iter().filter_map(|write| Some((write.context_out?, self.rank_of(write)?)));
+        let reads = shown.iter().filter_map(|shown| Some((shown.read.context_out?, shown.rank)));
         let mut handed = BTreeMap::new();
         for (context, rank) in writes.chain(reads) {
             let greatest = handed.entry(context).or_insert(rank);
@@ -147,10 +145,8 @@ impl Lww<'_> {
 
     /// The dot of the value, or of the delete, that has this stamp; the greatest, if some have.
     fn dot(&self, value: Option<&str>, stamp: Stamp) -> Option<Dot> {
-        let versions = self.versions.iter().rev();
-        let mut of_stamp = versions.filter(|((own, _), _)| *own == stamp);
-        let found = of_stamp.find(|(_, named)| named.as_deref() == value);
-        found.map(|((_, dot), _)| *dot)
+        let mut of_stamp = self.versions.iter().rev().filter(|((own, _), _)| *own == stamp);
+        of_stamp.find(|(_, named)| named.as_deref() == value).map(|((_, dot), _)| *dot)
     }
 
     /// Whether a value, or a delete, may have a stamp that nobody has told of.
@@ -200,8 +196,7 @@ impl Lww<'_> {
     }
 
     fn acknowledged(&self, writes: &[&Write]) -> Vec<(Duration, Rank)> {
-        let kept = writes.iter();
-        kept.filter_map(|write| Some((write.acknowledged_at()?, self.rank_of(write)?))).collect()
+        writes.iter().filter_map(|write| Some((write.acknowledged_at()?, self.rank_of(write)?))).collect()
     }
 
     /// What W owners hold once it is acknowledged. An answer that met an earlier attempt tells the
@@ -233,8 +228,7 @@ fn is_less(rank: Rank, other: Rank) -> bool {
 /// When the write of each value was asked, but for those that were refused.
 fn begun<'a>(writes: &[&'a Write]) -> BTreeMap<&'a str, Duration> {
     let possible = writes.iter().filter(|write| write.is_possible());
-    let begun = possible.filter_map(|write| Some((write.value.as_deref()?, write.asked.at)));
-    begun.collect()
+    possible.filter_map(|write| Some((write.value.as_deref()?, write.asked.at))).collect()
 }
 
 fn is_damaged(damages: &[&Damage], shown: &Shown<'_>) -> bool {

@@ -82,8 +82,7 @@ fn check_key(history: &History, name: &BucketKey, key: key::KeyHistory<'_>) -> V
         return key.check(name, &promise, history.extensions_write_after);
     }
     let mut versions = history.versions.get(name).cloned().unwrap_or_default();
-    let told = key.writes.iter();
-    let told = told.filter_map(|write| Some(((write.stamp?, write.dot?), write.value.clone())));
+    let told = key.writes.iter().filter_map(|write| Some(((write.stamp?, write.dot?), write.value.clone())));
     versions.extend(told);
     let lww = lww::Lww { key: name, versions, shows_stay: promise.shows_stay() };
     lww.check(&key)
@@ -100,8 +99,7 @@ pub(super) fn requests(writes: &[Write], reads: &[Read]) -> Vec<Violation> {
         let ended = read.ended.as_ref().map(|ended| ended.at);
         (&read.key, read.asked, ended)
     });
-    let late = writes.chain(reads);
-    let late = late.filter(|(_, asked, ended)| is_late(*asked, *ended));
+    let late = writes.chain(reads).filter(|(_, asked, ended)| is_late(*asked, *ended));
     late.map(|(key, asked, _)| Violation::PastDeadline { asked: asked.at, key: key.clone() }).collect()
 }
 

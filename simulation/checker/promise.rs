@@ -106,8 +106,7 @@ impl<'a> Promise<'a> {
 
     /// How many owners have forgotten it.
     fn owners(&self, what: LostFact, value: &str, when: impl Fn(&&&'a UnsyncedLoss) -> bool) -> usize {
-        let unsynced_losses = self.unsynced_losses.iter();
-        let unsynced_losses = unsynced_losses.filter(|one| one.what == what && one.value == value);
+        let unsynced_losses = self.unsynced_losses.iter().filter(|one| one.what == what && one.value == value);
         let owners: BTreeSet<u64> = unsynced_losses.filter(when).map(|one| one.owner).collect();
         owners.len()
     }

@@ -16,10 +16,7 @@ pub(super) fn reads(history: &History) -> Cow<'_, [Read]> {
         seen: read.seen.iter().filter(|v| own.contains(v)).cloned().collect(),
         ended: read.ended.as_ref().map(|ended| Ended {
             at: ended.at,
-            with: ended.with.as_ref().map(|shown| {
-                let shown = shown.iter().filter(|value| own.contains(value));
-                shown.cloned().collect()
-            }),
+            with: ended.with.as_ref().map(|shown| shown.iter().filter(|value| own.contains(value)).cloned().collect()),
         }),
         ..read.clone()
     });
@@ -28,8 +25,7 @@ pub(super) fn reads(history: &History) -> Cow<'_, [Read]> {
 
 /// The values that clients have put, or have tried to put.
 pub(super) fn own(history: &History) -> BTreeSet<&String> {
-    let writes = history.writes.iter();
-    writes.filter_map(|write| write.value.as_ref()).collect()
+    history.writes.iter().filter_map(|write| write.value.as_ref()).collect()
 }
 
 /// Since when an extension may have replaced what a write has put.

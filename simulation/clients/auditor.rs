@@ -104,8 +104,7 @@ impl Auditor {
     /// The keys of a bucket of which a value was found.
     fn there(&self, bucket: &str) -> BTreeSet<String> {
         let history = self.cluster.history.borrow();
-        let found = history.last.iter();
-        let found = found.filter(|(key, values)| *key.bucket == *bucket && !values.is_empty());
+        let found = history.last.iter().filter(|(key, values)| *key.bucket == *bucket && !values.is_empty());
         found.map(|(key, _)| key.key.to_string()).collect()
     }
 

@@ -158,8 +158,7 @@ impl Cluster {
     /// The nodes that may serve: all but those that were declared lost, and know it.
     pub(crate) fn serving(&self) -> Vec<u64> {
         let history = self.history.borrow();
-        let nodes = (1..=self.nodes).filter(|node| !history.lost.contains(node));
-        nodes.collect()
+        (1..=self.nodes).filter(|node| !history.lost.contains(node)).collect()
     }
 
     /// Random numbers from the seed and the client's name: the same each time it is called.

@@ -37,15 +37,13 @@ impl Worker {
     /// Puts all that it need not read first.
     pub(super) async fn put_batch(&mut self, bucket: usize) {
         let places = self.places(bucket);
-        let drafts = places.iter().filter_map(|place| self.draft_of_put(place));
-        let drafts: Vec<_> = drafts.collect();
+        let drafts: Vec<_> = places.iter().filter_map(|place| self.draft_of_put(place)).collect();
         self.write(bucket, drafts).await;
     }
 
     pub(super) async fn delete_batch(&mut self, bucket: usize) {
         let places = self.places(bucket);
-        let drafts = places.iter().filter_map(|place| self.draft_of_delete(place));
-        let drafts: Vec<_> = drafts.collect();
+        let drafts: Vec<_> = places.iter().filter_map(|place| self.draft_of_delete(place)).collect();
         self.write(bucket, drafts).await;
     }
 

@@ -91,10 +91,7 @@ impl Worker {
     }
 
     pub(super) async fn get(&mut self, place: Place) {
-        let handed = match self.careful {
-            true => self.known(&place),
-            false => Context::default(),
-        };
+        let handed = if self.careful { self.known(&place) } else { Context::default() };
         let get = self.buckets[place.0].get(&place.1).context(handed);
         if let Ok(object) = get.timeout(self.patience()).await {
             self.known.insert(place, object.context);
@@ -144,8 +141,7 @@ impl Worker {
 
     fn foreign_context(&self, place: &Place) -> Context {
         let mut others = self.known.iter();
-        let other = others.find(|(other, _)| *other != place);
-        other.map_or_else(Context::default, |(_, context)| context.clone())
+        others.find(|(other, _)| *other != place).map_or_else(Context::default, |(_, context)| context.clone())
     }
 
     pub(super) fn patience(&mut self) -> Duration {

@@ -26,9 +26,7 @@ impl MemberLists {
     /// Whether all nodes have the same list, but for those that were declared lost: nobody talks to them.
     pub fn agree(&self) -> bool {
         let nodes = self.0.borrow();
-        let lists = nodes.iter();
-        let lists = lists.map(|(node, members)| (NodeId(*node), members.current()));
-        let lists: Vec<_> = lists.collect();
+        let lists: Vec<_> = nodes.iter().map(|(node, members)| (NodeId(*node), members.current())).collect();
         let is_lost = |node| lists.iter().any(|(_, list)| list.list().is_lost(node));
         let mut kept = lists.iter().filter(|(node, _)| !is_lost(*node));
         let Some((_, first)) = kept.next() else {

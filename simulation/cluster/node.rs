@@ -228,10 +228,7 @@ pub fn config(node: u64, founding: u64) -> turmoil::Result<Config> {
         format!("client = \"{client}\"{between}bridge = \"{host}:{BRIDGE_PORT}\"")
     };
     let member = |node| format!("{{ id = {node}, {} }}", addresses(node, ", "));
-    let own = match node > founding {
-        true => addresses(node, "\n"),
-        false => String::new(),
-    };
+    let own = if node > founding { addresses(node, "\n") } else { String::new() };
     let members = (1..=founding).map(member).collect::<Vec<_>>().join(", ");
     let secret: String = SECRET.map(|byte| format!("{byte:02x}")).concat();
     let text = format!(

@@ -43,10 +43,7 @@ pub(super) async fn inject_panics(node: &Node, life: &str, around: &NodeEnvironm
     loop {
         // Twice in a row and no more, so that work gets done in between.
         again = !again && panic_injection.dice.one_in(PANICS_PER_HASTE);
-        let (least, most) = match again {
-            true => PANIC_AGAIN_MS,
-            false => PANIC_EVERY_MS,
-        };
+        let (least, most) = if again { PANIC_AGAIN_MS } else { PANIC_EVERY_MS };
         let pause = panic_injection.dice.between(least, most);
         tokio::time::sleep(Duration::from_millis(pause)).await;
         if now() < around.panics_until {

@@ -75,10 +75,7 @@ impl Processor {
 
     /// How long nothing runs from now on.
     fn rest(&self) -> Option<Pin<Box<Sleep>>> {
-        let time = match self.0.paused.get() {
-            true => LOOK_EVERY,
-            false => self.0.turn_every.get(),
-        };
+        let time = if self.0.paused.get() { LOOK_EVERY } else { self.0.turn_every.get() };
         (time > Duration::ZERO).then(|| Box::pin(sleep(time)))
     }
 }

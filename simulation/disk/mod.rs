@@ -156,8 +156,7 @@ impl Disk {
     /// The mark of the store, as its node would find it.
     pub fn mark(&self) -> StoreState {
         let mark = self.store.memory().written(Family::Meta, StoreState::KEY);
-        let mark = mark.and_then(|mark| StoreState::parse(&mark).ok());
-        mark.unwrap_or_default()
+        mark.and_then(|mark| StoreState::parse(&mark).ok()).unwrap_or_default()
     }
 
     /// The newest layout that its node has saved, encoded; nothing before the first change.
@@ -175,8 +174,7 @@ impl Disk {
     /// The clocks, as its node would find them.
     pub fn clocks(&self) -> Result<Clocks, DecodeError> {
         let image = self.store.memory().snapshot();
-        let entries = image.entries(Family::Meta);
-        let entries: Vec<_> = entries.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let entries: Vec<_> = image.entries(Family::Meta).map(|(key, value)| (key.clone(), value.clone())).collect();
         Clocks::default().load(&entries)
     }
 
@@ -251,12 +249,10 @@ pub fn opened_without_logs(mut image: Image, flushed: &Image, partition_bits: u8
     };
     let mut recount = Recount::new(partition_bits, entries(Family::Trees).map(Ok))?;
     for partition in (0..=u16::MAX).take(1 << partition_bits) {
-        let records = entries(Family::Objects);
-        let records = records.filter(|(key, _)| key.starts_with(&partition.to_be_bytes()));
+        let records = entries(Family::Objects).filter(|(key, _)| key.starts_with(&partition.to_be_bytes()));
         recount.add(PartitionId(partition), records.map(Ok))?;
     }
-    let keys = entries(Family::Meta).map(|(key, _)| key);
-    let clocks = keys.filter(|key| ClockKey::parse(key).is_some());
+    let clocks = entries(Family::Meta).map(|(key, _)| key).filter(|key| ClockKey::parse(key).is_some());
     let mark = entries(Family::Meta).find(|(key, _)| key == StoreState::KEY);
     let batch = recount.after_lost_writes(clocks, mark.as_ref().map(|(_, mark)| mark));
     image.apply(&batch);

@@ -216,8 +216,7 @@ impl Committer for SlowStore {
     }
 
     fn submit(&self, submission: Submission) {
-        let records = submission.batch.entries().iter();
-        let records = records.filter(|entry| entry.family == Family::Objects);
+        let records = submission.batch.entries().iter().filter(|entry| entry.family == Family::Objects);
         let records = records
             .filter_map(|entry| Some(Submitted { at: now(), key: entry.key.clone(), record: entry.value.clone()? }));
         self.state().submitted.extend(records);

@@ -35,10 +35,7 @@ fn summed(disk: &Image, partition_bits: u8) -> Leaves {
             continue;
         };
         let digest = Record::digest_unchecked(record);
-        let replaced = match is_whole(record) {
-            true => Replaced::Nothing,
-            false => Replaced::Unreadable,
-        };
+        let replaced = if is_whole(record) { Replaced::Nothing } else { Replaced::Unreadable };
         forest.replace(&key, replaced, digest);
     }
     let mut batch = Batch::new();

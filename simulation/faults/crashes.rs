@@ -153,17 +153,16 @@ impl FaultInjector {
         let killed = std::mem::take(&mut self.killed);
         let now = sim.elapsed();
         for client in killed {
-            match sim.is_host_running(client.as_str()) {
-                true => drop(self.killed.insert(client)),
-                false => drop_remaining_tasks(&self.history, now, || sim.bounce(client.as_str())),
+            if sim.is_host_running(client.as_str()) {
+                drop(self.killed.insert(client))
+            } else {
+                drop_remaining_tasks(&self.history, now, || sim.bounce(client.as_str()))
             }
         }
     }
 
     /// The clients that are still at work.
     pub fn at_work(&self, sim: &mut Sim<'_>) -> Vec<String> {
-        let clients = self.killers.keys();
-        let at_work = clients.filter(|client| sim.is_host_running(client.as_str()));
-        at_work.cloned().collect()
+        self.killers.keys().filter(|client| sim.is_host_running(client.as_str())).cloned().collect()
     }
 }

@@ -63,13 +63,12 @@ impl FaultInjector {
             });
         }
         if changed {
-            match self.is_rollback_detectable(node) {
-                true => {
-                    held.iter().for_each(|key| self.ledger.damage(node, key));
-                    let what = "a store whose peers knew that it was rolled back";
-                    self.history.borrow_mut().happened(what);
-                }
-                false => self.ledger.note_undetected_loss(node, held, sim.elapsed()),
+            if self.is_rollback_detectable(node) {
+                held.iter().for_each(|key| self.ledger.damage(node, key));
+                let what = "a store whose peers knew that it was rolled back";
+                self.history.borrow_mut().happened(what);
+            } else {
+                self.ledger.note_undetected_loss(node, held, sim.elapsed())
             }
             let what = "a store that was rolled back";
             self.history.borrow_mut().happened(what);

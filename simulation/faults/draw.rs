@@ -192,8 +192,7 @@ impl Drawing<'_> {
     }
 
     fn machine(&mut self, at: Duration, (begin, end): (MachineFault, MachineFault)) -> Vec<Planned> {
-        let only = self.mix.only_clock_of.filter(|_| end == MachineFault::SetClockRight);
-        let node = only.unwrap_or_else(|| self.node());
+        let node = self.mix.only_clock_of.filter(|_| end == MachineFault::SetClockRight).unwrap_or_else(|| self.node());
         self.while_it_lasts(at, Fault::Machine(node, begin), Fault::Machine(node, end))
     }
 
@@ -219,10 +218,7 @@ impl Drawing<'_> {
     }
 
     fn stick(&mut self, nodes: Vec<u64>) -> Fault {
-        match self.dice.one_in(2) {
-            true => Fault::Stick(nodes),
-            false => Fault::StickSyncs(nodes),
-        }
+        if self.dice.one_in(2) { Fault::Stick(nodes) } else { Fault::StickSyncs(nodes) }
     }
 
     fn corrupt(&mut self) -> Fault {
@@ -265,8 +261,7 @@ impl Drawing<'_> {
         let clients = &self.hosts[nodes..];
         let drawn = self.dice.below(clients.len().max(1) as u64);
         let client = clients.get(usize::try_from(drawn).unwrap_or(0));
-        let kill = client.map(|client| (at, Fault::kill_client(client)));
-        kill.into_iter().collect()
+        client.map(|client| (at, Fault::kill_client(client))).into_iter().collect()
     }
 
     fn length(&mut self) -> Duration {

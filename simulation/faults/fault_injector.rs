@@ -174,6 +174,5 @@ impl FaultInjector {
 
 /// A host has no link to itself.
 fn each(pairs: &[Pair], mut act: impl FnMut(&str, &str)) {
-    let links = pairs.iter().filter(|(a, b)| a != b);
-    links.for_each(|(a, b)| act(a, b));
+    pairs.iter().filter(|(a, b)| a != b).for_each(|(a, b)| act(a, b));
 }

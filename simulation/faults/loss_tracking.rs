@@ -70,8 +70,7 @@ impl FaultInjector {
             let place = (one.owner, one.key.clone());
             let known = known.entry(place);
             let known = known.or_insert_with(|| self.known(one.owner, &one.key));
-            let dots = history.buffered.get(&one.key);
-            let dots = dots.and_then(|names| names.get(&one.value));
+            let dots = history.buffered.get(&one.key).and_then(|names| names.get(&one.value));
             again.extend(dots.filter(|dots| known.knows(one.what, dots)).map(|_| at));
         }
         drop(history);
@@ -81,16 +80,14 @@ impl FaultInjector {
 
     fn all_known(&self, node: u64) -> BTreeMap<BucketKey, Known> {
         let history = self.history.borrow();
-        let keys = history.buffered.keys();
-        let keys = keys.filter(|key| self.ledger.placement().owners(key).contains(&node));
+        let keys = history.buffered.keys().filter(|key| self.ledger.placement().owners(key).contains(&node));
         keys.map(|key| (key.clone(), self.known(node, key))).collect()
     }
 
     fn known(&self, node: u64, key: &BucketKey) -> Known {
         let stored = self.ledger.placement().stored(key);
         let record = disk(&self.disks, node).found(&stored).filter(is_whole);
-        let record = record.and_then(|record| Record::decode(&record).ok());
-        let record = record.unwrap_or_default();
+        let record = record.and_then(|record| Record::decode(&record).ok()).unwrap_or_default();
         let live = record.dots().collect();
         Known { record, live }
     }

@@ -132,16 +132,12 @@ impl Mix {
     }
 
     pub(crate) fn panics_until(&self) -> Duration {
-        match self.panics {
-            true => self.until,
-            false => Duration::ZERO,
-        }
+        if self.panics { self.until } else { Duration::ZERO }
     }
 
     /// The kinds that come once.
     pub(crate) fn lasting(&self) -> impl Iterator<Item = FaultKind> {
-        let weights = self.weights.iter();
-        weights.filter_map(|(kind, weight)| (kind.is_lasting() && *weight > 0).then_some(*kind))
+        self.weights.iter().filter_map(|(kind, weight)| (kind.is_lasting() && *weight > 0).then_some(*kind))
     }
 
     /// One of the other kinds; none if there are none.

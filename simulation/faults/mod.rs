@@ -229,10 +229,7 @@ impl Fault {
             | Self::Unstall(pairs)
             | Self::SlowLinks(pairs, _)
             | Self::SpeedUpLinks(pairs, _)
-            | Self::Release(pairs) => {
-                let pairs = pairs.iter().cloned();
-                pairs.flat_map(|(a, b)| [a, b]).collect()
-            }
+            | Self::Release(pairs) => pairs.iter().cloned().flat_map(|(a, b)| [a, b]).collect(),
             Self::Wipe(node)
             | Self::Destroy(node)
             | Self::Move(node)
@@ -256,9 +253,6 @@ impl Fault {
 
 /// The links between each of some nodes and each of others.
 pub fn links(some: &[u64], others: &[u64]) -> Vec<Pair> {
-    let links = some.iter().flat_map(|one| {
-        let others = others.iter();
-        others.map(|other| (name(*one), name(*other)))
-    });
+    let links = some.iter().flat_map(|one| others.iter().map(|other| (name(*one), name(*other))));
     links.collect()
 }

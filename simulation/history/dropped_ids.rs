@@ -64,7 +64,6 @@ impl DroppedIds {
 
     /// How many owners had dropped the id of a value's put by that time.
     pub(crate) fn owners(&self, value: &str, by: Duration) -> usize {
-        let dropped = self.dropped.get(value).into_iter().flatten();
-        dropped.filter(|(_, since)| **since <= by).count()
+        self.dropped.get(value).into_iter().flatten().filter(|(_, since)| **since <= by).count()
     }
 }

@@ -72,10 +72,7 @@ impl Attempt<'_> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         let counts = self.wires.counts();
-        let unanswered = match self.is_dark() {
-            true => &counts.unanswered_by_dark,
-            false => &counts.unanswered_over_cut,
-        };
+        let unanswered = if self.is_dark() { &counts.unanswered_by_dark } else { &counts.unanswered_over_cut };
         if !self.ended && self.is_lost() {
             unanswered.fetch_add(1, Ordering::Relaxed);
         }

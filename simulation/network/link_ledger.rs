@@ -106,10 +106,7 @@ impl LinkLedger {
 
 /// Two hosts in the order of their names, and which direction of theirs leads to the second one.
 fn key(from: &str, to: &str) -> ([String; 2], usize) {
-    match from < to {
-        true => ([from.to_owned(), to.to_owned()], 0),
-        false => ([to.to_owned(), from.to_owned()], 1),
-    }
+    if from < to { ([from.to_owned(), to.to_owned()], 0) } else { ([to.to_owned(), from.to_owned()], 1) }
 }
 
 impl Link {
@@ -131,8 +128,7 @@ impl Link {
     }
 
     fn latency(&self, [first, second]: &[String; 2]) -> Command {
-        let longest = self.slow.iter().copied().max();
-        let latency = longest.unwrap_or(LATENCY_MAX);
+        let latency = self.slow.iter().copied().max().unwrap_or(LATENCY_MAX);
         Command::Latency(first.clone(), second.clone(), latency)
     }
 
@@ -188,8 +184,7 @@ mod tests {
     /// What the network has to do at each of these, between `a` and `b`.
     fn told(faults: &[LinkFault]) -> Vec<Vec<Command>> {
         let mut ledger = LinkLedger::default();
-        let faults = faults.iter();
-        faults.map(|fault| ledger.note("a", "b", *fault)).collect()
+        faults.iter().map(|fault| ledger.note("a", "b", *fault)).collect()
     }
 
     fn both(command: fn(String, String) -> Command) -> Vec<Command> {

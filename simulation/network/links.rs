@@ -52,10 +52,8 @@ fn carry_out(sim: &Sim<'_>, command: &Command) {
 /// Delivers what is held in one direction; turmoil's own release opens both, cut or not.
 fn deliver(sim: &Sim<'_>, from: IpAddr, to: IpAddr) {
     sim.links(|links| {
-        let between = links.filter(|link| [(from, to), (to, from)].contains(&link.pair()));
-        let held = between.flatten();
-        let held = held.filter(|sent| sent.pair().0.ip() == from);
-        held.for_each(turmoil::SentRef::deliver);
+        let held = links.filter(|link| [(from, to), (to, from)].contains(&link.pair())).flatten();
+        held.filter(|sent| sent.pair().0.ip() == from).for_each(turmoil::SentRef::deliver);
     });
 }
 

@@ -106,17 +106,11 @@ impl Wires {
     /// Breaks each connection between two hosts at the end of one of them: now, or as it is written
     /// to the next time.
     pub(crate) fn cut(&self, one: &str, other: &str, dice: &mut Dice) {
-        let (own, peer) = match dice.one_in(2) {
-            true => (one, other),
-            false => (other, one),
-        };
+        let (own, peer) = if dice.one_in(2) { (one, other) } else { (other, one) };
         let ends = (own.to_owned(), peer.to_owned());
         let cuts = self.shared.ends().get(&ends).cloned();
         for cut in cuts.iter().flatten().filter_map(Weak::upgrade) {
-            match dice.one_in(2) {
-                true => cut.now(),
-                false => cut.after(dice.between(1, TORN_LEN_MAX)),
-            }
+            if dice.one_in(2) { cut.now() } else { cut.after(dice.between(1, TORN_LEN_MAX)) }
         }
     }
 

@@ -133,8 +133,7 @@ impl<C: Connection> Connections<C> {
         });
         let mut overdue: Vec<_> = overdue.collect();
         overdue.sort_unstable();
-        let closed = overdue.into_iter().take(surplus);
-        closed.filter_map(|(_, id)| self.remove(id)).collect()
+        overdue.into_iter().take(surplus).filter_map(|(_, id)| self.remove(id)).collect()
     }
 
     /// The number of connections of an address.
@@ -158,8 +157,7 @@ impl<C: Connection> Connections<C> {
         let queues = self.queues.iter();
         let crowded = queues.filter(|(address, queue)| queue.len() + usize::from(**address == newcomer) == most);
         let crowded: Vec<_> = crowded.map(|(address, _)| *address).collect();
-        let idle = crowded.iter();
-        let idle = idle.filter_map(|address| self.longest_idle(*address, now));
+        let idle = crowded.iter().filter_map(|address| self.longest_idle(*address, now));
         match idle.min() {
             Some(rank) => Some(rank.id),
             None if own < most => self.queues.get(crowded.first()?)?.first().map(|rank| rank.id),

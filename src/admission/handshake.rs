@@ -336,8 +336,7 @@ mod tests {
         let own = 7_u128.to_be_bytes();
         let mut others = settings();
         others.members.push(NodeId(3));
-        let refused = check(&hello(Some(&own), node_with(3, others)), ListenerKind::Bridge);
-        let refused = refused.unwrap_err().to_string();
+        let refused = check(&hello(Some(&own), node_with(3, others)), ListenerKind::Bridge).unwrap_err().to_string();
         assert!(refused.contains("ids 1, 2, not 1, 2, 3"), "{refused}");
     }
 

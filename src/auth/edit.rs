@@ -179,9 +179,10 @@ fn check_grant(Grant { bucket, role }: &Grant) -> Result<(), RequestError> {
     if *role == Role::Backup && bucket != ALL_BUCKETS {
         return Err(bad("a backup holds all buckets: grant the role backup without a bucket"));
     }
-    match bucket == ALL_BUCKETS || is_plain_name(bucket) {
-        true => Ok(()),
-        false => Err(bad("a role is granted on the name of one bucket, or on * for all buckets")),
+    if bucket == ALL_BUCKETS || is_plain_name(bucket) {
+        Ok(())
+    } else {
+        Err(bad("a role is granted on the name of one bucket, or on * for all buckets"))
     }
 }
 

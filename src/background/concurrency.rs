@@ -96,10 +96,7 @@ impl ConcurrencyLimit {
         let failed = tried.saturating_sub(delivered);
         self.is_yielding = requests.since(seen).is_slow();
         let too_many = self.is_yielding || failed * DELIVERIES_PER_FAILURE > tried;
-        self.at_once = match too_many {
-            true => (self.at_once / 2).max(1),
-            false => (self.at_once + STEP).min(HANDOFFS_MAX),
-        };
+        self.at_once = if too_many { (self.at_once / 2).max(1) } else { (self.at_once + STEP).min(HANDOFFS_MAX) };
     }
 }
 

@@ -40,8 +40,7 @@ pub(super) struct Job {
 impl Job {
     /// The time until the next step may begin.
     pub(super) fn blocked_for(&self, limit: Option<NonZeroU64>, now: Moment) -> Duration {
-        let delay = self.delay.max(self.time_to_pay(limit));
-        delay.saturating_sub(self.idle_for(now))
+        self.delay.max(self.time_to_pay(limit)).saturating_sub(self.idle_for(now))
     }
 
     /// Whether the job waits for its rate limit, as opposed to only the delay under client load.

@@ -96,10 +96,7 @@ impl Throttle {
     /// The number of records or Merkle leaves for the next step; at least one.
     pub fn at_once(&self) -> u16 {
         let size = if self.is_probe() { PROBE } else { self.size };
-        match self.is_under_load {
-            true => self.size_max().min(size as u16),
-            false => self.size_max(),
-        }
+        if self.is_under_load { self.size_max().min(size as u16) } else { self.size_max() }
     }
 
     /// Whether slow client requests throttle the job.
@@ -128,10 +125,7 @@ impl Throttle {
             self.delay_factor = (self.delay_factor(step) * gain).max(1.0);
         }
         let work = took.min(DELAY_MAX + working_time(step.bytes));
-        match self.is_under_load {
-            true => work.mul_f64(self.delay_factor(step)),
-            false => Duration::ZERO,
-        }
+        if self.is_under_load { work.mul_f64(self.delay_factor(step)) } else { Duration::ZERO }
     }
 
     fn delay_factor(&self, step: &StepReport) -> f64 {

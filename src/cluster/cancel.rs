@@ -97,8 +97,7 @@ impl Ring {
     /// The members of the epoch before the open change, without the force-removed ones.
     pub fn change_voters(&self, is_lost: impl Fn(NodeId) -> bool) -> BTreeSet<NodeId> {
         let former = self.layout.state().former.iter();
-        let members = former.flat_map(|former| &former.members);
-        let nodes = members.map(|member| member.node);
+        let nodes = former.flat_map(|former| &former.members).map(|member| member.node);
         nodes.filter(|node| !is_lost(*node) && !self.layout.lost().contains(node)).collect()
     }
 
@@ -167,8 +166,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
     let number = open.number + 1;
     let is_member = |node| former.members.iter().any(|member| member.node == node);
     // List the new owners as decommissioned: they may hold writes that they acknowledged as part of a quorum.
-    let new = open.members.iter().map(|member| member.node);
-    let new = new.map(|node| FormerMember { node, since: number });
+    let new = open.members.iter().map(|member| member.node).map(|node| FormerMember { node, since: number });
     let decommissioned = open.decommissioned.iter().copied().chain(new);
     let mut history = open.history.clone();
     let commit = history.last().cloned();

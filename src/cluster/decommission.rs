@@ -13,8 +13,7 @@ use crate::ring::Ring;
 impl Ring {
     /// The decommissioned nodes that may still hold records.
     pub fn decommissioned<'a>(&'a self, list: &'a MemberList) -> impl Iterator<Item = &'a FormerMember> {
-        let decommissioned = self.layout.state().epoch.decommissioned.iter();
-        decommissioned.filter(|former| may_have_records(former, list))
+        self.layout.state().epoch.decommissioned.iter().filter(|former| may_have_records(former, list))
     }
 
     /// The peers that a node uses for anti-entropy and GC: the other members, and decommissioned nodes that may still
@@ -64,8 +63,7 @@ impl Ring {
         since: u64,
     ) -> Vec<FormerMember> {
         let epoch = &self.layout.state().epoch;
-        let leaving = epoch.members.iter().map(|member| member.node);
-        let leaving = leaving.map(|node| FormerMember { node, since });
+        let leaving = epoch.members.iter().map(|member| member.node).map(|node| FormerMember { node, since });
         let staying: BTreeSet<NodeId> = next.iter().map(|member| member.node).collect();
         let decommissioned = self.decommissioned(list).copied().chain(leaving);
         let decommissioned = decommissioned.filter(|former| !staying.contains(&former.node));

@@ -100,8 +100,7 @@ impl Ring {
     /// The old members alone choose a cancellation, since the new ones may be dead. So while a change can be cancelled,
     /// a metadata revision needs the old members too, and a cancellation never overlooks a chosen revision.
     pub fn voters(&self, next: &Epoch, list: &MemberList) -> Voters {
-        let members = self.layout.state().epoch.members.iter();
-        let nodes = members.map(|member| member.node);
+        let nodes = self.layout.state().epoch.members.iter().map(|member| member.node);
         if self.begins_a_lineage(next) {
             let mut nodes: Vec<NodeId> = nodes.filter(|node| !next.lineage.has_lost(*node)).collect();
             if nodes.is_empty() {
@@ -117,8 +116,7 @@ impl Ring {
             former.clear();
         }
         let nodes: Vec<NodeId> = nodes.collect();
-        let lost = nodes.iter().filter(|node| list.is_lost(**node));
-        let lost = lost.copied().collect();
+        let lost = nodes.iter().filter(|node| list.is_lost(**node)).copied().collect();
         Voters { former, ..Voters::majority(nodes, lost) }
     }
 
@@ -206,10 +204,7 @@ mod tests {
     #[test]
     fn commit_without_must_name_the_other_down_members_too() {
         let plan = |lost: &[u64], down: &[u64]| {
-            let [lost, down] = [lost, down].map(|nodes| {
-                let nodes = nodes.iter().copied().map(NodeId);
-                nodes.collect::<Vec<_>>()
-            });
+            let [lost, down] = [lost, down].map(|nodes| nodes.iter().copied().map(NodeId).collect::<Vec<_>>());
             ring(5).plan_without(&list(5), (&lost, &down), 7)
         };
         let others_down = |down: &[u64]| {

@@ -67,9 +67,10 @@ impl Ring {
     /// The layout with a new bucket, whose id is minted here.
     pub fn with_bucket(&self, mut bucket: Bucket, entropy: &mut dyn Entropy) -> Result<NewBucket, RequestError> {
         if let Ok(known) = self.bucket(&bucket.name) {
-            return match known.is_policy_of(&bucket) {
-                true => Ok(NewBucket::Exists(Bucket::clone(known))),
-                false => Err(RequestError::BucketExists { name: bucket.name }),
+            return if known.is_policy_of(&bucket) {
+                Ok(NewBucket::Exists(Bucket::clone(known)))
+            } else {
+                Err(RequestError::BucketExists { name: bucket.name })
             };
         }
         let epoch = &self.layout.state().epoch;
@@ -96,8 +97,7 @@ impl Ring {
         let state = self.layout.state();
         let former = state.former.iter();
         // Don't wait for the members of an earlier lineage, since a majority of these members is lost.
-        let former = former.filter(|former| former.lineage == state.epoch.lineage);
-        let mut epochs = former.chain([&state.epoch]);
+        let mut epochs = former.filter(|former| former.lineage == state.epoch.lineage).chain([&state.epoch]);
         epochs.try_for_each(|epoch| has_majority(epoch, saved))
     }
 
@@ -176,8 +176,7 @@ impl Ring {
 
 fn has_majority(epoch: &Epoch, saved: &BTreeSet<NodeId>) -> Result<(), RequestError> {
     let members = epoch.members.len();
-    let have_saved = epoch.members.iter();
-    let have_saved = have_saved.filter(|member| saved.contains(&member.node));
+    let have_saved = epoch.members.iter().filter(|member| saved.contains(&member.node));
     let (required, have_saved) = (epoch.majority(), have_saved.count());
     if have_saved >= required {
         return Ok(());

@@ -38,8 +38,7 @@ impl Reports {
             if gossip.phi(node, now) >= PHI_DOWN {
                 reports.away.insert(node);
             }
-            let published = member.published.iter();
-            let progress = published.map(|own| (node, own.profile.progress));
+            let progress = member.published.iter().map(|own| (node, own.profile.progress));
             reports.progress.extend(progress);
         }
         reports
@@ -87,8 +86,7 @@ pub struct Move {
 impl Move {
     /// The nodes that gain the slice.
     pub fn gaining(&self) -> impl Iterator<Item = NodeId> {
-        let to = self.to.iter();
-        to.filter(|node| !self.from.contains(node)).copied()
+        self.to.iter().filter(|node| !self.from.contains(node)).copied()
     }
 }
 
@@ -155,8 +153,7 @@ impl Ring {
     }
 
     fn up(&self, reports: &Reports) -> impl Iterator<Item = NodeId> {
-        let members = self.layout.members().iter().map(|member| member.node);
-        members.filter(|node| !reports.away.contains(node))
+        self.layout.members().iter().map(|member| member.node).filter(|node| !reports.away.contains(node))
     }
 
     /// Whether a node may confirm the layout change: the node is an old member, and the new owners are ready for reads.
@@ -186,8 +183,7 @@ impl Ring {
         let epoch = self.layout.view().epoch;
         let copies = |node: &NodeId| !reports.lost.contains(node) && !reports.has_copied(*node, epoch);
         let is_reversible = self.is_reversible();
-        let moves = self.moves().filter(|_| is_reversible);
-        let missing = moves.flat_map(|moved| self.missing_quorum(&moved, reports));
+        let missing = self.moves().filter(|_| is_reversible).flat_map(|moved| self.missing_quorum(&moved, reports));
         self.gaining().filter(copies).chain(missing).collect()
     }
 

@@ -56,9 +56,10 @@ impl Ring {
         let epoch = &self.layout.state().epoch;
         let next = self.successor(list, epoch.lineage.clone())?;
         let has_same_owners = has_same_owners(epoch, &next) && self.has_zones_of(&next);
-        match next.members == epoch.members && has_same_owners {
-            true => Err(PlanError::Same { epoch: epoch.number }),
-            false => Ok(next),
+        if next.members == epoch.members && has_same_owners {
+            Err(PlanError::Same { epoch: epoch.number })
+        } else {
+            Ok(next)
         }
     }
 
@@ -122,8 +123,7 @@ impl Ring {
         let is_active = |node| list.active().any(|member| member.node == node);
         let new = list.active().filter(|new| !is_member(new.node));
         let successors = new.filter_map(|new| Some((new.command.settings.replaces?, new.node)));
-        let successors = successors.filter(|(old, _)| !is_active(*old));
-        let successors: BTreeMap<NodeId, NodeId> = successors.collect();
+        let successors: BTreeMap<NodeId, NodeId> = successors.filter(|(old, _)| !is_active(*old)).collect();
         let renamed = |node: &NodeId| *successors.get(node).unwrap_or(node);
         let owners = epoch.owners.iter();
         owners.map(|owners| owners.iter().map(renamed).collect()).collect()
@@ -132,10 +132,7 @@ impl Ring {
     /// Checks that a change lowers no bucket's number of owners. A bucket that has fewer than n owners may stay so.
     pub(super) fn check_members(&self, members: usize) -> Result<(), usize> {
         let needed = usize::from(self.largest_n()).min(self.layout.members().len());
-        match members < needed {
-            true => Err(members),
-            false => Ok(()),
-        }
+        if members < needed { Err(members) } else { Ok(()) }
     }
 
     pub(super) fn largest_n(&self) -> u8 {
@@ -175,8 +172,7 @@ impl Ring {
         // The preference lists of the first epoch are longer than the largest n.
         let owning = |owners: &Vec<NodeId>| usize::from(self.largest_n()).min(owners.len());
         let depth = next.owners.first().map_or(0, owning);
-        let old = former.owners.iter();
-        let old = old.map(|owners| &owners[..owning(owners)]);
+        let old = former.owners.iter().map(|owners| &owners[..owning(owners)]);
         let mut shares: BTreeMap<NodeId, MemberShare> = BTreeMap::new();
         let least_n = self.buckets().map(|bucket| bucket.n).min();
         let least_n = usize::from(least_n.unwrap_or(1));

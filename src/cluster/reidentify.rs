@@ -47,8 +47,7 @@ pub fn reidentify(
     }
     if let Some(stored) = read(LayoutState::KEY)? {
         let mut layout = LayoutState::parse(&stored)?;
-        let epochs = layout.former.iter_mut().chain([&mut layout.epoch]);
-        epochs.for_each(|epoch| readdress_epoch(epoch, config));
+        layout.former.iter_mut().chain([&mut layout.epoch]).for_each(|epoch| readdress_epoch(epoch, config));
         put(LayoutState::KEY, layout.to_bytes());
     }
     // An accepted layout may be chosen later, so the vote is kept, with new addresses.
@@ -90,6 +89,5 @@ fn readdress_epoch(epoch: &mut Epoch, config: &Config) {
 /// The configured addresses of a founding member. Any other member has none until it starts and gossips its own.
 fn addresses(node: NodeId, config: &Config) -> (String, String) {
     let founder = config.cluster.members.iter().find(|member| member.id == node);
-    let addresses = founder.map(|member| (member.client.clone(), member.bridge.clone()));
-    addresses.unwrap_or_default()
+    founder.map(|member| (member.client.clone(), member.bridge.clone())).unwrap_or_default()
 }

@@ -96,13 +96,9 @@ impl Ring {
     /// Checks that this node has the newest layout: staging from an old layout would undo the last layout change.
     pub(super) fn check_is_newest(&self, list: &MemberList) -> Result<(), StageError> {
         let members = list.iter().filter(|member| !list.is_lost(member.node));
-        let published = members.filter_map(|member| member.published.as_ref());
-        let epochs = published.map(|own| own.profile.progress.view.epoch);
+        let epochs = members.filter_map(|member| member.published.as_ref()).map(|own| own.profile.progress.view.epoch);
         let (own, newest) = (self.layout.view().epoch, epochs.max().unwrap_or_default());
-        match newest > own {
-            true => Err(StageError::Outdated { own, newest }),
-            false => Ok(()),
-        }
+        if newest > own { Err(StageError::Outdated { own, newest }) } else { Ok(()) }
     }
 
     /// Stages a replacement: the successor joins, and the old member is decommissioned or force-removed.
@@ -124,10 +120,7 @@ impl Ring {
         if is_lost && list.is_lost(old) {
             return Ok(vec![joins]);
         }
-        let leaves = known(list, old)?.next_state(match is_lost {
-            true => MemberState::Removed,
-            false => MemberState::Leaving,
-        });
+        let leaves = known(list, old)?.next_state(if is_lost { MemberState::Removed } else { MemberState::Leaving });
         if is_lost {
             let mut list = list.clone();
             list.merge(joins.clone());

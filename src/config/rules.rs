@@ -135,8 +135,7 @@ pub(super) const MEMBER_RULES: [(&str, Rule); 3] =
 
 /// The rule of a setting, if a setting of that name exists.
 pub(super) fn rule_of(key: &str) -> Option<Rule> {
-    let found = RULES.iter().find(|(name, _)| *name == key);
-    found.map(|(_, rule)| *rule)
+    RULES.iter().find(|(name, _)| *name == key).map(|(_, rule)| *rule)
 }
 
 impl Rule {

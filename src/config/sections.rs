@@ -262,8 +262,7 @@ pub(super) const DIGITS: usize = 32;
 /// Parses exactly 32 hex digits.
 pub(super) fn parse(text: &str) -> Option<[u8; DIGITS / 2]> {
     let digits = text.len() == DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let number = u128::from_str_radix(text, 16).ok();
-    number.filter(|_| digits).map(u128::to_be_bytes)
+    u128::from_str_radix(text, 16).ok().filter(|_| digits).map(u128::to_be_bytes)
 }
 
 pub(super) fn cluster_id<'de, D: Deserializer<'de>>(input: D) -> Result<ClusterId, D::Error> {

@@ -38,8 +38,7 @@ fn every_setting_has_a_field_a_default_and_a_rule() {
     }
     let _: Config = whole.clone().try_into().unwrap();
     let names = whole.iter().flat_map(|(section, settings)| {
-        let settings = settings.as_table().unwrap().keys();
-        settings.map(move |name| format!("{section}.{name}"))
+        settings.as_table().unwrap().keys().map(move |name| format!("{section}.{name}"))
     });
     let with_rules = RULES.iter().map(|(key, _)| (*key).to_owned());
     assert_eq!(names.collect::<BTreeSet<_>>(), with_rules.collect());

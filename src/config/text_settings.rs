@@ -175,8 +175,7 @@ mod tests {
 
     fn text(settings: &[(&str, &str)]) -> Table {
         let value = |text: &str| Value::String(text.to_owned());
-        let settings = settings.iter();
-        settings.map(|(name, text)| ((*name).to_owned(), value(text))).collect()
+        settings.iter().map(|(name, text)| ((*name).to_owned(), value(text))).collect()
     }
 
     fn refused(section: Table) -> String {

@@ -73,9 +73,10 @@ impl CorruptRepair {
         let corrupt_readers = step.common.corrupt.and(step.common.replica_set.readers());
         // During a transfer, an owner in the other epoch may have acknowledged a write that only the coordinator also
         // has. Repairing such an owner needs the records of all owners that serve reads, and none may be corrupt.
-        let (repaired, needed) = match corrupt_readers.is_empty() {
-            false => (corrupt_readers, enough(owners.into(), w, readers.saturating_sub(1))),
-            true => (step.common.corrupt, readers),
+        let (repaired, needed) = if corrupt_readers.is_empty() {
+            (step.common.corrupt, readers)
+        } else {
+            (corrupt_readers, enough(owners.into(), w, readers.saturating_sub(1)))
         };
         if self.merge.sound() < needed {
             return;

@@ -52,8 +52,7 @@ impl<C> Step<'_, C> {
     pub(super) fn stuck(&self) -> Places {
         let in_flight = self.common.puts.or(self.common.gets);
         let mut stuck = in_flight.and(self.common.replica_set.owners());
-        let others = stuck.iter().filter(|owner| !self.is_down(*owner));
-        others.for_each(|owner| _ = stuck.remove(owner));
+        stuck.iter().filter(|owner| !self.is_down(*owner)).for_each(|owner| _ = stuck.remove(owner));
         stuck
     }
 

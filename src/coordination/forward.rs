@@ -179,10 +179,7 @@ impl Forwarding {
     /// Sends the request to the next fallback, unless an owner is merely busy. Returns whether the request was sent.
     fn send_to_fallback<C>(&mut self, step: &mut Step<'_, C>) -> bool {
         let quorum = &step.common.quorum;
-        let allowed = match self.is_write {
-            true => quorum.writes_to_fallbacks(),
-            false => quorum.reads_from_fallbacks(),
-        };
+        let allowed = if self.is_write { quorum.writes_to_fallbacks() } else { quorum.reads_from_fallbacks() };
         let owners_up =
             !matches!(self.refusal, None | Some(RequestError::OwnersDown { .. } | RequestError::TimeUnverified));
         if !allowed || owners_up || self.credits_spent {

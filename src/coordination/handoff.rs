@@ -182,10 +182,7 @@ impl Handoff {
             self.conclude_as(owners, Places::default(), step);
             return Ok(());
         }
-        let mut others = match is_on_fallback(step) {
-            true => step.common.replica_set.owners(),
-            false => Places::default(),
-        };
+        let mut others = if is_on_fallback(step) { step.common.replica_set.owners() } else { Places::default() };
         let replica_set = &step.common.replica_set;
         let owner = replica_set.place(self.owner).filter(|place| replica_set.is_owner(*place));
         if let Some(owner) = owner {
@@ -198,8 +195,7 @@ impl Handoff {
             return Ok(());
         }
         // If the send to an owner fails, that owner gets a hint.
-        let sent = others.iter().map(|other| Self::send_to(other, &record, step));
-        let sent: Vec<_> = sent.collect();
+        let sent: Vec<_> = others.iter().map(|other| Self::send_to(other, &record, step)).collect();
         if owner.is_none() && !sent.contains(&Ok(())) {
             return Err(ReplicaError::Unreachable);
         }
@@ -258,9 +254,10 @@ impl Handoff {
         if self.held_by.is_empty() {
             return finish(last, step);
         }
-        let missed_by = match is_on_fallback(step) {
-            true => step.common.replica_set.owners().without(self.held_by),
-            false => Places::default(),
+        let missed_by = if is_on_fallback(step) {
+            step.common.replica_set.owners().without(self.held_by)
+        } else {
+            Places::default()
         };
         let mut held_by = nodes_in(self.held_by, step);
         if !held_by.contains(&self.owner) && !nodes_in(missed_by, step).contains(&self.owner) {
@@ -301,8 +298,7 @@ fn finish<C>(outcome: Result<(), ReplicaError>, step: &mut Step<'_, C>) {
 }
 
 fn nodes_in<C>(places: Places, step: &Step<'_, C>) -> Vec<NodeId> {
-    let nodes = places.iter().map(|place| step.common.replica_set.node(place));
-    nodes.collect()
+    places.iter().map(|place| step.common.replica_set.node(place)).collect()
 }
 
 fn is_on_fallback<C>(step: &Step<'_, C>) -> bool {

@@ -27,8 +27,7 @@ impl Hinting {
             return;
         };
         step.common.puts.insert(local);
-        let owners = self.missed.iter().map(|place| step.common.replica_set.node(place));
-        let owners = owners.collect();
+        let owners = self.missed.iter().map(|place| step.common.replica_set.node(place)).collect();
         step.execute(Action::RecordHints(owners));
     }
 

@@ -76,8 +76,7 @@ impl Work {
             // Owners without a zone form a majority together with the other owners.
             sum.min(readers.len())
         };
-        let by_zone = self.kinds(quorum).map(of_kind);
-        by_zone.into_iter().fold(self.required(quorum), u8::max)
+        self.kinds(quorum).map(of_kind).into_iter().fold(self.required(quorum), u8::max)
     }
 
     /// The consistency levels of the request: r for a read, w for a write, and both for a blind put.
@@ -156,9 +155,10 @@ impl<C> Coordinator<C> {
     /// Groups the owners by zone, with the zone of `node` as the local zone, as far as the quorum needs zones.
     fn zones(&self, target: &Target, quorum: &Quorum, node: NodeId) -> Zones {
         let (layout, owners) = (self.ring.layout(), target.owners());
-        match quorum.is_by_zone() {
-            true => layout.zones_and_lost(target.stored.slice(), owners, node),
-            false => Zones { own: layout.near(owners, node), ..Zones::default() },
+        if quorum.is_by_zone() {
+            layout.zones_and_lost(target.stored.slice(), owners, node)
+        } else {
+            Zones { own: layout.near(owners, node), ..Zones::default() }
         }
     }
 
@@ -210,9 +210,10 @@ pub fn time_to_answer(remaining: Duration) -> Duration {
 pub fn check_forwarded_write(age_ms: u64, remaining: Duration) -> Result<(), RequestError> {
     let offset_ms = age_ms.saturating_sub(remaining.as_millis() as u64);
     let limit_ms = FORWARD_AGE_TOLERANCE.as_millis() as u64;
-    match offset_ms > limit_ms && !failpoints::is_planted(PlantedBug::AcceptLateForward) {
-        true => Err(RequestError::ClockOff { offset_ms, limit_ms }),
-        false => Ok(()),
+    if offset_ms > limit_ms && !failpoints::is_planted(PlantedBug::AcceptLateForward) {
+        Err(RequestError::ClockOff { offset_ms, limit_ms })
+    } else {
+        Ok(())
     }
 }
 
@@ -220,8 +221,7 @@ impl<C> Coordinator<C> {
     /// The earliest deadline before `until` among the operations that have not replied to their client.
     pub fn next_deadline(&self, until: Moment) -> Option<Moment> {
         let waiting = self.operations.iter().map(|operation| &operation.common);
-        let deadlines = waiting.filter(|common| !common.is_answered());
-        let deadlines = deadlines.map(|common| common.deadline);
+        let deadlines = waiting.filter(|common| !common.is_answered()).map(|common| common.deadline);
         deadlines.filter(|deadline| *deadline < until).min()
     }
 }

@@ -91,10 +91,7 @@ impl<C> Coordinator<C> {
             return Ok(false);
         }
         let of_owners = work.required_of_owners(quorum).min(all_owners);
-        let all = match of_owners < required {
-            true => self.with_fallbacks(owners, nodes.len(), target),
-            false => owners,
-        };
+        let all = if of_owners < required { self.with_fallbacks(owners, nodes.len(), target) } else { owners };
         judge((required, of_owners), (all, owners), all_owners)
     }
 
@@ -113,10 +110,7 @@ impl<C> Coordinator<C> {
     fn reachable(&self, nodes: &[NodeId]) -> Reachable {
         let mut reachable = Reachable::default();
         for node in nodes.iter().take(usize::from(PLACES_MAX)) {
-            let checked = match *node == self.node {
-                true => Ok(()),
-                false => self.peers.check_replica(*node),
-            };
+            let checked = if *node == self.node { Ok(()) } else { self.peers.check_replica(*node) };
             reachable.free += u8::from(checked.is_ok());
             let is_silent = checked == Err(NoCredit::Silent) && self.peers.has_credits(*node);
             reachable.silent += u8::from(is_silent);
@@ -141,16 +135,13 @@ fn judge(
     if all.answering >= required && owners.answering >= of_owners {
         return Err(RequestError::overloaded());
     }
-    let (required, up) = match owners.answering < of_owners {
-        true => (of_owners, owners.answering),
-        false => (required, all.answering),
-    };
+    let (required, up) =
+        if owners.answering < of_owners { (of_owners, owners.answering) } else { (required, all.answering) };
     Err(RequestError::OwnersDown { required, up, owners: all_owners })
 }
 
 fn nodes_in(places: Places, target: &Target) -> Vec<NodeId> {
-    let nodes = places.iter().map(|place| target.placement.nodes[place]);
-    nodes.collect()
+    places.iter().map(|place| target.placement.nodes[place]).collect()
 }
 // The coordinator refuses a put up front if too many owners have full disks.
 //

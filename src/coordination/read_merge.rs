@@ -126,8 +126,7 @@ impl ReadMerge {
 
     /// The number of owners whose replies could be merged.
     pub(super) fn sound(&self) -> usize {
-        let replies = self.replies.iter();
-        replies.filter(|reply| !reply.undecodable).count()
+        self.replies.iter().filter(|reply| !reply.undecodable).count()
     }
 
     pub(super) fn covers(&self, seen: &History) -> bool {
@@ -136,8 +135,7 @@ impl ReadMerge {
 
     /// The greatest dots of `seen` that the merged record does not cover.
     pub(super) fn lacking(&self, seen: &History) -> Vec<Dot> {
-        let counters = seen.covered();
-        let counters = counters.map(|(origin, counter)| Dot { origin, counter });
+        let counters = seen.covered().map(|(origin, counter)| Dot { origin, counter });
         let history = self.merged.history();
         // A single dot does not imply the earlier dots of its origin.
         let lacks = |dot: &Dot| history.up_to(dot.origin) < dot.counter;

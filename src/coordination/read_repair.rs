@@ -106,9 +106,10 @@ impl ReadRepair {
         let untried = untried.without(step.common.puts);
         for place in untried.without(step.common.corrupt).iter() {
             // Most strict reads need a repair during a transfer, so don't rely on a put in flight: its owner may hang.
-            let lacking = match step.common.replica_set.are_joint() {
-                true => self.tracker.lacking(Places::default()),
-                false => self.tracker.lacking(step.common.puts),
+            let lacking = if step.common.replica_set.are_joint() {
+                self.tracker.lacking(Places::default())
+            } else {
+                self.tracker.lacking(step.common.puts)
             };
             if lacking.is_empty() {
                 return;
@@ -141,8 +142,7 @@ impl ReadRepair {
 fn stale<C>(merge: &ReadMerge, step: &Step<'_, C>) -> Places {
     let mut stale = Places::default();
     let places = step.common.replica_set.owners();
-    let lacking = places.iter().filter(|place| merge.is_stale(*place));
-    lacking.for_each(|place| stale.insert(place));
+    places.iter().filter(|place| merge.is_stale(*place)).for_each(|place| stale.insert(place));
     stale
 }
 

@@ -106,8 +106,7 @@ impl ReplicaSet {
 
     /// The place of a node; `None` if the node is too far down the preference list to be a fallback.
     pub(super) fn place(&self, node: NodeId) -> Option<usize> {
-        let nodes = self.nodes.iter().take(usize::from(PLACES_MAX));
-        nodes.into_iter().position(|seat| *seat == node)
+        self.nodes.iter().take(usize::from(PLACES_MAX)).into_iter().position(|seat| *seat == node)
     }
 
     /// Lets a fallback stand in for an owner.
@@ -122,8 +121,7 @@ impl ReplicaSet {
             return Some(place);
         }
         let mut fallbacks = self.fallbacks.iter();
-        let found = fallbacks.find(|(fallback, _)| usize::from(*fallback) == place);
-        found.map(|(_, owner)| usize::from(*owner))
+        fallbacks.find(|(fallback, _)| usize::from(*fallback) == place).map(|(_, owner)| usize::from(*owner))
     }
 
     /// The owner for which the fallback in a place stands in.
@@ -173,8 +171,7 @@ impl ReplicaSet {
     /// The places of the owners and of the fallbacks in use.
     pub(super) fn in_use(&self) -> Places {
         let mut places = self.owners;
-        let fallbacks = self.fallbacks.iter();
-        fallbacks.for_each(|(fallback, _)| places.insert(usize::from(*fallback)));
+        self.fallbacks.iter().for_each(|(fallback, _)| places.insert(usize::from(*fallback)));
         places
     }
 

@@ -44,10 +44,7 @@ impl<T> Slab<T> {
             return None;
         }
         let slot = self.slots.get_mut(id.slot as usize)?;
-        match slot.generation == id.generation {
-            true => slot.operation.as_mut(),
-            false => None,
-        }
+        if slot.generation == id.generation { slot.operation.as_mut() } else { None }
     }
 
     /// Removes an operation. A slot whose generations are exhausted is never used again.
@@ -68,8 +65,7 @@ impl<T> Slab<T> {
 
     /// The ids of the operations that match `pick`.
     pub(super) fn ids_where(&self, pick: impl Fn(&T) -> bool) -> Vec<OperationId> {
-        let slots = self.slots.iter().enumerate();
-        let picked = slots.filter(|(_, slot)| slot.operation.as_ref().is_some_and(&pick));
+        let picked = self.slots.iter().enumerate().filter(|(_, slot)| slot.operation.as_ref().is_some_and(&pick));
         let id = |(at, slot): (usize, &Slot<T>)| OperationId {
             shard: self.shard.0,
             start: self.start,

@@ -58,9 +58,8 @@ impl Write {
     /// can't lead to a reused dot, because every start of a store draws new origins.
     fn replicate<C>(&mut self, local: usize, prepared: Prepared, step: &mut Step<'_, C>) {
         if let Some(dot) = prepared.dot {
-            step.note(local, || match prepared.repeated {
-                true => ExplainStep::AlreadyWritten(dot),
-                false => ExplainStep::Minted(dot),
+            step.note(local, || {
+                if prepared.repeated { ExplainStep::AlreadyWritten(dot) } else { ExplainStep::Minted(dot) }
             });
         }
         self.context = Some(step.seal(&prepared.context));
@@ -191,9 +190,10 @@ impl Write {
         }
         let explain = step.common.explain.take();
         let WriteResult { found, total } = self.result;
-        step.reply(Ok(match self.delete {
-            true => ClientReply::Deleted(Deleted { context, explain, found }),
-            false => ClientReply::Put(PutDone { context, explain, found, total }),
+        step.reply(Ok(if self.delete {
+            ClientReply::Deleted(Deleted { context, explain, found })
+        } else {
+            ClientReply::Put(PutDone { context, explain, found, total })
         }));
     }
 

@@ -61,8 +61,7 @@ pub fn total(record: &Record, now: WallTime) -> Option<i128> {
 
 /// The latest expiry of the counter's increments, where zero is the latest of all; `None` if it has no increments.
 pub fn expiry(record: &Record, now: WallTime) -> Option<u64> {
-    let expiries = record.visible(now).map(|version| version.extras.expires_ms);
-    expiries.max_by_key(|expires_ms| expires_ms.wrapping_sub(1))
+    record.visible(now).map(|version| version.extras.expires_ms).max_by_key(|expires_ms| expires_ms.wrapping_sub(1))
 }
 
 /// What a reader of the record has observed, for its context.

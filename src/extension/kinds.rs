@@ -59,8 +59,7 @@ impl Kinds {
     }
 
     fn reach(&self, kind: Kind) -> Option<Reach> {
-        let found = self.answered.get(&kind);
-        found.map(|declaration| declaration.reach)
+        self.answered.get(&kind).map(|declaration| declaration.reach)
     }
 
     fn answer(&mut self, own: Declaration) -> Result<(), KindError> {

@@ -149,8 +149,7 @@ impl Detector {
     /// The states that have changed since the last call.
     pub fn changes(&mut self) -> impl Iterator<Item = (NodeId, Health)> {
         let changed = |peer: &mut Peer| std::mem::take(&mut peer.changed);
-        let peers = self.peers.iter_mut();
-        peers.filter_map(move |(node, peer)| changed(peer).then_some((*node, peer.health)))
+        self.peers.iter_mut().filter_map(move |(node, peer)| changed(peer).then_some((*node, peer.health)))
     }
 
     /// Checks whether requests may be sent to a peer; the error gives the reason if not.

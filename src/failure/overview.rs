@@ -46,8 +46,7 @@ impl Peer {
         let shards = self.shards.values();
         let outages = shards.clone().map(|health| health.outages).max()?;
         let state = shards.clone().map(|health| health.state).max()?;
-        let worst = shards.filter(|health| health.state == state);
-        let first = worst.min_by_key(|health| health.since)?;
+        let first = shards.filter(|health| health.state == state).min_by_key(|health| health.since)?;
         Some(Health { outages, ..*first })
     }
 }

@@ -57,10 +57,8 @@ impl fmt::Display for Cause {
             Self::Replies => f.write_str("it replies in time"),
             Self::LinkDown => f.write_str("its link is down"),
             Self::Silent { waited, unheard } => {
-                let heartbeats = match unheard {
-                    true => "and its heartbeats have stopped",
-                    false => "though its heartbeats have not stopped",
-                };
+                let heartbeats =
+                    if unheard { "and its heartbeats have stopped" } else { "though its heartbeats have not stopped" };
                 let waited = waited.as_millis();
                 write!(f, "it sent no reply for {waited} ms, {heartbeats}")
             }

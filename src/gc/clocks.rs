@@ -131,8 +131,7 @@ impl Clocks {
 
     /// Whether the clock of a slice has an entry for any origin of `history`, or will have one after the next sync.
     pub fn claims(&self, slice: SliceId, history: &History) -> bool {
-        let newest = self.changed.get(&slice).or(self.pending.get(&slice));
-        let newest = newest.or(self.slices.get(&slice));
+        let newest = self.changed.get(&slice).or(self.pending.get(&slice)).or(self.slices.get(&slice));
         let is_lost = |origin: &&Origin| newest.is_some_and(|entry| entry.lost.contains(*origin));
         let own = self.origins.iter().filter(|origin| !is_lost(origin)).copied();
         let joined = newest.into_iter().flat_map(|entry| entry.joined.dots());

@@ -43,8 +43,7 @@ impl OriginClosing {
         if failpoints::is_planted(PlantedBug::CloseOriginInUse) {
             return;
         }
-        let in_use = self.own.iter().chain(&exchanged.origins);
-        let in_use: BTreeSet<_> = in_use.copied().collect();
+        let in_use: BTreeSet<_> = self.own.iter().chain(&exchanged.origins).copied().collect();
         self.passed.retain(|(_, origin), _| !in_use.contains(origin));
         let Exchanged { clocks, complete, .. } = exchanged;
         for ((slice, _), passed) in &mut self.passed {
@@ -62,10 +61,7 @@ impl OriginClosing {
     pub fn round_ended(&mut self, slices: &SliceClocks, awaited: &BTreeSet<Origin>) -> SliceClocks {
         let mut closed: BTreeMap<SliceId, SliceClock> = BTreeMap::new();
         self.passed.retain(|&(slice, origin), passed| {
-            *passed = match slices.contains_key(&slice) {
-                true => *passed + 1,
-                false => 0,
-            };
+            *passed = if slices.contains_key(&slice) { *passed + 1 } else { 0 };
             let is_closed = *passed >= ROUNDS;
             if is_closed {
                 let counter = u64::MAX;

@@ -148,8 +148,7 @@ impl GcRounds {
     fn clocks_below(&self, tombstone: &KeptTombstone) -> Vec<TombstoneWait> {
         let unknown = SliceClock::default();
         let reported = |owner: &NodeId| Some(&**self.reported.get(owner)?.get(&tombstone.slice)?);
-        let others = tombstone.others.iter();
-        let others = others.map(|owner| (*owner, reported(owner).unwrap_or(&unknown)));
+        let others = tombstone.others.iter().map(|owner| (*owner, reported(owner).unwrap_or(&unknown)));
         let clocks = iter::once((tombstone.node, &tombstone.clock)).chain(others);
         let below = clocks.filter_map(|(owner, clock)| {
             let dot = tombstone.history.beyond(|dot| clock.covers(dot)).next()?;

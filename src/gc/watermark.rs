@@ -20,9 +20,10 @@ pub(super) fn floors(
     let alone = failpoints::is_planted(PlantedBug::PurgeWithoutDownOwner);
     let floor = |(slice, own): (&SliceId, &Arc<SliceClock>)| {
         let others = if alone { Vec::new() } else { others(*slice) };
-        let floor = match others.is_empty() {
-            true => SliceClock::clone(own),
-            false => own.common(&common_clock(*slice, &others, reported)?),
+        let floor = if others.is_empty() {
+            SliceClock::clone(own)
+        } else {
+            own.common(&common_clock(*slice, &others, reported)?)
         };
         Some((*slice, Arc::new(floor)))
     };

@@ -92,14 +92,12 @@ struct Serving {
 pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     let (serving, lists) = (serving(seen), &seen.ring.owners);
     let fails = |bucket: &Bucket, list: &[NodeId]| !is_available(bucket, list, &serving);
-    let buckets = seen.buckets.iter();
-    let buckets = buckets.filter(|bucket| lists.iter().any(|list| fails(bucket, list)));
+    let buckets = seen.buckets.iter().filter(|bucket| lists.iter().any(|list| fails(bucket, list)));
     let buckets: Vec<&Bucket> = buckets.collect();
     if buckets.is_empty() {
         return Vec::new();
     }
-    let failing = lists.iter();
-    let failing = failing.filter(|list| buckets.iter().any(|bucket| fails(bucket, list)));
+    let failing = lists.iter().filter(|list| buckets.iter().any(|bucket| fails(bucket, list)));
     vec![Cause::NoQuorum {
         partitions: failing.count(),
         of_partitions: lists.len(),
@@ -108,8 +106,7 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
 }
 
 fn serving(seen: &Observations<'_>) -> Vec<Serving> {
-    let statuses = seen.statuses.iter();
-    let reached = statuses.filter(|status| !is_cut_off(seen, status));
+    let reached = seen.statuses.iter().filter(|status| !is_cut_off(seen, status));
     let serving = reached.map(|status| Serving {
         node: status.node,
         reads: !status.lacks_slices(),
@@ -123,8 +120,7 @@ fn is_available(bucket: &Bucket, list: &[NodeId], serving: &[Serving]) -> bool {
     let (owners, fallbacks) = list.split_at(usize::from(bucket.n).min(list.len()));
     let n = u8::try_from(owners.len()).unwrap_or(u8::MAX);
     let count = |nodes: &[NodeId], can: fn(&Serving) -> bool| {
-        let able = serving.iter().filter(|own| can(own) && nodes.contains(&own.node));
-        able.count()
+        serving.iter().filter(|own| can(own) && nodes.contains(&own.node)).count()
     };
     let down = owners.len().saturating_sub(count(owners, |_| true));
     let stand_ins = if bucket.is_strict() { 0 } else { down };

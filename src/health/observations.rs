@@ -30,8 +30,7 @@ impl Observations<'_> {
 
     /// The nodes that the cluster needs: all except drained nodes, force-removed nodes and nodes that wait to join.
     pub(super) fn data_nodes(&self) -> Vec<NodeId> {
-        let members = self.cluster.members.iter();
-        let needed = members.filter(|own| own.has_data && own.state != MemberState::Removed);
+        let needed = self.cluster.members.iter().filter(|own| own.has_data && own.state != MemberState::Removed);
         needed.map(|member| member.node).collect()
     }
 }
@@ -41,9 +40,7 @@ const GRACE_MS: u64 = 5000;
 /// The nodes that can't connect to a running target. An isolated node is listed only if the target is isolated too.
 pub(super) fn unreachable_from(seen: &Observations<'_>, target: &StatusDescription) -> Vec<NodeId> {
     let counts = |peer: &StatusDescription| !is_cut_off(seen, peer) || is_cut_off(seen, target);
-    let peers = seen.statuses.iter();
-    let peers = peers.filter(|peer| misses(peer, target) && counts(peer));
-    peers.map(|peer| peer.node).collect()
+    seen.statuses.iter().filter(|peer| misses(peer, target) && counts(peer)).map(|peer| peer.node).collect()
 }
 
 /// Whether other nodes are up, and none of them can connect to the target.

@@ -28,8 +28,7 @@ impl HintQuota {
     pub fn new(bounds: HintBounds, counts: &HintCounts, shards: u16) -> Self {
         let shards = u64::from(shards.max(1));
         let left = |bound: u64, taken: u64| bound.saturating_sub(taken) / shards;
-        let owners = counts.owners();
-        let owners = owners.map(|(owner, own)| (owner, left(bounds.of_owner, own.bytes)));
+        let owners = counts.owners().map(|(owner, own)| (owner, left(bounds.of_owner, own.bytes)));
         Self {
             in_all: left(bounds.in_all, counts.bytes()),
             of_owner: left(bounds.of_owner, 0),

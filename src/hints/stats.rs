@@ -32,8 +32,7 @@ impl HintStats {
     pub fn counted(&mut self, counts: HintCounts, now: Moment) {
         self.counts = counts;
         self.counted = Some(now);
-        let deliveries = self.deliveries.values_mut();
-        deliveries.for_each(|own| own.since_count = 0);
+        self.deliveries.values_mut().for_each(|own| own.since_count = 0);
     }
 
     /// Whether the last scan found any hints.
@@ -48,14 +47,12 @@ impl HintStats {
 
     /// The owners that had hints at the last scan.
     pub fn owners(&self) -> Vec<NodeId> {
-        let with_hints = self.counts.owners().filter(|(_, own)| own.hints > 0);
-        with_hints.map(|(owner, _)| owner).collect()
+        self.counts.owners().filter(|(_, own)| own.hints > 0).map(|(owner, _)| owner).collect()
     }
 
     /// The owners that had dirty slices at the last scan.
     pub fn dirty_owners(&self) -> Vec<NodeId> {
-        let dirty = self.counts.owners().filter(|(_, own)| own.dirty_slices > 0);
-        dirty.map(|(owner, _)| owner).collect()
+        self.counts.owners().filter(|(_, own)| own.dirty_slices > 0).map(|(owner, _)| owner).collect()
     }
 
     pub fn delivered(&mut self, owner: NodeId, records: u64, now: Moment) {

@@ -109,10 +109,7 @@ impl Epoch {
     /// The number of the next epoch. A new lineage skips some numbers, so that its epochs are newer than any epoch that
     /// the lost members may have committed in the previous lineage.
     pub fn next_number(&self, lineage: &Lineage) -> u64 {
-        match *lineage == self.lineage {
-            true => self.number + 1,
-            false => self.number + 1 + EPOCHS_PER_LINEAGE,
-        }
+        if *lineage == self.lineage { self.number + 1 } else { self.number + 1 + EPOCHS_PER_LINEAGE }
     }
 
     /// The members of the previous epoch that were force-removed. All other former members are listed as
@@ -121,8 +118,7 @@ impl Epoch {
         let members = self.members.iter().map(|member| member.node);
         let decommissioned = self.decommissioned.iter().map(|former| former.node);
         let known: BTreeSet<NodeId> = members.chain(decommissioned).collect();
-        let before = former.members.iter().map(|member| member.node);
-        before.filter(|node| !known.contains(node)).collect()
+        former.members.iter().map(|member| member.node).filter(|node| !known.contains(node)).collect()
     }
 
     /// Each partition's owners, followed by all other members as its fallbacks.
@@ -187,8 +183,7 @@ fn spread(list: &mut [NodeId], owners: usize, zones: &BTreeMap<NodeId, &str>) {
         ranked.push((*count, *node));
     }
     ranked[owners..].sort_by_key(|(rank, _)| *rank);
-    let places = list.iter_mut().zip(ranked);
-    places.for_each(|(place, (_, node))| *place = node);
+    list.iter_mut().zip(ranked).for_each(|(place, (_, node))| *place = node);
 }
 
 fn rotated(members: &[LayoutMember], by: usize) -> Vec<NodeId> {

@@ -50,23 +50,21 @@ impl Epoch {
     pub fn settings_of(&self, node: NodeId) -> Option<(u32, &str)> {
         let candidate = self.candidates.iter().find(|own| own.node == node);
         let is_member = self.members.iter().any(|member| member.node == node);
-        let settings = candidate.map(|own| (own.capacity, own.zone.as_str()));
-        settings.or(is_member.then_some((1, "")))
+        candidate.map(|own| (own.capacity, own.zone.as_str())).or(is_member.then_some((1, "")))
     }
 
     fn events_since(&self, former: &Self) -> Vec<MemberEvent> {
         let has = |epoch: &Self, node| epoch.members.iter().any(|member| member.node == node);
-        let nodes = |epoch: &Self| -> Vec<NodeId> {
-            let members = epoch.members.iter();
-            members.map(|member| member.node).collect()
-        };
+        let nodes = |epoch: &Self| -> Vec<NodeId> { epoch.members.iter().map(|member| member.node).collect() };
         let joined = nodes(self).into_iter().filter(|node| !has(former, *node));
         let left = nodes(former).into_iter().filter(|node| !has(self, *node));
         let joined = joined.map(|node| MemberEvent::Joined { node });
-        let left = left.map(|node| match self.lineage.has_lost(node) {
-            true => MemberEvent::Lost { node },
-            false => MemberEvent::Left { node },
-        });
+        let left =
+            left.map(
+                |node| {
+                    if self.lineage.has_lost(node) { MemberEvent::Lost { node } } else { MemberEvent::Left { node } }
+                },
+            );
         joined.chain(left).chain(self.settings_since(former)).collect()
     }
 

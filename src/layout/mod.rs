@@ -124,8 +124,7 @@ impl Layout {
 
     pub fn new(state: LayoutState) -> Self {
         let former = state.former.as_ref();
-        let lost = former.map(|former| state.epoch.lost_since(former));
-        let lost = lost.unwrap_or_default();
+        let lost = former.map(|former| state.epoch.lost_since(former)).unwrap_or_default();
         let mut members = state.epoch.members.clone();
         let before = former.into_iter().flat_map(|former| &former.members);
         members.extend(before.filter(|own| !lost.contains(&own.node)).cloned());
@@ -243,8 +242,7 @@ impl Layout {
     /// from before the removal may be on any w of these nodes.
     pub fn readers_and_lost(&self, partition: PartitionId, n: u8) -> &[NodeId] {
         let first = |list| first_of(list, n);
-        let old = self.former.get(usize::from(partition.0)).map(first);
-        let old = old.filter(|_| self.state.phase < Phase::ReadingNew);
+        let old = self.former.get(usize::from(partition.0)).map(first).filter(|_| self.state.phase < Phase::ReadingNew);
         let is_left = |old: &&[NodeId]| old.iter().any(|node| !self.lost.contains(node));
         let new = first(self.preference_list(partition));
         old.filter(is_left).unwrap_or(new)

@@ -19,9 +19,7 @@ fn change_with(phase: Phase, decommissioned: Vec<FormerMember>) -> Layout {
     let former = layout(3).state.epoch;
     let mut epoch = former.clone();
     (epoch.number, epoch.members) = (2, (2..=4).map(member).collect());
-    let owners = epoch.owners.iter_mut().flatten();
-    let first = owners.filter(|node| **node == NodeId(1));
-    first.for_each(|node| *node = NodeId(4));
+    epoch.owners.iter_mut().flatten().filter(|node| **node == NodeId(1)).for_each(|node| *node = NodeId(4));
     epoch.decommissioned = decommissioned;
     let former = Some(former);
     Layout::new(LayoutState { epoch, phase, former })
@@ -60,10 +58,8 @@ fn fallbacks_in_zones_without_an_owner_come_first() {
 #[test]
 fn shares_differ_by_one_partition_at_most() {
     let layout = layout(5);
-    let shares = (1..=5).map(|node| {
-        let lists = layout.preference_lists().iter();
-        lists.filter(|list| list[..3].contains(&NodeId(node))).count()
-    });
+    let shares =
+        (1..=5).map(|node| layout.preference_lists().iter().filter(|list| list[..3].contains(&NodeId(node))).count());
     let shares: Vec<usize> = shares.collect();
     let least = shares.iter().min().unwrap();
     assert!(shares.iter().max().unwrap() - least <= 3, "{shares:?}");
@@ -93,10 +89,7 @@ fn reads_move_to_the_new_owners_while_writes_go_to_all() {
 
 #[test]
 fn a_layout_has_the_members_of_both_epochs_during_a_rebalance() {
-    let nodes = |layout: Layout| -> Vec<u64> {
-        let members = layout.members().iter();
-        members.map(|member| member.node.0).collect()
-    };
+    let nodes = |layout: Layout| -> Vec<u64> { layout.members().iter().map(|member| member.node.0).collect() };
     assert_eq!(nodes(change(Phase::Copying)), [1, 2, 3, 4]);
     let state = change(Phase::Closing).state.in_phase(Phase::Stable);
     assert_eq!(nodes(Layout::new(state)), [2, 3, 4]);
@@ -110,10 +103,7 @@ fn force_removed_owners_are_left_out_of_reads_and_writes() {
         (Phase::Copying, &[2, 3], &[2, 3, 4]),
         (Phase::ReadingNew, &[4, 2, 3], &[4, 2, 3]),
     ] {
-        let [readers, owners] = [readers, owners].map(|nodes| {
-            let nodes = nodes.iter().copied().map(NodeId);
-            nodes.collect::<Vec<_>>()
-        });
+        let [readers, owners] = [readers, owners].map(|nodes| nodes.iter().copied().map(NodeId).collect::<Vec<_>>());
         let placement = placement(phase);
         assert_eq!(placement.readers(), readers, "{phase:?}");
         assert_eq!(placement.owners(), owners, "{phase:?}");

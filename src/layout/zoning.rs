@@ -30,8 +30,7 @@ impl Zoning {
     pub(super) fn near(&self, owners: &[NodeId], node: NodeId) -> Places {
         let mut near = Places::default();
         if let Some(own) = self.zones.get(&node) {
-            let owners = owners.iter().enumerate();
-            let owners = owners.filter(|(_, owner)| self.zones.get(owner) == Some(own));
+            let owners = owners.iter().enumerate().filter(|(_, owner)| self.zones.get(owner) == Some(own));
             owners.for_each(|(place, _)| near.insert(place));
         }
         near
@@ -52,8 +51,7 @@ impl Zoning {
     fn least_majority(&self, owners: &[NodeId]) -> u8 {
         let all = u8::try_from(owners.len()).unwrap_or(u8::MAX);
         let zones = [&self.zones, &self.former].map(|numbers| sorted(numbers, owners));
-        let zones = zones.iter().flat_map(BTreeMap::values);
-        let least = zones.map(|zone| zone.len()).min().unwrap_or(all);
+        let least = zones.iter().flat_map(BTreeMap::values).map(|zone| zone.len()).min().unwrap_or(all);
         majority(least)
     }
 }
@@ -95,8 +93,7 @@ impl Layout {
     /// The owners of a slice by zone, as `node` sees them, followed by the force-removed owners that reads would
     /// otherwise ask.
     pub fn zones_and_lost(&self, slice: SliceId, owners: &[NodeId], node: NodeId) -> Zones {
-        let readers = self.readers_and_lost(slice.partition, slice.n).iter();
-        let lost = readers.filter(|node| self.lost.contains(node));
+        let lost = self.readers_and_lost(slice.partition, slice.n).iter().filter(|node| self.lost.contains(node));
         let all: Vec<NodeId> = owners.iter().chain(lost).copied().collect();
         let first = |nodes: &[NodeId]| Places::first(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
         Zones { lost: first(&all).without(first(owners)), ..self.zones(&all, node) }
@@ -120,8 +117,7 @@ mod tests {
     #[test]
     fn owners_are_grouped_into_the_local_zone_and_the_other_zones() {
         let members = [(1, "south"), (5, "north"), (1, "north"), (2, "south")];
-        let members = members.into_iter().chain([(3, "south"), (4, "west")]);
-        let members: Vec<_> = members.map(candidate).collect();
+        let members: Vec<_> = members.into_iter().chain([(3, "south"), (4, "west")]).map(candidate).collect();
         let (zoning, owners) = (Zoning::new(members.iter()), [2, 1, 3].map(NodeId));
         let zones = |node| {
             let zones = zoning.zones(&owners, NodeId(node));
@@ -149,8 +145,7 @@ mod tests {
     fn the_smallest_local_quorum_considers_the_zones_of_both_epochs() {
         let (one, two) = ([(1, ""), (2, ""), (3, "")], [(1, ""), (2, ""), (3, "south")]);
         let least = |epochs: [[(u64, &str); 3]; 2]| {
-            let candidates = epochs.as_flattened().iter().copied().map(candidate);
-            let candidates: Vec<_> = candidates.collect();
+            let candidates: Vec<_> = epochs.as_flattened().iter().copied().map(candidate).collect();
             Zoning::new(candidates.iter()).least_majority(&[1, 2, 3].map(NodeId))
         };
         assert_eq!(least([one, one]), 2);

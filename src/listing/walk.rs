@@ -212,8 +212,7 @@ fn placement(ring: &Ring, bucket: &Bucket, cursor: &Cursor) -> Placement {
 /// Returns the live keys of all replies up to the position that every reply has reached, and that position. An empty
 /// position means the end of the partition.
 fn joined(answers: Vec<ReplicaListed>, wanted: usize) -> (Vec<Bytes>, Bytes) {
-    let reaches = answers.iter().map(|answer| &answer.through);
-    let through = reaches.filter(|key| !key.is_empty()).min();
+    let through = answers.iter().map(|answer| &answer.through).filter(|key| !key.is_empty()).min();
     let mut through = through.cloned().unwrap_or_default();
     let mut keys: BTreeMap<Bytes, bool> = BTreeMap::new();
     for (key, live) in answers.into_iter().flat_map(|answer| answer.keys) {
@@ -253,8 +252,7 @@ impl Owners {
         if now >= self.hedge_at {
             self.slow.extend(&self.in_flight);
         }
-        let in_flight = self.in_flight.iter();
-        let expected = in_flight.filter(|owner| !self.slow.contains(owner));
+        let expected = self.in_flight.iter().filter(|owner| !self.slow.contains(owner));
         if expected.count() >= missing {
             return None;
         }
@@ -291,8 +289,7 @@ impl Owners {
     }
 
     fn unasked(&self, owners: &[NodeId]) -> impl Iterator<Item = NodeId> {
-        let owners = owners.iter().copied();
-        owners.filter(|owner| !self.asked.contains(owner))
+        owners.iter().copied().filter(|owner| !self.asked.contains(owner))
     }
 }
 

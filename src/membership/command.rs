@@ -42,15 +42,9 @@ pub fn check_replaced(
     is_lost: bool,
     presence: Presence,
 ) -> Result<(), RefusedCommand> {
-    let state = match is_lost {
-        true => MemberState::Removed,
-        false => MemberState::Leaving,
-    };
+    let state = if is_lost { MemberState::Removed } else { MemberState::Leaving };
     check_command(list, MemberChange { node, state }, presence)?;
-    match is_lost || presence != Presence::Down {
-        true => Ok(()),
-        false => Err(RefusedCommand::Down { node }),
-    }
+    if is_lost || presence != Presence::Down { Ok(()) } else { Err(RefusedCommand::Down { node }) }
 }
 
 /// Checks the command of an operator on a member.

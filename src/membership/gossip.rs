@@ -101,16 +101,12 @@ impl Gossip {
         let expected = self.options.round * ROUNDS_PER_BEAT;
         let awake = self.wakefulness.at(now);
         let heard = self.heard.get(&node);
-        let silence = heard.and_then(|heard| heard.silence_until(PHI_DOWN, awake, expected));
-        silence.map_or(Presence::Down, Presence::Silent)
+        heard.and_then(|heard| heard.silence_until(PHI_DOWN, awake, expected)).map_or(Presence::Down, Presence::Silent)
     }
 
     /// The newest heartbeat that is known of a node.
     pub fn beat(&self, node: NodeId) -> Option<Beat> {
-        match node == self.options.node {
-            true => Some(self.own),
-            false => self.heard.get(&node).map(Heartbeats::newest),
-        }
+        if node == self.options.node { Some(self.own) } else { self.heard.get(&node).map(Heartbeats::newest) }
     }
 
     /// A member's last published profile, if its addresses override configured ones. Addresses from `cluster.members`
@@ -185,8 +181,7 @@ impl Gossip {
     /// Publishes a new profile of this node.
     pub fn publish(&mut self, profile: Profile) {
         let (node, life) = (self.options.node, self.own.life);
-        let newest = self.list.get(node).and_then(|own| own.published.as_ref());
-        let newest = newest.map(|own| own.version);
+        let newest = self.list.get(node).and_then(|own| own.published.as_ref()).map(|own| own.version);
         let newest = newest.filter(|version| version.life == life);
         let change = newest.map_or(0, |version| version.change.saturating_add(1));
         let version = ProfileVersion { life, change };
@@ -279,9 +274,7 @@ impl Candidates<'_> {
         let live = pick(&self.live, entropy);
         let silent = pick(&self.silent, entropy).filter(|_| tries_silent);
         let seed = pick(self.seeds, entropy).filter(|_| tries_seed);
-        let members = live.into_iter().chain(silent).copied();
-        let members = members.map(Contact::Member);
-        members.chain(seed.cloned().map(Contact::Seed)).collect()
+        live.into_iter().chain(silent).copied().map(Contact::Member).chain(seed.cloned().map(Contact::Seed)).collect()
     }
 }
 
@@ -312,8 +305,7 @@ mod tests {
             seeds: &["seed:7401".to_owned()],
         };
         let mut entropy = Congruential(0);
-        let rounds = (0..rounds).flat_map(|_| candidates.choose(&mut entropy));
-        rounds.collect()
+        (0..rounds).flat_map(|_| candidates.choose(&mut entropy)).collect()
     }
 
     #[test]

@@ -20,8 +20,7 @@ pub fn linked_peers<'a>(
     configured: &'a BTreeMap<NodeId, String>,
     named: &'a NamedBySeeds,
 ) -> BTreeMap<NodeId, Vec<&'a str>> {
-    let listed = members.iter().map(|member| member.node);
-    let listed = listed.filter(|node| !members.is_lost(*node));
+    let listed = members.iter().map(|member| member.node).filter(|node| !members.is_lost(*node));
     let mut peers = BTreeMap::new();
     for node in listed.chain(owners.keys().copied()) {
         let published = members.get(node).and_then(|member| member.published.as_ref());
@@ -48,8 +47,7 @@ fn addresses<'a>(
     of_layout: Option<&'a str>,
 ) -> Vec<&'a str> {
     let uses_stored = configured.is_none() || profile.is_some_and(|profile| profile.own_bridge);
-    let published = profile.map(|profile| profile.bridge.as_str());
-    let all = published.filter(|_| uses_stored).into_iter().chain(named);
+    let all = profile.map(|profile| profile.bridge.as_str()).filter(|_| uses_stored).into_iter().chain(named);
     let all = all.chain(configured).chain(of_layout.filter(|_| uses_stored));
     let mut distinct = Vec::new();
     for address in all {

@@ -61,8 +61,7 @@ impl MemberList {
     /// The members that own data, or will own data in the next layout.
     pub fn active(&self) -> impl Iterator<Item = &Member> {
         let active = |member: &&Member| member.command.state == MemberState::Active;
-        let members = self.iter().filter(active);
-        members.filter(|member| !self.is_lost(member.node))
+        self.iter().filter(active).filter(|member| !self.is_lost(member.node))
     }
 
     /// Whether a node was force-removed. Such a node never returns, and writes that only that node had are lost.

@@ -128,8 +128,7 @@ mod tests {
         let slice = SliceId { partition, n: 2 };
         let nodes = nodes(slice);
         assert!(nodes.iter().all(|node| node.is_valid()));
-        let leaves = nodes.iter().filter(|node| node.is_leaf());
-        let leaves: Vec<u16> = leaves.map(|leaf| leaf.index).collect();
+        let leaves: Vec<u16> = nodes.iter().filter(|node| node.is_leaf()).map(|leaf| leaf.index).collect();
         assert_eq!(leaves, (0..LEAVES).collect::<Vec<_>>());
         let beyond = TreeNode::leaf(slice, LEAVES);
         assert!(!beyond.is_valid());

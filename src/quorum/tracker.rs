@@ -155,8 +155,7 @@ impl Tracker {
 
     /// The places whose replies can count.
     pub fn places(&self) -> Places {
-        let sets = self.sets().filter(|owners| owners.required > 0);
-        sets.fold(Places::default(), |all, owners| all.or(owners.places))
+        self.sets().filter(|owners| owners.required > 0).fold(Places::default(), |all, owners| all.or(owners.places))
     }
 
     /// The places of the owner sets that miss their quorum even if all `expected` places reply.
@@ -194,14 +193,12 @@ impl Tracker {
     fn tallies(&self) -> impl Iterator<Item = (u8, Tally)> {
         self.sets().flat_map(|owners| {
             let by_owners = (owners.by_owners > 0).then(|| self.tally_by_owners(owners));
-            let all = std::iter::once(self.tally_of(owners)).chain(by_owners);
-            all.map(|tally| (owners.places.len(), tally))
+            std::iter::once(self.tally_of(owners)).chain(by_owners).map(|tally| (owners.places.len(), tally))
         })
     }
 
     fn sets(&self) -> impl Iterator<Item = &OwnerSet> {
-        let sets = std::iter::once(&self.owners).chain(&self.joint);
-        sets.chain(&self.zones)
+        std::iter::once(&self.owners).chain(&self.joint).chain(&self.zones)
     }
 
     fn tally_of(&self, owners: &OwnerSet) -> Tally {

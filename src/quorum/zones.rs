@@ -66,8 +66,7 @@ impl Zones {
                 zones.filter(is_left).chain(all).collect()
             }
         };
-        let sets = sets.into_iter();
-        sets.map(|set| Majority::of(set, self.lost)).collect()
+        sets.into_iter().map(|set| Majority::of(set, self.lost)).collect()
     }
 }
 

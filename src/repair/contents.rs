@@ -135,8 +135,7 @@ impl ContentsRead {
 /// Encodes fingerprints for a message.
 pub(super) fn to_bytes(fingerprints: &[u64]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(fingerprints.len() * 8);
-    let fingerprints = fingerprints.iter();
-    fingerprints.for_each(|fingerprint| bytes.put_u64(*fingerprint));
+    fingerprints.iter().for_each(|fingerprint| bytes.put_u64(*fingerprint));
     bytes.freeze()
 }
 

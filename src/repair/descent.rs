@@ -154,8 +154,7 @@ impl Descent {
     /// The index at which the last batch starts: at most `max` tree nodes, either all leaves or all inner nodes.
     fn run_start(&self, max: usize) -> usize {
         let is_leaf = self.differing.last().map(|last| last.is_leaf());
-        let last = self.differing.iter().rev().take(max);
-        let same = last.take_while(|node| Some(node.is_leaf()) == is_leaf);
+        let same = self.differing.iter().rev().take(max).take_while(|node| Some(node.is_leaf()) == is_leaf);
         self.differing.len() - same.count()
     }
 
@@ -184,9 +183,10 @@ impl Descent {
         let sums = here.chunks(children).zip(there.chunks(children));
         for (node, (here, there)) in nodes.iter().zip(sums) {
             // Sums are unknown after the loss of a tree, and descending to each leaf would take thousands of requests.
-            match is_unknown(here) || is_unknown(there) {
-                true => self.alone.push(*node),
-                false => self.add(node.children(), here, there),
+            if is_unknown(here) || is_unknown(there) {
+                self.alone.push(*node)
+            } else {
+                self.add(node.children(), here, there)
             }
         }
         if overlooks {
@@ -221,10 +221,7 @@ fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>
     while !nodes.is_empty() {
         let mut parents = Vec::new();
         for siblings in nodes.chunk_by(|one, other| one.parent() == other.parent()) {
-            let needed = match long.contains(&siblings[0].slice) {
-                true => CHILDREN,
-                false => CHILDREN / 2,
-            };
+            let needed = if long.contains(&siblings[0].slice) { CHILDREN } else { CHILDREN / 2 };
             let fits = |parent: &TreeNode| parent.leaves().len() <= width_max;
             match siblings[0].parent().filter(fits) {
                 Some(parent) if siblings.len() >= usize::from(needed) => parents.push(parent),
@@ -271,8 +268,7 @@ mod tests {
                 Found::Records(found) => leaves.extend(found),
                 Found::Inner(nodes) => {
                     let children = nodes.iter().flat_map(|node| node.children());
-                    let there = children.map(|child| Some(1 + u64::from(differs(&child))));
-                    let there: Vec<_> = there.collect();
+                    let there: Vec<_> = children.map(|child| Some(1 + u64::from(differs(&child)))).collect();
                     compared += there.len();
                     assert!(descent.compare(&nodes, &vec![Some(1); there.len()], &there));
                 }

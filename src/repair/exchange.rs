@@ -98,8 +98,7 @@ impl Exchange {
         let clocks: Vec<_> = there.clocks.into_iter().map(Arc::new).collect();
         let sums: BTreeMap<_, _> = here.iter().map(|(slice, sum, _)| (*slice, *sum)).collect();
         let named = there.slices.len();
-        let slices = there.slices.into_iter();
-        let shared: Vec<_> = slices.filter(|(slice, _, _)| sums.contains_key(slice)).collect();
+        let shared: Vec<_> = there.slices.into_iter().filter(|(slice, _, _)| sums.contains_key(slice)).collect();
         let roots: Vec<_> = shared.iter().map(|(slice, _, _)| TreeNode::root(*slice)).collect();
         let own = shared.iter().map(|(slice, _, _)| sums[slice]);
         let theirs = shared.iter().map(|(_, sum, _)| *sum);
@@ -159,9 +158,10 @@ impl Exchange {
         here: &[Option<u64>],
         there: &TreeChildrenRead,
     ) -> Result<bool, PullError> {
-        match there.origins_digest == self.origins_digest {
-            true => Ok(self.descent.compare(nodes, here, &there.sums)),
-            false => Err(PullError::Reopened),
+        if there.origins_digest == self.origins_digest {
+            Ok(self.descent.compare(nodes, here, &there.sums))
+        } else {
+            Err(PullError::Reopened)
         }
     }
 

@@ -86,8 +86,7 @@ impl Pulling {
     pub fn is_full(&self) -> bool {
         let sums = |node: &Contents| node.sums.map_or(0, |_| size_of::<SetSums>());
         let len = |node: &Contents| node.fingerprints.len() * 8 + sums(node);
-        let lens = self.nodes.iter().map(len);
-        lens.sum::<usize>() >= FINGERPRINTS_LEN_MAX
+        self.nodes.iter().map(len).sum::<usize>() >= FINGERPRINTS_LEN_MAX
     }
 
     /// The next request; `None` once all tree nodes are complete.
@@ -136,8 +135,7 @@ impl Pulling {
         for (own, found) in nodes.zip(summed) {
             if let Some(only_here) = found {
                 own.sums = None;
-                let doubtful = own.doubtful.drain(..);
-                let doubtful = doubtful.filter(|(own, _)| SetSums::residue(*own) == *only_here);
+                let doubtful = own.doubtful.drain(..).filter(|(own, _)| SetSums::residue(*own) == *only_here);
                 self.doubtful.extend(doubtful);
             }
         }
@@ -166,9 +164,10 @@ impl Pulling {
         let (keys, unclear) = (self.doubtful.into_values(), self.unclear);
         let leaf = |key: StoredKey| TreeNode::leaf(key.slice(), leaf_of(key.hash(), partition_bits));
         let trusts = failpoints::is_planted(PlantedBug::TreatOmittedAsPurged);
-        let (obsolete, held_back) = match self.holds_back && !trusts {
-            true => (Vec::new(), keys.map(leaf).collect()),
-            false => (keys.filter(|_| self.is_whole).collect(), BTreeSet::new()),
+        let (obsolete, held_back) = if self.holds_back && !trusts {
+            (Vec::new(), keys.map(leaf).collect())
+        } else {
+            (keys.filter(|_| self.is_whole).collect(), BTreeSet::new())
         };
         Doubtful { obsolete, unclear, held_back }
     }
@@ -185,24 +184,20 @@ pub(super) fn number<C: PartialEq>(clock: C, clocks: &mut Vec<C>) -> u16 {
 
 /// The clock at index `number`; an empty clock if the index is out of range.
 pub(super) fn numbered(number: u16, clocks: &[Arc<SliceClock>]) -> Arc<SliceClock> {
-    let clock = clocks.get(usize::from(number));
-    clock.cloned().unwrap_or_default()
+    clocks.get(usize::from(number)).cloned().unwrap_or_default()
 }
 
 impl SliceClocksRead {
     /// Builds a reply with the clocks of these slices.
     pub fn new(slices: impl IntoIterator<Item = (SliceId, SliceClock)>) -> Self {
         let mut clocks = Vec::new();
-        let slices = slices.into_iter();
-        let slices = slices.map(|(slice, clock)| (slice, number(clock, &mut clocks)));
+        let slices = slices.into_iter().map(|(slice, clock)| (slice, number(clock, &mut clocks)));
         Self { slices: slices.collect(), clocks }
     }
 
     /// The clock of each slice.
     pub fn into_clocks(self) -> SliceClocks {
         let clocks: Vec<_> = self.clocks.into_iter().map(Arc::new).collect();
-        let slices = self.slices.into_iter();
-        let slices = slices.map(|(slice, number)| (slice, numbered(number, &clocks)));
-        slices.collect()
+        self.slices.into_iter().map(|(slice, number)| (slice, numbered(number, &clocks))).collect()
     }
 }

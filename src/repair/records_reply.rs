@@ -162,10 +162,7 @@ impl RecordsReply {
 
     /// Builds the reply. `origins_digest` changes when this node may have lost a record.
     pub fn finish(self, origins_digest: u64) -> RecordsPulled {
-        let through = match self.nodes.is_empty() {
-            true => Bytes::new(),
-            false => self.after,
-        };
+        let through = if self.nodes.is_empty() { Bytes::new() } else { self.after };
         RecordsPulled {
             records: self.records,
             through,
@@ -259,8 +256,7 @@ mod tests {
             let slice = SliceId { partition, n: 3 };
             StoredKey::new(slice, hash, BucketId(1), &key)
         };
-        let records = (0..500).map(|number| (stored(number).as_bytes().clone(), record(number)));
-        records.collect()
+        (0..500).map(|number| (stored(number).as_bytes().clone(), record(number))).collect()
     }
 
     fn leaves(records: &Records) -> Vec<TreeNode> {
@@ -401,8 +397,7 @@ mod tests {
 
     #[test]
     fn set_sums_identify_a_single_key_that_the_peer_has_purged() {
-        let keys = records().into_keys().take(20);
-        let to: Records = keys.zip((1..).map(live)).collect();
+        let to: Records = records().into_keys().take(20).zip((1..).map(live)).collect();
         let purged: Vec<_> = to.keys().take(2).cloned().collect();
         let mut from = to.clone();
         for (gone, key) in (1..).zip(&purged) {

@@ -92,8 +92,7 @@ impl Scrub {
 
     /// The partition of the next key.
     fn partition(&self) -> u16 {
-        let first = self.after.get(..2).and_then(|bytes| bytes.try_into().ok());
-        first.map_or(0, u16::from_be_bytes)
+        self.after.get(..2).and_then(|bytes| bytes.try_into().ok()).map_or(0, u16::from_be_bytes)
     }
 
     /// Checks the records of one range read. After the last range, the next pass begins.

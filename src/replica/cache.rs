@@ -57,8 +57,7 @@ impl RecordCache {
     /// of several keys overlap (Chen et al., "Improving Hash Join Performance through Prefetching", 2004).
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a StoredKey>) {
         let hashes: Vec<u64> = keys.map(|key| self.hash(key)).collect();
-        let entries = hashes.into_iter().map(|hash| self.tables[table_of(hash)].get(&hash));
-        let entries: Vec<_> = entries.collect();
+        let entries: Vec<_> = hashes.into_iter().map(|hash| self.tables[table_of(hash)].get(&hash)).collect();
         black_box(entries.iter().flatten().fold(0, |all, entry| all ^ entry.touch()));
     }
 
@@ -193,8 +192,7 @@ impl CacheEntry {
     }
 
     pub(super) fn to_record(&self) -> Bytes {
-        let shared = self.shared.as_deref().cloned();
-        shared.unwrap_or_else(|| Bytes::copy_from_slice(self.record()))
+        self.shared.as_deref().cloned().unwrap_or_else(|| Bytes::copy_from_slice(self.record()))
     }
 
     pub(super) fn set(&mut self, key: &StoredKey, record: &Bytes) {
@@ -207,8 +205,7 @@ impl CacheEntry {
     /// Reads one byte from each of the entry's first cache lines. The CPU prefetches the later lines by itself.
     pub(super) fn touch(&self) -> u8 {
         let last = self.bytes.len().saturating_sub(1);
-        let lines = (0..6).filter_map(|line| self.bytes.get(last.min(line * 64)));
-        lines.fold(0, |all, byte| all ^ byte)
+        (0..6).filter_map(|line| self.bytes.get(last.min(line * 64))).fold(0, |all, byte| all ^ byte)
     }
 }
 
@@ -264,8 +261,7 @@ mod tests {
         let hash = |at: u64| at.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let once = Bytes::from_static(b"once");
         (0..1_000).for_each(|at| cache.insert(&key(hash(at)), &once));
-        let kept = (0..1_000).filter(|at| cache.get(&key(hash(*at))).is_some());
-        let kept: Vec<u64> = kept.collect();
+        let kept: Vec<u64> = (0..1_000).filter(|at| cache.get(&key(hash(*at))).is_some()).collect();
         assert!(kept.len() > 140 && kept.iter().all(|at| *at < 160), "{kept:?}");
         for at in 2_000..3_000 {
             cache.insert(&key(hash(at)), &once);

@@ -27,8 +27,7 @@ impl Excerpt {
         let shown = versions.iter().take_while(fits).count();
         let (shown, omitted) = versions.split_at(shown);
         let mut history = obsolete_of(record.history(), omitted);
-        let named = shown.iter().flat_map(Version::dots);
-        named.for_each(|dot| history.insert(dot));
+        shown.iter().flat_map(Version::dots).for_each(|dot| history.insert(dot));
         Self {
             values: shown.iter().filter_map(sibling).collect(),
             context: Context { history, stamp: record.stamp(), dedup_ids: record.dedup_ids_for(shown), observed: None },

@@ -77,8 +77,7 @@ impl<A: Clone> Replica<A> {
 
     /// The sums of these Merkle tree nodes, in order, including uncommitted records; `None` for an unknown node.
     pub fn sums(&self, nodes: &[TreeNode]) -> Vec<Option<Sum>> {
-        let nodes = nodes.iter();
-        nodes.map(|node| self.pipeline.trees.sum(*node)).collect()
+        nodes.iter().map(|node| self.pipeline.trees.sum(*node)).collect()
     }
 
     /// For each Merkle leaf of a slice, the bits of the buckets that may have a record there.
@@ -249,9 +248,10 @@ impl<A: Clone> Replica<A> {
 
     fn peek(&mut self, command: &Command<A>, store: &dyn ReplicaStore) -> Result<Peek, StoreError> {
         // `Delivered` counts as a read: it checks a record that the handoff has just read.
-        let peeks = match command.is_read() || matches!(command.action, Action::Delivered(_)) {
-            true => &mut self.read_peeks,
-            false => &mut self.write_peeks,
+        let peeks = if command.is_read() || matches!(command.action, Action::Delivered(_)) {
+            &mut self.read_peeks
+        } else {
+            &mut self.write_peeks
         };
         if peeks.skips_next() {
             return Ok(Peek::NotInMemory);

@@ -73,10 +73,7 @@ pub(super) fn merge(
     let is_stale = other.drop_obsolete(&record, |dot| proves_obsolete(|dot| ours.covers(dot), dot, replaces_ours));
     if local.is_none() {
         let is_known = other.is_purgeable(|dot| ours.covers(dot));
-        let record = match is_stale {
-            true => other.encode(),
-            false => incoming.clone(),
-        };
+        let record = if is_stale { other.encode() } else { incoming.clone() };
         return Ok(((!is_known).then_some(record), Losses::default()));
     }
     let ended = record.ended_writes(|dot| ours.has_ended(dot));

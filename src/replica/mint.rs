@@ -34,8 +34,7 @@ impl Mint {
 
     /// Refuses a context that covers dots which were never minted.
     pub(super) fn check(&self, seen: &History) -> Result<(), ContextError> {
-        let own = seen.dots().filter(|dot| dot.origin == self.origin);
-        let single = own.map(|dot| dot.counter).max().unwrap_or(0);
+        let single = seen.dots().filter(|dot| dot.origin == self.origin).map(|dot| dot.counter).max().unwrap_or(0);
         let claimed = seen.up_to(self.origin).max(single);
         if claimed > self.counter {
             let minted = self.counter;

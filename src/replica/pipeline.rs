@@ -226,8 +226,7 @@ impl<A: Clone> Pipeline<A> {
             [] => Durability::Buffered,
             _ => Durability::SyncLater,
         };
-        let open = self.open.as_ref().map(|open| open.ticket);
-        let ticket = open.unwrap_or_else(|| self.batch_for(durability, effects));
+        let ticket = self.open.as_ref().map(|open| open.ticket).unwrap_or_else(|| self.batch_for(durability, effects));
         if let Some(OpenBatch { batch, .. }) = &mut self.open {
             self.hints.change(&change, key, batch);
         }
@@ -272,8 +271,7 @@ impl<A: Clone> Pipeline<A> {
             self.batch_for(Durability::Buffered, effects);
         }
         if let Some(OpenBatch { batch, .. }) = &mut self.open {
-            let marks = marks.iter();
-            marks.for_each(|mark| batch.delete(Family::Hints, mark.to_bytes()));
+            marks.iter().for_each(|mark| batch.delete(Family::Hints, mark.to_bytes()));
         }
     }
 
@@ -298,9 +296,10 @@ impl<A: Clone> Pipeline<A> {
     fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket, observed: bool) {
         let older = self.overlay.insert(key.clone(), Some(record.clone()), ticket);
         // Insert into the overlay now, while the preceding read still has the entry in the CPU cache.
-        match failpoints::is_planted(PlantedBug::IgnoreQueuedWrites) {
-            false => self.cache.insert(key, &record),
-            true => self.cache.remove(key),
+        if failpoints::is_planted(PlantedBug::IgnoreQueuedWrites) {
+            self.cache.remove(key)
+        } else {
+            self.cache.insert(key, &record)
         }
         let Some(OpenBatch { batch, .. }) = &mut self.open else {
             return;
@@ -405,8 +404,7 @@ impl<A: Clone> Pipeline<A> {
         self.unwritten_bytes = 0;
         self.overlay.clear();
         self.cache.clear();
-        let batches = std::mem::take(&mut self.batches).into_values();
-        let replies = batches.flat_map(|batch| batch.replies);
+        let replies = std::mem::take(&mut self.batches).into_values().flat_map(|batch| batch.replies);
         effects.extend(replies.map(|(requester, operation, reply)| Effect::Reply {
             requester,
             operation,

@@ -439,8 +439,7 @@ impl Policy {
         if failpoints::is_planted(PlantedBug::IgnoreRequestId) {
             return None;
         }
-        let kept = existing.written_by(request);
-        let kept = kept.map(|version| (version.dot, version.stamp));
+        let kept = existing.written_by(request).map(|version| (version.dot, version.stamp));
         let known = kept.or_else(|| self.finished.find(request, &command.key));
         match known {
             Some((_, stamp)) if command.rule == ConflictRule::Lww && is_restamped(write, stamp) => None,
@@ -468,9 +467,10 @@ fn without_taken<'a>(write: &'a ClientWrite, existing: &Record, ours: &Processed
         return Cow::Borrowed(write);
     }
     let mut write = write.clone();
-    match taken.len() == write.context.history.len() {
-        true => write.context.dedup_ids = DedupIds::default(),
-        false => write.context.history.forget(&taken),
+    if taken.len() == write.context.history.len() {
+        write.context.dedup_ids = DedupIds::default()
+    } else {
+        write.context.history.forget(&taken)
     }
     Cow::Owned(write)
 }

@@ -57,8 +57,7 @@ impl Pruning {
         if !self.keys.get(key).is_some_and(|key| is_ready(&key.seen)) {
             return Last::new();
         }
-        let pruned = self.keys.remove(key).map(|key| key.replaced);
-        let pruned = pruned.unwrap_or_default();
+        let pruned = self.keys.remove(key).map(|key| key.replaced).unwrap_or_default();
         let has_lost = after.settle(|dot| pruned.get(&dot.origin) == Some(&dot.counter));
         self.pruned += u64::from(has_lost);
         pruned
@@ -77,8 +76,7 @@ impl Pruning {
             }
             return false;
         }
-        let before = before.and_then(|before| Record::decode_unchecked(before).ok());
-        let before = before.unwrap_or_default();
+        let before = before.and_then(|before| Record::decode_unchecked(before).ok()).unwrap_or_default();
         let counters = Counters { seen: before.history().clone(), replaced: before.replaced().collect() };
         self.keys.insert(key.clone(), counters);
         true

@@ -216,8 +216,7 @@ fn answered_context(record: &Record, seen: Context, write: &ClientWrite, dot: Op
         history.join(record.history());
         dedup_ids.join(record.dedup_ids());
     } else {
-        let attempts = own.into_iter().flat_map(Version::dots);
-        attempts.chain(dot).for_each(|dot| history.insert(dot));
+        own.into_iter().flat_map(Version::dots).chain(dot).for_each(|dot| history.insert(dot));
     }
     // A delete is never marked as repeated: it has no version that a retry could bring back.
     let repeated = write.repeated && write.value.is_some();
@@ -236,9 +235,10 @@ fn answered_context(record: &Record, seen: Context, write: &ClientWrite, dot: Op
 /// The context never covers the dot of another client's write, even an obsolete write. A replica that missed that write
 /// would learn the dot from the context, and its stale value would seem to include the write (decision 2).
 fn close_gap(seen: &mut History, record: &Record, Dot { origin, counter }: Dot) {
-    let has_seen_all = match failpoints::is_planted(PlantedBug::CoverTheWritesOfOthers) {
-        true => record.dots().all(|dot| dot.origin != origin),
-        false => record.history().up_to(origin) <= seen.up_to(origin),
+    let has_seen_all = if failpoints::is_planted(PlantedBug::CoverTheWritesOfOthers) {
+        record.dots().all(|dot| dot.origin != origin)
+    } else {
+        record.history().up_to(origin) <= seen.up_to(origin)
     };
     if has_seen_all {
         seen.cover(origin, counter);

@@ -221,8 +221,7 @@ impl Sinks {
 
     /// The shard's current completion sink. If the shard was never attached, the sink drops all completions.
     pub fn of(&self, shard: ShardId) -> Arc<dyn CompletionSink> {
-        let attached = self.attached.get(&shard).cloned();
-        attached.unwrap_or_else(|| Arc::new(Discard))
+        self.attached.get(&shard).cloned().unwrap_or_else(|| Arc::new(Discard))
     }
 }
 

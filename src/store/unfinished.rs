@@ -117,9 +117,7 @@ impl Delivery {
 
     /// The completions of several loads.
     pub fn of_loads(sink: Arc<dyn CompletionSink>, loads: Vec<Loaded>) -> Self {
-        let loads = loads.into_iter();
-        let completions = loads.map(|(ticket, value)| Completion::Loaded { ticket, value });
-        let completions = completions.collect();
+        let completions = loads.into_iter().map(|(ticket, value)| Completion::Loaded { ticket, value }).collect();
         Self { sink, completions }
     }
 

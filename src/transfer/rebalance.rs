@@ -32,8 +32,7 @@ impl Rebalance {
 
     /// The old owners of the slices that a node gains, except force-removed owners.
     pub fn sources(ring: &Ring, list: &MemberList, node: NodeId) -> BTreeSet<NodeId> {
-        let sources = gained(ring, node).flat_map(|moved| moved.from);
-        sources.filter(|source| !list.is_lost(*source)).collect()
+        gained(ring, node).flat_map(|moved| moved.from).filter(|source| !list.is_lost(*source)).collect()
     }
 
     pub fn exchanged(&mut self, peer: NodeId, view: View, exchanged: &Exchanged) {
@@ -83,8 +82,7 @@ impl Rebalance {
     /// The number of slices that a node gains in the open change and has not received yet.
     pub fn missing(&self, ring: &Ring, list: &MemberList, node: NodeId) -> usize {
         let is_open = self.epoch == ring.layout().view().epoch;
-        let missing = gained(ring, node).filter(|moved| !is_open || !self.has_copied(moved, ring, list));
-        missing.count()
+        gained(ring, node).filter(|moved| !is_open || !self.has_copied(moved, ring, list)).count()
     }
 
     /// Any n − w + 1 of the n old owners include an owner of each acknowledged write. Once every old owner is copied

@@ -96,9 +96,8 @@ impl Rebuild {
     /// even if some records were corrupt: no other source is left.
     pub fn state(&self, slice: SliceId, owners: &[NodeId], w: usize, lost: &BTreeSet<NodeId>) -> SliceState {
         let merged = self.merged.get(&slice);
-        let merged = |owner: &NodeId| match self.empty.contains(owner) {
-            true => Some(true),
-            false => merged.and_then(|merged| merged.get(owner)).copied(),
+        let merged = |owner: &NodeId| {
+            if self.empty.contains(owner) { Some(true) } else { merged.and_then(|merged| merged.get(owner)).copied() }
         };
         let others = || owners.iter().filter(|owner| **owner != self.node);
         let is_new = |owner: &NodeId| self.peers.get(owner).copied();
@@ -111,9 +110,10 @@ impl Rebuild {
         }
         let new = others().filter(|owner| is_new(owner) == Some(true)).count();
         let all_known = others().all(|owner| merged(owner).is_some() || is_new(owner).is_none());
-        match new + 1 > lost_at_most && new > 0 && all_known && !self.has_lost {
-            true => SliceState::First,
-            false => SliceState::Missing,
+        if new + 1 > lost_at_most && new > 0 && all_known && !self.has_lost {
+            SliceState::First
+        } else {
+            SliceState::Missing
         }
     }
 }

@@ -149,8 +149,7 @@ impl DedupIds {
         if !self.retried.is_empty() {
             bytes.push(self.len as u8);
         }
-        let ids = self.ids().iter();
-        ids.for_each(|id| bytes.extend_from_slice(&id.to_be_bytes()));
+        self.ids().iter().for_each(|id| bytes.extend_from_slice(&id.to_be_bytes()));
         self.retried.encode(&mut bytes);
         bytes
     }

@@ -62,8 +62,7 @@ impl Record {
         fields.tuple(RECORD_FIELDS);
         fields.history(&self.history, |dot| !self.holds(dot));
         fields.list(self.versions.len());
-        let versions = self.versions.iter();
-        versions.for_each(|version| version.write_fields(fields));
+        self.versions.iter().for_each(|version| version.write_fields(fields));
         fields.bytes(&self.dedup_ids.to_bytes());
     }
 

@@ -79,9 +79,7 @@ impl History {
 
     /// The counters and single dots for which `covers` is false.
     pub fn beyond(&self, covers: impl Fn(Dot) -> bool) -> impl Iterator<Item = Dot> {
-        let counters = self.covered();
-        let counters = counters.map(|(origin, counter)| Dot { origin, counter });
-        let dots = counters.chain(self.dots());
+        let dots = self.covered().map(|(origin, counter)| Dot { origin, counter }).chain(self.dots());
         dots.filter(move |dot| !covers(*dot))
     }
 

@@ -128,8 +128,7 @@ impl Record {
             self.dedup_ids.pin(version.request, version.dot);
         }
         self.versions.retain(|version| !is_gone(version));
-        let others = other.versions.iter().filter(|version| !is_gone(version));
-        others.for_each(|version| self.join_version(version));
+        other.versions.iter().filter(|version| !is_gone(version)).for_each(|version| self.join_version(version));
         let is_older = self.history.includes(&other.history);
         self.join_dedup_ids(&other.dedup_ids, is_older) + self.dedup_ids.extend(&replaced)
     }
@@ -145,10 +144,8 @@ impl Record {
 
     /// Ids of writes that one record holds and the other has replaced.
     fn replaced_between(&self, other: &Self) -> Vec<RequestId> {
-        let own = self.versions.iter();
-        let own = own.filter(|version| other.has_replaced(version));
-        let others = other.versions.iter();
-        let others = others.filter(|version| self.has_replaced(version));
+        let own = self.versions.iter().filter(|version| other.has_replaced(version));
+        let others = other.versions.iter().filter(|version| self.has_replaced(version));
         own.chain(others).map(|version| version.request).collect()
     }
 
@@ -209,18 +206,14 @@ impl Record {
     /// Keeps the winning version of two records. Returns the number of values that lost to a concurrent write.
     pub(super) fn merge_last_writers(&mut self, other: &Self) -> usize {
         let obsolete = self.obsolete_between(other);
-        let news = other.versions.iter();
-        let news = news.filter(|version| !self.holds(version.dot));
-        let news: Vec<Version> = news.cloned().collect();
+        let news: Vec<Version> = other.versions.iter().filter(|version| !self.holds(version.dot)).cloned().collect();
         self.versions.extend(news);
         self.keep_winner(&obsolete)
     }
 
     fn obsolete_between(&self, other: &Self) -> Vec<Dot> {
-        let own = self.versions.iter();
-        let own = own.filter(|version| other.has_replaced(version));
-        let others = other.versions.iter();
-        let others = others.filter(|version| self.has_replaced(version));
+        let own = self.versions.iter().filter(|version| other.has_replaced(version));
+        let others = other.versions.iter().filter(|version| self.has_replaced(version));
         own.chain(others).map(|version| version.dot).collect()
     }
 

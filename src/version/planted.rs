@@ -32,8 +32,7 @@ impl Record {
                 other.versions.retain(known);
             }
             PlantedBug::StampAMerge => {
-                let news = other.versions.iter_mut();
-                let news = news.filter(|version| !self.holds(version.dot));
+                let news = other.versions.iter_mut().filter(|version| !self.holds(version.dot));
                 news.for_each(|version| version.stamp.0 += 1);
             }
             PlantedBug::KeepLwwLosers if last_writer => {
@@ -47,8 +46,7 @@ impl Record {
             PlantedBug::LastWriterWins if !last_writer => drop(self.keep_winner(&[])),
             PlantedBug::DropDedupIdsAtAMerge => self.dedup_ids = DedupIds::default(),
             PlantedBug::DropAliasesAtAMerge => {
-                let versions = self.versions.iter_mut();
-                versions.for_each(|version| version.aliases.clear());
+                self.versions.iter_mut().for_each(|version| version.aliases.clear());
             }
             _ => {}
         }
@@ -57,8 +55,7 @@ impl Record {
 
     fn merge_lowest(&mut self, other: &Self) -> Losses {
         self.merge_record(other, ConflictRule::Siblings);
-        let stamps = self.versions.iter().map(|version| version.stamp);
-        let lowest = stamps.min().unwrap_or(Stamp::ZERO);
+        let lowest = self.versions.iter().map(|version| version.stamp).min().unwrap_or(Stamp::ZERO);
         self.versions.retain(|version| version.stamp == lowest);
         self.versions.truncate(1);
         Losses::default()

@@ -132,8 +132,7 @@ impl Record {
 
     /// The greatest stamp of the versions.
     pub fn stamp(&self) -> Stamp {
-        let stamps = self.versions.iter().map(|version| version.stamp);
-        stamps.max().unwrap_or_default()
+        self.versions.iter().map(|version| version.stamp).max().unwrap_or_default()
     }
 
     /// Size of all values in bytes.

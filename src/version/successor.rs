@@ -82,9 +82,10 @@ impl<'record> Outline<'record> {
             return None;
         }
         let (mut merged, mut dedup_ids) = (older.dedup_ids.clone(), 0);
-        match self.dedup_ids.is_empty() && older.covered.clone().all(has_ended) {
-            true => merged = DedupIds::default(),
-            false => dedup_ids = merged.insert(older.request),
+        if self.dedup_ids.is_empty() && older.covered.clone().all(has_ended) {
+            merged = DedupIds::default()
+        } else {
+            dedup_ids = merged.insert(older.request)
         }
         // A retry of the older write would pass the checks above, but is not a successor.
         let is_dedup_id = older.dedup_ids.contains(self.request) || self.request == older.request;
@@ -103,8 +104,7 @@ impl Iterator for Covered<'_> {
 
 impl Covered<'_> {
     fn up_to(mut self, origin: Origin) -> u64 {
-        let found = self.find(|own| own.origin == origin);
-        found.map_or(0, |own| own.counter)
+        self.find(|own| own.origin == origin).map_or(0, |own| own.counter)
     }
 
     /// Whether these counters are at least as high as the other list's. Both lists are sorted, so one pass is enough.

@@ -81,10 +81,7 @@ pub(crate) fn watch(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
 }
 
 fn urgency(is_stalled: bool, backlog: f64, pressure: DiskPressure) -> Urgency {
-    match is_stalled || pressure >= DiskPressure::Low {
-        true => Urgency::Urgent,
-        false => Urgency::Backlog(backlog),
-    }
+    if is_stalled || pressure >= DiskPressure::Low { Urgency::Urgent } else { Urgency::Backlog(backlog) }
 }
 
 #[cfg(test)]

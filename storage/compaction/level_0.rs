@@ -120,10 +120,8 @@ pub(crate) struct LevelSize {
 impl LevelSize {
     pub(crate) fn of(engine: &Engine, family: Family, level: u64) -> Self {
         let handle = engine.handle(family, StoreOperation::Read).ok();
-        let text = handle.and_then(|handle| engine.db.property_value_cf(handle, LEVELSTATS).ok()?);
-        let text = text.unwrap_or_default();
-        let size = text.lines().find_map(|line| Self::parse(line, level));
-        size.unwrap_or_default()
+        let text = handle.and_then(|handle| engine.db.property_value_cf(handle, LEVELSTATS).ok()?).unwrap_or_default();
+        text.lines().find_map(|line| Self::parse(line, level)).unwrap_or_default()
     }
 
     /// The level into which level 0 is compacted.

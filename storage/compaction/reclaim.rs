@@ -52,9 +52,10 @@ pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
 }
 
 fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
-    match waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
-        true => attempt(mark, || flushing(engine, || engine.compact())),
-        false => Ok(()),
+    if waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
+        attempt(mark, || flushing(engine, || engine.compact()))
+    } else {
+        Ok(())
     }
 }
 
@@ -109,10 +110,7 @@ fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
         Ok(_) => back_off()?,
         Err(_) => fs::write(mark, "")?,
     }
-    match compact() {
-        true => fs::remove_file(mark),
-        false => back_off().and(Err(postponed())),
-    }
+    if compact() { fs::remove_file(mark) } else { back_off().and(Err(postponed())) }
 }
 
 impl Entries {

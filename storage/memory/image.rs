@@ -74,8 +74,7 @@ impl Image {
     }
 
     pub(super) fn range(&self, range: &Range) -> RangeRead {
-        let entries = self.scan(range.family, &range.from, &range.until);
-        let entries = entries.map(Ok::<_, Infallible>);
+        let entries = self.scan(range.family, &range.from, &range.until).map(Ok::<_, Infallible>);
         let Ok(read) = if range.is_reversed { range.read(entries.rev()) } else { range.read(entries) };
         read
     }

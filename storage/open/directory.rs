@@ -73,8 +73,7 @@ fn create(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
-    let parent = path.parent().filter(|parent| *parent != Path::new(""));
-    let parent = parent.unwrap_or(Path::new("."));
+    let parent = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
     create(parent)?;
     match fs::create_dir(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -122,8 +121,7 @@ pub(crate) fn identity(
     let failed = |source| OpenError::Failed { path: path.to_owned(), source };
     match engine.get(Family::Meta, Identity::KEY).map_err(failed)? {
         Some(stored) => {
-            let found = known(&stored, wanted);
-            let found = found.map_err(|error| OpenError::of_identity(path.to_owned(), error))?;
+            let found = known(&stored, wanted).map_err(|error| OpenError::of_identity(path.to_owned(), error))?;
             let stored = engine.get(Family::Meta, FixedSettings::KEY);
             check_settings(stored.map_err(failed)?, path, settings)?;
             Ok(found)

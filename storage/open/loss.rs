@@ -21,8 +21,7 @@ use crate::ingestion::{MARKER, named};
 /// Recomputes the Merkle leaves, removes the slice clocks, and marks the store as rebuilding. This reads all records.
 pub(crate) fn note(engine: &Arc<Engine>, partitions: u32) -> Result<(), StoreError> {
     let (from, until) = ClockKey::RANGE;
-    let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?;
-    let clocks = clocks.into_iter().map(|(key, _)| key);
+    let clocks = engine.scan(Family::Meta, from, until, usize::MAX)?.into_iter().map(|(key, _)| key);
     let mark = engine.get(Family::Meta, StoreState::KEY)?;
     let batch = recounted(engine, partitions)?.after_lost_writes(clocks, mark.as_ref());
     // The indexes may have lost entries too, but those of all partitions would not fit into one batch.

@@ -43,8 +43,7 @@ fn a_bad_block_counts_only_against_its_own_keys() {
         other => panic!("{other:?}"),
     };
     let together = shard.start_loads(Family::Objects, &keys);
-    let bad = together.into_iter().filter(|ticket| is_bad(*ticket));
-    let bad = bad.count();
+    let bad = together.into_iter().filter(|ticket| is_bad(*ticket)).count();
     assert!((1..20).contains(&bad), "{bad} keys in one block");
 }
 

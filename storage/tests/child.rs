@@ -24,8 +24,7 @@ pub fn words(test: &str) -> Vec<String> {
 
 /// A child that works in the directory, run by the command `behind`, such as `strace`.
 pub fn command(behind: &[&str], test: &str, directory: &Path) -> Command {
-    let behind = behind.iter().map(|word| (*word).to_owned());
-    let words: Vec<_> = behind.chain(words(test)).collect();
+    let words: Vec<_> = behind.iter().map(|word| (*word).to_owned()).chain(words(test)).collect();
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).env(DIRECTORY, directory);
     command

@@ -93,8 +93,7 @@ fn log(directory: &Path) -> PathBuf {
 
 /// The number of surviving writes, from the first one on.
 pub fn left(store: &RocksStore) -> u64 {
-    let found = store.scan(Family::Objects, b"", b"\xff", usize::MAX);
-    let found = found.unwrap();
+    let found = store.scan(Family::Objects, b"", b"\xff", usize::MAX).unwrap();
     for (number, (found, _)) in (1..).zip(&found) {
         assert_eq!(found, &key(number), "one before it is missing");
     }

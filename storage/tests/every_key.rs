@@ -29,8 +29,7 @@ struct Forward(SyncSender<Completion>);
 
 impl CompletionSink for Forward {
     fn complete(&self, completions: Vec<Completion>) {
-        let completions = completions.into_iter();
-        completions.for_each(|one| self.0.send(one).unwrap());
+        completions.into_iter().for_each(|one| self.0.send(one).unwrap());
     }
 }
 

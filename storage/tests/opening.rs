@@ -134,8 +134,7 @@ fn assert_untouched(format: u32) {
     std::fs::rename(named(STORE_FORMAT), named(format)).unwrap();
     let files = || {
         let paths = std::fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().path());
-        let files = paths.map(|path| (std::fs::read(&path).unwrap(), path));
-        files.collect::<std::collections::BTreeSet<_>>()
+        paths.map(|path| (std::fs::read(&path).unwrap(), path)).collect::<std::collections::BTreeSet<_>>()
     };
     let before = files();
     let refused = open(directory.path(), |_| {}).err().unwrap().to_string();

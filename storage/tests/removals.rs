@@ -21,10 +21,8 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A file that RocksDB removes meanwhile counts as empty.
 fn megabytes(path: &Path) -> u64 {
-    let files = fs::read_dir(path).unwrap().flatten();
-    let files = files.filter(|file| file.file_name() != "cartwheel.ballast");
-    let lens = files.filter_map(|file| Some(file.metadata().ok()?.len()));
-    lens.sum::<u64>() / 1_000_000
+    let files = fs::read_dir(path).unwrap().flatten().filter(|file| file.file_name() != "cartwheel.ballast");
+    files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>() / 1_000_000
 }
 
 fn commit(path: &Path, batch: Batch) {

@@ -54,8 +54,7 @@ fn every_dependency_in_the_list_is_used_by_the_core() {
 fn dependencies(manifest: &toml::Table) -> BTreeSet<String> {
     let targets = manifest.get("target").and_then(toml::Value::as_table);
     let per_target = targets.into_iter().flat_map(|targets| targets.values());
-    let tables = per_target.filter_map(toml::Value::as_table).chain([manifest]);
-    tables.flat_map(of_one_table).collect()
+    per_target.filter_map(toml::Value::as_table).chain([manifest]).flat_map(of_one_table).collect()
 }
 
 fn of_one_table(table: &toml::Table) -> Vec<String> {

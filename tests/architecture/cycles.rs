@@ -35,8 +35,7 @@ fn no_dependency_cycle_has_more_than_four_files() {
 #[test]
 fn the_folders_of_the_actors_crate_have_few_dependencies_on_each_other() {
     let folder = |path: &Path| path.iter().next().map(PathBuf::from);
-    let arrows = arrows("actors").into_iter();
-    let arrows = arrows.map(|(from, to)| (folder(&from), folder(&to)));
+    let arrows = arrows("actors").into_iter().map(|(from, to)| (folder(&from), folder(&to)));
     let arrows: BTreeSet<_> = arrows.filter(|(from, to)| from != to).collect();
     assert!(arrows.len() > 10, "the walk missed the uses");
     assert!(arrows.len() <= ARROWS_MAX, "{} arrows: {arrows:?}", arrows.len());

@@ -34,8 +34,7 @@ fn no_message_or_stored_record_leaves_out_a_field() {
 /// What is exempt must not go through MessagePack.
 #[test]
 fn json_only_code_does_not_use_messagepack() {
-    let all = workspace::sources().into_iter();
-    let json = all.filter(|path| JSON_ALONE.iter().any(|json| path.starts_with(json)));
+    let json = workspace::sources().into_iter().filter(|path| JSON_ALONE.iter().any(|json| path.starts_with(json)));
     let mut json = json.peekable();
     assert!(json.peek().is_some());
     let encoding = ["rmp_serde", "messagepack", "impl Message for"];

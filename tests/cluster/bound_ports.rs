@@ -23,12 +23,9 @@ impl BoundPorts {
     /// Binds so many ports, whichever the system gives.
     pub fn new(count: usize) -> Self {
         let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
-        let addressed = listeners.map(|listener| (listener.local_addr().unwrap(), listener));
-        let addressed: Vec<_> = addressed.collect();
-        let ports = addressed.iter().map(|(address, _)| address.port());
-        let ports = ports.collect();
-        let waiting = addressed.into_iter();
-        let waiting = waiting.map(|(address, listener)| (address.to_string(), listener));
+        let addressed: Vec<_> = listeners.map(|listener| (listener.local_addr().unwrap(), listener)).collect();
+        let ports = addressed.iter().map(|(address, _)| address.port()).collect();
+        let waiting = addressed.into_iter().map(|(address, listener)| (address.to_string(), listener));
         let waiting = Mutex::new(waiting.collect());
         Self { ports, waiting }
     }

@@ -393,8 +393,7 @@ fn an_extension_reads_writes_deletes_and_lists_as_a_client_does() {
 fn an_extension_gets_client_errors_and_is_overloaded_beyond_its_request_limit() {
     with_extensions(1, &[keeper()], "", |cluster| async move {
         let client = cluster.client(&[0]).await;
-        let errors = client.ask(&Keep::Many(EXTENSION_REQUESTS_MAX + 3));
-        let errors = errors.await.unwrap();
+        let errors = client.ask(&Keep::Many(EXTENSION_REQUESTS_MAX + 3)).await.unwrap();
         let of = |start: &str| errors.iter().filter(|error| error.starts_with(start)).count();
         assert_eq!(of("there is no bucket"), EXTENSION_REQUESTS_MAX);
         assert_eq!(of("overloaded"), 3);

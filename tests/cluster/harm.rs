@@ -159,10 +159,7 @@ impl Handler<Inspect> for Harmful {
 
     fn handle(&mut self, _: Inspect, _: &mut Self::Context) -> Self::Result {
         self.0.inspected.fetch_add(1, Ordering::Relaxed);
-        match self.0.is_mute.load(Ordering::Relaxed) {
-            true => Box::pin(pending()),
-            false => Box::pin(ready(State::new())),
-        }
+        if self.0.is_mute.load(Ordering::Relaxed) { Box::pin(pending()) } else { Box::pin(ready(State::new())) }
     }
 }
 

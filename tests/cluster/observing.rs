@@ -70,8 +70,7 @@ impl Shared {
     async fn wait(&self, node: u64, notices: usize) -> Vec<Notice> {
         loop {
             let heard = self.heard.lock().unwrap().clone();
-            let own = heard.into_iter().filter(|(by, _)| by.0 == node);
-            let own: Vec<_> = own.map(|(_, notice)| notice).collect();
+            let own: Vec<_> = heard.into_iter().filter(|(by, _)| by.0 == node).map(|(_, notice)| notice).collect();
             if own.len() >= notices {
                 return own;
             }

@@ -11,8 +11,7 @@ use crate::cluster::with_nodes;
 
 /// The actors in the drawing of `actors/lib.rs`, apart from the two headings.
 fn drawn() -> Vec<&'static str> {
-    let lines = include_str!("../../actors/lib.rs").lines();
-    let entries = lines.filter_map(|line| Some(line.split_once("── ")?.1));
+    let entries = include_str!("../../actors/lib.rs").lines().filter_map(|line| Some(line.split_once("── ")?.1));
     let names = entries.filter_map(|entry| entry.split("  ").next()?.split(" ×").next());
     names.filter(|name| !["extension", "shard"].contains(name)).collect()
 }

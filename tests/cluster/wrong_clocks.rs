@@ -17,8 +17,7 @@ fn a_node_with_clock_skew_refuses_only_last_writer_wins_writes() {
     with_clocks(&[10_000, 0, 0], |cluster| async move {
         create_lww_bucket(&cluster).await;
         let wrong = cluster.client(&[0]).await;
-        let error = wrong.bucket("sessions").put("key", "value").send().await;
-        let error = error.unwrap_err();
+        let error = wrong.bucket("sessions").put("key", "value").send().await.unwrap_err();
         let Some(RequestError::ClockOff { offset_ms, limit_ms }) = error.refusal() else { panic!("{error:?}") };
         assert!((9_000..=10_001).contains(offset_ms), "{offset_ms}");
         assert_eq!(*limit_ms, 500);

@@ -76,8 +76,7 @@ fn file_name(entry: &TableEntry) -> String {
 /// A request of the hot path without an arm in `KeyRequest::decode` would be refused as unknown.
 #[test]
 fn every_request_of_the_hot_path_is_decoded() {
-    let hot = TABLE.iter();
-    let hot = hot.filter(|entry| (entry.sender, entry.path) == (Sender::Client, Path::Hot));
+    let hot = TABLE.iter().filter(|entry| (entry.sender, entry.path) == (Sender::Client, Path::Hot));
     for entry in hot {
         let mut requests = examples::all().into_iter();
         let request = requests

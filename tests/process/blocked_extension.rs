@@ -98,8 +98,7 @@ async fn terminate(node: &mut Child) {
     let id = node.id().unwrap().to_string();
     let told = Command::new("kill").args(["-TERM", &id]).status().await;
     assert!(told.unwrap().success());
-    let ended = timeout(END_WAIT, node.wait()).await;
-    let ended = ended.expect("it ends in time").unwrap();
+    let ended = timeout(END_WAIT, node.wait()).await.expect("it ends in time").unwrap();
     assert!(ended.success(), "{ended:?}");
 }
 

@@ -59,8 +59,7 @@ impl Dev {
 
     /// The processes of its nodes.
     pub fn process_ids(&self) -> Vec<u64> {
-        let nodes = self.nodes.as_array().unwrap().iter();
-        nodes.map(|node| node["process_id"].as_u64().unwrap()).collect()
+        self.nodes.as_array().unwrap().iter().map(|node| node["process_id"].as_u64().unwrap()).collect()
     }
 
     /// Waits until it has ended, and says with which code.

@@ -47,8 +47,7 @@ async fn a_second_dev_on_the_same_data_is_refused_and_changes_nothing_of_the_fir
     assert!(error.contains("--data"), "{error}");
     assert!(before.0 == written(data.path()), "a file has changed");
     for (before, after) in before.1.iter().zip(logs(data.path())) {
-        let more = after.strip_prefix(before.as_str());
-        let more = more.unwrap_or_else(|| panic!("{before:?} became {after:?}"));
+        let more = after.strip_prefix(before.as_str()).unwrap_or_else(|| panic!("{before:?} became {after:?}"));
         assert!(!more.contains("serves clients"), "a second node: {more}");
     }
     run(&["put", "default", "k", "v", "--endpoint", &first.endpoints()]).await.ok();

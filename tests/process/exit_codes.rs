@@ -80,8 +80,7 @@ async fn content_types(endpoints: &str) {
     run(&[&["put", "default", "typed", "plain"][..], &on].concat()).await.ok();
     let get = ["get", "default", "typed", "-o", "json"];
     let got = run(&[&get[..], &on].concat()).await.json();
-    let pairs = got["values"].as_array().unwrap().iter();
-    let pairs = pairs.zip(got["content_types"].as_array().unwrap());
+    let pairs = got["values"].as_array().unwrap().iter().zip(got["content_types"].as_array().unwrap());
     for (value, content_type) in pairs {
         match value.as_str().unwrap() {
             "e30=" => assert_eq!(content_type, "text/x"),
@@ -109,8 +108,7 @@ async fn too_few_owners_up_is_exit_code_3_with_their_count() {
     let endpoint = cluster.endpoint(1);
     for (command, value) in [("get", None), ("put", Some("v"))] {
         let words = [command, "default", "a", "--timeout", "1000", "--endpoint"];
-        let words = words.into_iter().chain([&*endpoint]).chain(value);
-        let words: Vec<&str> = words.collect();
+        let words: Vec<&str> = words.into_iter().chain([&*endpoint]).chain(value).collect();
         let error = run(&words).await.failed(3);
         for said in ["2 required", "1 of 3 owners are up", "cartwheel status"] {
             assert!(error.contains(said), "{command}: {error}");

@@ -159,8 +159,7 @@ impl Run {
     }
 
     async fn change(&mut self) {
-        let keys = (0..CHANGES).map(|_| self.dice.random_range(0..KEYS));
-        let mut keys: Vec<usize> = keys.collect();
+        let mut keys: Vec<usize> = (0..CHANGES).map(|_| self.dice.random_range(0..KEYS)).collect();
         keys.sort_unstable();
         keys.dedup();
         self.write(keys).await;

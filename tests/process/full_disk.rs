@@ -110,8 +110,7 @@ async fn start() -> (Cluster, PathBuf) {
 }
 
 fn fill(disk: &Path, left_free: u64) {
-    let filler = File::options().create(true).append(true).open(disk.join("filler"));
-    let mut filler = filler.unwrap();
+    let mut filler = File::options().create(true).append(true).open(disk.join("filler")).unwrap();
     let space = nix::sys::statvfs::statvfs(disk).unwrap();
     let free = space.blocks_available() * space.fragment_size();
     let Some(bytes) = free.checked_sub(left_free) else {

@@ -60,8 +60,7 @@ fn table_files_max(data: &Path) -> i32 {
     let options = files.find(|file| file.file_name().to_string_lossy().starts_with("OPTIONS-"));
     let options = fs::read_to_string(options.unwrap().path()).unwrap();
     let mut lines = options.lines().map(str::trim);
-    let limit = lines.find_map(|line| line.strip_prefix("max_open_files="));
-    limit.unwrap().parse().unwrap()
+    lines.find_map(|line| line.strip_prefix("max_open_files=")).unwrap().parse().unwrap()
 }
 
 /// A client that is welcomed, and asks nothing.

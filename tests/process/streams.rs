@@ -211,6 +211,5 @@ async fn tables_after_rebuild(cluster: &mut Cluster) -> u64 {
     until("the rebuild ends", async || client.repair().await.is_ok_and(|own| !own.is_rebuilding)).await;
 
     let files = fs::read_dir(cluster.data_dir(3)).unwrap().flatten();
-    let tables = files.filter(|file| file.path().extension().is_some_and(|own| own == "sst"));
-    tables.count() as u64
+    files.filter(|file| file.path().extension().is_some_and(|own| own == "sst")).count() as u64
 }

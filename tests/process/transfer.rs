@@ -117,9 +117,10 @@ fn assert_same(left: &Path, right: &Path) {
     assert_eq!(names(left), names(right));
     for name in names(left) {
         let (left, right) = (left.join(&name), right.join(&name));
-        match left.is_dir() {
-            true => assert_same(&left, &right),
-            false => assert!(fs::read(&left).unwrap() == fs::read(&right).unwrap(), "{name:?}"),
+        if left.is_dir() {
+            assert_same(&left, &right)
+        } else {
+            assert!(fs::read(&left).unwrap() == fs::read(&right).unwrap(), "{name:?}")
         }
     }
 }

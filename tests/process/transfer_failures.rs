@@ -102,8 +102,7 @@ async fn a_failed_or_killed_export_leaves_no_truncated_value() {
 
     let error = in_shell(&export(&failed), SHORT_FILES).await.failed(3);
     assert!(error.contains("failed 0: File too large"), "{error}");
-    let left = fs::read_dir(&failed).unwrap();
-    let left: Vec<_> = left.map(|file| file.unwrap().file_name()).collect();
+    let left: Vec<_> = fs::read_dir(&failed).unwrap().map(|file| file.unwrap().file_name()).collect();
     assert_eq!(left, ["short"]);
 
     for to in [&killed, &file] {

@@ -82,10 +82,7 @@ impl Owners {
             issued: None,
             request: RequestId::new(self.writes << 64),
             repeated: false,
-            context: match is_blind && !is_delete {
-                true => Context::default(),
-                false => self.record(at, number).context(),
-            },
+            context: if is_blind && !is_delete { Context::default() } else { self.record(at, number).context() },
             value: (!is_delete).then_some((value, None)),
             siblings_max: 100,
             key_exists: false,

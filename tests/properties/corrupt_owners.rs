@@ -66,10 +66,7 @@ fn a_read_that_fails_on_a_corrupt_record_starts_its_read_repair() {
         let (mut cluster, [a, b, c]) = damaged();
         cluster.get_from_all(b);
         cluster.step(&SYNC(b));
-        let others = match corrupt_first {
-            true => [a, c],
-            false => [c, a],
-        };
+        let others = if corrupt_first { [a, c] } else { [c, a] };
         for other in others {
             handle(&mut cluster, b, other, "get");
         }

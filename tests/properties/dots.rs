@@ -30,10 +30,7 @@ pub fn history() -> impl Strategy<Value = History> {
     prop::collection::vec((any::<bool>(), dot()), 0..12).prop_map(|steps| {
         let mut history = History::new();
         for (single, dot) in steps {
-            match single {
-                true => history.insert(dot),
-                false => history.cover(dot.origin, dot.counter),
-            }
+            if single { history.insert(dot) } else { history.cover(dot.origin, dot.counter) }
         }
         history
     })

@@ -104,8 +104,7 @@ proptest! {
     fn digests_are_equal_when_the_dots_are(one in records::record(), other in records::record()) {
         let attempts = |record: &Record| {
             let versions = record.versions().iter();
-            let attempts = versions.map(|version| (version.dot, version.aliases.clone(), version.repeated));
-            attempts.collect::<Vec<_>>()
+            versions.map(|version| (version.dot, version.aliases.clone(), version.repeated)).collect::<Vec<_>>()
         };
         let same = one.history() == other.history() && attempts(&one) == attempts(&other);
         prop_assert_eq!(one.digest() == other.digest(), same);

@@ -128,8 +128,7 @@ fn read_repair_writes_to_an_unresponsive_owner_once_the_others_have_failed() {
 
 fn outsider(ring: &Ring) -> NodeId {
     let owners = owners(ring);
-    let others = (1..=5).map(NodeId);
-    let mut others = others.filter(|node| !owners.contains(node));
+    let mut others = (1..=5).map(NodeId).filter(|node| !owners.contains(node));
     others.next().expect("five nodes and three owners")
 }
 
@@ -188,8 +187,7 @@ fn puts_of_a_drain(counter: u64, epoch: u64) -> usize {
         assert!(delivery.on_fallback && delivery.missed_by.is_empty());
         return 0;
     }
-    let puts = effects.iter().filter(|effect| matches!(effect, Effect::Put(..)));
-    puts.count()
+    effects.iter().filter(|effect| matches!(effect, Effect::Put(..))).count()
 }
 
 #[test]

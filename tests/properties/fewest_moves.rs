@@ -63,8 +63,7 @@ impl Cluster {
         };
         let share = rounded(self.depth, self.zones);
         let is_spread = |set: &u32| (0..self.zones).all(|zone| share.contains(&in_zone(*set, zone)));
-        let sets = (0_u32..1 << self.nodes).filter(|set| set.count_ones() as usize == self.depth);
-        sets.filter(is_spread).collect()
+        (0_u32..1 << self.nodes).filter(|set| set.count_ones() as usize == self.depth).filter(is_spread).collect()
     }
 
     /// The fewest moves to a balanced layout: for each way to share out the first partitions, then one more.

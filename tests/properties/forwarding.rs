@@ -70,8 +70,7 @@ impl Outsider {
     fn new() -> Self {
         let ring = ring(5, ConflictRule::Siblings);
         let owners = owners(&ring);
-        let other = (1..=5).map(NodeId).find(|node| !owners.contains(node));
-        let other = other.expect("five nodes and three owners");
+        let other = (1..=5).map(NodeId).find(|node| !owners.contains(node)).expect("five nodes and three owners");
         Self { coordinator: coordinator(other, &ring), owners, effects: Vec::new() }
     }
 

@@ -22,8 +22,7 @@ fn asked_after(wait: Duration) -> usize {
     let absent = ReplicaReply::Got(RecordReply::Absent);
     coordinator.on_local(local.operation, absent, now, &mut effects);
     coordinator.sweep(now.after(wait), &mut effects);
-    let gets = effects.iter();
-    gets.filter(|get| matches!(get, Effect::Get(..))).count()
+    effects.iter().filter(|get| matches!(get, Effect::Get(..))).count()
 }
 
 #[test]

@@ -46,10 +46,7 @@ proptest! {
             let covered = write.covers.iter().filter_map(|dot| facts.writes.get(dot));
             for covered in covered {
                 let rank = |write: &Write| (write.stamp, write.delete);
-                let exceeds = match write.delete {
-                    true => rank(covered) <= rank(write),
-                    false => covered.stamp < write.stamp,
-                };
+                let exceeds = if write.delete { rank(covered) <= rank(write) } else { covered.stamp < write.stamp };
                 prop_assert!(exceeds, "{}", dot);
             }
         }

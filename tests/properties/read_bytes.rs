@@ -75,8 +75,7 @@ fn a_small_read_waits_for_one_large_read_and_not_for_the_whole_queue() {
 /// The queue of the disk's readers has room for that, so that no shard ever waits for it.
 #[test]
 fn a_shard_refuses_disk_reads_beyond_its_limit() {
-    let keys = (0..LOADS_MAX + 3).map(|at| key(&at.to_be_bytes()));
-    let keys: Vec<_> = keys.collect();
+    let keys: Vec<_> = (0..LOADS_MAX + 3).map(|at| key(&at.to_be_bytes())).collect();
     let (loads, refused) = World::new().cold_reads(&keys);
     assert_eq!(loads, LOADS_MAX);
     let overloaded = ReplicaReply::Got(RecordReply::Failed(ReplicaError::Overloaded));

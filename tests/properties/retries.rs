@@ -86,6 +86,5 @@ proptest! {
 /// The requests of which some known write has covered an attempt.
 fn replaced(world: &World) -> BTreeSet<RequestId> {
     let covered = world.replicas[0].facts.covered();
-    let requests = covered.iter().filter_map(|dot| world.minted.get(dot));
-    requests.copied().collect()
+    covered.iter().filter_map(|dot| world.minted.get(dot)).copied().collect()
 }

@@ -18,10 +18,7 @@ proptest! {
         let with = |own: Option<u64>| [common.clone(), Vec::from_iter(own)].concat();
         let found = difference(&with(first), &with(second));
         let [first, second] = [first, second].map(|own| own.map(SetSums::residue));
-        let expected = match first == second {
-            true => Difference::default(),
-            false => Difference { first, second },
-        };
+        let expected = if first == second { Difference::default() } else { Difference { first, second } };
         prop_assert_eq!(found, Some(expected));
     }
 

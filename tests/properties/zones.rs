@@ -105,9 +105,10 @@ fn awaited(request: ClientRequest<()>, at: NodeId, ring: &Arc<Ring>, order: &[No
     let view = ring.layout().view();
     let is_reply = |effect: &Effect<()>| matches!(effect, Effect::Reply((), Ok(_)));
     let stored = order.iter().position(|owner| {
-        match *owner == at {
-            true => coordinator.on_local(id, ReplicaReply::Stored(Ok(())), NOW, &mut effects),
-            false => coordinator.on_stored(*owner, view, id, Ok(()), NOW, &mut effects),
+        if *owner == at {
+            coordinator.on_local(id, ReplicaReply::Stored(Ok(())), NOW, &mut effects)
+        } else {
+            coordinator.on_stored(*owner, view, id, Ok(()), NOW, &mut effects)
         }
         effects.iter().any(is_reply)
     });

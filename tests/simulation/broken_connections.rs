@@ -38,8 +38,7 @@ fn broken(retries: u32, hosts: &[(String, String)]) -> Report {
 }
 
 fn count(report: &Report, outcome: Outcome) -> usize {
-    let writes = report.history.writes.iter();
-    writes.filter(|write| write.outcome() == outcome).count()
+    report.history.writes.iter().filter(|write| write.outcome() == outcome).count()
 }
 
 #[test]

@@ -105,8 +105,7 @@ fn injected_panics_do_not_count_against_the_restart_limit_of_an_extension() {
 #[test]
 fn invalid_extension_settings_fail_with_the_toml_parse_error() {
     let panicked = catch_unwind(|| Simulation::from_seed(3).extension(fragile(), "keep = = 7"));
-    let text = panicked.err().and_then(|panic| panic.downcast::<String>().ok());
-    let text = text.expect("a panic with its reason");
+    let text = panicked.err().and_then(|panic| panic.downcast::<String>().ok()).expect("a panic with its reason");
     let expected = "the settings of extension fragile are no TOML: TOML parse error at line 1";
     assert!(text.starts_with(expected), "{text}");
 }

@@ -124,8 +124,7 @@ fn a_node_that_starts_later_finds_the_buckets_of_the_others() {
             client.create_bucket(bucket("since")).await?;
             let new = cluster.client_of([4], 4).await;
             let buckets = new.unrecorded().buckets().await?;
-            let names = buckets.into_iter().map(|bucket| bucket.name);
-            let names: Vec<String> = names.collect();
+            let names: Vec<String> = buckets.into_iter().map(|bucket| bucket.name).collect();
             assert_eq!(names, ["before", "default", "since"]);
             Ok(())
         })

@@ -19,8 +19,7 @@ async fn status(cluster: &Cluster, node: u64) -> Result<StatusDescription, cartw
 
 /// A peer as a node sees it.
 async fn seen(cluster: &Cluster, node: u64, peer: u64) -> Result<PeerStatus, Box<dyn std::error::Error>> {
-    let peers = status(cluster, node).await?.peers.into_iter();
-    let found = peers.into_iter().find(|status| status.node.0 == peer);
+    let found = status(cluster, node).await?.peers.into_iter().into_iter().find(|status| status.node.0 == peer);
     Ok(found.ok_or("it is no peer")?)
 }
 

@@ -59,8 +59,7 @@ fn orphan_records_stop_neither_a_join_nor_anti_entropy() {
 fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
     let _alone = PLANTING.lock();
     let (mut unnoticed, mut shown) = (Vec::new(), BTreeSet::new());
-    let chosen = std::env::var("CARTWHEEL_BUG").ok();
-    let chosen = chosen.and_then(|name| PlantedBug::of_name(&name));
+    let chosen = std::env::var("CARTWHEEL_BUG").ok().and_then(|name| PlantedBug::of_name(&name));
     for (bug, by) in BUGS.iter().filter(|(bug, _)| chosen.is_none_or(|c| c == *bug)) {
         plant(Some(*bug));
 
@@ -75,8 +74,7 @@ fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
         }
     }
     assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
-    let unshown = KINDS.iter().filter(|kind| !shown.contains(*kind));
-    let unshown: Vec<_> = unshown.collect();
+    let unshown: Vec<_> = KINDS.iter().filter(|kind| !shown.contains(*kind)).collect();
     assert!(chosen.is_some() || unshown.is_empty(), "nothing shows {unshown:?}");
 }
 

@@ -78,8 +78,7 @@ impl Cluster {
 
     /// The nodes that were started and not killed, without those that have left the cluster.
     pub fn nodes(&self) -> Vec<u64> {
-        let started = self.nodes.started().into_iter();
-        started.filter(|node| !self.has_left(*node)).collect()
+        self.nodes.started().into_iter().filter(|node| !self.has_left(*node)).collect()
     }
 
     /// Whether a node has ended by itself without an error.

@@ -118,8 +118,7 @@ const PAIR_OVERHEAD: usize = 2;
 impl Attributes {
     /// The size in bytes that counts against the limit of attributes. Even an empty metadata pair has a size.
     pub fn len(&self) -> usize {
-        let metadata = self.metadata.iter();
-        let metadata = metadata.map(|(name, value)| PAIR_OVERHEAD + name.len() + value.len());
+        let metadata = self.metadata.iter().map(|(name, value)| PAIR_OVERHEAD + name.len() + value.len());
         self.content_type.len() + metadata.sum::<usize>()
     }
 

@@ -43,8 +43,7 @@ pub fn of_element(add: RequestId, element: &[u8]) -> RequestId {
 }
 
 fn texts(attributes: &Attributes) -> impl Iterator<Item = &[u8]> {
-    let metadata = attributes.metadata.iter();
-    let metadata = metadata.flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
+    let metadata = attributes.metadata.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
     std::iter::once(attributes.content_type.as_bytes()).chain(metadata)
 }
 

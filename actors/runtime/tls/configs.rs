@@ -80,10 +80,7 @@ impl Configs {
     }
 
     pub(super) fn check_node(&self, node: NodeId) -> Result<(), TlsError> {
-        match self.node == node {
-            true => Ok(()),
-            false => Err(TlsError::OtherNode { node, found: self.node }),
-        }
+        if self.node == node { Ok(()) } else { Err(TlsError::OtherNode { node, found: self.node }) }
     }
 }
 

@@ -161,8 +161,7 @@ impl Authenticator {
 
     async fn by_password(self: &Arc<Self>, address: IpAddr, login: Login) -> Result<Principal, RequestError> {
         // Remembered passwords wait for their turn too, or a quick reply would tell them from queued guesses.
-        let turn = self.throttle.turn(address.into(), self.digest(&login.user));
-        let turn = turn.await.ok_or_else(overloaded)?;
+        let turn = self.throttle.turn(address.into(), self.digest(&login.user)).await.ok_or_else(overloaded)?;
         let attempt = self.attempt(address, &login);
         if let Some(since) = self.remembered(&attempt) {
             return Ok(Principal::User { name: attempt.name, since });

@@ -9,16 +9,12 @@ use crate::output;
 
 /// The last commits, the newest first.
 pub fn history_as_text(history: &[EpochRecord]) -> String {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let now = now.unwrap_or_default();
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let mut table = output::table(&["epoch", "committed", "through", "replicas moved", "changes"]);
     for record in history.iter().rev() {
         table.add_row(cells(record, now));
     }
-    match history.is_empty() {
-        true => "the layout has not changed yet".to_owned(),
-        false => table.to_string(),
-    }
+    if history.is_empty() { "the layout has not changed yet".to_owned() } else { table.to_string() }
 }
 
 fn cells(record: &EpochRecord, now: Duration) -> [String; 5] {

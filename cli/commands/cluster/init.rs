@@ -86,9 +86,10 @@ impl Init {
         let (id, listed) = (rand::random::<u128>(), members_as_toml(&members));
         let founder = |member: MemberDescription| {
             let (node, listen) = (member.node, self.listen(&member));
-            let (path, tls, secret) = match self.is_secure() {
-                true => (format!("{node}/cartwheel.toml"), TLS_SECTION, "secret_file = \"cluster.secret\"".to_owned()),
-                false => (format!("{node}.toml"), "", format!("secret = \"{secret}\"")),
+            let (path, tls, secret) = if self.is_secure() {
+                (format!("{node}/cartwheel.toml"), TLS_SECTION, "secret_file = \"cluster.secret\"".to_owned())
+            } else {
+                (format!("{node}.toml"), "", format!("secret = \"{secret}\""))
             };
             let own = format!("[node]\nid = {}\ndata_dir = {:?}\n\n", node.0, data.join(node.to_string()));
             let text = format!("{own}{listen}{tls}[cluster]\nid = \"{id:032x}\"\n{secret}\n{listed}");

@@ -57,15 +57,11 @@ fn has_ended(cluster: &ClusterDescription, end: View) -> bool {
 pub fn progress(cluster: &ClusterDescription) -> String {
     let (View { epoch, phase }, moving) = (cluster.view, cluster.moving);
     if phase == Phase::Stable {
-        let draining = cluster.draining.iter();
-        let notes: String = draining.map(|node| has_data(cluster, *node)).collect();
+        let notes: String = cluster.draining.iter().map(|node| has_data(cluster, *node)).collect();
         return format!("epoch {epoch}, no layout change in progress{notes}");
     }
     let awaited: Vec<_> = cluster.waits_for.iter().map(NodeId::to_string).collect();
-    let waits = match awaited.is_empty() {
-        true => String::new(),
-        false => format!("; waiting for {}", awaited.join(", ")),
-    };
+    let waits = if awaited.is_empty() { String::new() } else { format!("; waiting for {}", awaited.join(", ")) };
     let mut awaited = cluster.members.iter().filter(|own| cluster.waits_for.contains(&own.node));
     let is_stuck = phase <= Phase::Copying && awaited.any(|own| !own.is_up);
     let advice = if is_stuck {
@@ -80,9 +76,10 @@ pub fn progress(cluster: &ClusterDescription) -> String {
 
 fn has_data(cluster: &ClusterDescription, node: NodeId) -> String {
     let mut members = cluster.members.iter();
-    match members.any(|member| member.node == node && member.is_up) {
-        true => format!("; {node} must not be stopped yet"),
-        false => format!("; {node} is down and may have data: start it so that it can drain, or force-remove it"),
+    if members.any(|member| member.node == node && member.is_up) {
+        format!("; {node} must not be stopped yet")
+    } else {
+        format!("; {node} is down and may have data: start it so that it can drain, or force-remove it")
     }
 }
 

@@ -122,10 +122,8 @@ impl RunningCluster {
             return Err(ClusterFileError::NoNode { node: id, running }.into());
         };
         // The other nodes must learn that the decommissioned node has drained before that node stops.
-        let client = match others.is_empty() {
-            true => self.client(&self.plan.nodes).await?,
-            false => self.client(&others).await?,
-        };
+        let client =
+            if others.is_empty() { self.client(&self.plan.nodes).await? } else { self.client(&others).await? };
         empty(&client, NodeId(id.into()), format).await?;
         // Another command may have changed the roster meanwhile.
         let mut nodes = self.plan.roster().read()?;

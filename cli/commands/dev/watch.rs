@@ -50,17 +50,13 @@ pub async fn watch(plan: &Plan, settings: &[Setting], nodes: &mut Vec<NodeProces
 /// The shell command that restarts a node with the same settings.
 fn restart(config: &Path, settings: &[Setting]) -> String {
     let config = quoted(&config.display().to_string());
-    let settings = settings.iter().map(|setting| format!(" --set {}", quoted(&setting.to_string())));
-    let settings: String = settings.collect();
+    let settings: String = settings.iter().map(|setting| format!(" --set {}", quoted(&setting.to_string()))).collect();
     format!("cartwheel serve --config {config}{settings}")
 }
 
 fn quoted(word: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./=:,%+@".contains(letter);
-    match word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+    if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// Takes exited nodes off the roster once they are decommissioned or force-removed: they can't start again, so the next

@@ -73,8 +73,7 @@ impl<I: Item> Part<I> {
     }
 
     fn unsettled(&mut self) -> impl Iterator<Item = &mut Place<I>> {
-        let places = self.places.iter_mut();
-        places.filter(|place| !matches!(place.state, State::Stable(_)))
+        self.places.iter_mut().filter(|place| !matches!(place.state, State::Stable(_)))
     }
 
     fn take(&mut self, outcomes: Outcomes<I::Done>, route: &Route, clock: &WriteClock) {

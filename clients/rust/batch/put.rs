@@ -145,8 +145,7 @@ impl PutBatch {
     /// Sends the puts, like `.await`.
     pub async fn send(self) -> Vec<Result<Written, Error>> {
         let repeated = self.items.iter().any(|item| item.request_id.is_some());
-        let items = self.items.into_iter();
-        let items = items.map(|item| item.message(&self.target, self.options));
+        let items = self.items.into_iter().map(|item| item.message(&self.target, self.options));
         let time = self.target.time(self.timeout);
         self.target.exchange().ask_batch(items.collect(), repeated, time).await
     }

@@ -76,10 +76,7 @@ impl Connection {
         // The limit excludes the length field.
         let len = (HEADER_LEN - 4 + body.len()) as u64;
         let limit = u64::from(self.frame_limit);
-        match len > limit {
-            true => Err(Error::RequestTooLong { len, limit }),
-            false => Ok(()),
-        }
+        if len > limit { Err(Error::RequestTooLong { len, limit }) } else { Ok(()) }
     }
 
     async fn acquire<'a>(
@@ -99,8 +96,7 @@ impl Connection {
     }
 
     fn end_cause(&self) -> Arc<ConnectionError> {
-        let cause = self.calls().ended().cloned();
-        cause.unwrap_or_else(|| Arc::new(ConnectionError::Closed { unread: 0 }))
+        self.calls().ended().cloned().unwrap_or_else(|| Arc::new(ConnectionError::Closed { unread: 0 }))
     }
 
     fn enter(&self, kind: Kind, flags: Flags, body: Bytes, deadline: Instant) -> Result<Entered, Failure> {

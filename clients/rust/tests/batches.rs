@@ -86,8 +86,7 @@ async fn an_item_refused_after_a_lost_frame_has_an_unknown_outcome() {
     assert!(outcomes[0].is_ok());
     let refused = outcomes[1].as_ref().unwrap_err();
     assert!(refused.outcome_is_unknown(), "{refused:?}");
-    let causes = refused.attempts().iter().map(|attempt| &attempt.cause);
-    let causes: Vec<&AttemptError> = causes.collect();
+    let causes: Vec<&AttemptError> = refused.attempts().iter().map(|attempt| &attempt.cause).collect();
     assert!(matches!(causes[..], [AttemptError::Connection(_), AttemptError::Refused(_)]));
 }
 
@@ -121,8 +120,7 @@ async fn items_that_did_not_fit_one_reply_are_requested_again() {
         for (asked, fit) in [(3, 2), (1, 1)] {
             let question = session.next().await;
             assert_eq!(body::<GetBatch>(&question).items.len(), asked);
-            let items = (0..asked).map(|item| if item < fit { Ok(found("value")) } else { too_large() });
-            let items = items.collect();
+            let items = (0..asked).map(|item| if item < fit { Ok(found("value")) } else { too_large() }).collect();
             session.answer(&question, &Outcomes { items }).await;
         }
     };

@@ -109,8 +109,7 @@ fn requests_prefer_the_healthy_endpoint_and_fail_fast_when_all_are_down() {
         let (error, took) = failed_read(&bucket).await;
         assert!(took < Duration::from_millis(500), "{took:?}");
         assert!(matches!(error, Error::Unreachable { .. }), "{error}");
-        let tried = error.attempts().iter();
-        let tried: Vec<&str> = tried.map(|attempt| &*attempt.endpoint).collect();
+        let tried: Vec<&str> = error.attempts().iter().map(|attempt| &*attempt.endpoint).collect();
         assert_eq!(tried, endpoints, "{error}");
         Ok(())
     });

@@ -68,8 +68,7 @@ fn page<'a>(history: &'a mut History, at: u64, ended: u64, keys: &[&str]) -> &'a
 }
 
 fn excerpt(page: &mut Page) -> &mut Excerpt {
-    let ended = page.ended.as_mut().and_then(|ended| ended.with.as_mut());
-    ended.expect("it was answered")
+    page.ended.as_mut().and_then(|ended| ended.with.as_mut()).expect("it was answered")
 }
 
 fn is_missing(history: &History) -> bool {

@@ -33,10 +33,7 @@ fn ended<T>(at: u64, with: T) -> Ended<T> {
 /// A write of that second; one of origin 0 is of unknown outcome.
 fn write(history: &mut History, at: u64, value: Option<&str>, stamp: u64, origin: u64) {
     let acknowledged = origin > 0;
-    let outcome = match acknowledged {
-        true => Outcome::Acknowledged,
-        false => Outcome::Unknown,
-    };
+    let outcome = if acknowledged { Outcome::Acknowledged } else { Outcome::Unknown };
     let dot = Dot { origin: Origin(origin), counter: at };
     history.writes.push(Write {
         client: "alice".to_owned(),

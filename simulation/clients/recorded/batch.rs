@@ -60,8 +60,7 @@ impl RecordedGetBatch {
     /// Reads.
     pub async fn send(self) -> Vec<Result<Object, Error>> {
         let patience = patience(self.timeout);
-        let reads = self.items.iter().map(|key| self.open(key));
-        let reads: Vec<OpenRead> = reads.collect();
+        let reads: Vec<OpenRead> = self.items.iter().map(|key| self.open(key)).collect();
         let batch = self.bucket.get_batch(&self.items).explain();
         let batch = as_strict!(batch, self.recorder);
         let mut answers = batch.timeout(patience).send().await;
@@ -92,8 +91,7 @@ impl RecordedPutBatch {
     /// Writes.
     pub async fn send(mut self) -> Vec<Result<Written, Error>> {
         let patience = patience(self.timeout);
-        let items = std::mem::take(&mut self.items);
-        let items = items.into_iter().map(|item| self.open(item));
+        let items = std::mem::take(&mut self.items).into_iter().map(|item| self.open(item));
         let (writes, items): (Vec<OpenWrite>, Vec<PutItem>) = items.unzip();
         let batch = self.bucket.put_batch(items).explain();
         let batch = as_strict!(batch, self.recorder);
@@ -128,8 +126,7 @@ impl RecordedDeleteBatch {
     /// Deletes.
     pub async fn send(mut self) -> Vec<Result<Written, Error>> {
         let patience = patience(self.timeout);
-        let items = std::mem::take(&mut self.items);
-        let items = items.into_iter().map(|item| self.open(item));
+        let items = std::mem::take(&mut self.items).into_iter().map(|item| self.open(item));
         let (writes, items): (Vec<OpenWrite>, Vec<DeleteItem>) = items.unzip();
         let batch = self.bucket.delete_batch(items).explain();
         let batch = as_strict!(batch, self.recorder);

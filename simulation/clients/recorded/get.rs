@@ -30,10 +30,7 @@ impl RecordedGet {
         // The checker judges a missing value by the replicas that were asked.
         let get = get.notfound_ok();
         Self {
-            get: match recorder.counts {
-                true => get.explain(),
-                false => get,
-            },
+            get: if recorder.counts { get.explain() } else { get },
             of_owners: !recorder.has_fallbacks(),
             key,
             context: Context::default(),
@@ -94,10 +91,7 @@ impl RecordedGet {
         let strict = self.strict && self.of_owners;
         let mut read = self.recorder.read(&self.key, seen, asked, strict);
         let get = self.get.context(self.context).timeout(asked.patience);
-        let get = match self.of_owners {
-            true => get.strict(),
-            false => get,
-        };
+        let get = if self.of_owners { get.strict() } else { get };
         let answer = get.send().await;
         match &answer {
             Ok(object) => read.answered(names(object), object),

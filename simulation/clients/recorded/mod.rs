@@ -88,10 +88,7 @@ macro_rules! awaited {
 /// Lets a request count owners only, if the run says so.
 macro_rules! as_strict {
     ($request:expr, $recorder:expr) => {
-        match $recorder.is_strict() {
-            true => $request.strict(),
-            false => $request,
-        }
+        if $recorder.is_strict() { $request.strict() } else { $request }
     };
 }
 

@@ -32,10 +32,7 @@ impl Recorder {
         // A small cluster has fewer owners than the bucket asks for.
         let most = u8::try_from(explain.owners.len()).unwrap_or(u8::MAX);
         let required = required.min(most);
-        let by_owners = match self.has_fallbacks() {
-            true => self.policy.pw.min(required),
-            false => required,
-        };
+        let by_owners = if self.has_fallbacks() { self.policy.pw.min(required) } else { required };
         let enough = |nodes: &BTreeSet<_>, required| nodes.len() >= usize::from(required);
         if !enough(&places.all, required) || !enough(&places.owners, by_owners) {
             let (key, value) = (&write.key, &write.value);

@@ -65,8 +65,7 @@ fn after(ring: &Ring, list: &MemberList, change: &StagedChange) -> MemberList {
 }
 
 fn share(epoch: &Epoch, node: u64) -> usize {
-    let owners = epoch.owners.iter().flatten();
-    owners.filter(|owner| **owner == NodeId(node)).count()
+    epoch.owners.iter().flatten().filter(|owner| **owner == NodeId(node)).count()
 }
 
 #[test]
@@ -114,8 +113,7 @@ fn a_dead_node_cannot_be_replaced_while_all_other_owners_rebuild() {
     let (old, new, is_lost) = (NodeId(2), NEW, true);
     let replace = Replace { old, new, is_lost };
     assert!(ring.stage(&list, &replace, &[NodeId(1)]).is_ok());
-    let refused = ring.stage(&list, &replace, &[1, 3, 4, 5].map(NodeId));
-    let refused = refused.unwrap_err().to_string();
+    let refused = ring.stage(&list, &replace, &[1, 3, 4, 5].map(NodeId)).unwrap_err().to_string();
     assert!(refused.contains("are not rebuilt yet"), "{refused}");
 }
 
@@ -170,8 +168,7 @@ fn clearing_drops_what_was_staged_since_the_last_commit() {
     let staged = after(&ring, &staged, &Replace { old, new, is_lost });
     let cleared = after(&ring, &staged, &Clear);
     let commands = |list: &MemberList| -> Vec<_> {
-        let commands = list.iter().map(|member| member.command.clone());
-        commands.map(|own| (own.state, own.settings)).collect()
+        list.iter().map(|member| member.command.clone()).map(|own| (own.state, own.settings)).collect()
     };
     assert_eq!(commands(&cleared), commands(&committed));
     assert_eq!(ring.stage(&cleared, &Clear, &[]), Ok(Vec::new()));

@@ -45,8 +45,7 @@ impl World {
     fn tick(&mut self) {
         let phi = self.phi;
         self.detector.tick(at(self.millis), |_| phi);
-        let changes = self.detector.changes();
-        let changes = changes.map(|(node, health)| (self.millis, node, health.state));
+        let changes = self.detector.changes().map(|(node, health)| (self.millis, node, health.state));
         self.story.extend(changes);
     }
 

@@ -36,8 +36,7 @@ impl Shard {
     }
 
     fn reopened(&self, shards: u16) -> Clocks {
-        let entries = self.log.entries().iter();
-        let entries = entries.map(|entry| (entry.key.clone(), entry.value.clone().unwrap()));
+        let entries = self.log.entries().iter().map(|entry| (entry.key.clone(), entry.value.clone().unwrap()));
         let clocks = Clocks::new(ShardId(0), shards);
         clocks.load(&entries.collect::<Vec<_>>()).unwrap()
     }

@@ -42,8 +42,7 @@ impl Shares {
             bounds(rate.share(*capacity, partitions), rate.capacity)
         };
         let nodes = roster.capacities.iter().zip(&roster.zones).map(node);
-        let zones = zone_places(roster, &rates, partitions);
-        let zones = zones.into_iter().zip(&rates);
+        let zones = zone_places(roster, &rates, partitions).into_iter().zip(&rates);
         let zone = |(places, rate): (u128, &Rate)| bounds(places, rate.capacity * partitions as u128);
         Self { nodes: nodes.collect(), zones: zones.map(zone).collect() }
     }

@@ -41,10 +41,7 @@ impl Voters {
 
     /// The round of the first proposal to these voters.
     pub fn first_round(&self) -> u64 {
-        match self.are_all_asked {
-            true => Ballot::FIRST_ROUND_OF_ALL,
-            false => 1,
-        }
+        if self.are_all_asked { Ballot::FIRST_ROUND_OF_ALL } else { 1 }
     }
 }
 
@@ -136,8 +133,7 @@ impl<V: Value> Proposal<V> {
     }
 
     fn value(&self) -> V {
-        let adopted = self.adopted.as_ref();
-        adopted.map_or(&self.own, |own| &own.value).clone()
+        self.adopted.as_ref().map_or(&self.own, |own| &own.value).clone()
     }
 
     fn next_round(&self) -> u64 {

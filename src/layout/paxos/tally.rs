@@ -68,8 +68,7 @@ impl Tally {
 
     /// The voters that have not replied yet.
     pub(super) fn awaited(&self) -> Vec<NodeId> {
-        let replies = self.0.iter().flat_map(|group| &group.replies);
-        let awaited = replies.filter(|(_, reply)| **reply == Reply::Awaited);
+        let awaited = self.0.iter().flat_map(|group| &group.replies).filter(|(_, reply)| **reply == Reply::Awaited);
         Vec::from_iter(BTreeSet::from_iter(awaited.map(|(voter, _)| *voter)))
     }
 
@@ -96,16 +95,10 @@ impl Group {
         let majority = nodes.len() / 2 + 1;
         let replies: BTreeMap<_, _> = nodes
             .iter()
-            .map(|voter| match voters.lost.contains(voter) {
-                true => (*voter, Reply::Lost),
-                false => (*voter, Reply::Awaited),
-            })
+            .map(|voter| if voters.lost.contains(voter) { (*voter, Reply::Lost) } else { (*voter, Reply::Awaited) })
             .collect();
         let awaited = replies.values().filter(|reply| **reply == Reply::Awaited);
-        let required = match ballot.is_of_all() {
-            true => awaited.count().max(majority),
-            false => majority,
-        };
+        let required = if ballot.is_of_all() { awaited.count().max(majority) } else { majority };
         Self { required, replies }
     }
 
@@ -167,7 +160,6 @@ impl Group {
 fn causes(silent: &[NodeId], rejected: &[(NodeId, String)]) -> String {
     let silent: Vec<String> = silent.iter().map(NodeId::to_string).collect();
     let silent = (!silent.is_empty()).then(|| format!("; no reply from {}", silent.join(", ")));
-    let rejected = rejected.iter();
-    let rejected = rejected.map(|(voter, cause)| format!("; {voter} can't vote: {cause}"));
+    let rejected = rejected.iter().map(|(voter, cause)| format!("; {voter} can't vote: {cause}"));
     silent.into_iter().chain(rejected).collect()
 }

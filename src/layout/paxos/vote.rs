@@ -109,8 +109,7 @@ impl<V: Value> Vote<V> {
 
 impl<V: Value> Vote<V> {
     fn and_accepted(&self, ballot: Ballot, value: V) -> Vec<Accepted<V>> {
-        let kept = self.accepted.iter();
-        let kept = kept.filter(|known| !value.replaces(&known.value)).cloned();
+        let kept = self.accepted.iter().filter(|known| !value.replaces(&known.value)).cloned();
         let mut accepted: Vec<_> = kept.collect();
         accepted.push(Accepted { ballot, value });
         accepted

@@ -63,11 +63,9 @@ impl Owners {
         let partition = PartitionId(list.partition);
         let (from, until) = StoredKey::range_of(SliceId { partition, n: 3 });
         let behind = |key: &Bytes| *key >= from && *key < until && *key > list.after;
-        let all = self.keys[&owner].iter();
-        let all: Vec<_> = all.filter(|(key, _)| behind(key)).collect();
+        let all: Vec<_> = self.keys[&owner].iter().filter(|(key, _)| behind(key)).collect();
         let looked = self.looks.min(list.limit as usize);
-        let keys = all.iter().take(looked);
-        let keys: Vec<_> = keys.map(|(key, live)| ((*key).clone(), **live)).collect();
+        let keys: Vec<_> = all.iter().take(looked).map(|(key, live)| ((*key).clone(), **live)).collect();
         let through = if all.len() > keys.len() { keys.last().map(|(key, _)| key.clone()) } else { None };
         let through = through.unwrap_or_default();
         Ok(ReplicaListed { view: self.ring.layout().view(), keys, through })

@@ -29,8 +29,7 @@ fn written(forest: &mut Forest) -> Vec<(Bytes, Bytes)> {
 
 fn sums(forest: &Forest) -> Vec<Option<Sum>> {
     let roots = (0..1 << BITS).map(PartitionId).map(|partition| TreeNode::root(SliceId { partition, n: 3 }));
-    let used = roots.filter(|root| forest.trees.get(&root.slice).is_some());
-    used.map(|root| forest.sum(root)).collect()
+    roots.filter(|root| forest.trees.get(&root.slice).is_some()).map(|root| forest.sum(root)).collect()
 }
 
 /// The trees that a shard loads from these entries.

@@ -15,8 +15,7 @@ pub fn assert_all_shown<T: DeserializeOwned + Debug>(values: &[T]) {
 /// The name of a value's variant; stored names may differ from it in their case.
 fn name<T: Debug>(value: &T) -> String {
     let written = format!("{value:?}");
-    let name = written.split(|c: char| !c.is_alphanumeric()).next();
-    name.unwrap_or_default().to_lowercase()
+    written.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default().to_lowercase()
 }
 
 /// Every variant, from what the decoder says of one that does not exist.
@@ -24,8 +23,7 @@ fn variants<T: DeserializeOwned + Debug>() -> BTreeSet<String> {
     let unknown: StrDeserializer<'_, Error> = "?".into_deserializer();
     let refused = T::deserialize(unknown).expect_err("there is no such variant");
     let refused = refused.to_string();
-    let quoted = refused.split('`').skip(1).step_by(2).skip(1);
-    quoted.map(str::to_lowercase).collect()
+    refused.split('`').skip(1).step_by(2).skip(1).map(str::to_lowercase).collect()
 }
 
 #[test]

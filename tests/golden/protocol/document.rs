@@ -44,8 +44,7 @@ impl Document {
     /// The rows of the one table whose first column has this head.
     pub fn table(&self, head: &str) -> Rows {
         let sections = self.sections();
-        let found = sections.iter().filter_map(|(_, lines)| table(lines, head));
-        let found: Vec<Rows> = found.collect();
+        let found: Vec<Rows> = sections.iter().filter_map(|(_, lines)| table(lines, head)).collect();
         assert_eq!(found.len(), 1, "tables with a column {head:?}");
         found.into_iter().flatten().collect()
     }
@@ -56,8 +55,7 @@ impl Document {
         let mut lines = self.0.lines();
         while let Some(line) = lines.next() {
             if let Some(name) = line.strip_prefix("```hex ") {
-                let block = lines.by_ref().take_while(|line| *line != "```");
-                let block: Vec<u8> = block.flat_map(hex_bytes).collect();
+                let block: Vec<u8> = lines.by_ref().take_while(|line| *line != "```").flat_map(hex_bytes).collect();
                 let twice = blocks.insert(name.to_owned(), block);
                 assert!(twice.is_none(), "two blocks are named {name}");
             }
@@ -67,8 +65,7 @@ impl Document {
 
     /// The targets of links within the page.
     pub fn own_links(&self) -> Vec<&str> {
-        let links = self.0.split("](#").skip(1);
-        links.filter_map(|link| link.split(')').next()).collect()
+        self.0.split("](#").skip(1).filter_map(|link| link.split(')').next()).collect()
     }
 }
 

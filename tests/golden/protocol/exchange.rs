@@ -21,8 +21,7 @@ fn the_documented_example_session_matches_the_encoder() {
     for (name, frame) in exchange() {
         let mut bytes = BytesMut::new();
         frame.encode(&mut bytes);
-        let shown = blocks.remove(name);
-        let shown = shown.unwrap_or_else(|| panic!("no block is named {name}"));
+        let shown = blocks.remove(name).unwrap_or_else(|| panic!("no block is named {name}"));
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x} ")).collect();
         let (shown, known): (String, String) = (hex(&shown), hex(&bytes));
         assert_eq!(shown, known, "{name}; left: page, right: code");

@@ -124,8 +124,7 @@ impl Schema {
             ("RequestError", _) => return Err(format!("{value} is not kind, message and detail")),
             _ => value,
         };
-        let variants = self.enums.get(&name);
-        let variants = variants.ok_or_else(|| format!("{name} is not described"))?;
+        let variants = self.enums.get(&name).ok_or_else(|| format!("{name} is not described"))?;
         let (variant, payload) = written_variant(value)?;
         let known = variants.iter().find(|known| known.name == variant);
         let known = known.ok_or_else(|| format!("{name} has no variant {variant}"))?;

@@ -93,8 +93,7 @@ macro_rules! limits {
 
 #[test]
 fn the_documented_limits_match_the_code() {
-    let rows = Document::read().table("limit");
-    let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row[..2].to_vec()).collect();
+    let rows: Vec<Vec<String>> = Document::read().table("limit").into_iter().map(|row| row[..2].to_vec()).collect();
     let known = limits![
         HELLO_FRAME_LEN_MAX,
         CLIENT_FRAME_LEN_MAX,

@@ -245,13 +245,9 @@ fn documented_enums_have_the_variants_and_payloads_of_the_code() {
 
 fn payload_shape(variant: &Variant) -> Shape {
     let Some(list) = variant.payload.strip_prefix('[') else {
-        return match variant.payload.is_empty() {
-            true => Shape::Nothing,
-            false => Shape::OneValue,
-        };
+        return if variant.payload.is_empty() { Shape::Nothing } else { Shape::OneValue };
     };
-    let names = list.trim_end_matches(']').split(", ");
-    let names = names.filter_map(|part| Some(part.split_once(": ")?.0.to_owned()));
+    let names = list.trim_end_matches(']').split(", ").filter_map(|part| Some(part.split_once(": ")?.0.to_owned()));
     Shape::Fields(names.collect())
 }
 

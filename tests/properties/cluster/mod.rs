@@ -99,13 +99,10 @@ impl Cluster {
             random: Random(0),
             now: Moment::from_micros(1_000_000),
         };
-        let ids = around.ring.layout().members().iter().map(|member| member.node);
-        let ids: Vec<NodeId> = ids.collect();
-        let nodes = ids.iter().map(|id| Node::new(*id, id.0 * 7 % 3 * 50, &mut around));
-        let nodes: Vec<Node> = nodes.collect();
+        let ids: Vec<NodeId> = around.ring.layout().members().iter().map(|member| member.node).collect();
+        let nodes: Vec<Node> = ids.iter().map(|id| Node::new(*id, id.0 * 7 % 3 * 50, &mut around)).collect();
         nodes.iter().for_each(|node| node.store.set_cold(weather.cold));
-        let stuck = weather.stuck.iter().map(|(from, to)| (ids[*from], ids[*to]));
-        let stuck = stuck.collect();
+        let stuck = weather.stuck.iter().map(|(from, to)| (ids[*from], ids[*to])).collect();
         Self {
             around,
             stuck,
@@ -147,10 +144,9 @@ impl Cluster {
                 self.nodes[*at].store.crash(*keep);
                 self.restart(*at);
             }
-            Step::FailStore { at, sync } => self.nodes[*at].store.fail_next(match sync {
-                true => StoreOperation::Sync,
-                false => StoreOperation::Write,
-            }),
+            Step::FailStore { at, sync } => {
+                self.nodes[*at].store.fail_next(if sync { StoreOperation::Sync } else { StoreOperation::Write })
+            }
         }
     }
 
@@ -343,17 +339,13 @@ impl Cluster {
     }
 
     fn deliver(&mut self, index: &proptest::sample::Index, again: bool) {
-        let flying = self.flying.iter().enumerate();
-        let free = flying.filter(|(_, message)| !self.is_stuck(message));
+        let free = self.flying.iter().enumerate().filter(|(_, message)| !self.is_stuck(message));
         let free: Vec<usize> = free.map(|(at, _)| at).collect();
         if free.is_empty() {
             return;
         }
         let at = *index.get(&free);
-        let message = match again {
-            true => self.flying[at].clone(),
-            false => self.flying.remove(at),
-        };
+        let message = if again { self.flying[at].clone() } else { self.flying.remove(at) };
         self.receive(message);
     }
 

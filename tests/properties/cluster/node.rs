@@ -161,10 +161,7 @@ impl Node {
         let now = around.now;
         match message.body {
             Body::Put(item) => {
-                let durability = match item.synced {
-                    true => Durability::Synced,
-                    false => Durability::Buffered,
-                };
+                let durability = if item.synced { Durability::Synced } else { Durability::Buffered };
                 let action = Action::of_put(item.record, item.repair);
                 let command = Command {
                     stands_in_for: item.stands_in_for,

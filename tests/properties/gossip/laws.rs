@@ -104,8 +104,7 @@ proptest! {
 #[test]
 fn a_full_list_keeps_the_same_members_in_any_order() {
     let members = 1..=MEMBERS_MAX as u64 + 3;
-    let members = members.map(|node| Member::new(NodeId(node), MemberState::Active));
-    let members: Vec<Member> = members.collect();
+    let members: Vec<Member> = members.map(|node| Member::new(NodeId(node), MemberState::Active)).collect();
     let reversed: Vec<Member> = members.iter().rev().cloned().collect();
     let list = merged([&members]);
     assert_eq!(list, merged([&reversed]));

@@ -35,22 +35,18 @@ impl Facts {
 
     /// The dots that some known write or delete covered.
     pub fn covered(&self) -> BTreeSet<Dot> {
-        let covers = self.writes.values().flat_map(|write| &write.covers);
-        covers.chain(&self.deleted).copied().collect()
+        self.writes.values().flat_map(|write| &write.covers).chain(&self.deleted).copied().collect()
     }
 
     /// The writes that nothing known has covered.
     pub fn live(&self) -> BTreeSet<Dot> {
         let covered = self.covered();
-        let writes = self.writes.keys().copied();
-        writes.filter(|dot| !covered.contains(dot)).collect()
+        self.writes.keys().copied().filter(|dot| !covered.contains(dot)).collect()
     }
 
     /// The write that wins where the last writer wins.
     pub fn winner(&self) -> Option<Dot> {
-        let writes = self.writes.iter();
-        let ranks = writes.map(|(dot, write)| (write.stamp, write.delete, *dot));
-        ranks.max().map(|(_, _, dot)| dot)
+        self.writes.iter().map(|(dot, write)| (write.stamp, write.delete, *dot)).max().map(|(_, _, dot)| dot)
     }
 
     /// Every dot that was written or covered.

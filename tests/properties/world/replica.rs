@@ -67,10 +67,8 @@ impl Replica {
 
     fn write(&mut self, request: RequestId, seen: &Seen, value: Value, rule: ConflictRule, tick: u64) -> Seen {
         let delete = value == Value::Tombstone;
-        let stamp = match delete && !seen.context.is_empty() {
-            true => seen.context.stamp,
-            false => self.stamp(&seen.context, rule, tick),
-        };
+        let stamp =
+            if delete && !seen.context.is_empty() { seen.context.stamp } else { self.stamp(&seen.context, rule, tick) };
         self.counter += 1 + tick % 3;
         let dot = Dot { origin: self.origin, counter: self.counter };
         self.record.replace(&seen.context, request, rule);

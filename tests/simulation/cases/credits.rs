@@ -57,8 +57,7 @@ pub fn forwards_to_unresponsive_peer(seed: u64) -> Simulation {
         }
         let own = key_of(&bucket, 1, "own").await?;
         cluster.until(secs(3)).await;
-        let puts = (0..).zip(forwarded);
-        let puts = puts.map(|(at, key)| put_a_film(&cluster, key, at));
+        let puts = (0..).zip(forwarded).map(|(at, key)| put_a_film(&cluster, key, at));
         let own = async {
             cluster.until(millis(3_500)).await;
             bucket.put(&own, "small").w(3).await

@@ -48,9 +48,10 @@ pub fn removed_and_wiped_owners(seed: u64) -> Simulation {
             left?;
             cluster.until(secs(70)).await;
             let wiped = cluster.client_of([2], 0).await;
-            match wiped.unrecorded().repair().await?.is_rebuilding {
-                true => Err("the rebuild waits for the removed owner".into()),
-                false => Ok(()),
+            if wiped.unrecorded().repair().await?.is_rebuilding {
+                Err("the rebuild waits for the removed owner".into())
+            } else {
+                Ok(())
             }
         })
         // Without slow links, a change without data would end before the faults.
@@ -77,10 +78,7 @@ pub fn last_replica_and_wiped_owner(seed: u64) -> Simulation {
             };
             remove(1).await?;
             let refused = remove(3).await.err().ok_or("the last copy was removed")?;
-            match refused.to_string().contains("are not rebuilt yet") {
-                true => Ok(()),
-                false => Err(refused.into()),
-            }
+            if refused.to_string().contains("are not rebuilt yet") { Ok(()) } else { Err(refused.into()) }
         })
         .at(secs(6), Fault::Crash(vec![1, 3]))
         .at(secs(6), Fault::Wipe(2))
@@ -132,9 +130,10 @@ pub fn stalled_force_remove(seed: u64) -> Simulation {
             failed.ok_or("the command was not stalled")?;
             cluster.until(secs(60)).await;
             let members = client.unrecorded().cluster().await?.members;
-            match members.iter().any(|member| member.state == state) {
-                true => Err("the late command has removed its member".into()),
-                false => Ok(()),
+            if members.iter().any(|member| member.state == state) {
+                Err("the late command has removed its member".into())
+            } else {
+                Ok(())
             }
         })
         .at(secs(6), Fault::Crash(vec![3]))

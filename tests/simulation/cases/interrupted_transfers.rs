@@ -49,9 +49,10 @@ async fn operator(cluster: Cluster) -> ClientResult {
     cluster.until(secs(90)).await;
     check(new).await?;
     // The last look is too early for a copy that has begun again to be as far as before.
-    match copied.is_sorted_by(|one, next| one < next) {
-        true => Ok(()),
-        false => Err(format!("the copy did not go on across the crashes: {copied:?} of {KEYS} records").into()),
+    if copied.is_sorted_by(|one, next| one < next) {
+        Ok(())
+    } else {
+        Err(format!("the copy did not go on across the crashes: {copied:?} of {KEYS} records").into())
     }
 }
 

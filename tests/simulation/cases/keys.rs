@@ -38,8 +38,7 @@ pub fn keys_moving_to_node_4(nodes: u64, bucket: &Bucket, count: usize) -> Vec<S
     let keys = (0..).map(|at| format!("cart-{at}"));
     let mut slices = BTreeSet::new();
     let fits = keys.filter(|key| {
-        let target = ring.locate(&bucket.name, &Bytes::copy_from_slice(key.as_bytes()));
-        let target = target.expect("the bucket is there");
+        let target = ring.locate(&bucket.name, &Bytes::copy_from_slice(key.as_bytes())).expect("the bucket is there");
         let slice = target.stored.slice();
         let is_taken_over = next.owners[usize::from(slice.partition.0)].contains(&NodeId(4));
         target.owners() == [1, 2, 3].map(NodeId) && is_taken_over && slices.insert(slice)
@@ -64,8 +63,7 @@ fn two(nodes: u64, are_related: impl Fn(&SliceId, &SliceId) -> bool) -> [String;
     let keys = (0..).map(|at| format!("cart-{at}"));
     let owners = [1, 2, 3].map(NodeId);
     let mut fits = keys.filter_map(|key| {
-        let target = ring.locate("default", &Bytes::copy_from_slice(key.as_bytes()));
-        let target = target.expect("default is there");
+        let target = ring.locate("default", &Bytes::copy_from_slice(key.as_bytes())).expect("default is there");
         (target.owners() == owners).then(|| (key, target.stored.slice()))
     });
     let (first, slice) = fits.next().expect("there are keys without an end");

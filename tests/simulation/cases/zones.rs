@@ -52,9 +52,10 @@ async fn shop(cluster: Cluster, w: QuorumKind, [own, others]: [[u64; 2]; 2]) -> 
         let context = read.map(|cart| cart.context).unwrap_or_default();
         let put = here.put(&key, "milk").context(context);
         if put.timeout(millis(300)).await.is_ok() {
-            cluster.happened(match (secs(15)..secs(17)).contains(&cluster.now()) {
-                true => "a write while the zones were apart",
-                false => "a write while the zones were together",
+            cluster.happened(if (secs(15)..secs(17)).contains(&cluster.now()) {
+                "a write while the zones were apart"
+            } else {
+                "a write while the zones were together"
             });
         }
         let _ = there.get(&key).timeout(millis(300)).await;

@@ -125,8 +125,7 @@ fn a_power_cut_of_all_nodes_loses_only_unsynced_writes_of_a_buffered_bucket() {
         report.assert_clean();
         let history = &report.history;
         let acknowledged = history.writes.iter().filter(|write| write.acknowledged_at().is_some());
-        let gone = acknowledged.filter(|write| history.last[&write.key].is_empty());
-        let gone: Vec<_> = gone.collect();
+        let gone: Vec<_> = acknowledged.filter(|write| history.last[&write.key].is_empty()).collect();
         assert!(gone.iter().all(|write| !write.synced), "{gone:?}");
         lost += gone.len();
     }
@@ -230,8 +229,7 @@ fn a_read_with_the_context_of_a_delete_never_returns_the_deleted_value() {
     let passed = cases::deletes::before_a_put_of_another_client(1).run();
     for report in [missed, forgot, passed] {
         report.assert_clean();
-        let reads = report.history.reads.iter();
-        let mut mine = reads.filter(|read| read.client == "alice");
+        let mut mine = report.history.reads.iter().filter(|read| read.client == "alice");
         let shown = mine.next().and_then(|read| read.ended.clone()?.with);
         assert!(shown.is_none_or(|shown| shown.is_empty()));
     }

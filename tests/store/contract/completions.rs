@@ -17,8 +17,7 @@ pub fn completions_come_in_the_order_of_submission<S: Subject>(subject: S) {
         shard.put(&key(number), b"value", any_durability(number));
     }
     let heard = shard.wait_for(usize::try_from(BATCHES).unwrap());
-    let expected = (1..=BATCHES).map(Ticket);
-    let expected = expected.map(|ticket| Completion::Committed { ticket });
+    let expected = (1..=BATCHES).map(Ticket).map(|ticket| Completion::Committed { ticket });
     assert!(heard.into_iter().eq(expected));
 }
 

@@ -99,8 +99,7 @@ impl<'a, S: Subject> Shard<'a, S> {
 
     /// Asks the disk for several keys without waiting.
     pub fn start_loads(&self, family: Family, keys: &[Bytes]) -> Vec<Ticket> {
-        let loads = keys.iter().map(|key| (self.next_ticket(), key.clone()));
-        let loads: Vec<_> = loads.collect();
+        let loads: Vec<_> = keys.iter().map(|key| (self.next_ticket(), key.clone())).collect();
         let tickets = loads.iter().map(|(ticket, _)| *ticket).collect();
         self.subject.store().load_each(self.id, family, loads);
         tickets

@@ -249,10 +249,8 @@ impl Cluster {
     /// Whether all voters that follow a value follow the same value, except force-removed voters. Unless a disk was
     /// lost, also checks that at most one ordinary value is chosen, and that no lineage begins after a later choice.
     pub fn is_agreed(&self) -> bool {
-        let lost = self.voters.iter().filter_map(|voter| lost(voter.follows?));
-        let lost: BTreeSet<usize> = lost.collect();
-        let remaining = (0..3).filter(|voter| !lost.contains(voter));
-        let mut followed = remaining.filter_map(|voter| self.voters[voter].follows);
+        let lost: BTreeSet<usize> = self.voters.iter().filter_map(|voter| lost(voter.follows?)).collect();
+        let mut followed = (0..3).filter(|voter| !lost.contains(voter)).filter_map(|voter| self.voters[voter].follows);
         let first = followed.next();
         let is_followed = first != Some(DISAGREED) && followed.all(|value| Some(value) == first);
         let has_lost = self.voters.iter().any(|voter| voter.has_lost);
@@ -273,9 +271,7 @@ impl Cluster {
             let required = if accept.ballot.is_of_all() { 3 } else { 2 };
             voters.filter(|accepted| **accepted).count() >= required
         };
-        let ordinary = self.accepts.iter();
-        let ordinary = ordinary.filter(|accept| lost(accept.value).is_none());
-        let mut chosen = ordinary.filter(has_majority);
+        let mut chosen = self.accepts.iter().filter(|accept| lost(accept.value).is_none()).filter(has_majority);
         let first = chosen.next().map(|accept| accept.value);
         chosen.all(|accept| Some(accept.value) == first) && (followed.is_none() || followed == first)
     }

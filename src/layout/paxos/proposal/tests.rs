@@ -41,9 +41,7 @@ fn accepting() -> Proposal<char> {
 }
 
 fn promise(accepted: Option<(Ballot, char)>) -> Result<Promise<char>, Refused> {
-    let accepted = accepted.into_iter();
-    let accepted = accepted.map(|(ballot, value)| Accepted { ballot, value });
-    let accepted = accepted.collect();
+    let accepted = accepted.into_iter().map(|(ballot, value)| Accepted { ballot, value }).collect();
     let ballot = ballot(2, 1);
     Ok(Promise { ballot, accepted })
 }

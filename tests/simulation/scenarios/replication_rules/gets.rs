@@ -40,8 +40,7 @@ fn a_read_returns_no_unsynced_value_that_a_power_cut_can_lose() {
     for seed in seeds() {
         let report = unsynced_answers::simulation(seed).run();
         report.assert_clean();
-        let last = report.history.last.values();
-        let left: Vec<usize> = last.map(BTreeSet::len).collect();
+        let left: Vec<usize> = report.history.last.values().map(BTreeSet::len).collect();
         assert_eq!(left, [1], "the power cut takes the second value along");
     }
 }
