@@ -7,27 +7,21 @@ use cartwheel_client::NodeId;
 use cartwheel_simulation::{Simulation, millis, secs};
 
 use crate::cases::bulk_transfers;
-use crate::seeds::seeds;
+use crate::seeds::assert_clean;
 
 #[test]
 fn an_ingested_table_does_not_overwrite_newer_writes() {
-    for seed in seeds() {
-        bulk_transfers::ingestion_during_writes(seed).run().assert_clean();
-    }
+    assert_clean(bulk_transfers::ingestion_during_writes);
 }
 
 #[test]
 fn anti_entropy_delivers_the_writes_that_a_transfer_source_lacks() {
-    for seed in seeds() {
-        bulk_transfers::from_diverged_owners(seed).run().assert_clean();
-    }
+    assert_clean(bulk_transfers::from_diverged_owners);
 }
 
 #[test]
 fn cleanup_drops_a_slice_only_after_handing_off_its_last_replicas() {
-    for seed in seeds() {
-        bulk_transfers::decommission_of_last_replica(seed).run().assert_clean();
-    }
+    assert_clean(bulk_transfers::decommission_of_last_replica);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use cartwheel_simulation::{
     ClientResult, Cluster, Fault, RetryPolicy, Simulation, WriteJournal, change_member, links, millis, secs, work,
 };
 
-use crate::seeds::seeds;
+use crate::seeds::{assert_clean, seeds};
 
 /// The least and the greatest number of owners that a key of the default bucket has.
 fn copies(ring: &RingDescription) -> (usize, usize) {
@@ -147,7 +147,5 @@ fn a_founder_that_lost_its_disk_serves_no_client_until_it_reaches_its_cluster() 
 
 #[test]
 fn a_transfer_resumes_after_a_crash_of_either_end() {
-    for seed in seeds() {
-        crate::cases::interrupted_transfers::simulation(seed).run().assert_clean();
-    }
+    assert_clean(crate::cases::interrupted_transfers::simulation);
 }

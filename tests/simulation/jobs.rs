@@ -9,7 +9,7 @@ use cartwheel_client::{Client, JobChange, JobDescription, JobKind, JobState, Nod
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 
 use crate::cases::slow_exchanges::{self, FILES, fill, join};
-use crate::seeds::seeds;
+use crate::seeds::assert_clean;
 
 const LIMIT: u64 = 40_000;
 
@@ -70,9 +70,7 @@ fn a_job_pause_survives_restarts_and_joins_and_a_throttle_slows_the_rebalance() 
 
 #[test]
 fn an_anti_entropy_exchange_across_a_layout_change_loses_nothing() {
-    for seed in seeds() {
-        slow_exchanges::across_a_cancel(seed).run().assert_clean();
-    }
+    assert_clean(slow_exchanges::across_a_cancel);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use cartwheel_simulation::{
 };
 
 use crate::cases;
-use crate::seeds::seeds;
+use crate::seeds::assert_clean;
 
 fn changing(seed: u64) -> Simulation {
     Simulation::from_seed(seed)
@@ -25,30 +25,22 @@ fn changing(seed: u64) -> Simulation {
 
 #[test]
 fn decommissions_and_joins_under_load_lose_no_write() {
-    for seed in seeds() {
-        changing(seed).run().assert_clean();
-    }
+    assert_clean(changing);
 }
 
 #[test]
 fn a_coordinator_that_missed_a_layout_change_loses_no_write() {
-    for seed in seeds() {
-        cases::layouts::stale_coordinator(seed).run().assert_clean();
-    }
+    assert_clean(cases::layouts::stale_coordinator);
 }
 
 #[test]
 fn hints_for_a_decommissioned_owner_reach_the_new_owners() {
-    for seed in seeds() {
-        cases::layouts::decommission_with_pending_hints(seed).run().assert_clean();
-    }
+    assert_clean(cases::layouts::decommission_with_pending_hints);
 }
 
 #[test]
 fn a_fallback_that_becomes_an_owner_does_not_claim_handed_off_writes() {
-    for seed in seeds() {
-        cases::layouts::fallback_becomes_owner(seed).run().assert_clean();
-    }
+    assert_clean(cases::layouts::fallback_becomes_owner);
 }
 
 /// The disk of node 2 is replaced after node 5 has left, and was switched off.

@@ -3,12 +3,10 @@
 use cartwheel_simulation::Simulation;
 
 use crate::cases;
-use crate::seeds::seeds;
+use crate::seeds::assert_clean;
 
 fn holds(case: fn(u64) -> Simulation) {
-    for seed in seeds() {
-        case(seed).run().assert_clean();
-    }
+    assert_clean(case);
 }
 
 #[test]

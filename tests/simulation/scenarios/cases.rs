@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cases;
-use crate::seeds::seeds;
+use crate::seeds::{assert_clean, seeds};
 
 #[test]
 fn a_duplicate_node_with_a_cloned_data_directory_is_refused_and_exits() {
@@ -23,54 +23,42 @@ fn read_repair_updates_an_owner_that_replies_after_the_quorum() {
 
 #[test]
 fn hinted_handoff_delivers_missed_writes_without_a_read() {
-    for seed in seeds() {
-        cases::hints::partitioned_owner(seed).run().assert_clean();
-        cases::hints::killed_coordinators(seed).run().assert_clean();
-        cases::hints::handoff_during_writes(seed).run().assert_clean();
-    }
+    assert_clean(cases::hints::partitioned_owner);
+    assert_clean(cases::hints::killed_coordinators);
+    assert_clean(cases::hints::handoff_during_writes);
 }
 
 #[test]
 fn a_tombstone_is_kept_until_every_owner_has_seen_it() {
-    for seed in seeds() {
-        cases::deletes::missed_during_tombstone_gc(seed).run().assert_clean();
-    }
+    assert_clean(cases::deletes::missed_during_tombstone_gc);
 }
 
 #[test]
 fn anti_entropy_with_a_peer_that_lacks_records_loses_no_write() {
-    for seed in seeds() {
-        cases::slice_clocks::coordinator_with_stuck_disk(seed).run().assert_clean();
-        cases::slice_clocks::peer_with_corrupt_record(seed).run().assert_clean();
-        cases::slice_clocks::owner_lost_record(seed).run().assert_clean();
-        cases::slice_clocks::owner_missed_sibling(seed).run().assert_clean();
-    }
+    assert_clean(cases::slice_clocks::coordinator_with_stuck_disk);
+    assert_clean(cases::slice_clocks::peer_with_corrupt_record);
+    assert_clean(cases::slice_clocks::owner_lost_record);
+    assert_clean(cases::slice_clocks::owner_missed_sibling);
 }
 
 #[test]
 fn an_origin_is_closed_only_when_all_owners_have_all_its_writes() {
-    for seed in seeds() {
-        cases::slice_clocks::origin_with_write_on_fallback(seed).run().assert_clean();
-        cases::slice_clocks::origin_in_use(seed).run().assert_clean();
-    }
+    assert_clean(cases::slice_clocks::origin_with_write_on_fallback);
+    assert_clean(cases::slice_clocks::origin_in_use);
 }
 
 #[test]
 fn a_wiped_or_rolled_back_node_serves_no_read_before_its_rebuild() {
-    for seed in seeds() {
-        cases::lost_stores::wiped_store(seed).run().assert_clean();
-        cases::lost_stores::replaced_store_returns(seed).run().assert_clean();
-        cases::lost_stores::rolled_back_store(seed).run().assert_clean();
-    }
+    assert_clean(cases::lost_stores::wiped_store);
+    assert_clean(cases::lost_stores::replaced_store_returns);
+    assert_clean(cases::lost_stores::rolled_back_store);
 }
 
 #[test]
 fn a_sloppy_quorum_stores_writes_on_fallbacks_until_hinted_handoff() {
-    for seed in seeds() {
-        cases::fallbacks::all_owners_down(seed).run().assert_clean();
-        cases::fallbacks::write_after_handoff(seed).run().assert_clean();
-        cases::fallbacks::handoff_during_writes(seed).run().assert_clean();
-    }
+    assert_clean(cases::fallbacks::all_owners_down);
+    assert_clean(cases::fallbacks::write_after_handoff);
+    assert_clean(cases::fallbacks::handoff_during_writes);
 }
 
 #[test]
@@ -86,25 +74,19 @@ fn an_overloaded_node_refuses_some_requests_and_serves_the_rest() {
 
 #[test]
 fn a_node_does_not_cover_in_flight_dots_that_it_lost_to_corruption() {
-    for seed in seeds() {
-        cases::lost_dots::simulation(seed).run().assert_clean();
-    }
+    assert_clean(cases::lost_dots::simulation);
 }
 
 #[test]
 fn a_restarted_coordinator_ignores_replies_to_its_previous_incarnation() {
-    for seed in seeds() {
-        cases::late_answers::simulation(seed).run().assert_clean();
-    }
+    assert_clean(cases::late_answers::simulation);
 }
 
 #[test]
 fn a_superseded_value_stays_superseded_though_the_later_clock_is_slow() {
-    for seed in seeds() {
-        cases::last_writers::simulation(seed).run().assert_clean();
-        cases::last_writers::through_a_slow_clock(seed).run().assert_clean();
-        cases::last_writers::across_a_partition(seed).run().assert_clean();
-    }
+    assert_clean(cases::last_writers::simulation);
+    assert_clean(cases::last_writers::through_a_slow_clock);
+    assert_clean(cases::last_writers::across_a_partition);
 }
 
 #[test]
@@ -141,9 +123,7 @@ fn a_listing_includes_keys_that_one_owner_missed_and_skips_none_between_pages() 
 
 #[test]
 fn a_corrupt_record_is_repaired_before_it_accepts_new_writes() {
-    for seed in seeds() {
-        cases::corruption::simulation(seed).run().assert_clean();
-    }
+    assert_clean(cases::corruption::simulation);
 }
 
 #[test]
@@ -242,22 +222,16 @@ fn a_last_writer_wins_delete_with_an_old_context_keeps_newer_values() {
 
 #[test]
 fn a_corrupt_record_does_not_block_a_rebuild() {
-    for seed in seeds() {
-        cases::lost_stores::rolled_back_and_corrupt_store(seed).run().assert_clean();
-    }
+    assert_clean(cases::lost_stores::rolled_back_and_corrupt_store);
 }
 
 #[test]
 fn the_context_of_an_attempt_that_all_owners_have_lost_covers_its_retry() {
-    for seed in seeds() {
-        cases::power_cuts::after_read_of_first_attempt(seed).run().assert_clean();
-    }
+    assert_clean(cases::power_cuts::after_read_of_first_attempt);
 }
 
 #[test]
 fn a_rebuild_recovers_in_flight_writes_that_the_lost_store_acknowledged() {
-    for seed in seeds() {
-        cases::lost_stores::wipe_during_first_write(seed).run().assert_clean();
-        cases::lost_stores::wipe_during_write(seed).run().assert_clean();
-    }
+    assert_clean(cases::lost_stores::wipe_during_first_write);
+    assert_clean(cases::lost_stores::wipe_during_write);
 }

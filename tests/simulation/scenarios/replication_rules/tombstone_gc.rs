@@ -6,7 +6,7 @@ use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, mill
 use super::{set, values};
 use crate::cases::keys::key_on_first_three_nodes;
 use crate::cases::slice_clocks;
-use crate::seeds::seeds;
+use crate::seeds::assert_clean;
 
 /// What node 1 writes waits on its way to node 3, which hears of its deletion by node 2.
 async fn put_through_one_and_delete_through_another(cluster: &Cluster) -> ClientResult {
@@ -119,9 +119,7 @@ fn an_origin_is_not_closed_while_a_down_fallback_holds_one_of_its_writes() {
 
 #[test]
 fn a_write_that_arrives_after_its_origin_was_closed_is_not_acknowledged() {
-    for seed in seeds() {
-        slice_clocks::origin_with_write_in_flight(seed).run().assert_clean();
-    }
+    assert_clean(slice_clocks::origin_with_write_in_flight);
 }
 
 #[test]
