@@ -207,9 +207,9 @@ impl<'a> Sweep<'a> {
             }
             let during = (shown.read.asked.at, shown.at);
             if self.promise.excuses(LostFact::Value, value, during) {
-                drop(waited_for.insert(value))
+                waited_for.insert(value);
             } else {
-                self.missed(value, shown.at, false)
+                self.missed(value, shown.at, false);
             }
         }
     }

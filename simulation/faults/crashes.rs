@@ -154,9 +154,9 @@ impl FaultInjector {
         let now = sim.elapsed();
         for client in killed {
             if sim.is_host_running(client.as_str()) {
-                drop(self.killed.insert(client))
+                self.killed.insert(client);
             } else {
-                drop_remaining_tasks(&self.history, now, || sim.bounce(client.as_str()))
+                drop_remaining_tasks(&self.history, now, || sim.bounce(client.as_str()));
             }
         }
     }

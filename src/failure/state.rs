@@ -58,7 +58,7 @@ impl fmt::Display for Cause {
             Self::LinkDown => f.write_str("its link is down"),
             Self::Silent { waited, unheard } => {
                 let heartbeats =
-                    if unheard { "and its heartbeats have stopped" } else { "though its heartbeats have not stopped" };
+                    if *unheard { "and its heartbeats have stopped" } else { "though its heartbeats have not stopped" };
                 let waited = waited.as_millis();
                 write!(f, "it sent no reply for {waited} ms, {heartbeats}")
             }

@@ -145,7 +145,7 @@ impl Cluster {
                 self.restart(*at);
             }
             Step::FailStore { at, sync } => {
-                self.nodes[*at].store.fail_next(if sync { StoreOperation::Sync } else { StoreOperation::Write })
+                self.nodes[*at].store.fail_next(if *sync { StoreOperation::Sync } else { StoreOperation::Write })
             }
         }
     }
