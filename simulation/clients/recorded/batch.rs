@@ -8,8 +8,7 @@ use cartwheel_client::{Bucket, Context, DeleteItem, Error, Object, PutItem, Writ
 
 use super::open_read::{OpenRead, names, without_names};
 use super::open_write::{NewWrite, OpenWrite};
-use super::recorder::{Named, Recorder, patience};
-use super::{as_strict, awaited};
+use super::recorder::{Named, Recorder, as_strict, awaited, patience};
 use crate::history::NAME;
 
 /// A batch of such items; await it.

@@ -6,8 +6,7 @@ use cartwheel_client::{Context, Delete, Error, QuorumKind, RequestId, Written};
 
 use super::open_write::NewWrite;
 use super::places::is_enough;
-use super::recorder::Recorder;
-use super::{as_strict, awaited};
+use super::recorder::{Recorder, as_strict, awaited};
 use crate::history::BucketKey;
 
 /// A delete; await it.

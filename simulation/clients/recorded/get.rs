@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use cartwheel_client::{Context, Error, Get, Object, QuorumKind};
 
-use super::awaited;
 use super::open_read::{names, without_names};
 use super::places::is_enough;
-use super::recorder::Recorder;
+use super::recorder::{Recorder, awaited};
 use crate::history::BucketKey;
 
 /// A read; await it.

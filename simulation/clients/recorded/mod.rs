@@ -70,26 +70,3 @@ impl RecordedClient {
         &self.client
     }
 }
-
-/// Lets a request be awaited as it is.
-macro_rules! awaited {
-    ($request:ident => $output:ty) => {
-        impl std::future::IntoFuture for $request {
-            type Output = $output;
-            type IntoFuture = futures::future::LocalBoxFuture<'static, $output>;
-
-            fn into_future(self) -> Self::IntoFuture {
-                Box::pin(self.send())
-            }
-        }
-    };
-}
-
-/// Lets a request count owners only, if the run says so.
-macro_rules! as_strict {
-    ($request:expr, $recorder:expr) => {
-        if $recorder.is_strict() { $request.strict() } else { $request }
-    };
-}
-
-pub(crate) use {as_strict, awaited};

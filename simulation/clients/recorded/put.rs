@@ -6,8 +6,7 @@ use cartwheel_client::{Context, Error, Put, QuorumKind, RequestId, Written};
 
 use super::open_write::NewWrite;
 use super::places::is_enough;
-use super::recorder::{Named, Recorder};
-use super::{as_strict, awaited};
+use super::recorder::{Named, Recorder, as_strict, awaited};
 use crate::history::{BucketKey, NAME};
 
 /// A put; await it.
