@@ -13,7 +13,7 @@ def assert_refused(site, command, reason):
 
 
 def test_users_get_and_lose_their_roles_in_the_audit_log(cluster):
-    with_certificate, with_password, changes = blocks(SECURITY, "users-and-roles")
+    with_certificate, with_password, changes, rotation = blocks(SECURITY, "users-and-roles")
     ada = "--tls trust --user ada --password-file ada.password"
     cluster.run(with_certificate)
     assert_refused(cluster, "get default greeting --tls shop", "shop")
@@ -23,6 +23,8 @@ def test_users_get_and_lose_their_roles_in_the_audit_log(cluster):
     cluster.run(changes)
     assert_refused(cluster, "bucket list --tls shop", "shop")
     assert_refused(cluster, f"bucket list {ada}", "password")
+
+    cluster.run(rotation)
 
     audit = cluster.follow(SECURITY, "audit-log")
     assert any("admin" in line and "shop" in line for line in audit.splitlines()), audit
