@@ -3,7 +3,7 @@
 //! observed: a coordinator that observed by itself would take a later add with a late attempt.
 
 use std::cmp::max_by_key;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -28,6 +28,7 @@ pub fn elements(record: &Record, now: WallTime) -> BTreeMap<&Bytes, u64> {
 pub fn adds_of(elements: &[Bytes], record: &Record, is_chosen: impl Fn(&Version) -> bool) -> Context {
     // The ids of earlier removes let a caller's retry be recognized by an owner that has missed its first attempt.
     let mut context = Context { dedup_ids: record.dedup_ids().clone(), ..Context::default() };
+    let elements = BTreeSet::from_iter(elements);
     for version in record
         .live()
         .filter(|version| version.bytes().is_some_and(|element| elements.contains(element)) && is_chosen(version))
@@ -70,13 +71,15 @@ pub fn check_room<'a>(
     elements_max: usize,
     local: &'a Record,
 ) -> Result<(), RequestError> {
+    let added = Vec::from_iter(added);
+    let bytes = local.visible(now).map(Version::len).chain(added.iter().map(|element| element.len())).sum();
+    // A set has at most as many elements as versions.
+    if local.versions().len() + added.len() <= elements_max && bytes <= RECORD_LEN_MAX {
+        return Ok(());
+    }
     let mut elements = elements(local, now);
     let before = elements.len();
-    let mut bytes: usize = local.visible(now).map(Version::len).sum();
-    for element in added {
-        elements.insert(element, 0);
-        bytes += element.len();
-    }
+    elements.extend(added.into_iter().map(|element| (element, 0)));
     if elements.len() > before.max(elements_max) || bytes > RECORD_LEN_MAX {
         let [elements, elements_max, bytes, bytes_max] =
             [elements.len(), elements_max, bytes, RECORD_LEN_MAX].map(|count| count as u64);

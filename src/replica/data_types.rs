@@ -19,7 +19,7 @@ use crate::message::Message;
 use crate::message::client::{Put, RequestError};
 use crate::version::RequestId;
 use crate::version::write_id;
-use crate::version::{ConflictRule, Context, Dot, Origin, Record, Stamp};
+use crate::version::{ConflictRule, Context, Dot, Origin, Record, Stamp, Version};
 use bytes::Bytes;
 
 /// The context of a read names every run, so merged runs must leave it room.
@@ -113,11 +113,12 @@ pub(super) fn deletable(write: &ClientWrite, record: &Record) -> usize {
 
 /// The elements of an add that another write had added, in the local record or in the replies to the read.
 pub(super) fn found_elements(write: &ClientWrite, terms: &Terms, local: &Record) -> usize {
-    let mut record = local.clone();
-    record.merge(&terms.found, ConflictRule::Siblings);
+    let is_added =
+        |version: &Version| version.bytes().is_some_and(|element| terms.elements.binary_search(element).is_ok());
+    let mut record = local.restricted_to(is_added);
+    record.merge(&terms.found.restricted_to(is_added), ConflictRule::Siblings);
     let added = record.visible(write.time).filter_map(|version| Some((version.bytes()?, version.request)));
-    let found =
-        added.filter(|(element, id)| terms.elements.binary_search(element).is_ok() && *id != id_of(write, element));
+    let found = added.filter(|(element, id)| *id != id_of(write, element));
     BTreeSet::from_iter(found.map(|(element, _)| element)).len()
 }
 

@@ -41,6 +41,9 @@ impl EndedWrites {
 
 impl DedupIds {
     pub fn contains(&self, request: RequestId) -> bool {
+        if self.is_empty() {
+            return false;
+        }
         let id = short(request);
         self.ids().contains(&id) || self.retried.ids().any(|retried| retried == id)
     }
@@ -114,13 +117,13 @@ impl DedupIds {
         news
     }
 
-    /// A copy without this write's id.
-    pub fn without(&self, request: RequestId) -> Self {
-        let mut others = self.clone();
+    /// These ids without the id of one write.
+    #[must_use]
+    pub fn without(mut self, request: RequestId) -> Self {
         if self.contains(request) {
-            others.retain(|id| id != short(request));
+            self.retain(|id| id != short(request));
         }
-        others
+        self
     }
 
     /// Removes the ids of ended writes.
@@ -323,7 +326,7 @@ mod tests {
         retried.pin(id(0), dot);
         let mut later = dedup_ids(1..100);
         later.join_older(&retried);
-        assert!(later.contains(id(0)) && !later.without(id(0)).contains(id(0)));
+        assert!(later.contains(id(0)) && !later.clone().without(id(0)).contains(id(0)));
         assert_eq!(DedupIds::from_bytes(&later.to_bytes()), Some(later.clone()));
         later.unpin(|ended| ended != dot);
         assert!(later.contains(id(0)));

@@ -14,6 +14,8 @@
 //! The format number and the tags are stored on disk, so their meaning must never change. The digest precedes the body,
 //! so that a replica can reply `Same` without decoding. A live dot is not repeated among the single dots.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
@@ -40,6 +42,9 @@ const FIELDS_WITH_EXTRAS: u32 = 10;
 /// The maximum encoded size of a version, not counting its value and aliases.
 const VERSION_LEN_MAX: usize = 64;
 
+/// A version takes at least the bytes of its request id.
+const VERSION_LEN_MIN: usize = 16;
+
 /// The bytes that the list headers take in a small record.
 const REST_LEN: usize = 8;
 
@@ -60,7 +65,9 @@ impl Record {
 
     fn write_fields(&self, fields: &mut FieldWriter) {
         fields.tuple(RECORD_FIELDS);
-        fields.history(&self.history, |dot| !self.holds(dot));
+        // Most records have no single dot.
+        let live: BTreeSet<_> = if self.history.dots().len() == 0 { BTreeSet::new() } else { self.dots().collect() };
+        fields.history(&self.history, |dot| !live.contains(&dot));
         fields.list(self.versions.len());
         self.versions.iter().for_each(|version| version.write_fields(fields));
         fields.bytes(&self.dedup_ids.to_bytes());
@@ -91,7 +98,9 @@ impl Record {
         let mut record = Self::new();
         fields.tuple(RECORD_FIELDS)?;
         record.history = fields.history()?;
-        for _ in 0..fields.list()? {
+        let versions = fields.list()? as usize;
+        record.versions.reserve_exact(versions.min(bytes.len() / VERSION_LEN_MIN));
+        for _ in 0..versions {
             let version = Version::read_fields(&mut fields, bytes)?;
             version.dots().for_each(|dot| record.history.insert(dot));
             record.versions.push(version);

@@ -1,6 +1,7 @@
 //! Fields of stored records and sealed contexts in MessagePack.
 //!
 //! Every write encodes and decodes these fields, so the fields are read in place, with no intermediate tree.
+//! The most common markers are handled here, since a call of `rmp` costs more than such a field.
 
 use std::fmt::Display;
 
@@ -20,29 +21,51 @@ impl<'body> FieldReader<'body> {
     }
 
     /// Reads the header of a list, and returns the list's number of elements.
+    #[inline]
     pub(super) fn list(&mut self) -> Result<u32, Malformed> {
-        rmp::decode::read_array_len(&mut self.0).map_err(malformed)
+        match self.0 {
+            [marker @ SHORT_LIST..=0x9f, rest @ ..] => self.took(u32::from(marker - SHORT_LIST), rest),
+            _ => rmp::decode::read_array_len(&mut self.0).map_err(malformed),
+        }
+    }
+
+    #[inline]
+    fn took<T>(&mut self, field: T, rest: &'body [u8]) -> Result<T, Malformed> {
+        self.0 = rest;
+        Ok(field)
     }
 
     /// Reads the header of a tuple, and checks its number of fields.
+    #[inline]
     pub(super) fn tuple(&mut self, fields: u32) -> Result<(), Malformed> {
         let found = self.list()?;
         if found != fields {
-            return Err(malformed(format!("{found} fields, expected {fields}")));
+            return Err(malformed(format_args!("{found} fields, expected {fields}")));
         }
         Ok(())
     }
 
+    #[inline]
     pub(super) fn number(&mut self) -> Result<u64, Malformed> {
-        rmp::decode::read_int(&mut self.0).map_err(malformed)
+        match *self.0 {
+            [small @ ..0x80, ref rest @ ..] => self.took(small.into(), rest),
+            [U64, a, b, c, d, e, f, g, h, ref rest @ ..] => {
+                self.took(u64::from_be_bytes([a, b, c, d, e, f, g, h]), rest)
+            }
+            _ => rmp::decode::read_int(&mut self.0).map_err(malformed),
+        }
     }
 
     pub(super) fn flag(&mut self) -> Result<bool, Malformed> {
         rmp::decode::read_bool(&mut self.0).map_err(malformed)
     }
 
+    #[inline]
     pub(super) fn bytes(&mut self) -> Result<&'body [u8], Malformed> {
-        let len = rmp::decode::read_bin_len(&mut self.0).map_err(malformed)?;
+        let len = match self.0 {
+            [SHORT_BYTES, len, rest @ ..] => self.took(u32::from(*len), rest)?,
+            _ => rmp::decode::read_bin_len(&mut self.0).map_err(malformed)?,
+        };
         let split = self.0.split_at_checked(len as usize);
         let (bytes, rest) = split.ok_or_else(|| {
             let left = self.0.len();
@@ -52,6 +75,7 @@ impl<'body> FieldReader<'body> {
         Ok(bytes)
     }
 
+    #[inline]
     pub(super) fn dot(&mut self) -> Result<Dot, Malformed> {
         self.tuple(2)?;
         let origin = Origin(self.number()?);
@@ -99,9 +123,13 @@ impl<'body> FieldReader<'body> {
 /// The longest encoded dot, in bytes: two numbers of nine bytes each, and a one-byte array marker.
 pub(super) const DOT_LEN_MAX: usize = 19;
 
-/// MessagePack's marker of no value.
+/// MessagePack's markers of no value, of a list of under 16 elements, of under 256 bytes, and of a 64-bit number.
 const NIL: u8 = 0xc0;
+const SHORT_LIST: u8 = 0x90;
+const SHORT_BYTES: u8 = 0xc4;
+const U64: u8 = 0xcf;
 
+#[cold]
 fn malformed(cause: impl Display) -> Malformed {
     let cause = cause.to_string();
     Malformed { cause }
@@ -119,12 +147,20 @@ impl FieldWriter {
         self.tuple(u32::try_from(len).unwrap_or(u32::MAX));
     }
 
+    #[inline]
     pub(super) fn tuple(&mut self, fields: u32) {
-        let _ = rmp::encode::write_array_len(&mut self.0, fields);
+        match fields {
+            ..16 => self.0.as_mut_vec().push(SHORT_LIST + fields as u8),
+            _ => drop(rmp::encode::write_array_len(&mut self.0, fields)),
+        }
     }
 
+    #[inline]
     pub(super) fn number(&mut self, number: u64) {
-        let _ = rmp::encode::write_uint(&mut self.0, number);
+        match number {
+            ..0x80 => self.0.as_mut_vec().push(number as u8),
+            _ => drop(rmp::encode::write_uint(&mut self.0, number)),
+        }
     }
 
     pub(super) fn flag(&mut self, flag: bool) {

@@ -32,7 +32,7 @@ impl History {
 
     /// Whether any dot of the origin is in the set.
     pub fn knows(&self, origin: Origin) -> bool {
-        self.up_to(origin) > 0 || self.dots.iter().any(|dot| dot.origin == origin)
+        self.up_to(origin) > 0 || self.first_single(origin).is_some()
     }
 
     pub fn insert(&mut self, dot: Dot) {
@@ -102,18 +102,17 @@ impl History {
         self.dots.iter().copied()
     }
 
+    fn first_single(&self, origin: Origin) -> Option<Dot> {
+        self.dots.range(Dot { origin, counter: 0 }..).next().copied().filter(|dot| dot.origin == origin)
+    }
+
     /// Restores the canonical form for one origin whose counter or dots have changed.
     fn fold(&mut self, origin: Origin) {
         if self.dots.is_empty() {
             return;
         }
         let mut up_to = self.up_to(origin);
-        let all = Dot { origin, counter: 0 }..=Dot { origin, counter: u64::MAX };
-        let singles: Vec<Dot> = self.dots.range(all).copied().collect();
-        for dot in singles {
-            if dot.counter > up_to.saturating_add(1) {
-                break;
-            }
+        while let Some(dot) = self.first_single(origin).filter(|dot| dot.counter <= up_to.saturating_add(1)) {
             up_to = up_to.max(dot.counter);
             self.dots.remove(&dot);
         }

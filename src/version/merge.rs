@@ -1,5 +1,8 @@
 //! Record updates: a client's write, and the merge of two stores' records.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::record::LiveDots;
 use super::{ConflictRule, Context, DedupIds, Dot, History, Record, RequestId, Stamp, Value, Version, planted};
 use crate::failpoints::{self, PlantedBug};
 
@@ -31,13 +34,13 @@ impl Record {
             self.history.join(&context.history);
             return Losses::default();
         }
-        let drained_epoch = context.dedup_ids.without(own);
+        let named_ids = context.dedup_ids.clone().without(own);
         let named = |version: &&Version| {
             let seen = version.dots().any(|dot| context.history.contains(dot));
-            seen || drained_epoch.contains(version.request)
+            seen || named_ids.contains(version.request)
         };
         let is_older = self.history.includes(&context.history);
-        self.dedup_ids.pin_all(&drained_epoch);
+        self.dedup_ids.pin_all(&named_ids);
         let mut replaced = Vec::new();
         for version in self.versions.iter().filter(named) {
             replaced.push(version.request);
@@ -45,10 +48,10 @@ impl Record {
                 self.dedup_ids.pin(version.request, version.dot);
             }
         }
-        self.versions.retain(|version| !replaced.contains(&version.request));
+        self.versions.retain(|version| !named(&version));
         self.cover(&context.history);
         // The ids of the versions just replaced count as the newest, even if the context lists them as older.
-        let earlier = replaced.iter().fold(drained_epoch, |dedup_ids, id| dedup_ids.without(*id));
+        let earlier = replaced.iter().fold(named_ids, |dedup_ids, id| dedup_ids.without(*id));
         let dedup_ids = self.join_dedup_ids(&earlier, is_older) + self.dedup_ids.extend(&replaced);
         Losses { values: 0, dedup_ids }
     }
@@ -57,8 +60,9 @@ impl Record {
     /// Returns whether any version was dropped. The dots of dropped versions stay in the history.
     pub fn drop_obsolete(&mut self, other: &Self, has_processed: impl Fn(Dot) -> bool) -> bool {
         let before = self.versions.len();
+        let mut live = LiveDots::of(other);
         self.versions.retain(|version| {
-            let is_held = version.dots().any(|dot| other.holds(dot));
+            let is_held = version.dots().any(|dot| live.contains(dot));
             is_held || !version.dots().any(&has_processed)
         });
         self.versions.len() < before
@@ -78,7 +82,12 @@ impl Record {
                 self.versions.push(version);
                 self.keep_winner(&[]);
             }
-            ConflictRule::Siblings | ConflictRule::Refuse => self.join_version(&version),
+            ConflictRule::Siblings | ConflictRule::Refuse => {
+                match self.versions.iter_mut().find(|own| own.request == version.request) {
+                    Some(own) => own.join_attempts(&version),
+                    None => self.versions.push(version),
+                }
+            }
         }
         self.sort();
     }
@@ -116,19 +125,19 @@ impl Record {
 
     /// Removes the versions that either record has replaced, aliases included, and adds their ids to the dedup ids.
     fn merge_siblings(&mut self, other: &Self) -> usize {
-        let replaced = self.replaced_between(other);
+        let replaced: Vec<_> = self.replaced_between(other).map(|version| version.request).collect();
+        let gone = BTreeSet::from_iter(&replaced);
         let known = self.dedup_ids.clone();
         let is_gone = |version: &Version| {
             let request = version.request;
-            let dedup_id = known.contains(request) || other.dedup_ids.contains(request);
-            dedup_id || replaced.contains(&request)
+            known.contains(request) || other.dedup_ids.contains(request) || gone.contains(&request)
         };
         let retried = self.versions.iter().chain(&other.versions);
         for version in retried.filter(|version| version.repeated && is_gone(version)) {
             self.dedup_ids.pin(version.request, version.dot);
         }
         self.versions.retain(|version| !is_gone(version));
-        other.versions.iter().filter(|version| !is_gone(version)).for_each(|version| self.join_version(version));
+        self.join_versions(other, is_gone);
         let is_older = self.history.includes(&other.history);
         self.join_dedup_ids(&other.dedup_ids, is_older) + self.dedup_ids.extend(&replaced)
     }
@@ -142,28 +151,37 @@ impl Record {
         self.dedup_ids.join(others)
     }
 
-    /// Ids of writes that one record holds and the other has replaced.
-    fn replaced_between(&self, other: &Self) -> Vec<RequestId> {
-        let own = self.versions.iter().filter(|version| other.has_replaced(version));
-        let others = other.versions.iter().filter(|version| self.has_replaced(version));
-        own.chain(others).map(|version| version.request).collect()
+    /// The versions that one record holds and the other has replaced.
+    fn replaced_between<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Version> {
+        other.replaced_of(self).chain(self.replaced_of(other))
     }
 
-    /// Adds a version. If the record has another attempt of the same write, joins the two into one version.
-    fn join_version(&mut self, version: &Version) {
-        let mut versions = self.versions.iter_mut();
-        match versions.find(|own| own.request == version.request) {
-            Some(own) => own.join_attempts(version),
-            None => self.versions.push(version.clone()),
+    /// Adds the versions of another record. Two attempts of the same write become one version.
+    fn join_versions(&mut self, other: &Self, is_gone: impl Fn(&Version) -> bool) {
+        let mut live = LiveDots::of(self);
+        let mut is_known = |version: &Version| live.version(version.dot).is_some_and(|own| own.has_attempts(version));
+        let news = other.versions.iter().filter(|version| !is_known(version) && !is_gone(version));
+        let mut news: BTreeMap<_, _> = news.map(|version| (version.request, version)).collect();
+        for own in &mut self.versions {
+            if let Some(attempt) = news.remove(&own.request) {
+                own.join_attempts(attempt);
+            }
         }
+        self.versions.extend(news.into_values().cloned());
     }
 
+    /// A stable sort, which merges the sorted versions and a few new ones in linear time.
     pub(super) fn sort(&mut self) {
-        self.versions.sort_unstable_by_key(|version| version.dot);
+        self.versions.sort_by_key(|version| version.dot);
     }
 }
 
 impl Version {
+    /// Whether a version with the same dot adds nothing to this version.
+    fn has_attempts(&self, other: &Self) -> bool {
+        self.request == other.request && self.aliases == other.aliases && self.repeated >= other.repeated
+    }
+
     fn join_attempts(&mut self, other: &Self) {
         self.repeated |= other.repeated;
         if self.dot == other.dot && self.aliases == other.aliases {
@@ -205,16 +223,11 @@ impl Version {
 impl Record {
     /// Keeps the winning version of two records. Returns the number of values that lost to a concurrent write.
     pub(super) fn merge_last_writers(&mut self, other: &Self) -> usize {
-        let obsolete = self.obsolete_between(other);
-        let news: Vec<Version> = other.versions.iter().filter(|version| !self.holds(version.dot)).cloned().collect();
+        let obsolete: Vec<_> = self.replaced_between(other).map(|version| version.dot).collect();
+        let mut live = LiveDots::of(self);
+        let news: Vec<Version> = other.versions.iter().filter(|version| !live.contains(version.dot)).cloned().collect();
         self.versions.extend(news);
         self.keep_winner(&obsolete)
-    }
-
-    fn obsolete_between(&self, other: &Self) -> Vec<Dot> {
-        let own = self.versions.iter().filter(|version| other.has_replaced(version));
-        let others = other.versions.iter().filter(|version| self.has_replaced(version));
-        own.chain(others).map(|version| version.dot).collect()
     }
 
     /// Drops all versions except the winner. Returns the number of values lost. Other attempts of the winning write

@@ -32,7 +32,7 @@ impl Record {
                 other.versions.retain(known);
             }
             PlantedBug::StampAMerge => {
-                let news = other.versions.iter_mut().filter(|version| !self.holds(version.dot));
+                let news = other.versions.iter_mut().filter(|version| self.dots().all(|dot| dot != version.dot));
                 news.for_each(|version| version.stamp.0 += 1);
             }
             PlantedBug::KeepLwwLosers if last_writer => {

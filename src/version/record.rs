@@ -241,21 +241,22 @@ impl Record {
         Self { dedup_ids: DedupIds::default(), ..self.clone() }
     }
 
+    /// The record with only some versions. Two records that are restricted alike merge as they do as a whole.
+    pub fn restricted_to(&self, keeps: impl Fn(&Version) -> bool) -> Self {
+        let versions = self.versions.iter().filter(|version| keeps(version)).cloned().collect();
+        Self { history: self.history.clone(), versions, dedup_ids: self.dedup_ids.clone() }
+    }
+
     /// Whether this record has replaced a version that another record still holds.
     pub fn replaces(&self, other: &Self) -> bool {
-        let mut versions = other.versions.iter();
-        versions.any(|version| self.has_replaced(version))
+        self.replaced_of(other).next().is_some()
     }
 
-    /// Whether one of the versions has this dot.
-    pub(super) fn holds(&self, dot: Dot) -> bool {
-        self.versions.iter().any(|version| version.has(dot))
-    }
-
-    /// Whether the record has seen the version and no longer holds it.
-    pub(super) fn has_replaced(&self, version: &Version) -> bool {
-        let mut dots = version.dots();
-        dots.any(|dot| self.history.contains(dot) && !self.holds(dot))
+    /// The versions of another record that this record has seen and no longer holds.
+    pub(super) fn replaced_of<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Version> {
+        let mut live = LiveDots::of(self);
+        let versions = other.versions.iter();
+        versions.filter(move |version| version.dots().any(|dot| !live.contains(dot) && self.history.contains(dot)))
     }
 
     /// The record's digest, which excludes the dedup ids.
@@ -263,6 +264,37 @@ impl Record {
         Digest::of(&self.history, &self.versions)
     }
 }
+
+/// Finds the dots of a record's versions, aliases included: in constant time for dots in the order of the versions,
+/// and else by binary search.
+pub(super) struct LiveDots<'a> {
+    versions: &'a [Version],
+    /// The position after the version that was found last.
+    next: usize,
+    aliases: Vec<Dot>,
+}
+
+impl<'a> LiveDots<'a> {
+    pub(super) fn of(record: &'a Record) -> Self {
+        let mut aliases: Vec<_> = record.versions.iter().flat_map(|version| &version.aliases).copied().collect();
+        aliases.sort_unstable();
+        Self { versions: &record.versions, next: 0, aliases }
+    }
+
+    pub(super) fn contains(&mut self, dot: Dot) -> bool {
+        self.version(dot).is_some() || self.aliases.binary_search(&dot).is_ok()
+    }
+
+    /// The version whose own dot this is.
+    pub(super) fn version(&mut self, dot: Dot) -> Option<&'a Version> {
+        if self.versions.get(self.next).is_none_or(|version| version.dot != dot) {
+            self.next = self.versions.binary_search_by_key(&dot, |version| version.dot).ok()?;
+        }
+        self.next += 1;
+        self.versions.get(self.next - 1)
+    }
+}
+
 // The values in a lost node's record that the cluster does not have (REPLICATION.md, "Slice clocks and GC").
 
 impl Record {
