@@ -7,7 +7,8 @@ use std::{io, iter, mem};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel::store::{
-    Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, ReadPriority, StoreError, StoreOperation, StoredKey,
+    Batch, BatchEntry, Bulk, Family, Peek, Range, RangeRead, ReadPriority, Selected, Selection, StoreError,
+    StoreOperation, StoredKey,
 };
 use itertools::{Either, Itertools};
 use rocksdb::properties::PropName;
@@ -143,10 +144,13 @@ impl Engine {
     }
 
     pub(crate) fn range(&self, range: &Range, priority: ReadPriority) -> Result<RangeRead, StoreError> {
-        if range.is_reversed && range.family != PACKED {
-            return range.read(self.stored(range.family, &range.from, &range.until, Direction::Reverse)?);
-        }
-        let entries = self.entries(range.family, &range.from, &range.until)?;
+        let entries = match range.family {
+            PACKED => Either::Left(self.entries(PACKED, &range.from, &range.until)?),
+            family => {
+                let direction = if range.is_reversed { Direction::Reverse } else { Direction::Forward };
+                Either::Right(self.stored(family, (&range.from, &range.until), direction, range.selection.as_ref())?)
+            }
+        };
         let mut cpu_yield = (priority == ReadPriority::Background).then(CpuYield::begin);
         range.read(entries.inspect(|entry| {
             if let (Some(cpu_yield), Ok((key, value))) = (&mut cpu_yield, entry) {
@@ -173,22 +177,22 @@ impl Engine {
         until: &[u8],
     ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>>, StoreError> {
         if family != PACKED {
-            return self.stored(family, from, until, Direction::Forward).map(Either::Left);
+            return self.stored(family, (from, until), Direction::Forward, None).map(Either::Left);
         }
         let [high, low] = pack_of(until);
-        let stored = self.stored(family, &pack_of(from), &[high, low, 0], Direction::Forward)?;
+        let stored = self.stored(family, (&pack_of(from), &[high, low, 0]), Direction::Forward, None)?;
         let entries = stored.map(|pack| packs::decode(&pack?.1)).flatten_ok();
         Ok(Either::Right(entries.filter_ok(move |(key, _)| (from..until).contains(&&key[..]))))
     }
 
     /// Iterates over the entries as RocksDB stores them, without splitting packs into their entries.
-    fn stored(
-        &self,
+    fn stored<'a>(
+        &'a self,
         family: Family,
-        from: &[u8],
-        until: &[u8],
+        (from, until): (&[u8], &[u8]),
         direction: Direction,
-    ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'_>, StoreError> {
+        selection: Option<&'a Selection>,
+    ) -> Result<impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<'a>, StoreError> {
         let handle = self.handle(family, StoreOperation::Read)?;
         // RocksDB fails on inverted bounds; the store's contract treats them as an empty range.
         let until = until.max(from);
@@ -201,12 +205,18 @@ impl Engine {
             entries.seek(from)
         }
         let (mut arena, mut is_first, mut has_ended) = (BytesMut::new(), true, false);
+        let mut select = selection.map(Selection::selector);
         Ok(iter::from_fn(move || {
             if !mem::take(&mut is_first) && !has_ended {
                 if is_reversed { entries.prev() } else { entries.next() }
             }
-            if let Some((key, value)) = entries.item() {
-                return Some(Ok((copied_into(&mut arena, key), copied_into(&mut arena, value))));
+            while let Some((key, value)) = entries.item() {
+                match select.as_mut().map_or(Selected::Take, |select| select(key)) {
+                    Selected::Take => return Some(Ok((copied_into(&mut arena, key), copied_into(&mut arena, value)))),
+                    Selected::Skip => entries.next(),
+                    Selected::Seek(key) => entries.seek(key),
+                    Selected::End => break,
+                }
             }
             let error = entries.status().err().filter(|_| !has_ended);
             has_ended = true;

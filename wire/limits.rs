@@ -233,10 +233,6 @@ pub const QUEUED_PER_KEY_MAX: usize = 1024;
 /// The most links to one peer (rule 11: min(shards, 4)).
 pub const LINKS_PER_PEER_MAX: u16 = 4;
 
-/// The most records that an owner reads, values included, for one reply to a listing. Records of other buckets are read
-/// and skipped.
-pub const RANGE_ENTRIES_MAX: usize = 128;
-
 /// A range read of a listing ends after this many bytes of records. The last record may exceed the limit, so a range
 /// holds at most this many bytes plus one record of full size.
 pub const RANGE_BYTES_MAX: usize = 1024 * 1024;
@@ -250,6 +246,9 @@ pub const LIST_PAGE_TIME: Duration = Duration::from_millis(500);
 /// How long a listing waits for an owner before asking another owner. A healthy owner reads a range in a few
 /// milliseconds, even a mebibyte from a slow disk. A frozen owner delays each page by this time only once.
 pub const LIST_HEDGE: Duration = Duration::from_millis(100);
+
+/// The most partitions that one page of a listing reads at once.
+pub const LIST_PARTITIONS_MAX: usize = 8;
 
 /// The most elements of one request on a set. A record keeps as many dedup ids of retried adds.
 pub const ELEMENTS_MAX: usize = RETRIED_DEDUP_IDS_MAX;

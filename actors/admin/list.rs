@@ -6,12 +6,12 @@ use std::time::Duration;
 use actix::Recipient;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::key::{BucketId, PartitionId};
-use cartwheel::listing::{Excerpt, IndexWalk, Listing, ListingStep, NotListed, ScanPage, runs_of};
+use cartwheel::listing::{Excerpt, IndexWalk, Listing, ListingStep, NotListed, ScanPage};
 use cartwheel::message::client::{BucketSizes, List, Listed, RequestError, Scan, Scanned};
 use cartwheel::message::replica::{ReplicaList, ReplicaListed, ReplicaScan, ReplicaScanned};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Range, RangeRead, SliceId};
+use cartwheel::store::{RangeRead, SliceId};
 use cartwheel::time::WallTime;
 use cartwheel::version::ContextSecret;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -78,23 +78,11 @@ impl ListAdmin {
             let cause = "its store is being rebuilt".to_owned();
             return Err(RequestError::NotServing { node: self.node, cause });
         }
-        let (bucket, excerpt) = (list.bucket, Excerpt::new(list, n));
-        let (buckets, range) = (self.shards.read_buckets(slice).await, excerpt.range());
-        let (mut all, mut bytes) = (RangeRead { entries: Vec::new(), whole: true }, 0);
-        let runs = runs_of(bucket, slice, &buckets, ring.layout().partition_bits());
-        for (from, until, _) in runs.filter(|(_, until, _)| *until > range.from) {
-            if all.entries.len() >= range.entries_max || bytes >= range.bytes_max {
-                all.whole = false;
-                break;
-            }
-            let run = self.reader.read(Range { from: from.max(range.from.clone()), until, ..range.clone() }).await?;
-            bytes += run.entries.iter().map(|(_, record)| record.len()).sum::<usize>();
-            all.entries.extend(run.entries);
-            if !run.whole {
-                all.whole = false;
-                break;
-            }
-        }
+        let excerpt = Excerpt::new(list, n);
+        let range = excerpt.range(&self.shards.read_buckets(slice).await, ring.layout().partition_bits());
+        let is_empty = range.from >= range.until;
+        let all =
+            if is_empty { RangeRead { entries: Vec::new(), whole: true } } else { self.reader.read(range).await? };
         let now = self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
         excerpt.check_time(&all, now)?;
         // Take the view after the read: cleanup may have dropped the slice meanwhile.

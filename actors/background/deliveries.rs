@@ -126,5 +126,6 @@ fn range(owner: NodeId, after: &Bytes, entries_max: usize) -> Range {
         entries_max,
         bytes_max: RANGE_BYTES_MAX,
         is_reversed: false,
+        selection: None,
     }
 }

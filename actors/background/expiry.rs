@@ -54,6 +54,7 @@ impl ExpiryJob<'_> {
             entries_max,
             bytes_max: RANGE_BYTES_MAX,
             is_reversed: false,
+            selection: None,
         };
         // Most passes find nothing, and need no permit.
         while !self.0.reader.read(range(from, 1)).await?.entries.is_empty() {

@@ -139,6 +139,7 @@ pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
         entries_max: usize::MAX,
         bytes_max: RANGE_BYTES_MAX,
         is_reversed: false,
+        selection: None,
     }
 }
 

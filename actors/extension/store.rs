@@ -136,6 +136,7 @@ impl ExtensionStore {
             entries_max,
             bytes_max: RANGE_BYTES_MAX,
             is_reversed: false,
+            selection: None,
         };
         let credit = Credit::of(&self.reads, 1).await?;
         let (reply, received) = oneshot::channel();

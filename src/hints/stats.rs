@@ -123,6 +123,7 @@ impl HintScan {
             entries_max: HINT_SCAN_ENTRIES_MAX,
             bytes_max: HINT_SCAN_BYTES_MAX,
             is_reversed: false,
+            selection: None,
         }
     }
 

@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 
+use super::leaves::runs_of;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::layout::View;
-use crate::limits::{RANGE_BYTES_MAX, RANGE_ENTRIES_MAX};
+use crate::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
 use crate::message::client::RequestError;
 use crate::message::replica::{ReplicaList, ReplicaListed};
-use crate::store::{Range, RangeRead, SliceId, StoredKey, successor};
+use crate::store::{Range, RangeRead, Selection, SliceId, StoredKey, successor};
 use crate::time::WallTime;
 use crate::version::Record;
 
@@ -25,16 +26,22 @@ impl Excerpt {
         Self { list, n }
     }
 
-    /// The key range to read. The range includes the keys of other buckets in the same slice.
-    pub fn range(&self) -> Range {
-        let partition = PartitionId(self.list.partition);
-        let (first, until) = StoredKey::range_of(SliceId { partition, n: self.n });
+    /// The key range to read. `buckets` has the bucket bits of each Merkle leaf of the slice.
+    pub fn range(&self, buckets: &[u32], partition_bits: u8) -> Range {
+        let slice = SliceId { partition: PartitionId(self.list.partition), n: self.n };
+        let (first, until) = StoredKey::range_of(slice);
         // A cursor comes from a client, so clamp the range to the slice.
         let from = first.max(match &self.list.after {
             after if failpoints::is_planted(PlantedBug::RepeatLastKeyOfPage) => after.clone(),
             after => successor(after),
         });
-        Range::of_records(from, until, RANGE_ENTRIES_MAX, RANGE_BYTES_MAX)
+        let runs = runs_of(self.list.bucket, slice, buckets, partition_bits);
+        let parts: Vec<_> = runs.map(|(from, until, _)| (from, until)).filter(|(_, until)| *until > from).collect();
+        let from = parts.first().map_or(&until, |(first, _)| first.max(&from)).clone();
+        let selects = !failpoints::is_planted(PlantedBug::ListOtherBuckets);
+        let selection = selects.then_some(Selection { bucket: self.list.bucket, parts });
+        let limit = self.list.limit.clamp(1, LIST_LIMIT_MAX) as usize;
+        Range { selection, ..Range::of_records(from, until, limit, RANGE_BYTES_MAX) }
     }
 
     /// The reply for the entries read.
@@ -47,7 +54,8 @@ impl Excerpt {
             }
             if self.is_of_bucket(&key) || failpoints::is_planted(PlantedBug::ListOtherBuckets) {
                 // A corrupt record is listed: the key exists, and a read of the key reports the error.
-                let live = Record::decode(&record).map_or(true, |record| record.visible(now).next().is_some());
+                let live = Record::is_plain(&record)
+                    || Record::decode(&record).map_or(true, |record| record.visible(now).next().is_some());
                 listed.keys.push((key.clone(), live));
             }
             listed.through = key;
@@ -65,7 +73,7 @@ impl Excerpt {
     }
 
     fn is_of_bucket(&self, key: &Bytes) -> bool {
-        StoredKey::parse(key.clone()).is_ok_and(|key| key.bucket() == self.list.bucket)
+        StoredKey::bucket_of(key) == Some(self.list.bucket)
     }
 }
 
@@ -95,12 +103,12 @@ mod tests {
     #[test]
     fn a_range_begins_behind_the_cursor_and_stays_within_the_slice() {
         let (first, until) = StoredKey::range_of(SliceId { partition: PartitionId(2), n: 3 });
-        assert_eq!(excerpt(Bytes::new(), 1).range().from, first);
-        let behind = excerpt(key(5, 7), 1).range();
-        assert!(key(5, 7) < behind.from && behind.from < key(5, 8));
+        assert!(excerpt(Bytes::new(), 1).range(&[u32::MAX; 1024], 2).from.starts_with(&first));
+        let behind = excerpt(key(5, 1 << 63 | 7), 1).range(&[u32::MAX; 1024], 2);
+        assert!(key(5, 1 << 63 | 7) < behind.from && behind.from < key(5, 1 << 63 | 8));
         assert_eq!(behind.until, until);
-        let before = excerpt(Bytes::from_static(b"\0"), 1).range();
-        assert_eq!(before.from, first, "no keys of another slice are read");
+        let before = excerpt(Bytes::from_static(b"\0"), 1).range(&[u32::MAX; 1024], 2);
+        assert!(before.from.starts_with(&first), "no keys of another slice are read");
     }
 
     #[test]

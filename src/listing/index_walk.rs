@@ -42,6 +42,7 @@ impl IndexWalk {
             entries_max: if self.scan.delimiter.is_empty() { wanted.max(ENTRIES_PER_SEEK) } else { ENTRIES_PER_SEEK },
             bytes_max: RANGE_BYTES_MAX,
             is_reversed: self.scan.reverse,
+            selection: None,
         })
     }
 

@@ -1,7 +1,7 @@
 //! Listing the keys of a bucket.
 //!
-//! A listing walks the partitions in order, and asks r owners of each partition for the next keys. A key is listed if
-//! any of the r owners has a live value. A listing never omits an existing key, but may include a key whose delete has
+//! A listing walks the partitions in order, several at once, and asks r owners of each for the next keys. A key is
+//! listed if any of the r owners has a live value. A listing never omits an existing key, but may include a key whose delete has
 //! not reached every owner. If an owner does not reply in time, the listing asks another owner.
 //!
 //! ```text

@@ -1,6 +1,6 @@
 //! The walk of a listing over the partitions, and the merge of the owners' replies.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,8 +10,7 @@ use super::cursor::Cursor;
 use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
-use crate::layout::Placement;
-use crate::limits::{LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, RETRY_AFTER_MS};
+use crate::limits::{LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, RETRY_AFTER_MS};
 use crate::message::client::{List, Listed, RequestError};
 use crate::message::replica::{ReplicaList, ReplicaListed};
 use crate::node::NodeId;
@@ -26,10 +25,12 @@ pub struct Listing {
     bucket: Arc<Bucket>,
     limit: usize,
     cursor: Cursor,
-    owners: Owners,
-    answers: Vec<ReplicaListed>,
-    /// Whether an owner of the current range refused a request as overloaded.
-    busy: bool,
+    /// The reads of the range at the cursor, and of the next partitions.
+    reads: VecDeque<RangeQuorum>,
+    /// Slow owners. The listing asks a slow owner last, and does not rely on the owner until it replies.
+    slow: BTreeSet<NodeId>,
+    /// The partitions that this page has read with one request, and their keys.
+    sample: (usize, usize),
     began: Moment,
     /// The time after which this page starts to read no further key range.
     page_end: Moment,
@@ -73,10 +74,10 @@ impl Listing {
             bucket,
             limit: list.limit.clamp(1, LIST_LIMIT_MAX) as usize
                 + usize::from(failpoints::is_planted(PlantedBug::OverfillAPage)),
+            reads: VecDeque::new(),
             cursor,
-            owners: Owners::default(),
-            answers: Vec::new(),
-            busy: false,
+            slow: BTreeSet::new(),
+            sample: (0, 0),
             began: now,
             page_end: now.after(LIST_PAGE_TIME.min(wait / 2)),
             // Time out before the client does, so that the error can say how many owners replied.
@@ -89,21 +90,21 @@ impl Listing {
 
     pub fn step(&mut self, now: Moment) -> ListingStep {
         while !self.done {
-            let missing = self.r().saturating_sub(self.answers.len());
+            self.read_ahead();
             // A page that has already read a range ends at the page's time limit. The next page reads the current range
             // again, with a full timeout.
             let deadline = if self.has_progress { self.page_end } else { self.deadline };
-            if missing > 0 && now < deadline {
-                let placement = placement(&self.ring, &self.bucket, &self.cursor);
-                let owners = placement.readers();
-                if let Some(owner) = self.owners.next(owners, missing, now) {
-                    return ListingStep::Ask(owner, self.request());
+            let read = &self.reads[0];
+            let (is_complete, busy) = (read.missing() == 0, read.busy);
+            if !is_complete && now < deadline {
+                if let Some(ask) = self.ask(now) {
+                    return ask;
                 }
-                if let Some(until) = self.owners.wait_until(owners, deadline) {
+                if let Some(until) = self.reads[0].wait_until(deadline) {
                     return ListingStep::Wait(until);
                 }
             }
-            if missing == 0 || !self.busy && now < deadline {
+            if is_complete || !busy && now < deadline {
                 self.join(now);
             } else if self.has_progress {
                 self.end_here();
@@ -117,38 +118,56 @@ impl Listing {
     /// Records the outcome of a request to an owner. The outcome may be late, and belong to an earlier range.
     pub fn answered(&mut self, owner: NodeId, request: &ReplicaList, answer: Result<ReplicaListed, NotListed>) {
         if answer.is_ok() {
-            self.owners.answered(owner);
+            self.slow.remove(&owner);
         }
-        if (request.partition, &request.after) != (self.cursor.partition, &self.cursor.after) {
+        let is_asked = |read: &&mut RangeQuorum| (read.partition, &read.after) == (request.partition, &request.after);
+        let Some(read) = self.reads.iter_mut().find(is_asked) else {
             return;
-        }
-        self.owners.ended(owner);
-        self.busy |= answer == Err(NotListed::Busy);
-        // A reply that does not advance the cursor would cause the same request to repeat forever.
-        let view = self.ring.layout().view();
-        let makes_progress = |answer: &ReplicaListed| answer.through.is_empty() || answer.through > self.cursor.after;
+        };
+        read.in_flight.retain(|other| *other != owner);
+        read.busy |= answer == Err(NotListed::Busy);
         // A former owner may lack keys that were written after the layout change.
-        let answer = answer.ok().filter(|answer| view.counts_for_reads(answer.view));
-        self.answers.extend(answer.filter(makes_progress));
+        let answer = answer.ok().filter(|answer| self.ring.layout().view().counts_for_reads(answer.view));
+        // A reply that does not advance the cursor would cause the same request to repeat forever.
+        read.answers.extend(answer.filter(|answer| answer.through.is_empty() || answer.through > request.after));
     }
 
-    fn r(&self) -> usize {
-        if failpoints::is_planted(PlantedBug::ListOneOwner) {
-            1
-        } else {
-            let placement = placement(&self.ring, &self.bucket, &self.cursor);
-            let r = self.bucket.r.without_zones(placement.readers_and_lost());
-            usize::from(r).min(placement.readers().len())
+    /// Begins to read as many partitions as the page is likely to need. Keys are placed by hash, so all partitions have
+    /// about as many.
+    fn read_ahead(&mut self) {
+        let (sampled, keys) = self.sample;
+        let needed = (self.wanted() * sampled).div_ceil(keys.max(1)).clamp(1, LIST_PARTITIONS_MAX);
+        if self.reads.front().is_none_or(|read| read.partition != self.cursor.partition) {
+            self.reads.push_front(self.read_of(self.cursor.partition, self.cursor.after.clone()));
+        }
+        let partitions = (self.cursor.partition..=u16::MAX).take(needed).skip(self.reads.len());
+        let bits = self.ring.layout().partition_bits();
+        for partition in partitions.take_while(|partition| u32::from(*partition) >> bits == 0) {
+            self.reads.push_back(self.read_of(partition, Bytes::new()));
         }
     }
 
-    fn request(&self) -> ReplicaList {
-        ReplicaList {
-            bucket: self.bucket.id,
-            partition: self.cursor.partition,
-            after: self.cursor.after.clone(),
-            limit: u32::try_from(self.wanted()).unwrap_or(LIST_LIMIT_MAX),
+    fn read_of(&self, partition: u16, after: Bytes) -> RangeQuorum {
+        let placement = self.ring.layout().placement(PartitionId(partition), self.bucket.n);
+        let r = usize::from(self.bucket.r.without_zones(placement.readers_and_lost()));
+        let r = if failpoints::is_planted(PlantedBug::ListOneOwner) { 1 } else { r.min(placement.readers().len()) };
+        RangeQuorum { partition, after, r, unasked: placement.readers().to_vec(), ..RangeQuorum::default() }
+    }
+
+    /// The next request of the first range that needs one.
+    fn ask(&mut self, now: Moment) -> Option<ListingStep> {
+        // Only the first range hedges: the others wait behind it on the same owners.
+        if now >= self.reads[0].hedge_at {
+            self.slow.extend(&self.reads[0].in_flight);
         }
+        let (bucket, limit) = (self.bucket.id, u32::try_from(self.wanted()).unwrap_or(LIST_LIMIT_MAX));
+        self.reads.iter_mut().find_map(|read| {
+            let owner = read.next_owner(&self.slow, now)?;
+            Some(ListingStep::Ask(
+                owner,
+                ReplicaList { bucket, partition: read.partition, after: read.after.clone(), limit },
+            ))
+        })
     }
 
     fn wanted(&self) -> usize {
@@ -157,14 +176,14 @@ impl Listing {
 
     /// The error for a page that could not read a single range.
     fn failure(&self, now: Moment) -> RequestError {
-        if self.busy {
+        if self.reads[0].busy {
             let retry_after_ms = RETRY_AFTER_MS;
             return RequestError::Overloaded { retry_after_ms };
         }
         let waited = now.since(self.began).as_millis();
         RequestError::TimedOut {
             required: self.bucket.r.without_zones(self.bucket.n),
-            acknowledged: u8::try_from(self.answers.len()).unwrap_or(u8::MAX),
+            acknowledged: u8::try_from(self.reads[0].answers.len()).unwrap_or(u8::MAX),
             waited_ms: u32::try_from(waited).unwrap_or(u32::MAX),
         }
     }
@@ -177,20 +196,25 @@ impl Listing {
 
     /// Merges the replies of r owners, or of all owners that could reply.
     fn join(&mut self, now: Moment) {
-        let few = self.answers.len() < self.r();
+        let read = self.reads.pop_front().unwrap_or_default();
+        let few = read.missing() > 0;
         let (partition, incomplete) = (self.cursor.partition, &mut self.listed.incomplete);
         if few && incomplete.last() != Some(&partition) {
             let behind = u16::from(failpoints::is_planted(PlantedBug::MisreportIncomplete));
             incomplete.push(partition.saturating_add(behind));
         }
-        let answers = std::mem::take(&mut self.answers);
-        let (keys, mut through) = joined(answers, self.wanted());
+        let (keys, mut through) = joined(read.answers, self.wanted());
+        if !few && read.after.is_empty() && through.is_empty() {
+            self.sample = (self.sample.0 + 1, self.sample.1 + keys.len());
+        }
         self.listed.keys.extend(keys);
         if self.wanted() == 0 && failpoints::is_planted(PlantedBug::SkipKeysAfterFullPage) {
             through.clear();
         }
-        self.owners.next_range();
-        (self.busy, self.has_progress) = (false, true);
+        if let Some(next) = self.reads.front_mut() {
+            next.hedge_at = now.after(LIST_HEDGE);
+        }
+        self.has_progress = true;
         let partitions = 1_u32 << self.ring.layout().partition_bits();
         let more = self.cursor.advance(through) && u32::from(self.cursor.partition) < partitions;
         // Stop at the time limit even if few keys were found, as when a far larger bucket shares the slice: a page that
@@ -201,12 +225,6 @@ impl Listing {
         }
         self.done = !more || enough;
     }
-}
-
-/// The owners of the partition that a cursor is in.
-fn placement(ring: &Ring, bucket: &Bucket, cursor: &Cursor) -> Placement {
-    let partition = PartitionId(cursor.partition);
-    ring.layout().placement(partition, bucket.n)
 }
 
 /// Returns the live keys of all replies up to the position that every reply has reached, and that position. An empty
@@ -233,63 +251,43 @@ fn joined(answers: Vec<ReplicaListed>, wanted: usize) -> (Vec<Bytes>, Bytes) {
     (listed, through)
 }
 
-/// The requests of a listing, for one range at a time.
+/// The requests and replies for the keys of a partition after a stored key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Owners {
-    /// Owners asked for the current range, in order.
-    asked: Vec<NodeId>,
+struct RangeQuorum {
+    partition: u16,
+    after: Bytes,
+    r: usize,
+    unasked: Vec<NodeId>,
     /// Owners that were asked and have not replied.
     in_flight: Vec<NodeId>,
     /// The time after which the owners that have not replied count as slow.
     hedge_at: Moment,
-    /// Slow owners. The listing asks a slow owner last, and does not rely on the owner until it replies.
-    slow: BTreeSet<NodeId>,
+    answers: Vec<ReplicaListed>,
+    /// Whether an owner refused a request as overloaded.
+    busy: bool,
 }
 
-impl Owners {
+impl RangeQuorum {
+    fn missing(&self) -> usize {
+        self.r.saturating_sub(self.answers.len())
+    }
+
     /// The next owner to ask, if the requests in flight are too few to supply the missing replies.
-    pub(super) fn next(&mut self, owners: &[NodeId], missing: usize, now: Moment) -> Option<NodeId> {
-        if now >= self.hedge_at {
-            self.slow.extend(&self.in_flight);
-        }
-        let expected = self.in_flight.iter().filter(|owner| !self.slow.contains(owner));
-        if expected.count() >= missing {
+    fn next_owner(&mut self, slow: &BTreeSet<NodeId>, now: Moment) -> Option<NodeId> {
+        if self.in_flight.iter().filter(|owner| !slow.contains(owner)).count() >= self.missing() {
             return None;
         }
-        let unasked = self.unasked(owners);
-        let owner = unasked.min_by_key(|owner| self.slow.contains(owner))?;
-        self.asked.push(owner);
+        let at = (0..self.unasked.len()).min_by_key(|at| slow.contains(&self.unasked[*at]))?;
+        let owner = self.unasked.remove(at);
         self.in_flight.push(owner);
         self.hedge_at = now.after(LIST_HEDGE);
         Some(owner)
     }
 
     /// The time until which to wait for the requests in flight, if any.
-    pub(super) fn wait_until(&self, owners: &[NodeId], deadline: Moment) -> Option<Moment> {
+    fn wait_until(&self, deadline: Moment) -> Option<Moment> {
         self.in_flight.first()?;
-        match self.unasked(owners).next() {
-            Some(_) => Some(self.hedge_at.min(deadline)),
-            None => Some(deadline),
-        }
-    }
-
-    /// Records a reply, possibly for an earlier range.
-    pub(super) fn answered(&mut self, owner: NodeId) {
-        self.slow.remove(&owner);
-    }
-
-    /// Records the end of the request for the current range.
-    pub(super) fn ended(&mut self, owner: NodeId) {
-        self.in_flight.retain(|other| *other != owner);
-    }
-
-    pub(super) fn next_range(&mut self) {
-        self.asked.clear();
-        self.in_flight.clear();
-    }
-
-    fn unasked(&self, owners: &[NodeId]) -> impl Iterator<Item = NodeId> {
-        owners.iter().copied().filter(|owner| !self.asked.contains(owner))
+        Some(if self.unasked.is_empty() { deadline } else { self.hedge_at.min(deadline) })
     }
 }
 

@@ -84,6 +84,7 @@ impl LeafLoad {
             entries_max: usize::MAX,
             bytes_max: LEAF_LOAD_BYTES_MAX,
             is_reversed: false,
+            selection: None,
         }
     }
 

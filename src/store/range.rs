@@ -2,7 +2,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::Family;
+use super::{Family, StoredKey};
+use crate::key::BucketId;
 
 /// A key range of a column family. A read of the range stops at the range's end, or at an entry or byte limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +19,63 @@ pub struct Range {
     pub bytes_max: usize,
     /// True to read from the end of the range, in descending order.
     pub is_reversed: bool,
+    /// The records to read of a forward range; `None` for all entries.
+    pub selection: Option<Selection>,
+}
+
+/// The most entries that one read passes over: some milliseconds of work.
+const SKIPPED_MAX: usize = 16 * 1024;
+
+/// A seek searches every memtable and level, which costs about as much as this many steps. Shorter gaps are stepped over.
+const STEPS_PER_SEEK: usize = 100;
+
+/// The records of one bucket in some parts of a range.
+///
+/// A read that has passed over many other records returns the next of those as its last entry, from which the next read
+/// can go on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Selection {
+    pub bucket: BucketId,
+    /// The first key and the exclusive end of each part, in order.
+    pub parts: Vec<(Bytes, Bytes)>,
+}
+
+/// What a read does at a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selected<'a> {
+    Take,
+    Skip,
+    /// No key before this one is selected.
+    Seek(&'a [u8]),
+    End,
+}
+
+impl Selection {
+    /// Returns a function that judges the keys of one read, in ascending order.
+    pub fn selector<'a>(&'a self) -> impl FnMut(&[u8]) -> Selected<'a> {
+        let mut parts = self.parts.iter().peekable();
+        let (mut skipped, mut in_gap) = (0, 0);
+        move |key| {
+            while parts.next_if(|(_, until)| **until <= *key).is_some() {}
+            let Some((from, _)) = parts.peek() else {
+                return Selected::End;
+            };
+            in_gap = if *key < **from { in_gap + 1 } else { 0 };
+            if in_gap > STEPS_PER_SEEK {
+                skipped += STEPS_PER_SEEK;
+                Selected::Seek(from)
+            } else if in_gap == 0 && (self.has(key) || skipped >= SKIPPED_MAX) {
+                Selected::Take
+            } else {
+                skipped += 1;
+                Selected::Skip
+            }
+        }
+    }
+
+    fn has(&self, key: &[u8]) -> bool {
+        StoredKey::bucket_of(key) == Some(self.bucket)
+    }
 }
 
 /// Who waits for a range read.
@@ -41,7 +99,7 @@ pub struct RangeRead {
 impl Range {
     /// A forward range of records.
     pub fn of_records(from: Bytes, until: Bytes, entries_max: usize, bytes_max: usize) -> Self {
-        Self { family: Family::Objects, from, until, entries_max, bytes_max, is_reversed: false }
+        Self { family: Family::Objects, from, until, entries_max, bytes_max, is_reversed: false, selection: None }
     }
 
     /// Collects entries up to the range's limits. All store implementations use this function.
@@ -51,8 +109,9 @@ impl Range {
         for entry in entries {
             let (key, value) = entry?;
             bytes += key.len() + value.len();
+            let has_skipped_enough = self.selection.as_ref().is_some_and(|selection| !selection.has(&key));
             read.entries.push((key, value));
-            if read.entries.len() >= self.entries_max || bytes >= self.bytes_max {
+            if read.entries.len() >= self.entries_max || bytes >= self.bytes_max || has_skipped_enough {
                 return Ok(read);
             }
         }
@@ -84,6 +143,7 @@ mod tests {
             entries_max,
             bytes_max,
             is_reversed: false,
+            selection: None,
         };
         let mut taken = 0;
         let entry = || Ok::<_, ()>((Bytes::from_static(b"key"), Bytes::from_static(b"a value")));
@@ -126,6 +186,7 @@ mod tests {
                 entries_max: 9,
                 bytes_max: 9,
                 is_reversed: false,
+                selection: None,
             },
             [Ok((Bytes::new(), Bytes::new())), Err("a bad block")],
         );

@@ -59,6 +59,11 @@ impl StoredKey {
         BucketId(u32::from_be_bytes(self.field(11)))
     }
 
+    /// The bucket in the bytes of a stored key; `None` if they are too short.
+    pub fn bucket_of(key: &[u8]) -> Option<BucketId> {
+        Some(BucketId(u32::from_be_bytes(*key.get(..PREFIX_LEN)?.last_chunk()?)))
+    }
+
     pub fn key(&self) -> Bytes {
         self.0.slice(PREFIX_LEN..)
     }

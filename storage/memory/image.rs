@@ -6,6 +6,7 @@ use std::ops::Bound;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel::store::{Batch, Bulk, Family, Range, RangeRead, StoredKey};
+use cartwheel::store::{Selected, Selection};
 
 /// The records of all families; cheap enough to clone for a test.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,7 +75,17 @@ impl Image {
     }
 
     pub(super) fn range(&self, range: &Range) -> RangeRead {
-        let entries = self.scan(range.family, &range.from, &range.until).map(Ok::<_, Infallible>);
+        let mut select = range.selection.as_ref().map(Selection::selector);
+        let mut sought: &[u8] = &[];
+        let is_taken =
+            |(key, _): &(Bytes, Bytes)| match select.as_mut().filter(|_| **key >= *sought).map(|select| select(key)) {
+                Some(Selected::Seek(next)) => {
+                    sought = next;
+                    false
+                }
+                selected => range.selection.is_none() || selected == Some(Selected::Take),
+            };
+        let entries = self.scan(range.family, &range.from, &range.until).filter(is_taken).map(Ok::<_, Infallible>);
         let Ok(read) = if range.is_reversed { range.read(entries.rev()) } else { range.read(entries) };
         read
     }

@@ -160,6 +160,24 @@ fn a_page_ends_at_its_time_limit_and_the_next_continues() {
 }
 
 #[test]
+fn a_page_reads_as_many_partitions_at_once_as_it_is_likely_to_need() {
+    let mut owners = Owners::new();
+    owners.looks = 1000;
+    (0..400).for_each(|at| owners.put(&format!("key-{at}"), &[1, 2, 3], true));
+    for (limit, expected) in [(1000, vec![1, 2, 3]), (150, vec![1])] {
+        let mut listing = begin(&owners.ring, Bytes::new(), limit).unwrap();
+        let mut unanswered = BTreeSet::new();
+        while let ListingStep::Ask(owner, list) = listing.step(Moment::default()) {
+            match list.partition {
+                0 => listing.answered(owner, &list, owners.answer(owner, &list)),
+                later => drop(unanswered.insert(later)),
+            }
+        }
+        assert_eq!(Vec::from_iter(unanswered), expected);
+    }
+}
+
+#[test]
 fn an_owner_that_is_down_is_replaced_by_another() {
     let mut owners = Owners::new();
     owners.put("cart", &[1, 2, 3], true);
@@ -235,7 +253,7 @@ fn a_late_reply_is_ignored_but_marks_its_owner_as_responsive() {
     let (owner, list) = late.unwrap();
     assert_ne!(asked, owner, "a slow one is asked last");
     listing.answered(owner, &list, owners.answer(owner, &list));
-    assert!(listing.answers.is_empty());
+    assert!(listing.reads.iter().all(|read| read.partition > 0));
     let next = listing.step(now);
     assert!(matches!(next, ListingStep::Ask(next, _) if next == owner), "{next:?}");
 }

@@ -1,7 +1,8 @@
 //! What the load of a range gives.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use cartwheel::store::{Completion, Durability, Family, Range, RangeRead};
+use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::store::{Batch, Completion, Durability, Family, Range, RangeRead, Selection, SliceId, StoredKey};
 
 use super::{Shard, Subject, key};
 
@@ -25,6 +26,25 @@ pub fn a_range_ends_at_its_entries_or_bytes<S: Subject>(subject: S) {
         assert!(!read.whole);
     }
     assert!(shard.load_range(range("a", "z")).whole);
+}
+
+pub fn a_selection_reads_one_bucket_in_its_parts_and_passes_over_a_bounded_number<S: Subject>(subject: S) {
+    let slice = SliceId { partition: PartitionId(0), n: 3 };
+    let stored = |hash, bucket| StoredKey::new(slice, KeyHash(hash), BucketId(bucket), b"key").as_bytes().clone();
+    let mut batch = Batch::new();
+    (0..20_000).for_each(|hash| batch.put(Family::Objects, stored(hash, 1), "other".into()));
+    (0..20).for_each(|step| batch.put(Family::Objects, stored(1000 * step, 2), "own".into()));
+    let shard = Shard::attach(&subject, 0, 1);
+    shard.commit(batch, Durability::Buffered);
+    let read = |parts: &[(u64, u64)]| {
+        let parts = parts.iter().map(|(from, until)| (stored(*from, 0), stored(*until, 0))).collect();
+        shard.load_range(Range { selection: Some(Selection { bucket: BucketId(2), parts }), ..range("", "z") })
+    };
+    let some = read(&[(1, 2000), (2500, 2600), (7000, 8001)]);
+    assert_eq!((keys(&some), some.whole), ([1000, 7000, 8000].map(|hash| stored(hash, 2)).to_vec(), true));
+    let all = read(&[(0, 20_000)]);
+    assert_eq!((all.entries.len(), all.whole), (18, false));
+    assert_eq!(all.entries[17].1, "other", "the next read goes on from here");
 }
 
 pub fn a_range_without_keys_is_whole<S: Subject>(subject: S) {
@@ -81,6 +101,7 @@ pub fn range(from: &str, until: &str) -> Range {
         entries_max: 1000,
         bytes_max: 1 << 20,
         is_reversed: false,
+        selection: None,
     }
 }
 
