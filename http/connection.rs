@@ -1,7 +1,7 @@
 //! One HTTP/1.1 connection, from its TLS handshake to its end.
 
 use std::convert::Infallible;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ async fn timed_out(shared: &Shared, state: &ConnectionState) {
     }
 }
 
-pub async fn serve(shared: Rc<Shared>, arriving: Box<dyn Arriving>, slot: Slot) {
+pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot) {
     let (address, state) = (arriving.address(), &slot.state);
     let Ok((stream, has_left)) = arriving.attach_watched().await else {
         return;

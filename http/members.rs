@@ -1,16 +1,16 @@
 //! A request to every member, over the bridge.
 
 use std::any::Any;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cartwheel::message::client::{Cluster, ClusterMember, RequestError};
 use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
 use futures::FutureExt;
-use futures::future::{LocalBoxFuture, Shared, join_all};
+use futures::channel::oneshot;
+use futures::future::{Shared, join_all};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -29,37 +29,44 @@ pub struct NodeReply<T> {
     error: Option<String>,
 }
 
-type Survey = Shared<LocalBoxFuture<'static, Rc<dyn Any>>>;
+type Survey = Shared<oneshot::Receiver<Arc<dyn Any + Send + Sync>>>;
 
 /// The surveys in progress. Concurrent requests share one survey per kind, since calls take the same credits of a link
 /// as gossip and repair.
 #[derive(Default)]
-pub struct Surveys(RefCell<BTreeMap<Kind, Survey>>);
+pub struct Surveys(Mutex<BTreeMap<Kind, Survey>>);
 
 /// Asks every member that is not decommissioned or force-removed.
-pub async fn ask_members<M>(call: &Call<'_>, message: M) -> Result<Rc<Vec<NodeReply<M::Reply>>>, RequestError>
+pub async fn ask_members<M>(call: &Call<'_>, message: M) -> Result<Arc<Vec<NodeReply<M::Reply>>>, RequestError>
 where
-    M: Message<Reply: 'static> + Clone + 'static,
+    M: Message<Reply: Send + Sync + 'static> + Clone + 'static,
 {
     call.gateway.authorize(&call.caller, M::KIND, None)?;
     let members = call.ask(&Cluster {}).await?.members;
-    let surveys = &call.shared.surveys.0;
-    let running = surveys.borrow().get(&M::KIND).filter(|survey| survey.peek().is_none()).cloned();
-    let survey = running.unwrap_or_else(|| {
-        let (gateway, caller) = (call.gateway.clone(), call.caller.clone());
-        let survey = async move {
-            let asked = members.into_iter().filter(|member| !member.is_gone());
-            let asked = asked.map(async |ClusterMember { node, client, .. }| {
-                let outcome = gateway.ask_node(&caller, node, message.clone(), PATIENCE).await;
-                NodeReply { node, client, error: outcome.as_ref().err().map(ToString::to_string), reply: outcome.ok() }
-            });
-            Rc::new(join_all(asked).await) as Rc<dyn Any>
-        };
-        let survey = survey.boxed_local().shared();
-        // The survey ends even if its client leaves, so that no later request gets old replies.
-        actix_rt::spawn(survey.clone());
-        surveys.borrow_mut().insert(M::KIND, survey.clone());
-        survey
+    let survey = {
+        let mut surveys = call.shared.surveys.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // A survey that has ended has old replies.
+        surveys.retain(|_, survey| survey.clone().now_or_never().is_none());
+        surveys.entry(M::KIND).or_insert_with(|| begin(call, members, message)).clone()
+    };
+    let replies = survey.await.map_err(|_| RequestError::Restarted { node: call.shared.node })?;
+    replies.downcast().map_err(|_| RequestError::UnknownKind { kind: M::KIND.0 })
+}
+
+fn begin<M>(call: &Call<'_>, members: Vec<ClusterMember>, message: M) -> Survey
+where
+    M: Message<Reply: Send + Sync + 'static> + Clone + 'static,
+{
+    let (gateway, caller) = (call.gateway.clone(), call.caller.clone());
+    let (sender, survey) = oneshot::channel();
+    actix_rt::spawn(async move {
+        let asked = members.into_iter().filter(|member| !member.is_gone());
+        let asked = asked.map(async |ClusterMember { node, client, .. }| {
+            let outcome = gateway.ask_node(&caller, node, message.clone(), PATIENCE).await;
+            NodeReply { node, client, error: outcome.as_ref().err().map(ToString::to_string), reply: outcome.ok() }
+        });
+        // Nobody receives once the server has stopped.
+        let _ = sender.send(Arc::new(join_all(asked).await) as Arc<dyn Any + Send + Sync>);
     });
-    survey.await.downcast().map_err(|_| RequestError::UnknownKind { kind: M::KIND.0 })
+    survey.shared()
 }

@@ -1,15 +1,15 @@
-//! The listener and thread of the HTTP server.
+//! The listener and threads of the HTTP server.
 
 use std::io;
-use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel::admission::ConnectionLimits;
-use cartwheel::config::{Config, MemoryParts, host_of, listed};
+use cartwheel::config::{MemoryParts, host_of, listed};
 use cartwheel::time::Moment;
-use cartwheel_actors::runtime::{Clock, Listener, Runtime};
+use cartwheel_actors::node::NodeOptions;
+use cartwheel_actors::runtime::{Clock, Listener, Runtime, Shards};
 use cartwheel_actors::{Acceptor, Gateway};
 use tokio::sync::oneshot;
 
@@ -17,9 +17,6 @@ use crate::body::BodyBudget;
 use crate::connection::{self, IDLE_TIMEOUT};
 use crate::members::Surveys;
 use crate::shared::Shared;
-
-/// The name of the server's thread, which no extension can have.
-const THREAD: &str = "(http)";
 
 /// How long open requests may take once the listener is closed. Few requests have a longer timeout.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -53,8 +50,11 @@ impl HttpServer {
         (clients_max / 4).clamp(8, 1024)
     }
 
-    /// Listens on `listen.http`; `None` if HTTP is off. The node is not ready until [`serve`](Self::serve).
-    pub async fn start(config: &Config, memory: MemoryParts, runtime: &Runtime) -> Result<Option<Self>, ListenError> {
+    /// Listens on `listen.http`, with one thread for each shard; `None` if HTTP is off. The node is not ready until
+    /// [`serve`](Self::serve).
+    pub async fn start(options: &NodeOptions, memory: MemoryParts) -> Result<Option<Self>, ListenError> {
+        let NodeOptions { config, runtime, .. } = options;
+        let threads = options.shards.max(1);
         let Some(address) = config.http_address() else {
             return Ok(None);
         };
@@ -64,7 +64,7 @@ impl HttpServer {
         let connections_max = Self::connections_max(config.clients.connections_max) as usize;
         let (stop, stopped) = oneshot::channel();
         let (sender, bound) = oneshot::channel();
-        let Runtime { network, clock, tls, .. } = runtime.clone();
+        let Runtime { network, clock, tls, shards, .. } = runtime.clone();
         let server = Self {
             address,
             has_tls: tls.is_some(),
@@ -91,12 +91,14 @@ impl HttpServer {
             match network.listen(address).await {
                 Ok(listener) => {
                     let _ = sender.send(Ok(listener.address()));
-                    accept(Rc::new(shared), listener, connections_max, stopped).await;
+                    accept(Arc::new(shared), (&*shards, threads), listener, connections_max, stopped).await;
                 }
                 Err(error) => drop(sender.send(Err(error))),
             }
         };
-        runtime.shards.run_extension(THREAD, Box::new(move || drop(actix_rt::spawn(run()))));
+        // All threads start now, while file descriptors are certain to be free.
+        (1..threads).for_each(|thread| runtime.shards.run_http(thread, Box::new(|| ())));
+        runtime.shards.run_http(0, Box::new(move || drop(actix_rt::spawn(run()))));
         match bound.await.unwrap_or_else(|stopped| Err(io::Error::other(stopped))) {
             Ok(address) => Ok(Some(Self { address, ..server })),
             Err(cause) => Err(ListenError { address: server.address, cause }),
@@ -130,23 +132,27 @@ impl HttpServer {
     }
 }
 
-/// Serves connections until `stopped`, and then waits for the open ones.
+/// Hands connections to the threads in turn until `stopped`, and then waits for the open ones.
 async fn accept(
-    shared: Rc<Shared>,
+    shared: Arc<Shared>,
+    (shards, threads): (&dyn Shards, u16),
     listener: Box<dyn Listener>,
     connections_max: usize,
     stopped: oneshot::Receiver<oneshot::Sender<()>>,
 ) {
     let limits = ConnectionLimits { connections_max, idle_timeout: IDLE_TIMEOUT };
     let acceptor = Acceptor::new("http", Arc::clone(&shared.clock), limits);
+    let mut turns = (0..threads).cycle();
     let serve = |arriving, slot: cartwheel_actors::Slot| {
         if slot.is_admitted() {
-            actix_rt::spawn(connection::serve(Rc::clone(&shared), arriving, slot));
+            let shared = Arc::clone(&shared);
+            let serve = move || drop(actix_rt::spawn(connection::serve(shared, arriving, slot)));
+            shards.run_http(turns.next().unwrap_or(0), Box::new(serve));
         }
     };
     let _closed = acceptor.run(listener, stopped, serve).await;
     let _ = shared.closed.set(());
-    while Rc::strong_count(&shared) > 1 {
+    while Arc::strong_count(&shared) > 1 {
         tokio::time::sleep(CLOSE_POLL).await;
     }
 }

@@ -15,6 +15,10 @@ pub trait Shards: Send + Sync {
     /// blocking extension delays no shard and no other extension.
     fn run_extension(&self, extension: &'static str, work: Box<dyn FnOnce() + Send>);
 
+    /// Runs work on one of the HTTP server's threads, which the first call starts. Probes get a reply from these threads
+    /// while a shard is blocked.
+    fn run_http(&self, thread: u16, work: Box<dyn FnOnce() + Send>);
+
     /// Stops the threads of all shards and extensions, without waiting for the threads to exit.
     fn stop(&self);
 }
@@ -24,6 +28,7 @@ pub trait Shards: Send + Sync {
 pub struct ArbiterShards {
     shards: Mutex<Arbiters<ShardId>>,
     extensions: Mutex<Arbiters<&'static str>>,
+    http: Mutex<Arbiters<u16>>,
 }
 
 /// The running threads. Stopping does not join the threads, because a blocked thread would never exit.
@@ -48,7 +53,12 @@ impl Shards for ArbiterShards {
         run_on(&self.extensions, extension, work);
     }
 
+    fn run_http(&self, thread: u16, work: Box<dyn FnOnce() + Send>) {
+        run_on(&self.http, thread, work);
+    }
+
     fn stop(&self) {
+        stop_all(&self.http);
         stop_all(&self.extensions);
         stop_all(&self.shards);
     }
@@ -82,6 +92,10 @@ impl Shards for LocalShards {
     }
 
     fn run_extension(&self, _extension: &'static str, work: Box<dyn FnOnce() + Send>) {
+        work();
+    }
+
+    fn run_http(&self, _thread: u16, work: Box<dyn FnOnce() + Send>) {
         work();
     }
 

@@ -178,7 +178,7 @@ async fn until_stopped(
 ) -> Result<StopReason, Failure> {
     let (id, grace) = (options.config.node.id, Duration::from_millis(options.config.listen.drain_ms.into()));
     // Probes are answered while the node starts, which can take as long as its seeds are down.
-    let http = HttpServer::start(&options.config, memory, &options.runtime).await.map_err(ServeError::from)?;
+    let http = HttpServer::start(&options, memory).await.map_err(ServeError::from)?;
     let node = tokio::select! {
         biased;
         started = node::start(options) => started.map_err(ServeError::from)?,

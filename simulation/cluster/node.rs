@@ -145,7 +145,7 @@ async fn run(around: NodeEnvironment) -> turmoil::Result {
     let cache = CACHE_BYTES_MAX * dice.below(2);
     let options = options(&around, seed_of(around.seed, &life), cache)?;
     let memory = MemoryParts { record_cache: 0, block_cache: 0, memtable: 0 };
-    let http = HttpServer::start(&options.config, memory, &options.runtime).await?;
+    let http = HttpServer::start(&options, memory).await?;
     let started = match start(options).await {
         Err(StartError::ForceRemoved(reason)) => {
             around.exited_nodes.add(around.node, &reason);

@@ -10,7 +10,7 @@ pub struct FileNeeds {
     pub connections_max: u32,
     /// The number of cluster members, including this node.
     pub members: usize,
-    /// The number of shards, each of which has an event loop.
+    /// The number of shards, each of which has two event loops.
     pub shards: u16,
 }
 
@@ -37,8 +37,8 @@ pub struct TooFewFiles {
 /// Standard streams, listeners, locks, logs, and temporary files of libraries.
 const OTHER_FILES: u64 = 64;
 
-/// An event loop needs three file descriptors: for polling, for wake-ups, and for a timer.
-const FILES_PER_SHARD: u64 = 3;
+/// A shard and its HTTP thread have an event loop each, with descriptors for polling, for wake-ups, and for a timer.
+const FILES_PER_SHARD: u64 = 6;
 
 /// The fewest files that the store gets: enough for half a gigabyte of data and one compaction.
 const STORE_FILES_MIN: u64 = 128;
