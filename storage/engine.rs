@@ -11,16 +11,17 @@ use cartwheel::store::{
     StoreOperation, StoredKey,
 };
 use itertools::{Either, Itertools};
-use rocksdb::properties::PropName;
+use rocksdb::properties::{LIVE_SST_FILES_SIZE, PropName};
 use rocksdb::{
     ColumnFamily, DB, DBPinnableSlice, Direction, ErrorKind, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
+use crate::blobs::BlobUse;
 use crate::commit::journal::{BEYOND_ALL, Journal, SyncedMark};
 use crate::compaction::cpu_yield::CpuYield;
 use crate::compaction::reclaim;
 use crate::compaction::throttle::CompactionThrottle;
-use crate::ingestion::StagedFile;
+use crate::ingestion::{StagedFile, ingest};
 use crate::open::directory::Lock;
 use crate::open::log_check;
 use crate::packs::{self, PACKED, pack_of};
@@ -37,9 +38,10 @@ pub(crate) struct Engine {
     pub(crate) db: DB,
     pub(crate) throttle: CompactionThrottle,
     pub(crate) raised_limits: TableLimits,
+    pub(crate) blobs: BlobUse,
     from_memory: ReadOptions,
     from_disk: ReadOptions,
-    uncached: ReadOptions,
+    pub(crate) uncached: ReadOptions,
     unsynced: WriteOptions,
     mark: SyncedMark,
     /// Whether the store was opened despite lost synced writes.
@@ -88,8 +90,13 @@ impl Engine {
             Some(lost) => tracing::warn!(error = %lost, "store opened despite lost writes"),
             None => {}
         }
+        let blobs = BlobUse::default();
+        if has_tables(&db, Family::Blobs) {
+            blobs.set_used();
+        }
         Ok(Self {
             db,
+            blobs,
             throttle,
             raised_limits: TableLimits::raised(resources.open_files_max.map(tuning::open_tables_max)),
             from_memory: tuning::from_memory(),
@@ -123,6 +130,7 @@ impl Engine {
             return Ok(Peek::NotInMemory);
         }
         match self.value(family, key, &self.from_memory)? {
+            Ok(Some(stub)) if stub.is_empty() && family == Family::Objects => Ok(self.peek_blob(key)),
             Ok(Some(value)) => Ok(Peek::Found(copied(&value))),
             Ok(None) => Ok(Peek::Absent),
             Err(error) if error.kind() == ErrorKind::Incomplete => Ok(Peek::NotInMemory),
@@ -135,6 +143,14 @@ impl Engine {
             let mut found = self.scan(family, key, &[key, &[0]].concat(), 1)?;
             return Ok(found.pop().map(|(_, value)| value));
         }
+        match self.stored_value(family, key)? {
+            Some(stub) if stub.is_empty() && family == Family::Objects => self.read_blob(key),
+            value => Ok(value),
+        }
+    }
+
+    /// A value as RocksDB stores it.
+    pub(crate) fn stored_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let options = match family {
             Family::Objects => &self.uncached,
             _ => &self.from_disk,
@@ -169,7 +185,7 @@ impl Engine {
         self.entries(family, from, until)?.take(limit).collect()
     }
 
-    /// Iterates over a snapshot of the database.
+    /// Iterates over a snapshot of the database. A large record may be newer than the snapshot.
     pub(crate) fn entries(
         &self,
         family: Family,
@@ -185,7 +201,7 @@ impl Engine {
         Ok(Either::Right(entries.filter_ok(move |(key, _)| (from..until).contains(&&key[..]))))
     }
 
-    /// Iterates over the entries as RocksDB stores them, without splitting packs into their entries.
+    /// Iterates over the entries of a family, without splitting packs into their entries.
     fn stored<'a>(
         &'a self,
         family: Family,
@@ -212,6 +228,13 @@ impl Engine {
             }
             while let Some((key, value)) = entries.item() {
                 match select.as_mut().map_or(Selected::Take, |select| select(key)) {
+                    Selected::Take if value.is_empty() && family == Family::Objects => {
+                        match self.read_blob(key).transpose() {
+                            Some(record) => return Some(record.map(|record| (copied_into(&mut arena, key), record))),
+                            None if is_reversed => entries.prev(),
+                            None => entries.next(),
+                        }
+                    }
                     Selected::Take => return Some(Ok((copied_into(&mut arena, key), copied_into(&mut arena, value)))),
                     Selected::Skip => entries.next(),
                     Selected::Seek(key) => entries.seek(key),
@@ -270,8 +293,9 @@ impl Journal for Arc<Engine> {
         // Sort by key, so that each insert finds the previous insert's search path in the CPU cache. The sort is
         // stable, so the last change of a key still wins.
         entries.sort_by(|one, other| (one.family, &one.key).cmp(&(other.family, &other.key)));
-        let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD);
-        let numbers = FAMILIES.len() * (KEY.len() + 2 * ENTRY_OVERHEAD);
+        let stub_len = |entry: &BatchEntry| if self.blobs.is_used() { entry.key.len() + ENTRY_OVERHEAD } else { 0 };
+        let bytes = entries.iter().map(|entry| entry.bytes() + ENTRY_OVERHEAD + stub_len(entry));
+        let numbers = (FAMILIES.len() + 1) * (KEY.len() + 2 * ENTRY_OVERHEAD);
         let mut joined = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + numbers);
         for bulk in &bulks {
             self.add_bulk(&mut joined, bulk)?;
@@ -280,12 +304,16 @@ impl Journal for Arc<Engine> {
             let handle = self.handle(entries[0].family, StoreOperation::Write)?;
             match entries[0].family {
                 PACKED => add_packed(&mut joined, handle, entries),
+                Family::Objects => {
+                    let newest = entries.chunk_by(|one, next| one.key == next.key).filter_map(<[_]>::last);
+                    self.add_records(&mut joined, newest.map(|entry| (&entry.key, entry.value.as_ref())))?;
+                }
                 _ => add_each(&mut joined, handle, entries),
             }
         }
         if !entries.is_empty() || !bulks.is_empty() {
             let number = self.db.latest_sequence_number().to_be_bytes();
-            for family in FAMILIES {
+            for family in FAMILIES.into_iter().chain(self.blobs.is_used().then_some(Family::Blobs)) {
                 let handle = self.handle(family, StoreOperation::Write)?;
                 joined.put_cf(handle, KEY, number);
             }
@@ -312,24 +340,38 @@ impl Journal for Arc<Engine> {
 impl Engine {
     /// Ingests the file of a bulk change, or else adds the change to a write batch.
     fn add_bulk(&self, batch: &mut WriteBatch, bulk: &Bulk) -> Result<(), StoreError> {
-        let handle = self.handle(Family::Objects, StoreOperation::Write)?;
         if let Some(file) = StagedFile::of(bulk) {
             // An ingestion may raise the sequence number, which would hide the loss of earlier writes from the synced mark.
             self.sync_log()?;
-            if file.ingest(&self.db, handle) {
-                return Ok(());
+            for (family, path) in file.begin_ingestion() {
+                if family == Family::Blobs {
+                    self.blobs.set_used();
+                }
+                if !ingest(&self.db, self.handle(family, StoreOperation::Write)?, path) {
+                    break;
+                }
+                if family == Family::Objects {
+                    return Ok(());
+                }
             }
         }
         match bulk {
             Bulk::Ingest(table) => {
-                table.records.iter().for_each(|(key, record)| batch.put_cf(handle, key.as_bytes(), record))
+                self.add_records(batch, table.records.iter().map(|(key, record)| (key.as_bytes(), Some(record))))?;
             }
             Bulk::Drop(slice) => {
                 let (from, until) = StoredKey::range_of(*slice);
-                batch.delete_range_cf(handle, from, until);
+                for family in self.record_families() {
+                    batch.delete_range_cf(self.handle(family, StoreOperation::Write)?, &from, &until);
+                }
             }
         }
         Ok(())
+    }
+
+    /// The families that hold records.
+    pub(crate) fn record_families(&self) -> impl Iterator<Item = Family> + use<> {
+        iter::once(Family::Objects).chain(self.blobs.is_used().then_some(Family::Blobs))
     }
 
     fn sync_log(&self) -> Result<(), StoreError> {
@@ -346,8 +388,15 @@ fn families_differ(db: &DB) -> bool {
         let handle = db.cf_handle(&family.name())?;
         db.get_cf_opt(handle, KEY, &tuning::uncached()).ok()
     };
-    let numbers = FAMILIES.into_iter();
-    !numbers.filter_map(number).all_equal()
+    // The blobs have a number from their first commit on.
+    let of_blobs = number(Family::Blobs).filter(Option::is_some);
+    !FAMILIES.into_iter().filter_map(number).chain(of_blobs).all_equal()
+}
+
+/// Whether a family has ever been written to: an opening flushes the log.
+fn has_tables(db: &DB, family: Family) -> bool {
+    let bytes = db.cf_handle(&family.name()).map(|handle| db.property_int_value_cf(handle, LIVE_SST_FILES_SIZE));
+    bytes != Some(Ok(Some(0)))
 }
 
 fn loss_of(path: &Path, synced: u64, found: u64) -> OpenError {

@@ -8,20 +8,24 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cartwheel::store::{Bulk, Table};
+use cartwheel::store::{Bulk, Family, StoredKey, Table};
 use rocksdb::{ColumnFamily, DB, DBCompressionType, IngestExternalFileOptions, SstFileWriter};
 
 use crate::compaction::cpu_yield::CpuYield;
 use crate::table_limits::TableCompression;
-use crate::tuning;
+use crate::tuning::{self, is_blob};
 
 /// The names of staged files and markers begin with these, and go on with `PARTITION-NUMBER`.
 const STAGED: &str = "cartwheel.staged-";
 pub(crate) const MARKER: &str = "cartwheel.ingesting-";
 
-/// A table file and its marker. Both are removed when this is dropped, unless the leaves may be missing.
+/// The bytes of large records from which a table gets a file for them.
+const SEPARATED_BYTES_MIN: usize = 256 * 1024;
+
+/// The files of a table, and their marker. All are removed when this is dropped, unless the leaves may be missing.
 pub(crate) struct StagedFile {
-    path: PathBuf,
+    /// The files in the order of their ingestion: a stub must not appear before its blob.
+    files: Vec<(Family, PathBuf)>,
     marker: PathBuf,
     lacks_leaves: AtomicBool,
 }
@@ -37,24 +41,27 @@ impl StagedFile {
         let slice = table.records.first().map(|(key, _)| key.slice());
         let (partition, n) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.n));
         let [path, marker] = [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
-        let staged = Self { path, marker, lacks_leaves: AtomicBool::new(false) };
+        let blobs = || table.records.iter().filter(|(_, record)| is_blob(record));
+        // A few large records are not worth a file of their own.
+        let separates = blobs().map(|(_, record)| record.len()).sum::<usize>() >= SEPARATED_BYTES_MIN;
+        let of_blobs = separates.then(|| (Family::Blobs, path.with_added_extension("blobs")));
+        let files = of_blobs.into_iter().chain([(Family::Objects, path)]).collect();
+        let staged = Self { files, marker, lacks_leaves: AtomicBool::new(false) };
         File::create(&staged.marker)?;
-        staged.fill(table, compression.of(n)).map_err(io::Error::other)?;
-        compression.observe(n, table.bytes() as u64, fs::metadata(&staged.path)?.len());
+        let mut file_bytes = 0;
+        for (family, path) in &staged.files {
+            let records =
+                table.records.iter().filter_map(|(key, record)| match (family, separates && is_blob(record)) {
+                    (Family::Blobs, false) => None,
+                    (Family::Objects, true) => Some((key, &[][..])),
+                    _ => Some((key, &record[..])),
+                });
+            fill(path, records, compression.of(n)).map_err(io::Error::other)?;
+            file_bytes += fs::metadata(path)?.len();
+        }
+        compression.observe(n, table.bytes() as u64, file_bytes);
         File::open(directory)?.sync_all()?;
         Ok(staged)
-    }
-
-    fn fill(&self, table: &Table, compression: DBCompressionType) -> Result<(), rocksdb::Error> {
-        let options = tuning::table_file(compression);
-        let mut writer = SstFileWriter::create(&options);
-        writer.open(&self.path)?;
-        let mut cpu_yield = CpuYield::begin();
-        for (key, record) in &table.records {
-            writer.put(key.as_bytes(), record)?;
-            cpu_yield.after(key.as_bytes(), record);
-        }
-        writer.finish()
     }
 
     pub(crate) fn of(bulk: &Bulk) -> Option<&Self> {
@@ -64,16 +71,10 @@ impl StagedFile {
         }
     }
 
-    /// Links the file into the database. Returns false if RocksDB refuses: the records then have to go through the log.
-    pub(crate) fn ingest(&self, db: &DB, family: &ColumnFamily) -> bool {
-        let mut options = IngestExternalFileOptions::default();
-        options.set_move_files(true);
-        // A flush in an ingestion would stop all writes.
-        options.set_allow_blocking_flush(false);
-
+    /// The files to [`ingest`], in order. The marker stays until the leaves are synced.
+    pub(crate) fn begin_ingestion(&self) -> impl Iterator<Item = (Family, &Path)> {
         self.lacks_leaves.store(true, Ordering::SeqCst);
-        let ingested = db.ingest_external_file_cf_opts(family, &options, vec![&self.path]);
-        ingested.inspect_err(|error| tracing::debug!(%error, "a table was not ingested")).is_ok()
+        self.files.iter().map(|(family, path)| (*family, &**path))
     }
 
     pub(crate) fn leaves_are_synced(&self) {
@@ -84,11 +85,39 @@ impl StagedFile {
 impl Drop for StagedFile {
     fn drop(&mut self) {
         // An ingestion has moved the file. The next opening removes whatever remains.
-        let _ = fs::remove_file(&self.path);
+        for (_, path) in &self.files {
+            let _ = fs::remove_file(path);
+        }
         if !self.lacks_leaves.load(Ordering::SeqCst) {
             let _ = fs::remove_file(&self.marker);
         }
     }
+}
+
+fn fill<'a>(
+    path: &Path,
+    records: impl Iterator<Item = (&'a StoredKey, &'a [u8])>,
+    compression: DBCompressionType,
+) -> Result<(), rocksdb::Error> {
+    let options = tuning::table_file(compression);
+    let mut writer = SstFileWriter::create(&options);
+    writer.open(path)?;
+    let mut cpu_yield = CpuYield::begin();
+    for (key, record) in records {
+        writer.put(key.as_bytes(), record)?;
+        cpu_yield.after(key.as_bytes(), record);
+    }
+    writer.finish()
+}
+
+/// Links a file into the database. Returns false if RocksDB refuses: the records then have to go through the log.
+pub(crate) fn ingest(db: &DB, family: &ColumnFamily, path: &Path) -> bool {
+    let mut options = IngestExternalFileOptions::default();
+    options.set_move_files(true);
+    // A flush in an ingestion would stop all writes.
+    options.set_allow_blocking_flush(false);
+    let ingested = db.ingest_external_file_cf_opts(family, &options, vec![path]);
+    ingested.inspect_err(|error| tracing::debug!(%error, "a table was not ingested")).is_ok()
 }
 
 /// Removes the staged files of a store that is not open yet, which frees space for the opening.

@@ -10,6 +10,8 @@
 //! The store implements the contract of `cartwheel::store`, and treats records as opaque bytes. After the first failed
 //! write or sync, the store refuses all work until it is reopened.
 
+mod blob_file;
+mod blobs;
 mod commit;
 mod compaction;
 mod disk_watch;
@@ -34,3 +36,4 @@ pub use open::library::Library;
 pub use open::offline::OfflineStore;
 pub use rocks_store::{OpenOptions, RocksStore};
 pub use staging::STAGED_BYTES_MIN;
+pub use tuning::BLOB_BYTES_MIN;

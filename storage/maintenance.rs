@@ -33,13 +33,20 @@ impl Engine {
         Ok(Entries { all: counted.all + uncounted_entries(&tables), ..counted })
     }
 
-    /// Flushes and compacts the node's column families, which also frees the log. Writes continue meanwhile. Returns
-    /// false if RocksDB reports an error; a concurrent close does not count as an error.
+    /// Flushes and compacts the node's column families, which also frees the log. The blobs have their own schedule.
     pub(crate) fn compact(&self) -> bool {
-        let (options, unbounded) = (tuning::compaction(), None::<&[u8]>);
-        let handles = Family::OURS.map(|family| self.db.cf_handle(&family.name()));
-        for handle in handles.into_iter().flatten() {
-            self.db.compact_range_cf_opt(handle, unbounded, unbounded, &options);
+        Family::OURS
+            .into_iter()
+            .filter(|family| *family != Family::Blobs)
+            .all(|family| self.compact_family(family, None))
+    }
+
+    /// Flushes and compacts a column family, or a key range of it. Writes continue meanwhile. Returns false if RocksDB
+    /// reports an error; a concurrent close does not count as an error.
+    pub(crate) fn compact_family(&self, family: Family, range: Option<(&[u8], &[u8])>) -> bool {
+        if let Ok(handle) = self.handle(family, StoreOperation::Write) {
+            let (from, until) = range.unzip();
+            self.db.compact_range_cf_opt(handle, from, until, &tuning::compaction());
         }
         self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
     }
@@ -56,22 +63,20 @@ impl Engine {
     pub(crate) fn flush_soon(&self) -> Result<(), StoreError> {
         let mut options = FlushOptions::default();
         options.set_wait(false);
-        let handle = self.handle(Family::Objects, StoreOperation::Write)?;
-        let requested = self.db.flush_cf_opt(handle, &options);
-        requested.map_err(|error| failed(StoreOperation::Write, error))
+        self.record_families().try_for_each(|family| {
+            let requested = self.db.flush_cf_opt(self.handle(family, StoreOperation::Write)?, &options);
+            requested.map_err(|error| failed(StoreOperation::Write, error))
+        })
     }
 
-    /// Like [`Self::compact`], for a key range of the records.
+    /// Compacts a key range of the records.
     pub(crate) fn compact_records(&self, from: &[u8], until: &[u8]) -> bool {
-        if let Ok(handle) = self.handle(Family::Objects, StoreOperation::Write) {
-            self.db.compact_range_cf_opt(handle, Some(from), Some(until), &tuning::compaction());
-        }
-        self.db.property_int_value(BACKGROUND_ERRORS) == Ok(Some(0))
+        self.record_families().all(|family| self.compact_family(family, Some((from, until))))
     }
 
     /// Whether a memtable has a record in a key range.
     pub(crate) fn has_unflushed(&self, from: &[u8], until: &[u8]) -> bool {
-        self.handle(Family::Objects, StoreOperation::Read).is_ok_and(|handle| {
+        self.record_families().filter_map(|family| self.handle(family, StoreOperation::Read).ok()).any(|handle| {
             let mut records = self.db.raw_iterator_cf_opt(handle, tuning::unflushed(until));
             records.seek(from);
             records.valid()

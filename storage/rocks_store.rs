@@ -17,7 +17,7 @@ use cartwheel::store::{
 use crate::commit::{COMMIT_QUEUE_MAX, Command, Committing, Queued};
 use crate::compaction::backlog::{self, Backlog};
 use crate::compaction::level_0::Limits;
-use crate::compaction::reclaim;
+use crate::compaction::{blob_gc, reclaim};
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::health::Health;
@@ -160,12 +160,19 @@ impl RocksStore {
         threads.push(spawn("staging", stage_tables)?);
         let ((open, closed), own) = (sync_channel(0), Arc::clone(&engine));
         let reclaiming = spawn("reclaim", move || reclaim::run(&own, partitions, &closed))?;
+        let ((collects, ended), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
+        let collecting = spawn("blob-gc", move || blob_gc::run(&own, &watch, &ended))?;
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
         let ((throttles, ended), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
         let throttling = spawn("throttle", move || backlog::watch(&own, &watch, &ended))?;
         Ok(Self {
-            background: Mutex::new(vec![(open, reclaiming), (watches, watching), (throttles, throttling)]),
+            background: Mutex::new(vec![
+                (open, reclaiming),
+                (collects, collecting),
+                (watches, watching),
+                (throttles, throttling),
+            ]),
             disk,
             engine,
             health,

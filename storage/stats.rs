@@ -6,12 +6,16 @@ use rocksdb::properties::{
     IS_WRITE_STOPPED, PropName, SIZE_ALL_MEM_TABLES, num_files_at_level,
 };
 
+use crate::compaction::blob_gc::BlobFiles;
 use crate::engine::Engine;
 
 pub(crate) fn of(engine: &Engine, commits: CommitStats) -> StoreStats {
     let sum = |name| engine.property(name).sum::<u64>();
+    let blobs = BlobFiles::of(engine);
     StoreStats {
         commits,
+        blob_bytes: blobs.bytes,
+        blob_garbage_bytes: blobs.garbage_bytes,
         is_stalled: is_stalled(engine),
         level_files: std::array::from_fn(|level| tables_in(engine, level)),
         pending_compaction_bytes: sum(ESTIMATE_PENDING_COMPACTION_BYTES),

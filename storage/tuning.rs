@@ -32,10 +32,10 @@ const MEMTABLE_FILTER_SHARE: f64 = 0.02;
 /// The load factor of a block's hash table, which finds a key in its block without a search.
 const BLOCK_HASH_RATIO: f64 = 0.75;
 
-/// The memtable size of a column family. All other families are small compared with the objects family.
+/// The memtable size of a column family. All other families are small compared with those of the records.
 fn memtable_bytes(family: Family, objects: usize) -> usize {
     match family {
-        Family::Objects => objects,
+        Family::Objects | Family::Blobs => objects,
         // A Merkle leaf is rewritten often, so a larger memtable keeps more of its versions from reaching a table.
         Family::Trees => 8 * MIB,
         Family::Hints | Family::Index | Family::Extension(_) => 8 * MIB,
@@ -66,6 +66,17 @@ const BYTES_PER_SYNC: u64 = 128 * 1024;
 /// The table size of the first two levels below level 0; it doubles with each further level. Compactions delete the
 /// tables of upper levels most often, and on a file system with `discard` each deletion delays all syncs (decision 60).
 const BASE_TABLE_BYTES: u64 = 8 * MIB as u64;
+
+/// The size from which a record goes into a blob file. At this size a put costs about the same either way.
+pub const BLOB_BYTES_MIN: usize = 4 * 1024;
+
+/// Whether a record is stored behind a stub. An empty value is, since it would look like a stub.
+pub(crate) fn is_blob(record: &[u8]) -> bool {
+    !(1..BLOB_BYTES_MIN).contains(&record.len())
+}
+
+/// Blob GC frees whole files.
+const BLOB_FILE_BYTES: u64 = 64 * MIB as u64;
 
 /// RocksDB's default for tables of 64 MiB. The disk reserve has room for one such compaction.
 const COMPACTION_BYTES_MAX: u64 = 1600 * MIB as u64;
@@ -153,6 +164,13 @@ pub(crate) fn families(
                 options.set_compaction_filter_factory(throttle.clone());
                 // With a filter, RocksDB would by default rewrite every table after thirty days.
                 options.set_periodic_compaction_seconds(0);
+            }
+            // No throttle: with a filter, each compaction would read every blob.
+            Family::Blobs => {
+                options.set_enable_blob_files(true);
+                options.set_blob_file_size(BLOB_FILE_BYTES);
+                options.set_blob_compression_type(DBCompressionType::Lz4);
+                options.set_max_compaction_bytes(COMPACTION_BYTES_MAX);
             }
             _ => {}
         }

@@ -126,6 +126,12 @@ impl NodePage<'_> {
             "Bytes that compactions still have to rewrite.",
             store.pending_compaction_bytes as f64,
         );
+        self.gauge("rocksdb_blob_bytes", "Size of the blob files, which hold large records.", store.blob_bytes as f64);
+        self.gauge(
+            "rocksdb_blob_garbage_bytes",
+            "Bytes of blob files that await blob GC.",
+            store.blob_garbage_bytes as f64,
+        );
     }
 }
 

@@ -25,11 +25,13 @@ pub enum Family {
     Extension(&'static str) = 5,
     /// The keys of ordered buckets, and the records that expire ([`super::index`]).
     Index = 6,
+    /// The large records, which a store may keep apart from `Objects`. No batch or read names this family.
+    Blobs = 7,
 }
 
 impl Family {
     /// Every family of the core, in the order of their numbers.
-    pub const OURS: [Self; 5] = [Self::Objects, Self::Trees, Self::Hints, Self::Meta, Self::Index];
+    pub const OURS: [Self; 6] = [Self::Objects, Self::Trees, Self::Hints, Self::Meta, Self::Index, Self::Blobs];
 
     /// The name of the family on disk.
     pub fn name(self) -> Cow<'static, str> {
@@ -39,6 +41,7 @@ impl Family {
             Self::Hints => "hints",
             Self::Meta => "meta",
             Self::Index => "index",
+            Self::Blobs => "blobs",
             // The dot prevents name clashes: no core family has a dot in its name.
             Self::Extension(name) => return Cow::Owned(format!("extension.{name}")),
         })

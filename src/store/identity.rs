@@ -12,10 +12,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::node::{ClusterId, NodeId, StoreId};
 
 /// The number of the on-disk format that this version of Cartwheel writes.
-pub const STORE_FORMAT: u32 = 7;
+pub const STORE_FORMAT: u32 = 8;
 
 /// The oldest on-disk format that this version opens.
-pub const OLDEST_STORE_FORMAT: u32 = 7;
+pub const OLDEST_STORE_FORMAT: u32 = 8;
 
 /// The bytes before the checksum.
 const BODY_LEN: usize = 4 + 8 + 8 + 16;
@@ -124,11 +124,11 @@ mod tests {
         let hex: String = IDENTITY.encode().iter().map(|b| format!("{b:02x}")).collect();
         assert_eq!(
             hex,
-            "00000007\
+            "00000008\
              0102030405060708\
              0000000000000003\
              000000000000000000000000000000c1\
-             df23c086"
+             8671d320"
         );
     }
 

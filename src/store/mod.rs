@@ -240,6 +240,10 @@ pub struct StoreStats {
     /// The number of tables on each level, over all column families.
     pub level_files: [u64; 7],
     pub pending_compaction_bytes: u64,
+    /// The size of the blob files, which hold the large records.
+    pub blob_bytes: u64,
+    /// The part of `blob_bytes` that compactions have found overwritten or removed.
+    pub blob_garbage_bytes: u64,
     pub memtable_bytes: u64,
     pub block_cache_bytes: u64,
     /// Indexes and filters outside the block cache.

@@ -53,7 +53,8 @@ pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
 
 fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
     if waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
-        attempt(mark, || flushing(engine, || engine.compact()))
+        engine.throttle.set_reclaiming(true);
+        attempt(mark, BACKOFF, || flushing(engine, || engine.compact()))
     } else {
         Ok(())
     }
@@ -73,13 +74,13 @@ fn reclaim_dropped(engine: &Engine, partitions: u32, seen: &mut usize, mark: &Pa
         engine.compact_records(from, until)
             && (engine.is_closing() || files.all(|(_, file)| fs::remove_file(file).is_ok()))
     };
-    attempt(mark, || flushing(engine, || ranges.iter().all(compact)))
+    engine.throttle.set_reclaiming(true);
+    attempt(mark, BACKOFF, || flushing(engine, || ranges.iter().all(compact)))
 }
 
-/// Runs a throttled compaction. It waits for a flush, which RocksDB may drop if another flush begins at the same
+/// Runs a compaction. It waits for a flush, which RocksDB may drop if another flush begins at the same
 /// moment, so the flush is requested repeatedly.
-fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
-    engine.throttle.set_reclaiming(true);
+pub(super) fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
     let (running, ended) = sync_channel::<()>(0);
     thread::scope(|scope| {
         scope.spawn(move || {
@@ -94,15 +95,16 @@ fn flushing(engine: &Engine, compact: impl FnOnce() -> bool) -> bool {
 }
 
 /// Runs `compact` unless a recent compaction failed. `compact` returns whether it succeeded.
-fn attempt(mark: &Path, compact: impl FnOnce() -> bool) -> io::Result<()> {
+pub(super) fn attempt(mark: &Path, backoff: Duration, compact: impl FnOnce() -> bool) -> io::Result<()> {
     let postponed = || {
         io::Error::other(format!(
-            "a compaction has failed: the next one waits a day, or until {} is removed",
+            "a compaction has failed: the next one waits {} h, or until {} is removed",
+            backoff.as_secs() / 3600,
             mark.display()
         ))
     };
-    let back_off = || fs::write(mark, "Remove this file to allow the next compaction within a day.\n");
-    let is_recent = |began: SystemTime| began.elapsed().is_ok_and(|age| age < BACKOFF);
+    let back_off = || fs::write(mark, "Remove this file to allow the next compaction at once.\n");
+    let is_recent = |began: SystemTime| began.elapsed().is_ok_and(|age| age < backoff);
     match fs::metadata(mark) {
         Ok(last) if last.len() > 0 && last.modified().is_ok_and(is_recent) => {
             return Err(postponed());
@@ -207,16 +209,16 @@ mod tests {
     fn no_compaction_follows_one_that_has_failed() {
         let directory = tempfile::tempdir().unwrap();
         let mark = directory.path().join(MARK);
-        attempt(&mark, || true).unwrap();
-        attempt(&mark, || false).unwrap_err();
-        attempt(&mark, || panic!("it would fail the store again")).unwrap_err();
+        attempt(&mark, BACKOFF, || true).unwrap();
+        attempt(&mark, BACKOFF, || false).unwrap_err();
+        attempt(&mark, BACKOFF, || panic!("it would fail the store again")).unwrap_err();
     }
 
     #[test]
     fn one_crash_during_a_compaction_postpones_nothing_but_two_do() {
         let directory = tempfile::tempdir().unwrap();
         let mark = directory.path().join(MARK);
-        let crashes = || std::panic::catch_unwind(|| attempt(&mark, || panic!("crash"))).is_err();
+        let crashes = || std::panic::catch_unwind(|| attempt(&mark, BACKOFF, || panic!("crash"))).is_err();
         assert_eq!([crashes(), crashes(), crashes()], [true, true, false]);
     }
 }

@@ -151,7 +151,7 @@ fn damage_in(block: &[u8]) -> Option<usize> {
 }
 
 /// RocksDB masks the checksums in its files, because a CRC over data that contains CRCs is weak.
-fn masked_crc(bytes: &[u8]) -> u32 {
+pub(crate) fn masked_crc(bytes: &[u8]) -> u32 {
     const DELTA: u32 = 0xa282_ead8;
     crc32c::crc32c(bytes).rotate_right(15).wrapping_add(DELTA)
 }

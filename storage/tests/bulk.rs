@@ -36,16 +36,20 @@ pub fn table_of(n: u8, records: u64) -> Table {
     Table { records: (0..records).map(|number| (key(number), Record::new().encode())).collect(), file: None }
 }
 
-fn commit(store: &Rocks, bulk: Bulk) {
+pub fn commit(store: &Rocks, bulk: Bulk) {
     let mut batch = Batch::new();
     batch.bulk = Some(bulk);
     Shard::attach(store, 0, 1).commit(batch, Durability::Synced);
 }
 
-pub fn ingest(store: &Rocks, table: Table) {
+pub fn staged(store: &Rocks, table: Table) -> Table {
     let (sender, staged) = sync_channel(1);
     store.store().stage(table, Box::new(move |table| sender.send(table).unwrap()));
-    commit(store, Bulk::Ingest(Arc::new(staged.recv().unwrap())));
+    staged.recv().unwrap()
+}
+
+pub fn ingest(store: &Rocks, table: Table) {
+    commit(store, Bulk::Ingest(Arc::new(staged(store, table))));
 }
 
 /// Writes a record within the bounds of `table(n)`.
@@ -68,7 +72,7 @@ pub fn entries(store: &Rocks, family: Family) -> Vec<(Bytes, Bytes)> {
     store.store().scan(family, b"", b"\xfe", usize::MAX).unwrap()
 }
 
-fn bytes_of(path: &Path, extension: &str) -> u64 {
+pub fn bytes_of(path: &Path, extension: &str) -> u64 {
     sizes_of(path, extension).sum()
 }
 
@@ -85,9 +89,7 @@ fn an_ingested_table_bypasses_the_wal_and_survives_a_kill() {
     let store = Rocks::at(directory.path());
     write_between(&store, 3);
     // The staging waits only briefly for the flush, which may take longer on a busy machine.
-    let (sender, staged) = sync_channel(1);
-    store.store().stage(table(3), Box::new(move |table| sender.send(table).unwrap()));
-    let table = staged.recv().unwrap();
+    let table = staged(&store, table(3));
     until("the record is flushed", || store.store().stats().level_files[0] > 0);
     commit(&store, Bulk::Ingest(Arc::new(table)));
     assert!(bytes_of(directory.path(), "log") < 100_000);

@@ -12,11 +12,11 @@ use crate::damaged_log::left;
 use crate::rocks::{Rocks, copy_files, options};
 
 /// They fill more than two logs, and too few memtables for a flush.
-const WRITES: u64 = 100;
-const VALUE_LEN: usize = 100_000;
+const WRITES: u64 = 2300;
+const VALUE_LEN: usize = 4000;
 
 /// The writes before the gap.
-const KEPT: u64 = 10;
+const KEPT: u64 = 250;
 
 #[test]
 fn intact_wal_files_are_all_replayed() {

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a suite: what it does outside of test functions may panic too")]
 
 mod bad_block;
+mod blobs;
 mod broken_disk;
 mod bulk;
 mod child;

@@ -70,6 +70,42 @@ async fn disk_corruption_reaches_no_client_and_no_other_node() {
     }
 }
 
+#[tokio::test]
+async fn the_scrub_finds_a_flipped_byte_in_a_blob_file_and_repairs_its_record() {
+    let mut cluster = Cluster::start().await;
+    let large = |key| Vec::from_iter((0..64).flat_map(|part| value(key, part)));
+    let bucket = cluster.client().await.bucket("default");
+    for key in 0..20 {
+        bucket.put(name(key), large(key)).w(3).await.unwrap();
+    }
+    // The first opening moves the records from the log into a blob file.
+    for flips in [false, true] {
+        cluster.interrupt(DAMAGED).await;
+        if flips {
+            let files = fs::read_dir(cluster.data_dir(DAMAGED)).unwrap().map(|file| file.unwrap().path());
+            let file = files.filter(|file| file.extension().is_some_and(|own| own == "blob")).last().unwrap();
+            let mut bytes = fs::read(&file).unwrap();
+            bytes[10_000] ^= 1;
+            fs::write(file, bytes).unwrap();
+        }
+        cluster.start_node(DAMAGED);
+        cluster.serves(DAMAGED).await;
+    }
+    cluster.logs(DAMAGED, "a record is corrupt").await;
+    let began = Instant::now();
+    let damaged = cluster.client_of(DAMAGED).await;
+    while !is_complete(&damaged.repair_now().await.unwrap(), began.elapsed()) {
+        assert!(began.elapsed() < HEALING);
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    cluster.kill(1).await;
+    cluster.kill(2).await;
+    for key in 0..20 {
+        let found = damaged.bucket("default").get(name(key)).r(1).await.unwrap();
+        assert!(found.value().unwrap().is_some_and(|found| *found == large(key)), "key {key}");
+    }
+}
+
 /// A cluster, and the last acknowledged value of each key.
 struct Run {
     cluster: Cluster,

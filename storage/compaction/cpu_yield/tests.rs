@@ -11,7 +11,7 @@ use super::*;
 use crate::compaction::level_0::Limits;
 use crate::compaction::throttle::Urgency;
 use crate::engine::Engine;
-use crate::ingestion::StagedFile;
+use crate::ingestion::{StagedFile, ingest};
 use crate::open::directory;
 use crate::table_limits::TableCompression;
 use crate::tuning::Resources;
@@ -65,7 +65,8 @@ fn the_table_writer_and_background_reads_yield_and_foreground_reads_do_not() {
     assert_eq!(STEPS.take(), 5);
 
     let objects = engine.handle(Family::Objects, StoreOperation::Write);
-    assert!(file.unwrap().ingest(&engine.db, objects.unwrap()));
+    let objects = objects.unwrap();
+    assert!(file.unwrap().begin_ingestion().all(|(_, path)| ingest(&engine.db, objects, path)));
     let (from, until) = StoredKey::range_of(SLICE);
     let range = Range {
         family: Family::Objects,
