@@ -21,10 +21,10 @@ STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR
 FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-change-feed -p cartwheel-counter -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
-# run. The planted bugs use one core, so the campaign runs beside them.
-CHECKS := demo test fmt-check lint doc planted+sim-short
+# run. The planted bugs and the build of the ratchet use one core, so other checks run beside them.
+CHECKS := demo test fmt-check lint+ratchet doc planted+sim-short
 
-.PHONY: help demo setup tools install release measure test test-python test-fast planted flips fuzz system-test sim sim-cases sim-short golden bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release measure test test-python test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help:
@@ -53,7 +53,7 @@ doc: setup ## build the documentation, with warnings denied
 
 ##@ Test
 
-check: ## run the CI checks: demo, tests, format, lints, docs, planted bugs, simulated clusters
+check: ## run the CI checks: demo, tests, format, lints, docs, planted bugs, simulated clusters, instruction counts
 	@scripts/steps $(CHECKS)
 
 test: setup ## run all tests; faster where cargo-nextest is installed
@@ -107,6 +107,10 @@ fmt-check: ## check the formatting
 	cargo fmt --all -- --check
 
 ##@ Measure
+
+ratchet: ## count the instructions of operations in the core, and fail if they have grown: WRITE=1 keeps new counts
+	cargo build --release -p cartwheel-benches --bin instructions
+	@benches/ratchet $(TARGET)/release/instructions $(if $(WRITE),--write)
 
 bench: release ## benchmark the core, then clusters of three and five nodes
 	cargo bench -p cartwheel-benches

@@ -1,10 +1,12 @@
 //! The workloads that the benches share, so that their figures can be added up: records of the
 //! shapes that a cart has in good times and in bad ones, and batches of the hot path.
 
+pub mod cluster;
+
 use bytes::{Bytes, BytesMut};
 use cartwheel::key::BucketId;
 use cartwheel::layout::{Phase, View};
-use cartwheel::message::client::{Operation, Put, QuorumOptions};
+use cartwheel::message::client::{Get, Operation, Put, QuorumOptions};
 use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::replica::{Address, ReplicaPut, ReplicaPutItem};
 use cartwheel::message::{self, Message};
@@ -90,6 +92,17 @@ pub fn put(number: u32) -> Put {
         options: QuorumOptions::default(),
         issued: None,
         expiry: None,
+    }
+}
+
+/// A get as a client sends it.
+pub fn get(number: u32) -> Get {
+    Get {
+        bucket: "default".to_owned(),
+        key: key(number),
+        context: Bytes::new(),
+        options: QuorumOptions::default(),
+        part: None,
     }
 }
 

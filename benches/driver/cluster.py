@@ -108,8 +108,8 @@ class Cluster:
             self.start(node)
         require("the cluster serves", self.is_serving, START_SECONDS)
 
-    def start(self, node: int) -> None:
-        settings = [f"node.id={node}", "node.shards=1", f"memory.budget={MEMORY_BUDGET >> 20}MiB"]
+    def start(self, node: int, memory: int = MEMORY_BUDGET) -> None:
+        settings = [f"node.id={node}", "node.shards=1", f"memory.budget={memory >> 20}MiB"]
         if node not in self.founders:
             settings += [
                 f"node.client={self.address(node)}",

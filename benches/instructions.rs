@@ -1,0 +1,71 @@
+//! How many instructions does an operation take in the core, on all its owners together? `benches/ratchet` counts
+//! those of the function `measured` with callgrind.
+
+use std::process::ExitCode;
+
+use cartwheel::coordination::KeyRequest;
+use cartwheel::message::client::{Operation, Put};
+use cartwheel::version::RequestId;
+use cartwheel_benches::cluster::Cluster;
+use cartwheel_benches::{BATCH, get, key, put};
+
+/// The bursts of requests that are counted, each on other keys.
+const BURSTS: u32 = 16;
+
+fn update(bucket: &str, number: u32, round: u32, operation: Operation) -> KeyRequest {
+    let request = RequestId::new(u128::from(round) << 64 | u128::from(number));
+    KeyRequest::Put(Put { bucket: bucket.to_owned(), operation, request, ..put(number) })
+}
+
+fn increment(number: u32, round: u32) -> KeyRequest {
+    update("counters", number, round, Operation::Increment(1))
+}
+
+fn add(number: u32, round: u32) -> KeyRequest {
+    update("sets", number, round, Operation::Add(vec![key(round)]))
+}
+
+fn add_to_large(number: u32, round: u32) -> KeyRequest {
+    let elements = if round < 5 { 198 } else { 1 };
+    update("sets", number, round, Operation::Add((0..elements).map(|element| key(198 * round + element)).collect()))
+}
+
+/// The first rounds write other keys, which allocates the Merkle trees.
+fn fresh_put(number: u32, round: u32) -> KeyRequest {
+    KeyRequest::Put(put(round * BURSTS * BATCH + number))
+}
+
+fn put_then_get(number: u32, round: u32) -> KeyRequest {
+    if round == 0 { KeyRequest::Put(put(number)) } else { KeyRequest::Get(get(number)) }
+}
+
+fn bursts(keys: u32, request: impl Fn(u32) -> KeyRequest) -> Vec<Vec<KeyRequest>> {
+    let numbers = Vec::from_iter(0..keys);
+    numbers.chunks(BATCH as usize).map(|burst| burst.iter().copied().map(&request).collect()).collect()
+}
+
+#[inline(never)]
+fn measured(cluster: &mut Cluster, bursts: Vec<Vec<KeyRequest>>) -> usize {
+    bursts.into_iter().map(|burst| cluster.run(burst)).sum()
+}
+
+/// Prints the number of operations that were measured.
+#[expect(clippy::print_stdout, reason = "the count is the program's output")]
+fn main() -> ExitCode {
+    // Each key gets one request in each round, and the last round is measured.
+    let (keys, rounds, request): (_, _, fn(u32, u32) -> KeyRequest) = match std::env::args().nth(1).as_deref() {
+        Some("put") => (BURSTS * BATCH, 4, fresh_put),
+        Some("get") => (BURSTS * BATCH, 1, put_then_get),
+        Some("increment") => (BURSTS * BATCH, 1, increment),
+        Some("add-at-10") => (BATCH, 10, add),
+        Some("add-at-990") => (4, 5, add_to_large),
+        _ => return ExitCode::FAILURE,
+    };
+    let mut cluster = Cluster::new(3);
+    for burst in (0..rounds).flat_map(|round| bursts(keys, |number| request(number, round))) {
+        cluster.run(burst);
+    }
+    assert_eq!(measured(&mut cluster, bursts(keys, |number| request(number, rounds))), keys as usize);
+    println!("{keys}");
+    ExitCode::SUCCESS
+}
