@@ -74,6 +74,10 @@ impl ServeError {
                 "Restore the missing logs. If they are lost and the other nodes are intact, start once with \
                  --accept-lost-writes: the node rebuilds from them before it serves reads."
             }
+            // Stored metadata with a field of a later version does not decode, like damaged metadata.
+            _ if self.to_string().contains("newer version") => {
+                "A newer program has written this directory, and its features are active: install that program again."
+            }
             _ if self.is_damage() => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an \
                  empty directory: the node rebuilds from them before it serves reads."
