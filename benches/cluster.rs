@@ -30,7 +30,7 @@ const CACHE_BYTES: usize = 64 * 1024 * 1024;
 /// How many keys there are: more than a processor's caches hold, on three nodes.
 pub const KEYS: u32 = 100_000;
 
-/// Nobody: the coordinator of the own node asks.
+/// `None` for the local coordinator.
 type Requester = Option<NodeId>;
 
 enum Mail {

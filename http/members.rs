@@ -65,7 +65,7 @@ where
             let outcome = gateway.ask_node(&caller, node, message.clone(), PATIENCE).await;
             NodeReply { node, client, error: outcome.as_ref().err().map(ToString::to_string), reply: outcome.ok() }
         });
-        // Nobody receives once the server has stopped.
+        // The send fails only after the server has stopped.
         let _ = sender.send(Arc::new(join_all(asked).await) as Arc<dyn Any + Send + Sync>);
     });
     survey.shared()

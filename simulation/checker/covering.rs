@@ -98,7 +98,7 @@ enum Answer<'a> {
     Write(&'a Write),
 }
 
-/// The contexts of one key. Equal bytes say the same, whoever was answered them.
+/// The contexts of one key. Equal bytes cover the same writes, for every client.
 #[derive(Debug, Default)]
 pub(super) struct Contexts<'a>(BTreeMap<ContextDigest, Vec<Answer<'a>>>);
 

@@ -136,7 +136,7 @@ pub(super) fn end_process(sim: &mut Sim<'_>, wires: &Wires, host: &str) {
     sim.bounce(host);
 }
 impl FaultInjector {
-    /// What it had under way is given up in the moment in which its process ends.
+    /// The operations in flight are abandoned when the process ends.
     pub(super) fn kill_client(&mut self, sim: &mut Sim<'_>, client: &String) {
         match self.killers.get(client) {
             None => self.trace.fail(format!("{client} is no client")),

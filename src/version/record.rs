@@ -40,11 +40,6 @@ impl Version {
         std::iter::once(self.dot).chain(self.aliases.iter().copied())
     }
 
-    /// Whether any attempt of the write has this dot.
-    pub fn has(&self, dot: Dot) -> bool {
-        self.dots().any(|own| own == dot)
-    }
-
     /// The value; `None` for a tombstone.
     pub fn bytes(&self) -> Option<&Bytes> {
         match &self.value {
