@@ -9,6 +9,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use cartwheel::store::{Family, Peek, StoreError, StoreOperation};
@@ -31,9 +32,15 @@ pub(crate) struct BlobUse {
     is_used: AtomicBool,
     /// The puts and deletes of blobs since the opening.
     changes: AtomicU64,
+    /// The keys of the damaged blobs that block blob GC, until the scrub takes them.
+    damaged: Mutex<Vec<Bytes>>,
 }
 
 impl BlobUse {
+    pub(crate) fn swap_damaged(&self, keys: Vec<Bytes>) -> Vec<Bytes> {
+        std::mem::replace(&mut self.damaged.lock().unwrap_or_else(PoisonError::into_inner), keys)
+    }
+
     pub(crate) fn is_used(&self) -> bool {
         self.is_used.load(Relaxed)
     }

@@ -253,6 +253,10 @@ impl ReplicaStore for RocksStore {
         crate::stats::of(&self.engine, commits)
     }
 
+    fn take_damaged(&self) -> Vec<Bytes> {
+        self.engine.blobs.swap_damaged(Vec::new())
+    }
+
     fn has_compaction_backlog(&self) -> bool {
         Backlog::of(&self.engine).pauses_transfers
     }

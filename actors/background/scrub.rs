@@ -47,6 +47,9 @@ async fn pass(node: &NodeContext, gc: &Addr<GcActor>, scrub: &mut Scrub) -> Scru
         };
         counted += scrubbed.counters;
         rewrite(node, &scrubbed.corrupt).await;
+        // A pass may take a day, and blob GC waits for these records.
+        let damaged = node.store.upgrade().map(|store| store.take_damaged()).unwrap_or_default();
+        rewrite(node, &Vec::from_iter(damaged.into_iter().filter_map(|key| StoredKey::parse(key).ok()))).await;
         let (keys, awaited) = (scrubbed.purgeable, scrubbed.awaited);
         if !keys.is_empty() || !awaited.is_empty() {
             // If `GcActor` loses these candidates in a restart, the next pass finds them again.

@@ -149,6 +149,11 @@ pub trait ReplicaStore: Committer {
         None
     }
 
+    /// Takes the stored keys of damaged records that the store has found by itself, and that block its own GC.
+    fn take_damaged(&self) -> Vec<Bytes> {
+        Vec::new()
+    }
+
     /// Whether level 0 is full, so that transfers should pause. Cheaper than `stats`.
     fn has_compaction_backlog(&self) -> bool {
         false

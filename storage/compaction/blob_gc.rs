@@ -42,6 +42,9 @@ const REST_FACTOR: u32 = 100;
 const REST_MIN: Duration = Duration::from_secs(10);
 const REST_MAX: Duration = Duration::from_secs(3600);
 
+/// The most damaged blobs that the scrub gets at once.
+const DAMAGED_MAX: usize = 1024;
+
 /// The marker of an unfinished compaction, and the backoff after a failed one, during which garbage piles up.
 const MARK: &str = "cartwheel.collecting";
 const BACKOFF: Duration = Duration::from_secs(3600);
@@ -81,7 +84,7 @@ pub(crate) fn run(engine: &Engine, disk: &DiskWatch, closed: &Receiver<()>) {
         compacted_changes: None,
         compacted: now,
         rest: REST_MIN,
-        damaged: None,
+        damaged: Vec::new(),
     };
     let mut logged = String::new();
     while closed.recv_timeout(SAMPLE_EVERY) == Err(RecvTimeoutError::Timeout) {
@@ -104,8 +107,8 @@ struct Collector<'a> {
     compacted_changes: Option<u64>,
     compacted: Instant,
     rest: Duration,
-    /// The key at which the last check of the live blobs has stopped.
-    damaged: Option<Bytes>,
+    /// The keys of the damaged blobs that the last check has found.
+    damaged: Vec<Bytes>,
 }
 
 impl Collector<'_> {
@@ -145,7 +148,7 @@ impl Collector<'_> {
         // A compaction that meets a damaged blob fails the store. Files beyond the live ones are still being written.
         let is_intact =
             || paths.len() >= live && paths.iter().take(files.min(live)).all(|path| blob_file::is_intact(path));
-        if self.damaged.is_some() || !is_intact() {
+        if !self.damaged.is_empty() || !is_intact() {
             self.check_live_blobs()?;
         }
         // RocksDB rounds the number of files down.
@@ -156,18 +159,32 @@ impl Collector<'_> {
         compacted
     }
 
-    /// Reads the live blobs up to the first damaged one, at which the next call goes on.
+    /// Reads the live blobs, and gives the damaged ones to the scrub. The next call goes on at the first of those.
     fn check_live_blobs(&mut self) -> io::Result<()> {
-        let from = self.damaged.clone().unwrap_or_default();
+        let from = self.damaged.first().cloned().unwrap_or_default();
+        let mut damaged = Vec::new();
         for entry in self.engine.entries(Family::Objects, &from, &KEY).map_err(io::Error::other)? {
             let (key, record) = entry.map_err(io::Error::other)?;
-            self.damaged = Some(key);
-            if record.is_empty() || self.engine.is_closing() {
-                return Err(io::Error::other("a blob is damaged: blob GC waits until the scrub has repaired it"));
+            // While the scrub has not repaired the first one, a further pass over the store would find the same blobs.
+            if record.is_empty() && key == from {
+                damaged = std::mem::take(&mut self.damaged);
+                break;
+            }
+            damaged.extend(record.is_empty().then_some(key));
+            if self.engine.is_closing() {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
+            if damaged.len() == DAMAGED_MAX {
+                break;
             }
         }
-        self.damaged = None;
-        Ok(())
+        self.engine.blobs.swap_damaged(damaged.clone());
+        self.damaged = damaged;
+        if self.damaged.is_empty() {
+            Ok(())
+        } else {
+            Err(io::Error::other("blobs are damaged: the scrub repairs them next"))
+        }
     }
 
     fn set(&self, options: &[(&str, &str)]) {

@@ -141,6 +141,7 @@ fn blob_gc_waits_for_the_repair_of_a_damaged_blob_and_fails_no_store() {
     // A pass is due at once, and would take milliseconds.
     park_timeout(Duration::from_secs(3));
     assert!(file.exists());
+    until("the scrub is given the key", || store.store().take_damaged() == [key(2, 0).as_bytes().clone()]);
     write(&store, [(key(2, 0), large())]);
     wait_for_half_of_the_space(directory.path());
     assert!(entries(&store, Family::Objects).iter().all(|(_, value)| value.len() == LEN));
