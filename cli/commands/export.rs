@@ -1,10 +1,11 @@
 //! `cartwheel export BUCKET PATH`.
 
+use std::cell::Cell;
 use std::io;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use cartwheel_client::Bucket;
+use cartwheel_client::{Bucket, Error, Object};
 use clap::Args;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 
@@ -34,7 +35,7 @@ pub struct Export {
     /// Format of the export [default: JSON lines for `-`, *.jsonl and *.ndjson, else a tree]
     #[arg(long, value_enum)]
     format: Option<Shape>,
-    /// Number of items in flight
+    /// Number of requests in flight
     #[arg(long, value_name = "NUMBER", default_value_t = CONCURRENCY,
           value_parser = whole_number::between::<u16>(1, CONCURRENCY_MAX))]
     concurrency: u16,
@@ -92,13 +93,15 @@ impl Export {
         progress: &mut Progress,
     ) -> Result<Vec<u16>, Failure> {
         let mut incomplete = Vec::new();
+        let batches = Batches::default();
         let mut pages = bucket.list().pages();
         while let Some(page) = pages.try_next().await? {
             incomplete.extend(page.incomplete);
             // A partition that spans several pages is reported once per page.
             incomplete.dedup();
             let place = sink.place();
-            let placed = stream::iter(page.keys).map(|key| placed(place.clone(), bucket, has_ttl, key));
+            let read = batches.read(bucket, page.keys).buffer_unordered(self.concurrency.into()).flatten();
+            let placed = read.map(|read| placed(place.clone(), has_ttl, read));
             let placed = placed.buffer_unordered(self.concurrency.into());
             let written = write_page(sink, placed, progress).await;
             if !written.map_err(|cause| self.broken(cause))? {
@@ -123,10 +126,45 @@ impl Export {
     }
 }
 
-/// Reads a key, and writes its file or prepares its JSON lines.
-async fn placed(place: Place, bucket: &Bucket, has_ttl: bool, key: Bytes) -> Result<Placed, Outcome> {
+/// The most keys of one batch of gets, and its expected bytes.
+const BATCH_KEYS: usize = 64;
+const BATCH_BYTES: usize = 64 * 1024;
+
+/// Sizes batches by the values so far, which are a random sample: keys are listed in the order of their hashes.
+#[derive(Default)]
+struct Batches {
+    keys: Cell<usize>,
+    bytes: Cell<usize>,
+}
+
+impl Batches {
+    fn read(
+        &self,
+        bucket: &Bucket,
+        keys: Vec<Bytes>,
+    ) -> impl Stream<Item = impl Future<Output = impl Stream<Item = Read>>> {
+        let mut keys = keys.into_iter();
+        let next = move || {
+            let len =
+                (BATCH_BYTES * self.keys.get() / self.bytes.get().max(1)).min(self.keys.get()).clamp(1, BATCH_KEYS);
+            Some(Vec::from_iter(keys.by_ref().take(len))).filter(|batch| !batch.is_empty())
+        };
+        stream::iter(std::iter::from_fn(next)).map(async |keys| {
+            let objects = bucket.get_batch(&keys).await;
+            let values = objects.iter().flatten().flat_map(|object| &object.values);
+            self.bytes.update(|bytes| bytes + values.map(|value| value.bytes.len()).sum::<usize>());
+            self.keys.update(|read| read + keys.len());
+            stream::iter(keys.into_iter().zip(objects))
+        })
+    }
+}
+
+type Read = (Bytes, Result<Object, Error>);
+
+/// Writes the file of a key, or prepares its JSON lines.
+async fn placed(place: Place, has_ttl: bool, (key, object): Read) -> Result<Placed, Outcome> {
     let name = output::readable(&key);
-    let object = match bucket.get(&key).send().await {
+    let object = match object {
         Ok(object) if object.from_fallbacks => {
             return Err(Outcome::Failed(Named::new(name, "no owner of the key has replied")));
         }
