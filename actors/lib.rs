@@ -9,6 +9,7 @@
 //!   ├── range reader     ranges of the store                  requests in flight, which fail
 //!   ├── scheduler        admits and throttles job steps       requests for steps, repeated by the jobs
 //!   ├── transfer         rebuild and rebalance                an exchange, repeated later
+//!   ├── recovery         fences and rebuilds registers        an attempt, repeated later
 //!   ├── hint store       hinted handoff                       pulls in progress, repeated later
 //!   ├── cleanup          drains slices that are not owned     a pass, repeated later
 //!   ├── deleted buckets  discards their records               a sweep, begun again

@@ -178,7 +178,7 @@ async fn write(
             ValueType::Counter => write_total(bucket, key, &value).await?,
             ValueType::Set => drop(value.add_to(bucket, key).await?),
             // A client's write is newer than the backup, whatever the stamps say.
-            ValueType::Bytes if policy.conflict == ConflictRule::Lww => {
+            ValueType::Bytes if policy.conflict.keeps_greatest_stamp() => {
                 match value.put(bucket, key).if_absent().await {
                     Err(error) if !matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) => {
                         return Err(error);

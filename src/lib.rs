@@ -23,6 +23,7 @@ pub mod membership;
 pub mod merkle;
 pub mod message;
 pub mod quorum;
+pub mod register;
 pub mod repair;
 pub mod replica;
 pub mod ring;

@@ -139,6 +139,9 @@ impl Bucket {
             return Err(BucketError::N { n, most });
         }
         self.check_quorum()?;
+        if self.is_linearizable() {
+            self.check_linearizable()?;
+        }
         if self.value_type != ValueType::Bytes && self.conflict != ConflictRule::Siblings {
             return Err(BucketError::Conflict { value_type: self.value_type });
         }
@@ -161,6 +164,22 @@ impl Bucket {
             (0, _) => limits::SIBLINGS_MAX,
             (limit, _) => limit,
         }
+    }
+
+    pub fn is_linearizable(&self) -> bool {
+        self.conflict == ConflictRule::Linearizable
+    }
+
+    fn check_linearizable(&self) -> Result<(), BucketError> {
+        let majority = majority(self.n);
+        let are_majorities = [self.r, self.w].iter().all(|level| level.resolved(self.n) == majority.into());
+        let needs = match self {
+            _ if self.value_type != ValueType::Bytes => "the type bytes, whose values can be incremented too",
+            _ if !self.durability.is_synced() => "the durability synced",
+            _ if !are_majorities || self.pr.max(self.pw).max(self.dw) > majority => "majority quorums",
+            _ => return Ok(()),
+        };
+        Err(BucketError::Linearizable { needs })
     }
 
     fn check_name(&self) -> Result<(), BucketError> {
@@ -218,7 +237,7 @@ impl Bucket {
     /// conflicts is always strict too, because a fallback does not know whether a key exists.
     pub fn is_strict(&self) -> bool {
         let by_zone = self.r.is_by_zone() && self.w.is_by_zone();
-        self.strict || by_zone || self.conflict == ConflictRule::Refuse
+        self.strict || by_zone || matches!(self.conflict, ConflictRule::Refuse | ConflictRule::Linearizable)
     }
 }
 
@@ -253,6 +272,8 @@ pub enum BucketError {
     /// A set or a counter merges by itself, and has no other conflict rule.
     #[error("a bucket of type {value_type} merges concurrent writes by itself: leave conflict at siblings")]
     Conflict { value_type: ValueType },
+    #[error("a linearizable bucket always has {needs}: leave that setting out")]
+    Linearizable { needs: &'static str },
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit { name: &'static str, value: u32, limit: u32 },

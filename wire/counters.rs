@@ -34,6 +34,19 @@ pub struct CoordinatorCounters {
     pub handed_off: u64,
     pub latencies: RequestLatencies,
     pub refusals: RefusalCounters,
+    pub consensus: ConsensusCounters,
+}
+
+/// The slow paths of linearizable buckets. None of these counts rises in a steady cluster.
+#[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ConsensusCounters {
+    /// Attempts of this node to become the proposer of a slice.
+    pub prepares: u64,
+    /// Rounds of this node that another proposer, a recovery or a transfer has ended.
+    pub preemptions: u64,
+    /// Records that were written again for a get or a failed condition, since they had too few votes.
+    pub rewrites: u64,
 }
 
 /// Single-key requests, by kind. Each item of a batch counts as one request.

@@ -277,6 +277,42 @@ planted_bugs! {
     IgnoreCommandIds,
     /// A cancellation takes the metadata that its node knows, while the new members go on choosing revisions.
     CancelOutsidePaxos,
+    /// An acceptor promises the same round to two proposers.
+    PromiseTwice,
+    /// A proposer builds on its own record of an earlier round.
+    SkipThePull,
+    /// An acceptor votes for a record of a round below its promise.
+    AcceptBelowPromise,
+    /// A proposer answers gets and failed conditions without a quorum.
+    FailLocally,
+    /// A linearizable get returns the newest record of a quorum, however few owners have it.
+    ReadTheNewest,
+    /// A record that anti-entropy has copied counts as a vote.
+    CountCopiesAsVotes,
+    /// A register applies the repeat of a write again.
+    IgnoreDedupEntries,
+    /// A register applies a repeat whose dedup entry may be evicted.
+    IgnoreEvictedStamp,
+    /// A register applies a first attempt after the dedup entry of its repeat was evicted.
+    IgnoreRepeatStamp,
+    /// A repeat that changes no value is answered without a write.
+    AnswerRepeatsByARead,
+    /// A repeat whose condition fails leaves no dedup entry.
+    ForgetFailedRepeats,
+    /// A register counts its versions from 1, and starts again after a delete.
+    CountVersions,
+    /// A linearizable get hides a value that has expired by the clock of its own node.
+    ExpireAtTheReader,
+    /// In a layout change, a majority of the old owners alone chooses the value of a register.
+    SkipJointQuorum,
+    /// An acceptor serves proposers that still use the owners of an earlier layout.
+    ServeEarlierStages,
+    /// An empty store counts for the quorums of registers before its recovery.
+    CountALostStore,
+    /// A store that has just started counts for the quorums of registers like a recovered store.
+    TrustAStart,
+    /// A truncated bucket takes its versions from rounds that began before the truncation.
+    KeepRoundAfterTruncate,
 }
 
 #[cfg(feature = "failpoints")]

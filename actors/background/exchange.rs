@@ -29,8 +29,8 @@ use cartwheel::version::Origin;
 use super::NodeContext;
 use super::record_pulls::Pulled;
 use super::record_pulls::RecordPulls;
+use super::recovery::Fences;
 use super::streams::SliceStreams;
-use super::trees::sums;
 use crate::bridge::CallError;
 use crate::runtime::post;
 use crate::shard::JoinClocks;
@@ -102,7 +102,11 @@ impl Exchanges<'_> {
         if peer == self.0.node {
             return Ok((ExchangeStats::default(), self.alone().await?));
         }
+        let began = self.0.now();
         let outcome = self.exchange(kind, peer, complete_as_of).await;
+        if let Ok((_, exchanged)) = &outcome {
+            Fences(self.0).exchanged(peer, began, exchanged).await;
+        }
         match &outcome {
             Ok((ExchangeStats { nodes: 0, .. }, _)) => {}
             Ok((found, _)) => tracing::debug!(%peer, %kind, ?found, "an exchange has ended"),
@@ -266,7 +270,7 @@ impl Exchanges<'_> {
 
     async fn descend(self, peer: NodeId, nodes: Vec<TreeNode>, exchange: &mut Exchange) -> Result<(), ExchangeError> {
         let children = nodes.iter().copied().flat_map(TreeNode::children);
-        let here = sums(&self.0.shards, &children.collect::<Vec<_>>()).await?;
+        let here = self.0.shards.read_sums(&children.collect::<Vec<_>>()).await?;
         let request = TreeChildren { nodes: nodes.clone() };
         let call = self.0.peers.call_within(peer, request, REPLY_TIMEOUT);
         if exchange.compare(&nodes, &here, &call.await?)? { Ok(()) } else { Err(ExchangeError::OtherSums) }

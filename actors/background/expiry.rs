@@ -10,6 +10,7 @@ use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::replica::Action;
 use cartwheel::store::{Family, Range, index, successor};
 use cartwheel::time::WallTime;
+use futures::future::join_all;
 
 use super::context::NodeContext;
 use super::local_records::LocalRecords;
@@ -56,6 +57,8 @@ impl ExpiryJob<'_> {
             is_reversed: false,
             selection: None,
         };
+        // Registers without a quorum wait for the next full pass, and must not delay other buckets.
+        let mut has_proposers = true;
         // Most passes find nothing, and need no permit.
         while !self.0.reader.read(range(from, 1)).await?.entries.is_empty() {
             let Ok(permit) = self.0.scheduler.admit(JobKind::Gc).await else {
@@ -67,7 +70,14 @@ impl ExpiryJob<'_> {
             let due = entries.iter().filter_map(|(entry, _)| index::parse_expiry_entry(entry));
             let actions = due
                 .filter_map(|(due, key)| Some((LocalRecords(self.0).local_target(key)?, Action::Expire { due, now })));
-            let delivered = LocalRecords(self.0).execute(actions.collect()).await;
+            let actions: Vec<_> = actions.collect();
+            let registers = actions
+                .iter()
+                .map(|(target, _)| target)
+                .filter(|target| target.bucket.is_linearizable() && target.bucket.id == target.stored.bucket());
+            let touches = registers.map(|target| LocalRecords(self.0).touch(target));
+            has_proposers = has_proposers && tokio::time::timeout(PASS_INTERVAL, join_all(touches)).await.is_ok();
+            let delivered = LocalRecords(self.0).execute(actions).await;
             permit.finish(StepReport {
                 outcome: Delivered { tried: delivered, delivered },
                 bytes: entries.iter().map(|(entry, _)| entry.len() as u64).sum(),

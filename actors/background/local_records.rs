@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::background::Delivered;
+use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::key::BucketId;
+use cartwheel::message::client::{Get, Part, QuorumOptions};
 use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{Action, Command, Delivery, ReplicaError};
@@ -64,14 +66,36 @@ impl LocalRecords<'_> {
 
     /// Repairs a corrupt record from the other owners.
     async fn repair_key(self, target: &Target) {
-        let credit = Arc::new(Semaphore::new(1)).try_acquire_owned();
-        let (sender, read) = oneshot::channel();
-        let Ok(credit) = credit else {
-            return;
-        };
-        self.0.shards.repair_local(ReplyTo::local(self.0.node, sender, credit), target.clone());
         // The next exchange shows whether the repair worked.
-        let _ = read.await;
+        self.ask(|reply_to| self.0.shards.repair_local(reply_to, target.clone())).await;
+    }
+
+    /// Reads a key as a client does, which makes the proposer of a register delete an expired value.
+    pub(super) async fn touch(self, Target { bucket, key, .. }: &Target) {
+        let get = Get {
+            bucket: bucket.name.clone(),
+            key: key.clone(),
+            context: Bytes::new(),
+            options: QuorumOptions::default(),
+            part: Some(Part::Head),
+        };
+        let key_request = KeyRequest::Get(get);
+        let deadline = self.0.shards.deadline(0);
+        let send = |client| {
+            let mut requests = self.0.shards.requests();
+            requests.push(ClientRequest { client, key_request, deadline, repeated: false, forwarded_by: None });
+            requests.send();
+        };
+        self.ask(send).await;
+    }
+
+    /// Sends a request to a coordinator, and waits for its end.
+    async fn ask(self, send: impl FnOnce(ReplyTo)) {
+        let (sender, reply) = oneshot::channel();
+        if let Ok(credit) = Arc::new(Semaphore::new(1)).try_acquire_owned() {
+            send(ReplyTo::local(self.0.node, sender, credit));
+            let _ = reply.await;
+        }
     }
 
     /// Locates a stored key; `None` if this node does not know the key's bucket.

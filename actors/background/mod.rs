@@ -2,7 +2,7 @@
 //!
 //! | job | runs in | logic in |
 //! |---|---|---|
-//! | rebuild, rebalance | `transfer.rs`, `streams.rs` | `src/transfer/` |
+//! | rebuild, rebalance | `transfer.rs`, `streams.rs`, `recovery.rs` | `src/transfer/`, `src/register/` |
 //! | hints | `hint_store.rs` | `src/hints/` |
 //! | cleanup | `cleanup.rs`, `deleted_buckets.rs` | `src/transfer/cleanup.rs` |
 //! | repair | `anti_entropy.rs` | `src/repair/` |
@@ -21,6 +21,7 @@ mod hint_store;
 mod ingestion;
 mod local_records;
 mod record_pulls;
+mod recovery;
 mod scheduler;
 mod scrub;
 mod slice_pages;
@@ -30,6 +31,7 @@ mod trees;
 
 use std::sync::Arc;
 
+use cartwheel::message::register::PromisesRaise;
 use cartwheel::message::tree::{RecordsPull, SliceClocksQuery, TreeChildren, TreeRoots};
 
 use crate::bridge::Router;
@@ -44,6 +46,7 @@ pub use deleted_buckets::sweep_deleted_buckets;
 pub use expiry::expire;
 pub use gc::GcActor;
 pub use hint_store::HintStoreActor;
+pub use recovery::recover;
 pub use scheduler::{SchedulerActor, SchedulerHandle};
 pub use scrub::scrub;
 pub use transfer::TransferActor;
@@ -54,5 +57,6 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, children: TreeChildren| Trees(&node).children(children.nodes).await);
     node.route(router, async |node, SliceClocksQuery {}| Trees(&node).slice_clocks().await);
     node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
+    node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
     slice_pages::routes(node, router);
 }

@@ -16,7 +16,6 @@ use cartwheel::transfer::{NewTable, Page};
 
 use super::context::NodeContext;
 use super::ingestion::Ingestion;
-use super::trees::sums;
 use crate::bridge::Router;
 
 pub(super) fn routes(node: &Arc<NodeContext>, router: &mut Router) {
@@ -46,7 +45,7 @@ impl SlicePages<'_> {
     async fn slice_sums(self, SliceLeaves { partition, n }: SliceLeaves) -> Result<SliceSums, RequestError> {
         let slice = self.complete_slice(partition, n)?;
         let leaves: Vec<_> = (0..LEAVES).map(|leaf| TreeNode::leaf(slice, leaf)).collect();
-        let sums = sums(&self.0.shards, &leaves).await?;
+        let sums = self.0.shards.read_sums(&leaves).await?;
         self.complete_slice(partition, n)?;
         Ok(SliceSums { sums })
     }

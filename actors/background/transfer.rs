@@ -10,12 +10,14 @@ use actix::{Actor, ActorFutureExt, AsyncContext, Context, Supervised, WrapFuture
 use cartwheel::layout::Phase;
 use cartwheel::message::client::JobKind;
 use cartwheel::node::NodeId;
+use cartwheel::register::FencePurpose;
 use cartwheel::repair::Exchanged;
 use cartwheel::transfer::Rebalance;
 
 use super::context::NodeContext;
 use super::exchange::ExchangeError;
 use super::exchange::Exchanges;
+use super::recovery::Fences;
 
 /// How often the idle actor checks for a rebuild. A change of the layout wakes the actor at once.
 const IDLE_POLL: Duration = Duration::from_secs(1);
@@ -87,8 +89,18 @@ impl TransferActor {
         let source = sources.iter().find(is_next).or(sources.first()).copied().unwrap_or(self.node.node);
         self.last = Some((kind, source));
         let node = Arc::clone(&self.node);
-        let exchange = async move { Exchanges(&node).run_exchange(kind, source, None).await };
-        context.spawn(exchange.into_actor(self).map(move |outcome, actor, context| {
+        let ring = node.ring();
+        // A fence preempts the proposers, so none is set for a source that is down.
+        let is_due =
+            ring.layout().view().phase >= Phase::Copying && node.peers.link(source).is_some_and(|link| link.is_up());
+        let unfenced = if is_due { self.rebalance.unfenced(&ring, node.node, source) } else { Vec::new() };
+        let exchange = async move {
+            // The exchange does not count for a slice whose fence has failed.
+            let fences = Fences(&node).set(FencePurpose::Transfer, &ring, unfenced).await.unwrap_or_default();
+            (fences, Exchanges(&node).run_exchange(kind, source, None).await)
+        };
+        context.spawn(exchange.into_actor(self).map(move |(fences, outcome), actor, context| {
+            actor.rebalance.fenced(fences);
             match outcome {
                 Ok((_, exchanged)) => actor.exchanged(kind, source, &exchanged, context),
                 Err(error) => actor.failed(kind, source, &error),
@@ -100,7 +112,11 @@ impl TransferActor {
 
     fn exchanged(&mut self, kind: JobKind, source: NodeId, exchanged: &Exchanged, context: &mut Context<Self>) {
         let (view, rebuild) = (self.node.ring().layout().view(), &self.node.rebuild);
-        self.rebalance.exchanged(source, view, exchanged);
+        let mut counted = exchanged.clone();
+        for slice in self.rebalance.unfenced(&self.node.ring(), self.node.node, source) {
+            counted.readable.remove(&slice);
+        }
+        self.rebalance.exchanged(source, view, &counted);
         if kind == JobKind::Rebalance
             && let Some(cause) = Rebalance::waits_for(source, view, exchanged)
         {
@@ -124,6 +140,11 @@ impl TransferActor {
 
 /// Saves the store state as complete. If saving fails, the next exchange retries.
 async fn end_rebuild(node: Arc<NodeContext>) {
+    // After a restart, only the unfinished rebuild tells that the store has lost its promises.
+    if !Fences(&node).are_recovered().await {
+        let cause = "all owners, for the recovery of linearizable buckets".to_owned();
+        return node.scheduler.set_wait(JobKind::Rebuild, Some(cause));
+    }
     if !node.rebuild.complete() {
         return;
     }

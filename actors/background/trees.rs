@@ -1,7 +1,6 @@
 //! The Merkle trees of this node's shards, and the handlers through which other owners read the trees.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::failpoints::{self, PlantedBug};
@@ -10,14 +9,14 @@ use cartwheel::limits::{RANGE_BYTES_MAX, TREE_NODES_MAX};
 use cartwheel::merkle::{Sum, TreeNode};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::tree::{SliceClocksRead, TreeChildrenRead, TreeRoots, TreeRootsRead};
-use cartwheel::node::{NodeId, ShardId};
+use cartwheel::node::NodeId;
 use cartwheel::store::{DirtySlice, Family, Range, SliceId, StoredKey, hint_recorded};
 use cartwheel::time::WallTime;
 
 use super::NodeContext;
 use crate::cluster::SaveStoreState;
 use crate::runtime::post;
-use crate::shard::{ReadSums, RemoveDirtySlices, ShardDispatcher};
+use crate::shard::{RemoveDirtySlices, ShardDispatcher};
 
 #[derive(Clone, Copy)]
 pub(super) struct Trees<'a>(pub(super) &'a NodeContext);
@@ -105,30 +104,12 @@ impl Trees<'_> {
     pub(super) async fn children(self, nodes: Vec<TreeNode>) -> Result<TreeChildrenRead, RequestError> {
         let nodes = nodes.into_iter().take(TREE_NODES_MAX).filter(|node| node.is_valid());
         let children: Vec<_> = nodes.flat_map(TreeNode::children).collect();
-        let sums = sums(&self.0.shards, &children).await?;
+        let sums = self.0.shards.read_sums(&children).await?;
         let origins_digest = self.origins_digest();
         Ok(TreeChildrenRead { sums, origins_digest })
     }
 }
 
-/// Reads the hashes of tree nodes, in order; `None` for an unknown hash.
-pub async fn sums(shards: &Arc<ShardDispatcher>, nodes: &[TreeNode]) -> Result<Vec<Option<u64>>, RequestError> {
-    let mut sums = vec![None; nodes.len()];
-    for (shard, replica) in (0..).map(ShardId).zip(&shards.replicas) {
-        let own = |node: &TreeNode| shard_of(node.slice.partition, shards.shards()) == shard;
-        let places = nodes.iter().enumerate().filter(|(_, node)| own(node));
-        let (places, nodes): (Vec<usize>, Vec<TreeNode>) = places.unzip();
-        if nodes.is_empty() {
-            continue;
-        }
-        let node = shards.node;
-        let read = replica.send(ReadSums(nodes)).await.ok().flatten().ok_or(RequestError::Restarted { node })?;
-        for (place, sum) in places.into_iter().zip(read) {
-            sums[place] = sum;
-        }
-    }
-    Ok(sums)
-}
 /// Key range of an owner's dirty slices.
 pub(super) fn dirty_slices_of(owner: NodeId) -> Range {
     let (from, until) = DirtySlice::range_of(owner);

@@ -12,6 +12,7 @@ use cartwheel::limits::CHUNK_LEN;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
 use cartwheel::message::hello::{Hello, PeerKind, Welcome};
+use cartwheel::message::register::AcceptorBatch;
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
 use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
@@ -307,6 +308,7 @@ impl LinkTask {
         let event = match kind {
             ReplicaPut::KIND => PeerEvent::Stored(peer, decode(kind, &body)?),
             ReplicaGet::KIND => PeerEvent::Got(peer, decode(kind, &body)?),
+            AcceptorBatch::KIND => PeerEvent::Acceptor(peer, decode(kind, &body)?),
             Forward::KIND => PeerEvent::Forwarded(peer, decode(kind, &body)?),
             _ => {
                 tracing::warn!(%peer, %kind, "ignored a reply without a matching request");

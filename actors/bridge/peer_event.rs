@@ -1,6 +1,7 @@
 //! Events of a link, for the coordinators that use the link.
 
 use actix::Message;
+use cartwheel::message::register::AcceptorReplies;
 use cartwheel::message::replica::{Forwarded, ReplicaGot, ReplicaStored};
 use cartwheel::node::{NodeId, OperationId};
 
@@ -19,6 +20,7 @@ pub enum PeerEvent {
     Got(NodeId, ReplicaGot),
     /// The replies to forwarded requests.
     Forwarded(NodeId, Forwarded),
+    Acceptor(NodeId, AcceptorReplies),
 }
 
 /// The link to a peer has come up: the peer may know buckets that this node does not know.
@@ -34,6 +36,7 @@ impl PeerEvent {
             Self::Stored(_, stored) => stored.stored.len() + stored.failed.len(),
             Self::Got(_, got) => got.items.len(),
             Self::Forwarded(_, forwarded) => forwarded.items.len(),
+            Self::Acceptor(_, replies) => replies.items.len(),
         }
     }
 
@@ -60,6 +63,10 @@ impl PeerEvent {
                 let mut forwarded = forwarded.clone();
                 forwarded.items.retain(|item| mine(&item.operation));
                 Self::Forwarded(*peer, forwarded)
+            }
+            Self::Acceptor(peer, replies) => {
+                let items = replies.items.iter().filter(|(operation, _)| mine(operation)).cloned().collect();
+                Self::Acceptor(*peer, AcceptorReplies { items })
             }
         }
     }

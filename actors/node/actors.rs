@@ -11,7 +11,7 @@ use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup, expire,
-    scrub, sweep_deleted_buckets,
+    recover, scrub, sweep_deleted_buckets,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
@@ -53,6 +53,7 @@ impl NodeParts {
         supervision.start("hint store", mailboxes.hints, HintStoreActor::new(node()));
         supervision.start("anti-entropy", mailboxes.anti_entropy, AntiEntropyActor::new(node(), gc.clone()));
         supervision.start("gc", mailboxes.gc, GcActor::new(node()));
+        self.start_job("recovery", recover);
         self.start_job("cleanup", cleanup);
         self.start_job("deleted buckets", sweep_deleted_buckets);
         let clock = self.services.cluster_clock.clone();

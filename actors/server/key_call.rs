@@ -117,7 +117,7 @@ impl<'a> KeyCall<'a> {
 
     /// Stores a value, adds elements, or increments. Without an expiry, the bucket's time to live applies.
     pub async fn put(&mut self, operation: Operation, expiry: Option<Expiry>) -> Result<PutDone, KeyError> {
-        if matches!(operation, Operation::Increment(_)) {
+        if matches!(operation, Operation::Increment(_)) && !self.bucket().await?.is_linearizable() {
             self.refuse_idempotency_key()?;
         }
         let (bucket, key, options) = (self.bucket.clone(), self.key.clone(), self.options.for_write());
@@ -138,8 +138,11 @@ impl<'a> KeyCall<'a> {
         attributes: Option<Box<Attributes>>,
         expiry: Option<Expiry>,
     ) -> Result<PutDone, KeyError> {
-        self.refuse_idempotency_key()?;
-        if self.bucket().await?.conflict == ConflictRule::Lww {
+        let rule = self.bucket().await?.conflict;
+        if rule != ConflictRule::Linearizable {
+            self.refuse_idempotency_key()?;
+        }
+        if rule.keeps_greatest_stamp() {
             // A context would lift the stamp of a delayed write above that of a later write.
             return self.put(Operation::Store(Store { value, attributes, ..Store::default() }), expiry).await;
         }
@@ -161,6 +164,9 @@ impl<'a> KeyCall<'a> {
 
     /// Deletes all values of the key. A concurrent write survives.
     pub async fn delete_all(&mut self) -> Result<Deleted, KeyError> {
+        if self.bucket().await?.is_linearizable() {
+            return self.delete(Bytes::new(), None).await;
+        }
         self.refuse_idempotency_key()?;
         self.delete_part(Part::Head, write_id::of_delete).await
     }
@@ -202,7 +208,7 @@ impl<'a> KeyCall<'a> {
         let found = u32::try_from(values.len()).unwrap_or(u32::MAX);
         // A delete with an idempotency key is recorded even if it finds nothing, or its retry could take a later add.
         if found == 0 && self.idempotency_key.is_none() {
-            return Ok(Deleted { context, explain: None, found });
+            return Ok(Deleted { context, explain: None, found, version: None });
         }
         Ok(Deleted { found, ..self.delete_as(context, None, id).await? })
     }

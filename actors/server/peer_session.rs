@@ -8,6 +8,7 @@ use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
+use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply};
 use cartwheel::message::replica::{
     Address, Forward, ForwardItem, Forwarded, ForwardedItem, ReplicaGet, ReplicaGot, ReplicaPut, ReplicaStored,
 };
@@ -104,6 +105,7 @@ impl PeerSession {
             match frame.kind {
                 ReplicaPut::KIND => self.puts(&frame, &ring, &mut commands),
                 ReplicaGet::KIND => self.gets(&frame, &ring, &mut commands),
+                AcceptorBatch::KIND => self.acceptor_requests(&frame, &ring, &mut commands),
                 Forward::KIND => self.forwards(&frame, &mut requests),
                 _ => self.call(frame),
             }
@@ -177,6 +179,33 @@ impl PeerSession {
             let view = ring.layout().view();
             let items = failed.into_iter().map(|(operation, error)| (operation, RecordReply::Failed(error))).collect();
             self.reply::<ReplicaGet>(&ReplicaGot { view, items });
+        }
+    }
+
+    fn acceptor_requests(&self, frame: &Frame, ring: &Ring, commands: &mut CommandBatch<'_>) {
+        let Some(AcceptorBatch { view, sent, items }) = self.decoded::<AcceptorBatch>(frame) else {
+            return;
+        };
+        if view.epoch > ring.layout().view().epoch {
+            self.services.sync_buckets(self.peer);
+        }
+        let age = self.services.check_age(sent);
+        let mut failed = Vec::new();
+        for AcceptorItem { operation, address, stage, request } in items {
+            // The replica checks whether it is an acceptor in this stage.
+            match age.clone().and(self.target(ring, &address, true)) {
+                Ok(target) => {
+                    let command = self.command(operation, &target, true, Action::Acceptor(stage, request));
+                    commands.push(target.shard(self.services.shards.shards()), command);
+                }
+                Err(error) => failed.push((operation, error)),
+            }
+        }
+        if !failed.is_empty() {
+            self.sync_if_unknown(failed.iter().map(|(_, error)| error));
+            let items =
+                failed.into_iter().map(|(operation, error)| (operation, AcceptorReply::Failed(error))).collect();
+            self.reply::<AcceptorBatch>(&AcceptorReplies { items });
         }
     }
 

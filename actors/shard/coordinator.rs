@@ -97,6 +97,7 @@ impl CoordinatorActor {
     fn sweep(&mut self, context: &mut Context<Self>) {
         let now = self.parts.clock.now();
         *self.machine.gossip_mut() = Some(self.parts.gossip.current());
+        self.parts.ring.update(self.machine.ring_mut());
         self.machine.sweep(now, &mut self.effects);
         for (peer, health) in self.machine.peer_changes() {
             let shard = self.parts.shard;
@@ -151,6 +152,7 @@ impl CoordinatorActor {
                 }
                 Effect::Put(peer, item) => self.peer_batches.put(peer, item),
                 Effect::Get(peer, item) => self.peer_batches.get(peer, item),
+                Effect::Acceptor(peer, item) => self.peer_batches.ask_acceptor(peer, item),
                 Effect::Forward(peer, item) => self.peer_batches.forward(peer, item),
                 Effect::Reply(reply_to, outcome) => {
                     reply_to.reply_in(&mut self.forwarded, outcome);
@@ -363,6 +365,12 @@ impl Handler<PeerEvent> for CoordinatorActor {
                     step(Step::CoordinatorReplies);
                     let effects = &mut self.effects;
                     self.machine.on_got(peer, got.view, operation, reply, now, effects);
+                }
+            }
+            PeerEvent::Acceptor(peer, replies) => {
+                for (operation, reply) in replies.items {
+                    step(Step::CoordinatorReplies);
+                    self.machine.on_acceptor(peer, operation, reply, now, &mut self.effects);
                 }
             }
             PeerEvent::Forwarded(peer, Forwarded { items }) => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cartwheel::layout::View;
 use cartwheel::message::Message;
+use cartwheel::message::register::{AcceptorBatch, AcceptorItem};
 use cartwheel::message::replica::{Forward, ForwardItem, ReplicaGet, ReplicaGetItem, ReplicaPut, ReplicaPutItem};
 use cartwheel::node::NodeId;
 use cartwheel::time::WallTime;
@@ -24,6 +25,7 @@ struct PeerBatch {
     puts: Vec<ReplicaPutItem>,
     gets: Vec<ReplicaGetItem>,
     forwards: Vec<ForwardItem>,
+    acceptor: Vec<AcceptorItem>,
 }
 
 impl PeerBatches {
@@ -37,6 +39,10 @@ impl PeerBatches {
 
     pub fn forward(&mut self, peer: NodeId, item: ForwardItem) {
         self.peer(peer).forwards.push(item);
+    }
+
+    pub fn ask_acceptor(&mut self, peer: NodeId, item: AcceptorItem) {
+        self.peer(peer).acceptor.push(item);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -68,6 +74,12 @@ impl PeerBatch {
         let puts = std::mem::take(&mut self.puts);
         let gets = std::mem::take(&mut self.gets);
         let forwards = std::mem::take(&mut self.forwards);
+        let acceptor_len = |item: &AcceptorItem| item.request.record_len() + item.address.key.len();
+        send_packed(link, std::mem::take(&mut self.acceptor), acceptor_len, |items| AcceptorBatch {
+            view,
+            sent,
+            items,
+        })?;
         let put_len = |item: &ReplicaPutItem| item.record.len() + item.address.key.len();
         send_packed(link, puts, put_len, |items| ReplicaPut { view, sent, items })?;
         let get_len = |item: &ReplicaGetItem| item.address.key.len();

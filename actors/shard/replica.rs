@@ -14,6 +14,7 @@ use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
 use cartwheel::merkle::{Forest, LeafLoad};
 use cartwheel::node::{NodeId, ShardId};
+use cartwheel::register::Promises;
 use cartwheel::replica::{Action, BulkStep, Command, Effect, Replica, ReplicaError};
 use cartwheel::ring::Ring;
 use cartwheel::store::{
@@ -135,7 +136,12 @@ impl ReplicaActor {
                 self.effects.push(command.refuse(ReplicaError::NotOwner));
                 continue;
             }
-            if command.is_read() && self.parts.rebuild.lacks(command.key.slice()) {
+            if let Action::Acceptor(..) | Action::Propose(..) = command.action {
+                if let Some(refusal) = command.refusal_by(&self.parts.ring.read(), self.parts.node) {
+                    self.effects.push(refusal);
+                    continue;
+                }
+            } else if command.is_read() && self.parts.rebuild.lacks(command.key.slice()) {
                 self.effects.push(command.refuse(ReplicaError::Rebuilding));
                 continue;
             }
@@ -165,6 +171,7 @@ impl ReplicaActor {
         let now = self.parts.runtime.clock.wall();
         let disk = self.parts.runtime.store.disk_usage();
         self.machine.update_disk(disk);
+        self.machine.update_rebuild(self.parts.rebuild.is_rebuilding());
         match DiskUsage::reaches(disk, DiskPressure::Low) {
             Some(_) => self.machine.update_hints(now, &Arc::default()),
             None => self.machine.update_hints(now, &self.parts.hint_quota.read()),
@@ -179,7 +186,10 @@ impl ReplicaActor {
             return self.load_leaves();
         };
         match self.clocks() {
-            Ok(clocks) => self.machine.open(trees, clocks),
+            Ok((clocks, promises)) => {
+                self.machine.open(trees, clocks);
+                self.machine.open_promises(promises);
+            }
             Err(error) => return (self.parts.store_failed)(&error),
         }
         if let Some(startup) = self.startup.take() {
@@ -190,8 +200,8 @@ impl ReplicaActor {
         }
     }
 
-    /// Reads the stored slice clocks, a few hundred entries, once at the replica's start.
-    fn clocks(&self) -> Result<Clocks, String> {
+    /// Reads the stored slice clocks and promises, a few hundred entries, once at the replica's start.
+    fn clocks(&self) -> Result<(Clocks, Promises), String> {
         let (from, until) = ClockKey::RANGE;
         let store = &self.parts.runtime.store;
         let stored = store.scan(Family::Meta, from, until, usize::MAX);
@@ -200,7 +210,8 @@ impl ReplicaActor {
             false => error.to_string(),
         })?;
         let clocks = Clocks::new(self.parts.shard, self.parts.shards).load(&stored);
-        clocks.map_err(|error| format!("a stored clock is malformed: {error}"))
+        let loaded = clocks.and_then(|clocks| Ok((clocks, Promises::load(&stored)?)));
+        loaded.map_err(|error| format!("a stored clock is malformed: {error}"))
     }
 
     fn load_leaves(&mut self) {
@@ -233,7 +244,7 @@ impl ReplicaActor {
         }
     }
 
-    fn flush(&mut self) {
+    pub(super) fn flush(&mut self) {
         self.flushing = false;
         self.machine.flush(&mut self.effects);
         // Publish the origin before the batches: a peer that reads a lost record's replacement must see the new origin.

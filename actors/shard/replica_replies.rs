@@ -6,6 +6,7 @@ use actix::Addr;
 use cartwheel::layout::View;
 use cartwheel::limits::REPLICA_CREDIT_BYTES;
 use cartwheel::message::encode;
+use cartwheel::message::register::{AcceptorBatch, AcceptorReplies, AcceptorReply};
 use cartwheel::message::replica::{ReplicaGet, ReplicaGot, ReplicaPut, ReplicaStored};
 use cartwheel::message::{Kind, Message};
 use cartwheel::node::OperationId;
@@ -31,6 +32,7 @@ struct PeerReplies {
     failed: Vec<(OperationId, ReplicaError)>,
     outranked: Vec<(OperationId, Stamp)>,
     got: Vec<(OperationId, RecordReply)>,
+    acceptor: Vec<(OperationId, AcceptorReply)>,
     /// The bytes of the records in the collected replies.
     bytes: usize,
 }
@@ -54,10 +56,12 @@ impl ReplicaReplies {
             ReplicaReply::Stored(Err(error)) => peer.failed.push((operation, error)),
             ReplicaReply::Outranked(stamp) => peer.outranked.push((operation, stamp)),
             ReplicaReply::Got(reply) => peer.got(operation, reply),
+            ReplicaReply::Acceptor(reply) => peer.acceptor(operation, reply),
             // Only the shard's own coordinator gets these replies.
             ReplicaReply::Prepared(_)
             | ReplicaReply::Refused(_)
             | ReplicaReply::GotWithLeaf(..)
+            | ReplicaReply::Proposed(_)
             | ReplicaReply::Processed(_) => {}
         }
     }
@@ -76,7 +80,7 @@ impl ReplicaReplies {
         if !self.local.is_empty() {
             post(coordinator, LocalReplies(self.local));
         }
-        for PeerReplies { outbox, stored, failed, outranked, got, .. } in self.peers {
+        for PeerReplies { outbox, stored, failed, outranked, got, acceptor, .. } in self.peers {
             step(Step::ReplicaReplies);
             if !(stored.is_empty() && failed.is_empty() && outranked.is_empty()) {
                 let body = encode(&ReplicaStored { view, stored, failed, outranked });
@@ -86,19 +90,42 @@ impl ReplicaReplies {
                 let body = encode(&ReplicaGot { view, items });
                 push(&outbox, ReplicaGet::KIND, body);
             }
+            for items in packed(acceptor, |(_, reply)| reply.record_len()) {
+                push(&outbox, AcceptorBatch::KIND, encode(&AcceptorReplies { items }));
+            }
         }
     }
 }
 
 impl PeerReplies {
     fn to(outbox: Arc<Outbox>) -> Self {
-        Self { outbox, stored: Vec::new(), failed: Vec::new(), outranked: Vec::new(), got: Vec::new(), bytes: 0 }
+        Self {
+            outbox,
+            stored: Vec::new(),
+            failed: Vec::new(),
+            outranked: Vec::new(),
+            got: Vec::new(),
+            acceptor: Vec::new(),
+            bytes: 0,
+        }
     }
 
     fn got(&mut self, operation: OperationId, reply: RecordReply) {
         let reply = (operation, self.bounded(reply));
         self.bytes += reply_len(&reply);
         self.got.push(reply);
+    }
+
+    fn acceptor(&mut self, operation: OperationId, mut reply: AcceptorReply) {
+        if reply.record_len() > 0 && self.is_full() {
+            reply = AcceptorReply::Failed(ReplicaError::Overloaded);
+        }
+        self.bytes += reply.record_len();
+        self.acceptor.push((operation, reply));
+    }
+
+    fn is_full(&self) -> bool {
+        self.outbox.unwritten() + self.bytes > REPLICA_CREDIT_BYTES
     }
 
     /// Replaces a record with an error if the peer has too many unread replies, or the record is too large for the
@@ -110,7 +137,7 @@ impl PeerReplies {
         if let Err(error) = ReplicaError::unless_it_moves(&record) {
             return RecordReply::Failed(error);
         }
-        if self.outbox.unwritten() + self.bytes > REPLICA_CREDIT_BYTES {
+        if self.is_full() {
             return RecordReply::Failed(ReplicaError::Overloaded);
         }
         RecordReply::Record(record)

@@ -8,46 +8,37 @@ use cartwheel::key::shard_of;
 use cartwheel::merkle::{LEAVES, Sum, TreeNode};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::ShardId;
+use cartwheel::replica::{Effect, Replica};
 use cartwheel::store::{DirtySlice, SliceId};
 use cartwheel::version::Origin;
 
 use super::dispatcher::ShardDispatcher;
-use super::replica::ReplicaActor;
+use super::replica::{ReplicaActor, Requester};
 
-/// Reads the hashes of tree nodes, in order; `None` for an unknown hash. A starting replica does not reply.
-#[derive(Message)]
-#[rtype(result = "Option<Vec<Option<u64>>>")]
-pub struct ReadSums(pub Vec<TreeNode>);
-
-impl Handler<ReadSums> for ReplicaActor {
-    type Result = Option<Vec<Option<u64>>>;
-
-    fn handle(&mut self, ReadSums(nodes): ReadSums, _: &mut Self::Context) -> Self::Result {
-        if self.startup.is_some() {
-            return None;
-        }
-        let sums = self.machine.sums(&nodes).into_iter();
-        Some(sums.map(|sum| sum.map(Sum::short)).collect())
-    }
+/// A replica, as a background job sees it for one step.
+pub(crate) struct AtReplica<'a> {
+    pub shard: ShardId,
+    pub machine: &'a mut Replica<Requester>,
+    pub effects: &'a mut Vec<Effect<Requester>>,
 }
 
-/// Reads the bits of the buckets in each Merkle leaf of a slice. A starting replica does not reply.
-#[derive(Message)]
-#[rtype(result = "Option<Vec<u32>>")]
-struct ReadBuckets(SliceId);
+/// Runs a function on the replica. A starting replica replies `None`.
+struct Run<T>(Box<dyn FnOnce(AtReplica<'_>) -> T + Send>);
 
-impl Handler<ReadBuckets> for ReplicaActor {
-    type Result = Option<Vec<u32>>;
-
-    fn handle(&mut self, ReadBuckets(slice): ReadBuckets, _: &mut Self::Context) -> Self::Result {
-        self.startup.is_none().then(|| self.machine.buckets(slice))
-    }
+impl<T: 'static> Message for Run<T> {
+    type Result = Option<T>;
 }
 
-/// Reads the root hashes and clocks of slices. A starting replica does not reply.
-#[derive(Message)]
-#[rtype(result = "Option<SlicesRead>")]
-pub struct ReadSlices(pub Vec<SliceId>);
+impl<T: 'static> Handler<Run<T>> for ReplicaActor {
+    type Result = Option<T>;
+
+    fn handle(&mut self, Run(run): Run<T>, _: &mut Self::Context) -> Option<T> {
+        let at = AtReplica { shard: self.parts.shard, machine: &mut self.machine, effects: &mut self.effects };
+        let result = self.startup.is_none().then(|| run(at))?;
+        self.flush();
+        Some(result)
+    }
+}
 
 /// A consistent snapshot of slices.
 pub struct SlicesRead {
@@ -57,38 +48,53 @@ pub struct SlicesRead {
     pub slices: Vec<(SliceId, Option<Sum>, SliceClock)>,
 }
 
-impl Handler<ReadSlices> for ReplicaActor {
-    type Result = Option<SlicesRead>;
-
-    fn handle(&mut self, ReadSlices(slices): ReadSlices, _: &mut Self::Context) -> Self::Result {
-        if self.startup.is_some() {
-            return None;
-        }
-        let machine = &self.machine;
-        let read = |slice| {
-            let sum = machine.sums(&[TreeNode::root(slice)]).pop().flatten();
-            (slice, sum, machine.clock(slice))
-        };
-        Some(SlicesRead { origin: machine.origin(), slices: slices.into_iter().map(read).collect() })
-    }
-}
-
 impl ShardDispatcher {
     /// For each Merkle leaf of a slice, the bits of the buckets that may have a record there: all, while a replica starts.
     pub async fn read_buckets(&self, slice: SliceId) -> Vec<u32> {
         let replica = &self.replicas[shard_of(slice.partition, self.shards()).index()];
-        replica.send(ReadBuckets(slice)).await.ok().flatten().unwrap_or_else(|| vec![u32::MAX; LEAVES.into()])
+        let read = Run(Box::new(move |at| at.machine.buckets(slice)));
+        replica.send(read).await.ok().flatten().unwrap_or_else(|| vec![u32::MAX; LEAVES.into()])
     }
-    /// Reads the root hashes and clocks of slices, shard by shard.
-    pub async fn read_slices(&self, slices: &[SliceId]) -> Result<Vec<SlicesRead>, RequestError> {
-        let (node, mut all) = (self.node, Vec::new());
-        for (shard, replica) in (0..).map(ShardId).zip(&self.replicas) {
-            let own = |slice: &&SliceId| shard_of(slice.partition, self.shards()) == shard;
-            let own = slices.iter().filter(own).copied().collect();
-            let read = replica.send(ReadSlices(own)).await.ok().flatten();
-            all.push(read.ok_or(RequestError::Restarted { node })?);
+    /// Runs a function on each shard's replica with the items of that shard's slices, and submits its batch.
+    pub(crate) async fn at_replicas<I, T>(
+        &self,
+        items: Vec<I>,
+        slice_of: impl Fn(&I) -> SliceId,
+        run: impl Fn(AtReplica<'_>, Vec<I>) -> T + Clone + Send + 'static,
+    ) -> Result<Vec<T>, RequestError>
+    where
+        I: Send + 'static,
+        T: Send + 'static,
+    {
+        let mut by_shard: Vec<_> = self.replicas.iter().map(|_| Vec::new()).collect();
+        for item in items {
+            by_shard[shard_of(slice_of(&item).partition, self.shards()).index()].push(item);
+        }
+        let mut all = Vec::new();
+        for (replica, items) in self.replicas.iter().zip(by_shard) {
+            let run = run.clone();
+            let result = replica.send(Run(Box::new(move |at| run(at, items)))).await.ok().flatten();
+            all.push(result.ok_or(RequestError::Restarted { node: self.node })?);
         }
         Ok(all)
+    }
+
+    /// Reads the root hashes and clocks of slices, shard by shard.
+    pub async fn read_slices(&self, slices: &[SliceId]) -> Result<Vec<SlicesRead>, RequestError> {
+        let read = |AtReplica { machine, .. }: AtReplica<'_>, slices: Vec<SliceId>| {
+            let read = |slice| (slice, machine.sums(&[TreeNode::root(slice)]).pop().flatten(), machine.clock(slice));
+            SlicesRead { origin: machine.origin(), slices: slices.into_iter().map(read).collect() }
+        };
+        self.at_replicas(slices.to_vec(), |slice| *slice, read).await
+    }
+
+    /// Reads the hashes of tree nodes, in order; `None` for an unknown hash.
+    pub async fn read_sums(&self, nodes: &[TreeNode]) -> Result<Vec<Option<u64>>, RequestError> {
+        let mut read = self
+            .at_replicas(nodes.to_vec(), |node| node.slice, |at, nodes| at.machine.sums(&nodes).into_iter())
+            .await?;
+        let sum = |node: &TreeNode| read[shard_of(node.slice.partition, self.shards()).index()].next()?.map(Sum::short);
+        Ok(nodes.iter().map(sum).collect())
     }
 }
 

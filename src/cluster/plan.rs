@@ -188,6 +188,11 @@ impl Ring {
             }
         }
         let shares: Vec<_> = shares.into_values().collect();
+        let mut warnings = warnings(&next.candidates, &shares, depth);
+        let buckets = self.buckets_without_majority(|node| gone.contains(&node));
+        if !buckets.is_empty() {
+            warnings.push(PlanWarning::LostMajority { buckets });
+        }
         PlannedLayout {
             epoch: next.number,
             partitions: u32::try_from(next.owners.len()).unwrap_or(u32::MAX),
@@ -195,7 +200,7 @@ impl Ring {
             moved: shares.iter().map(|share| share.gained).sum(),
             lost,
             partition_bytes: None,
-            warnings: warnings(&next.candidates, &shares, depth),
+            warnings,
             shares,
         }
     }

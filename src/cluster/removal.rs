@@ -43,6 +43,11 @@ pub enum RemovalError {
         /// The largest replication factor (n) among the affected buckets.
         n: u8,
     },
+    /// A majority of the owners of some registers would be force-removed or rebuilding.
+    #[error(
+        "without {node}, the linearizable buckets {buckets:?} lose a majority of some keys' owners, so writes may be lost and locks granted twice: bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
+    )]
+    Majority { node: NodeId, buckets: Vec<String> },
     /// The other owners of some keys are rebuilding and may still lack these keys, or did not report their store state.
     #[error(
         "{node} may have the last copy of {lost} of {partitions} partitions, since their other owners are not rebuilt yet or did not reply: try again, bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
@@ -70,7 +75,12 @@ impl Ring {
             return Ok(());
         };
         self.check_copies(list, node)?;
-        self.check_rebuilds(list, node, rebuilding)
+        self.check_rebuilds(list, node, rebuilding)?;
+        let has_started = |owner| list.get(owner).is_some_and(|member| member.published.is_some());
+        let is_lost =
+            |owner| has_started(node) && (owner == node || list.is_lost(owner) || rebuilding.contains(&owner));
+        let buckets = self.buckets_without_majority(is_lost);
+        if buckets.is_empty() { Ok(()) } else { Err(RemovalError::Majority { node, buckets }) }
     }
 
     fn check_copies(&self, list: &MemberList, node: NodeId) -> Result<(), RemovalError> {

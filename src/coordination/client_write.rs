@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::request::{ClientRequest, KeyRequest};
 use crate::bucket::{Bucket, ValueType};
 use crate::limits::{ATTRIBUTES_LEN_MAX, ELEMENTS_MAX};
-use crate::message::client::{Condition, Delete, Expiry, Operation, Put, RequestError};
+use crate::message::client::{Condition, Delete, Expiry, Operation, Put, RequestError, Store};
 use crate::message::{Kind, Message};
 use crate::replica::{ClientWrite, Terms, Update};
 use crate::time::WallTime;
@@ -18,7 +18,10 @@ pub(super) fn client_write<C>(
     (wall, time): (WallTime, WallTime),
     open: impl Fn(&[u8]) -> Result<Context, RequestError>,
 ) -> Result<ClientWrite, RequestError> {
-    let condition = request.key_request.condition();
+    let condition = request.key_request.condition().cloned();
+    if let Some(Condition::Version(_) | Condition::Value(_)) = condition {
+        return Err(RequestError::NotLinearizable { name: bucket.name.clone() });
+    }
     let (id, issued, sealed, change) = match &request.key_request {
         KeyRequest::Put(put @ Put { operation: Operation::Store(store), .. }) => {
             (put.request, put.issued, &store.context[..], Change::of(put, bucket, time)?)
@@ -68,13 +71,7 @@ struct Change {
 
 impl Change {
     fn of(put: &Put, bucket: &Bucket, now: WallTime) -> Result<Self, RequestError> {
-        let expires_ms = match put.expiry {
-            None if bucket.ttl_ms == 0 => 0,
-            None => now.0.saturating_add(bucket.ttl_ms),
-            Some(Expiry::Never) => 0,
-            Some(Expiry::After(ttl_ms)) => now.0.saturating_add(ttl_ms).max(1),
-            Some(Expiry::At(time_ms)) => time_ms.max(1),
-        };
+        let expires_ms = Expiry::or_ttl(put.expiry, bucket.ttl_ms).time_from(now).unwrap_or(0);
         let mut change = Self { value: Some(Default::default()), expires_ms, ..Self::default() };
         match &put.operation {
             Operation::Store(store) => {
@@ -83,11 +80,7 @@ impl Change {
                     ValueType::Bytes,
                     if store.condition.is_some() { "expire or conditional put" } else { "put" },
                 )?;
-                check_value(&store.value, bucket)?;
-                let len = store.attributes.as_deref().map_or(0, Attributes::len);
-                if len > ATTRIBUTES_LEN_MAX {
-                    return Err(RequestError::AttributesTooLarge { len: len as u64, limit: ATTRIBUTES_LEN_MAX as u64 });
-                }
+                check_store(store, bucket)?;
                 change.value = Some((store.value.clone(), store.attributes.clone()));
             }
             Operation::Add(elements) => {
@@ -100,6 +93,9 @@ impl Change {
             Operation::Increment(delta) => {
                 check_type(bucket, ValueType::Counter, "increment")?;
                 change.update = Some(Update::Increment(*delta));
+            }
+            Operation::IncrementWithin { .. } => {
+                return Err(RequestError::NotLinearizable { name: bucket.name.clone() });
             }
             Operation::MergeIncrements(increments) => {
                 check_type(bucket, ValueType::Counter, "increment")?;
@@ -118,10 +114,7 @@ fn check_delete(delete: &Delete, context: &Context, bucket: &Bucket) -> Result<(
         return Err(RequestError::ContextRequired);
     }
     if delete.condition == Some(Condition::Absent) {
-        return Err(RequestError::WrongType {
-            value_type: bucket.value_type,
-            operation: "delete if absent".to_owned(),
-        });
+        return Err(wrong_type(bucket, "delete if absent"));
     }
     Ok(())
 }
@@ -142,13 +135,23 @@ pub(super) fn check_elements(
 }
 
 fn check_type(bucket: &Bucket, needed: ValueType, operation: &str) -> Result<(), RequestError> {
-    if bucket.value_type != needed {
-        return Err(RequestError::WrongType { value_type: bucket.value_type, operation: operation.to_owned() });
+    if bucket.value_type == needed { Ok(()) } else { Err(wrong_type(bucket, operation)) }
+}
+
+pub(super) fn wrong_type(bucket: &Bucket, operation: &str) -> RequestError {
+    RequestError::WrongType { value_type: bucket.value_type, operation: operation.to_owned() }
+}
+
+pub(super) fn check_store(store: &Store, bucket: &Bucket) -> Result<(), RequestError> {
+    check_value(&store.value, bucket)?;
+    let len = store.attributes.as_deref().map_or(0, Attributes::len);
+    if len > ATTRIBUTES_LEN_MAX {
+        return Err(RequestError::AttributesTooLarge { len: len as u64, limit: ATTRIBUTES_LEN_MAX as u64 });
     }
     Ok(())
 }
 
-fn check_value(value: &[u8], bucket: &Bucket) -> Result<(), RequestError> {
+pub(super) fn check_value(value: &[u8], bucket: &Bucket) -> Result<(), RequestError> {
     let (len, limit) = (value.len() as u64, u64::from(bucket.value_len_max));
     if len > limit {
         return Err(RequestError::ValueTooLarge { len, limit });

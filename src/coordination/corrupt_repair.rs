@@ -50,7 +50,9 @@ impl CorruptRepair {
             | ReplicaReply::Refused(_)
             | ReplicaReply::GotWithLeaf(..)
             | ReplicaReply::Outranked(_)
-            | ReplicaReply::Processed(_) => {}
+            | ReplicaReply::Processed(_)
+            | ReplicaReply::Acceptor(_)
+            | ReplicaReply::Proposed(_) => {}
         }
     }
 

@@ -115,7 +115,9 @@ impl Handoff {
             | ReplicaReply::Refused(_)
             | ReplicaReply::GotWithLeaf(..)
             | ReplicaReply::Outranked(_)
-            | ReplicaReply::Processed(_) => {}
+            | ReplicaReply::Processed(_)
+            | ReplicaReply::Acceptor(_)
+            | ReplicaReply::Proposed(_) => {}
         }
     }
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::corrupt_repair::CorruptRepair;
 use super::explaining;
 use super::forward::Forwarding;
 use super::latency::ObservedP95;
+use super::linearizable::Linearizable;
 use super::operation::{Operation, State};
 use super::options::CoordinatorOptions;
 use super::peers::{PeerCredits, Peers};
@@ -20,17 +20,15 @@ use super::step::{Common, Effect, Step};
 use super::write::Write;
 use crate::clock_offset::ClockOffsets;
 use crate::counters::{CoordinatorCounters, OutcomeCounters, RequestCounters};
-use crate::failpoints::{self, PlantedBug};
 use crate::failure::Health;
 use crate::layout::View;
-use crate::limits::OPERATIONS_MAX;
 use crate::membership::Gossip;
 use crate::message::client::{ClientReply, Delete, Get, Put, RequestError};
+use crate::message::register::AcceptorReply;
 use crate::message::{Kind, Message};
 use crate::node::{NodeId, OperationId, ShardId};
-use crate::quorum::{Quorum, QuorumKind};
 use crate::replica::{RecordReply, ReplicaError, ReplicaReply};
-use crate::ring::{Ring, Target};
+use crate::ring::Ring;
 use crate::store::StoredKey;
 use crate::time::{Moment, WallTime};
 use crate::version::{ContextSecret, Stamp};
@@ -45,6 +43,7 @@ pub struct Coordinator<C> {
     pub(super) secret: ContextSecret,
     pub(super) options: CoordinatorOptions,
     pub(super) operations: Slab<Operation<C>>,
+    pub(super) linearizable: Linearizable<C>,
     pub(super) held: usize,
     pub(super) peers: Peers,
     p95: ObservedP95,
@@ -70,6 +69,7 @@ impl<C> Coordinator<C> {
             secret,
             options,
             operations: Slab::new(shard, start),
+            linearizable: Linearizable::new(shard, start),
             held: 0,
             peers: Peers::new(options.detector()),
             gossip: None,
@@ -95,7 +95,7 @@ impl<C> Coordinator<C> {
 
     /// The number of operations, including those that have already replied to their client.
     pub fn operations(&self) -> usize {
-        self.operations.len()
+        self.operations.len() + self.linearizable.operations()
     }
 
     pub fn counters(&self) -> CoordinatorCounters {
@@ -119,7 +119,14 @@ impl<C> Coordinator<C> {
 
     pub fn start(&mut self, request: ClientRequest<C>, now: Moment, wall: WallTime, effects: &mut Vec<Effect<C>>) {
         let (before, kind) = (effects.len(), request.kind());
-        match self.plan(&request, now, wall) {
+        let plan = match self.admit(&request.key_request) {
+            Ok(target) if target.bucket.is_linearizable() => {
+                return self.proposer(now, effects).start(request, target, wall);
+            }
+            Ok(target) => self.plan(&request, target, now, wall),
+            Err(error) => Err(error),
+        };
+        match plan {
             Ok(plan) => self.begin(request, plan, now, effects),
             Err(error) => {
                 let overloaded = matches!(error, RequestError::Overloaded { .. });
@@ -132,6 +139,9 @@ impl<C> Coordinator<C> {
 
     /// Handles a reply from this shard's own replica. The ring must be up to date.
     pub fn on_local(&mut self, id: OperationId, reply: ReplicaReply, now: Moment, effects: &mut Vec<Effect<C>>) {
+        if self.linearizable.owns(id) {
+            return self.proposer(now, effects).on_local(id, reply);
+        }
         let (node, view) = (self.node, self.ring.layout().view());
         self.step(id, now, effects, |state, step| {
             state.on_reply(node, step.common.counted(reply, view), step);
@@ -184,6 +194,18 @@ impl<C> Coordinator<C> {
         });
     }
 
+    /// Handles the reply of another owner's acceptor.
+    pub fn on_acceptor(
+        &mut self,
+        from: NodeId,
+        id: OperationId,
+        reply: AcceptorReply,
+        now: Moment,
+        effects: &mut Vec<Effect<C>>,
+    ) {
+        self.proposer(now, effects).on_acceptor(from, id, reply);
+    }
+
     /// Handles the reply to a forwarded request.
     pub fn on_forwarded(
         &mut self,
@@ -193,6 +215,9 @@ impl<C> Coordinator<C> {
         now: Moment,
         effects: &mut Vec<Effect<C>>,
     ) {
+        if self.linearizable.owns(id) {
+            return self.proposer(now, effects).on_forwarded(from, id, outcome);
+        }
         self.step(id, now, effects, |state, step| {
             if let State::Forward(forward) = state {
                 forward.on_outcome(from, outcome, step);
@@ -207,6 +232,7 @@ impl<C> Coordinator<C> {
     /// Notes that the link to a peer is down: requests in flight to the peer get no reply.
     pub fn on_peer_down(&mut self, peer: NodeId, now: Moment, effects: &mut Vec<Effect<C>>) {
         self.end_requests_to(peer, now, effects, |state, step| state.on_peer_down(peer, step));
+        self.proposer(now, effects).on_down(peer, false);
     }
 
     /// Like [`Self::on_peer_down`], for a peer that has drained: it has started no request that it has not answered.
@@ -215,6 +241,7 @@ impl<C> Coordinator<C> {
             State::Forward(forward) => forward.on_peer_drained(peer, step),
             state => state.on_peer_down(peer, step),
         });
+        self.proposer(now, effects).on_down(peer, true);
     }
 
     fn end_requests_to(
@@ -239,6 +266,7 @@ impl<C> Coordinator<C> {
                 state.on_failure(node, &restarted, step);
             });
         }
+        self.proposer(now, effects).on_down(node, false);
     }
 
     /// Notes that this shard's replica has lost a record: writes in flight must not count the local copy.
@@ -263,6 +291,7 @@ impl<C> Coordinator<C> {
         for id in self.operations.ids_where(is_due) {
             self.step(id, now, effects, State::on_time);
         }
+        self.proposer(now, effects).sweep();
     }
 
     /// Passes one input to an operation, and removes the operation when it is over.
@@ -412,34 +441,5 @@ fn requests_of(kind: Kind, requests: &mut RequestCounters) -> &mut OutcomeCounte
         Put::KIND => &mut requests.put,
         Delete::KIND => &mut requests.delete,
         _ => &mut requests.forwarded,
-    }
-}
-
-// The repair of a local record that anti-entropy or the scrub has found corrupt.
-//
-// Read repair is not enough: an owner serves no reads during the transfer or rebuild of a slice, and a corrupt record
-// blocks that transfer or rebuild.
-
-/// How long the requesting task waits for a reply. The repair continues after this timeout.
-const WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// A placeholder: the repair of a corrupt record counts its replies without a quorum.
-const NO_QUORUM: Quorum = Quorum { r: QuorumKind::Count(1), w: QuorumKind::Count(1), dw: 0, pr: 0, pw: 0 };
-
-impl<C> Coordinator<C> {
-    /// Replaces the local record with the merge of the other owners' records. Replies once the owners are read.
-    pub fn repair_local(&mut self, client: C, mut target: Target, now: Moment, effects: &mut Vec<Effect<C>>) {
-        target.placement = self.ring.placement(target.stored.slice());
-        let local = target.owners().iter().position(|owner| *owner == self.node);
-        let can_start =
-            self.operations.len() < OPERATIONS_MAX && !failpoints::is_planted(PlantedBug::SkipCorruptionRepair);
-        let Some(local) = local.filter(|_| can_start) else {
-            // The next exchange or scrub finds the corrupt record again, if this node still owns the key.
-            return effects.push(Effect::Reply(client, Err(RequestError::overloaded())));
-        };
-        let view = self.ring.layout().view();
-        let mut common = Common::new(client, Get::KIND, target, view, NO_QUORUM, (now, now.after(WAIT_MAX)));
-        common.corrupt.insert(local);
-        self.insert(common, now, effects, |step| State::CorruptRepair(Box::new(CorruptRepair::start(step))));
     }
 }

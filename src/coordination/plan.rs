@@ -101,15 +101,24 @@ pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
 }
 
 impl<C> Coordinator<C> {
-    /// Checks a request before it has any effect.
-    pub(super) fn plan(&self, request: &ClientRequest<C>, now: Moment, wall: WallTime) -> Result<Plan, RequestError> {
-        let key_request = &request.key_request;
+    /// Locates the key of a request, if the coordinator has room for the request.
+    #[inline]
+    pub(super) fn admit(&self, key_request: &KeyRequest) -> Result<Target, RequestError> {
         self.ring.check_not_restoring()?;
-        let mut target = self.ring.locate(key_request.bucket(), key_request.key())?;
-        let full = self.operations.len() >= OPERATIONS_MAX || self.held + key_request.len() > OPERATION_BYTES_MAX;
-        if full {
-            return Err(RequestError::overloaded());
-        }
+        let target = self.ring.locate(key_request.bucket(), key_request.key())?;
+        let full = self.operations() >= OPERATIONS_MAX || self.held + key_request.len() > OPERATION_BYTES_MAX;
+        if full { Err(RequestError::overloaded()) } else { Ok(target) }
+    }
+
+    /// Checks a request before it has any effect.
+    pub(super) fn plan(
+        &self,
+        request: &ClientRequest<C>,
+        mut target: Target,
+        now: Moment,
+        wall: WallTime,
+    ) -> Result<Plan, RequestError> {
+        let key_request = &request.key_request;
         let quorum = target.quorum(&options(key_request))?;
         // For a forwarded request, the local zone is that of the node that the client contacted.
         let node = request.forwarded_by.unwrap_or(self.node);

@@ -182,16 +182,30 @@ impl<C> Coordinator<C> {
         }
         let (time, stamp_limit) = (clocks.cluster_time(now, write.now), clocks.stamp_limit(now, write.now));
         write.now = stamp_limit.unwrap_or(time);
-        let (WallTime(time_ms), Some(issued)) = (time, &mut write.issued) else {
+        let Some(issued) = &mut write.issued else {
             return Ok(());
         };
-        let offset_ms = issued.stamp.time().0.wrapping_sub(time_ms).cast_signed();
-        let limit = if offset_ms > 0 { clocks.limit() } else { self.age_max(bucket, now) };
-        if u128::from(offset_ms.unsigned_abs()) > limit.as_millis() {
-            return Err(RequestError::WrongStamp { offset_ms, time_ms });
-        }
+        self.check_stamp(issued.stamp, bucket, now, time)?;
         if let Some(limit) = stamp_limit {
             issued.stamp = issued.stamp.min(Stamp::next(limit, Stamp::ZERO));
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_stamp(
+        &self,
+        stamp: Stamp,
+        bucket: BucketId,
+        now: Moment,
+        WallTime(time_ms): WallTime,
+    ) -> Result<(), RequestError> {
+        let offset_ms = stamp.time().0.wrapping_sub(time_ms).cast_signed();
+        let limit = match Option::as_ref(&self.clocks) {
+            Some(clocks) if offset_ms > 0 => clocks.limit(),
+            _ => self.age_max(bucket, now),
+        };
+        if u128::from(offset_ms.unsigned_abs()) > limit.as_millis() {
+            return Err(RequestError::WrongStamp { offset_ms, time_ms });
         }
         Ok(())
     }

@@ -118,7 +118,10 @@ impl Read {
                     self.proven(has_processed, step);
                 }
             }
-            ReplicaReply::Prepared(_) | ReplicaReply::Refused(_) => {}
+            ReplicaReply::Acceptor(_)
+            | ReplicaReply::Proposed(_)
+            | ReplicaReply::Prepared(_)
+            | ReplicaReply::Refused(_) => {}
         }
     }
 

@@ -68,7 +68,7 @@ pub(super) fn reply_of<C>(
     if value_type == ValueType::Bytes {
         step.counters.siblings.count(values.len());
     }
-    Ok(Got { values, context, explain: step.common.explain.take(), from_fallbacks })
+    Ok(Got { values, context, explain: step.common.explain.take(), from_fallbacks, version: None })
 }
 
 fn context_of<C>(record: &Record, step: &Step<'_, C>) -> Context {

@@ -66,11 +66,19 @@ impl KeyRequest {
         }
     }
 
-    pub fn condition(&self) -> Option<Condition> {
+    pub fn condition(&self) -> Option<&Condition> {
         match self {
-            Self::Put(Put { operation: Operation::Store(store), .. }) => store.condition,
+            Self::Put(Put { operation: Operation::Store(store), .. }) => store.condition.as_ref(),
             Self::Get(_) | Self::Put(_) => None,
-            Self::Delete(delete) => delete.condition,
+            Self::Delete(delete) => delete.condition.as_ref(),
+        }
+    }
+
+    pub fn issued(&self) -> Option<Issued> {
+        match self {
+            Self::Get(_) => None,
+            Self::Put(put) => put.issued,
+            Self::Delete(delete) => delete.issued,
         }
     }
 
@@ -142,7 +150,8 @@ impl KeyRequest {
             Self::Put(put) => put.operation.bytes(),
             Self::Delete(delete) => delete.context.len(),
         };
-        context_and_value + self.key().len()
+        let expected = if let Some(Condition::Value(value)) = self.condition() { value.len() } else { 0 };
+        context_and_value + self.key().len() + expected
     }
 
     pub fn is_empty(&self) -> bool {

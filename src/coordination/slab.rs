@@ -47,6 +47,16 @@ impl<T> Slab<T> {
         if slot.generation == id.generation { slot.operation.as_mut() } else { None }
     }
 
+    /// Takes an operation that matches `pick` out of its slot, which stays reserved for [`Self::give_back`].
+    pub(super) fn lend(&mut self, id: OperationId, pick: impl FnOnce(&T) -> bool) -> Option<T> {
+        self.get_mut(id)?;
+        self.slots[id.slot as usize].operation.take_if(|operation| pick(operation))
+    }
+
+    pub(super) fn give_back(&mut self, id: OperationId, operation: T) {
+        self.slots[id.slot as usize].operation = Some(operation);
+    }
+
     /// Removes an operation. A slot whose generations are exhausted is never used again.
     pub(super) fn remove(&mut self, id: OperationId) -> Option<T> {
         self.get_mut(id)?;

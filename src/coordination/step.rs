@@ -17,6 +17,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::layout::View;
 use crate::message::Kind;
 use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
+use crate::message::register::AcceptorItem;
 use crate::message::replica::{Address, ForwardItem, ReplicaGetItem, ReplicaPutItem};
 use crate::node::{NodeId, OperationId};
 use crate::quorum::{Places, Quorum, Tally};
@@ -83,7 +84,7 @@ pub(super) struct Step<'a, C> {
 
 impl<C> Common<C> {
     pub(super) fn new(
-        client: C,
+        client: impl Into<Option<C>>,
         kind: Kind,
         target: Target,
         view: View,
@@ -91,7 +92,7 @@ impl<C> Common<C> {
         (started, deadline): (Moment, Moment),
     ) -> Self {
         Self {
-            client: Some(client),
+            client: client.into(),
             kind,
             replica_set: ReplicaSet::of(&target),
             target,
@@ -393,6 +394,8 @@ pub enum Effect<C> {
     Put(NodeId, ReplicaPutItem),
     /// Ask another owner for its record.
     Get(NodeId, ReplicaGetItem),
+    /// Ask the acceptor of another owner, in a linearizable bucket.
+    Acceptor(NodeId, AcceptorItem),
     /// Let another node coordinate.
     Forward(NodeId, ForwardItem),
     /// Reply to a client.

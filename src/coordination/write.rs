@@ -50,7 +50,11 @@ impl Write {
                     self.stored(place, outcome, step);
                 }
             }
-            ReplicaReply::Got(_) | ReplicaReply::GotWithLeaf(..) | ReplicaReply::Processed(_) => {}
+            ReplicaReply::Got(_)
+            | ReplicaReply::GotWithLeaf(..)
+            | ReplicaReply::Processed(_)
+            | ReplicaReply::Acceptor(_)
+            | ReplicaReply::Proposed(_) => {}
         }
     }
 
@@ -191,9 +195,9 @@ impl Write {
         let explain = step.common.explain.take();
         let WriteResult { found, total } = self.result;
         step.reply(Ok(if self.delete {
-            ClientReply::Deleted(Deleted { context, explain, found })
+            ClientReply::Deleted(Deleted { context, explain, found, version: None })
         } else {
-            ClientReply::Put(PutDone { context, explain, found, total })
+            ClientReply::Put(PutDone { context, explain, found, total, version: None })
         }));
     }
 

@@ -3,12 +3,14 @@
 pub mod clock;
 pub mod layout;
 pub mod membership;
+pub mod register;
 pub mod replica;
 pub mod tree;
 
 use clock::*;
 use layout::*;
 use membership::*;
+use register::*;
 use replica::*;
 use tree::*;
 

@@ -72,6 +72,7 @@ impl<A: Clone> Replica<A> {
     fn count(&mut self, table: &Table) {
         for (key, record) in &table.records {
             self.pipeline.trees.replace(key, Replaced::Nothing, Record::digest_unchecked(record));
+            self.pipeline.promises.cover(key, record);
         }
     }
 
@@ -86,5 +87,6 @@ impl<A: Clone> Replica<A> {
             }
         }
         self.pipeline.trees.clear(slice);
+        self.pipeline.promises.lose(slice);
     }
 }

@@ -9,7 +9,9 @@ use crate::bucket::ValueType;
 use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};
 use crate::message::client::{Condition, RequestError};
+use crate::message::register::{AcceptorReply, AcceptorRequest};
 use crate::node::{NodeId, OperationId};
+use crate::register::{Proposal, Proposed, Stage};
 use crate::store::{Durability, StoredKey, Submission, Table, Ticket};
 use crate::time::WallTime;
 use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, Record, RequestId, Stamp};
@@ -61,6 +63,10 @@ pub enum Action {
     Discard,
     /// A step of a bulk change in the slice of the command's key. The number names the hold.
     Bulk(u64, Box<BulkStep>),
+    /// A request to the acceptor of a linearizable bucket.
+    Acceptor(Stage, AcceptorRequest),
+    /// Applies a batch of this node's proposer, and votes for the result.
+    Propose(Stage, Box<Proposal>),
 }
 
 /// A bulk change first holds its key range, so that no command works on a record that the change replaces or removes.
@@ -109,7 +115,11 @@ impl Delivery {
 impl<A> Command<A> {
     /// Whether the reply reveals the replica's state.
     pub fn is_read(&self) -> bool {
-        matches!(self.action, Action::Read(_) | Action::ReadWithLeaf | Action::HasProcessed(_))
+        match &self.action {
+            Action::Read(_) | Action::ReadWithLeaf | Action::HasProcessed(_) => true,
+            Action::Acceptor(_, request) => !matches!(request, AcceptorRequest::Accept(_)),
+            _ => false,
+        }
     }
 
     /// A copy of the command with another sender.
@@ -146,6 +156,7 @@ impl<A> Command<A> {
         match self.action {
             Action::Read(_) | Action::ReadWithLeaf => ReplicaReply::Got(RecordReply::Failed(error)),
             Action::HasProcessed(_) => ReplicaReply::Processed(false),
+            Action::Acceptor(..) | Action::Propose(..) => ReplicaReply::Acceptor(AcceptorReply::Failed(error)),
             Action::Write(_)
             | Action::Merge(_)
             | Action::Exchange(_)
@@ -230,8 +241,8 @@ pub struct WriteResult {
 }
 
 impl ClientWrite {
-    pub fn condition(&self) -> Option<Condition> {
-        self.terms.as_ref()?.condition
+    pub fn condition(&self) -> Option<&Condition> {
+        self.terms.as_ref()?.condition.as_ref()
     }
 
     /// Whether the write is an add or an increment.
@@ -292,6 +303,8 @@ pub enum ReplicaReply {
     Outranked(Stamp),
     /// Whether the replica has processed all dots of [`Action::HasProcessed`].
     Processed(bool),
+    Acceptor(AcceptorReply),
+    Proposed(Box<Proposed>),
 }
 
 impl RecordReply {
@@ -310,6 +323,7 @@ impl ReplicaReply {
         match self {
             Self::Got(_) | Self::GotWithLeaf(..) => Self::Got(RecordReply::Failed(error)),
             Self::Processed(_) => Self::Processed(false),
+            Self::Acceptor(_) | Self::Proposed(_) => Self::Acceptor(AcceptorReply::Failed(error)),
             Self::Prepared(_) | Self::Outranked(_) | Self::Refused(_) | Self::Stored(_) => Self::Stored(Err(error)),
         }
     }

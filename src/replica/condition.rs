@@ -21,7 +21,7 @@ pub(super) fn known(terms: &Terms, local: &Record, rule: ConflictRule) -> Result
 }
 
 fn check_condition(
-    condition: Condition,
+    condition: &Condition,
     write: &ClientWrite,
     terms: &Terms,
     record: &Record,
@@ -31,9 +31,11 @@ fn check_condition(
     let exists = values.peek().is_some();
     let holds = match condition {
         Condition::Absent => !exists,
+        // The coordinator admits these only in linearizable buckets.
+        Condition::Version(_) | Condition::Value(_) => false,
         Condition::Unchanged => {
             exists && values.all(|value| value.dots().any(|dot| write.context.history.contains(dot)))
         }
     };
-    if holds || is_retry { Ok(()) } else { Err(RequestError::ConditionFailed { exists }) }
+    if holds || is_retry { Ok(()) } else { Err(RequestError::condition_failed(exists)) }
 }

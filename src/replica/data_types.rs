@@ -95,7 +95,7 @@ pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
         request: id_of(write, element),
         value: Some((element.clone(), None)),
         context: Context::default(),
-        terms: Some(Box::new(Terms { elements: Vec::new(), found: Record::new(), ..*terms })),
+        terms: Some(Box::new(Terms { elements: Vec::new(), condition: None, found: Record::new(), ..*terms })),
         ..*write
     };
     terms.elements.iter().map(add).collect()

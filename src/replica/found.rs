@@ -4,6 +4,8 @@ use bytes::Bytes;
 
 use super::command::Action;
 use crate::merkle::Replaced;
+use crate::message::register::AcceptorRequest;
+use crate::register::{Ballot, Operation};
 use crate::store::{DiskPressure, DiskUsage};
 use crate::time::WallTime;
 use crate::version::{ConflictRule, Record};
@@ -54,6 +56,24 @@ impl Found {
         record.expire(now, rule).then(|| record.encode())
     }
 
+    pub(super) fn record(&self) -> Option<&Bytes> {
+        if let Self::Record(record) = self { Some(record) } else { None }
+    }
+
+    pub(super) fn ballot(&self) -> Ballot {
+        self.record().map_or(Ballot::NONE, |record| Ballot::of(record))
+    }
+
+    pub(super) fn is_vote(&self) -> bool {
+        self.record().is_some_and(|record| Record::is_vote(record))
+    }
+
+    /// The record to store after a merge. Only an Accept makes a vote, and a merge that keeps the ballot keeps the vote.
+    pub(super) fn keeping_vote(&self, merged: Bytes) -> Bytes {
+        let is_vote = self.is_vote() && self.ballot() == Ballot::of(&merged);
+        Record::with_vote(merged, is_vote)
+    }
+
     pub(super) fn is(&self, record: &Bytes) -> bool {
         matches!(self, Self::Record(found) if found == record)
     }
@@ -63,7 +83,8 @@ pub(super) fn refuses(disk: Option<DiskUsage>, action: &Action, found: &Found) -
     let full = DiskUsage::reaches(disk, DiskPressure::Full)?;
     let incoming = match action {
         Action::Write(write) => return write.value.is_some().then_some(full),
-        Action::Merge(record) => record,
+        Action::Propose(_, batch) => return batch.operations.iter().any(Operation::adds_a_value).then_some(full),
+        Action::Merge(record) | Action::Acceptor(_, AcceptorRequest::Accept(record)) => record,
         Action::Exchange(exchanged) => &exchanged.record,
         _ => return None,
     };

@@ -22,10 +22,11 @@ use crate::failpoints::{self, PlantedBug};
 use crate::gc::{Clocks, SliceClock, SliceClocks};
 use crate::hints::HintQuota;
 use crate::merkle::{Forest, Replaced, Sum, TreeNode};
+use crate::message::register::AcceptorRequest;
 use crate::node::ShardId;
 use crate::store::{Completion, DirtySlice, DiskUsage, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket};
 use crate::time::WallTime;
-use crate::version::{ContextSecret, Origin, Record};
+use crate::version::{ConflictRule, ContextSecret, Origin, Record};
 
 /// One shard's replica. `A` is the handle of a command's sender.
 #[derive(Debug)]
@@ -193,6 +194,13 @@ impl<A: Clone> Replica<A> {
             let (clocks, slice) = (&self.pipeline.clocks, command.key.slice());
             let has = dots.iter().all(|dot| clocks.covers(slice, *dot));
             return effects.push(command.reply(ReplicaReply::Processed(has)));
+        }
+        if let Action::Acceptor(
+            stage,
+            AcceptorRequest::Probe | AcceptorRequest::Begin(_) | AcceptorRequest::Prepare(_),
+        ) = command.action
+        {
+            return self.run_acceptor(&command, stage, &Found::Nothing, effects);
         }
         if !self.holds.contains(&command.key) && self.is_same(&command) {
             return effects.push(command.reply(ReplicaReply::Got(RecordReply::Same)));
@@ -376,6 +384,17 @@ impl<A: Clone> Replica<A> {
         }
     }
 
+    fn decide<'a>(&mut self, command: &'a Command<A>, found: Found) -> Decision<'a> {
+        let register = (command.rule == ConflictRule::Linearizable).then(|| found.clone());
+        match (self.policy.decide(command, found, &self.pipeline.clocks, &self.pipeline.trees), register) {
+            (Decision::Store(record), Some(found)) => {
+                self.pipeline.promises.cover(&command.key, &record);
+                Decision::Store(found.keeping_vote(record))
+            }
+            (decision, _) => decision,
+        }
+    }
+
     fn run(&mut self, command: &Command<A>, found: Found, entropy: &mut dyn Entropy, effects: &mut Vec<Effect<A>>) {
         if let Found::Record(record) = &found {
             self.large_reads.found(&command.key, record.len());
@@ -390,8 +409,10 @@ impl<A: Clone> Replica<A> {
             self.pipeline.trees.replace(&command.key, Replaced::Unreadable, None);
             self.lose(command, origin, effects);
         }
-        let Pipeline { clocks, trees, .. } = &self.pipeline;
-        let decision = self.policy.decide(command, found, clocks, trees);
+        if let Action::Acceptor(stage, _) | Action::Propose(stage, _) = command.action {
+            return self.run_acceptor(command, stage, &found, effects);
+        }
+        let decision = self.decide(command, found);
         if let Some(stamp) = self.policy.outranked.take() {
             effects.push(command.reply(ReplicaReply::Outranked(stamp)));
         }

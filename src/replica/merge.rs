@@ -60,7 +60,7 @@ pub(super) fn merge(
     settle: impl FnOnce(&mut Record, &Record),
 ) -> Result<(Option<Bytes>, Losses), RecordError> {
     if let (Some(local), None) = (local, theirs)
-        && rule != ConflictRule::Lww
+        && !rule.keeps_greatest_stamp()
         && let Some((dot, losses)) = Record::succeeds(incoming, local, |dot| ours.has_ended(dot))
         && !ours.covers(dot)
     {

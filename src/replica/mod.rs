@@ -13,6 +13,7 @@
 //! If a shard may have lost a record with a dot that the shard minted, the shard draws a new origin before minting
 //! again (REPLICATION.md, "Origins and dots").
 
+mod acceptor;
 mod bulk;
 mod cache;
 mod command;

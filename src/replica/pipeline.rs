@@ -24,6 +24,7 @@ use crate::hints::HintQuota;
 use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, OperationId, ShardId};
+use crate::register::Promises;
 use crate::store::{Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket, index};
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
@@ -45,6 +46,9 @@ pub(super) struct Pipeline<A> {
     pub(super) trees: Forest,
     /// The slice clocks: the dots processed in each slice.
     pub(super) clocks: Clocks,
+    pub(super) promises: Promises,
+    /// The last batch with a raised promise.
+    promised_in: Option<Ticket>,
     open: Option<OpenBatch>,
     /// The open batch, and the submitted batches that are not yet committed.
     batches: BTreeMap<Ticket, Committing<A>>,
@@ -84,6 +88,8 @@ impl<A: Clone> Pipeline<A> {
             hints: HintWriter::default(),
             trees: Forest::default(),
             clocks: Clocks::default(),
+            promises: Promises::default(),
+            promised_in: None,
             open: None,
             batches: BTreeMap::new(),
             unwritten_bytes: 0,
@@ -171,13 +177,22 @@ impl<A: Clone> Pipeline<A> {
     /// Queues a record if it has changed; a fallback also queues a hint. Replies once record and hint are as durable as
     /// the command requires.
     pub(super) fn store(&mut self, command: &Command<A>, change: Option<Change>, effects: &mut Vec<Effect<A>>) {
+        self.store_and_reply(command, change, ReplicaReply::Stored(Ok(())), effects);
+    }
+
+    pub(super) fn store_and_reply(
+        &mut self,
+        command: &Command<A>,
+        change: Option<Change>,
+        stored: ReplicaReply,
+        effects: &mut Vec<Effect<A>>,
+    ) {
         let key = &command.key;
         let ticket = self.batch_for(command.durability, effects);
         let batch = self.batches.entry(ticket).or_default();
         if acknowledges_early(command.durability) {
-            effects.push(command.reply(ReplicaReply::Stored(Ok(()))));
+            effects.push(command.reply(stored));
         } else {
-            let stored = ReplicaReply::Stored(Ok(()));
             let reply = (command.requester.clone(), command.operation, stored);
             batch.replies.push(reply);
         }
@@ -287,6 +302,7 @@ impl<A: Clone> Pipeline<A> {
     /// Notes that a record is lost: resets the clock of its slice before the record is replaced.
     pub(super) fn lose(&mut self, key: &StoredKey, origin: Origin, effects: &mut Vec<Effect<A>>) {
         self.clocks.lose(key.slice(), origin);
+        self.promises.lose(key.slice());
         if self.open.is_none() {
             self.batch_for(Durability::Buffered, effects);
         }
@@ -357,6 +373,27 @@ impl<A: Clone> Pipeline<A> {
         }
     }
 
+    /// A raised promise is written with the next synced batch.
+    pub(super) fn queue_promises(&mut self, effects: &mut Vec<Effect<A>>) {
+        if self.promises.are_changed() {
+            self.batch_for(Durability::Synced, effects);
+        }
+    }
+
+    /// Replies once the command's record and all promises are synced.
+    pub(super) fn reply_once_promised(
+        &mut self,
+        command: &Command<A>,
+        reply: ReplicaReply,
+        effects: &mut Vec<Effect<A>>,
+    ) {
+        if self.promises.are_changed() || self.promised_in.is_some_and(|ticket| self.batches.contains_key(&ticket)) {
+            self.store_and_reply(command, None, reply, effects);
+        } else {
+            self.reply_once_durable(command, reply, effects);
+        }
+    }
+
     /// Submits the open batch.
     pub(super) fn submit(&mut self, effects: &mut Vec<Effect<A>>) {
         let Some(mut open) = self.open.take() else {
@@ -364,6 +401,10 @@ impl<A: Clone> Pipeline<A> {
         };
         if !failpoints::is_planted(PlantedBug::SkipMerkleLeafUpdate) {
             self.trees.write(&mut open.batch);
+        }
+        if self.promises.are_changed() && open.durability == Durability::Synced {
+            self.promises.write(&mut open.batch);
+            self.promised_in = Some(open.ticket);
         }
         let committing = self.batches.entry(open.ticket).or_default();
         committing.clocks = self.clocks.write(&mut open.batch);

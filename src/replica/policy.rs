@@ -62,7 +62,7 @@ impl Decision<'_> {
 pub(super) struct Policy {
     shard: ShardId,
     secret: ContextSecret,
-    mint: Mint,
+    pub(super) mint: Mint,
     finished: FinishedRequests,
     /// Keys that were found corrupt and not written since. The shard has already drawn a new origin for each.
     corrupt_keys: BTreeSet<StoredKey>,
@@ -134,6 +134,14 @@ impl Policy {
             Action::Expire { .. } if matches!(found, Found::Corrupt) => {
                 Decision::Reply(command.failure(ReplicaError::Corrupt))
             }
+            // Only its proposer expires a register, so the index entry has to stay until then.
+            Action::Expire { due, .. } if command.rule == ConflictRule::Linearizable => {
+                if found.expiry() == Some(*due) {
+                    Decision::Reply(ReplicaReply::Stored(Ok(())))
+                } else {
+                    Decision::Keep
+                }
+            }
             Action::Expire { now, .. } => found.expired(*now, command.rule).map_or(Decision::Keep, Decision::Store),
             Action::Discard if matches!(found, Found::Nothing) => Decision::Keep,
             Action::Discard => Decision::Purge,
@@ -145,10 +153,12 @@ impl Policy {
             Action::Repair(record) => self.repair(command, record, found, clocks),
             Action::Write(write) => self.write(command, write, found, clocks),
             Action::Delivered(delivery) => Self::delivered(delivery, &found),
-            // The replica machine handles these actions before it looks up the record.
-            Action::RecordHints(_) | Action::HasProcessed(_) | Action::Bulk(..) => {
-                Decision::Reply(ReplicaReply::Stored(Ok(())))
-            }
+            // The replica machine handles these actions itself.
+            Action::RecordHints(_)
+            | Action::HasProcessed(_)
+            | Action::Bulk(..)
+            | Action::Acceptor(..)
+            | Action::Propose(..) => Decision::Reply(ReplicaReply::Stored(Ok(()))),
         }
     }
 

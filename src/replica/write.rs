@@ -85,7 +85,7 @@ pub(super) fn apply(
     }
     let stamp = match rule {
         ConflictRule::Lww => stamp_of(write, existing.stamp()),
-        ConflictRule::Siblings | ConflictRule::Refuse => Stamp::ZERO,
+        ConflictRule::Siblings | ConflictRule::Refuse | ConflictRule::Linearizable => Stamp::ZERO,
     };
     check_limits(&mut existing, write, rule)?;
     let mut record = existing;

@@ -133,6 +133,9 @@ impl NewTable {
         let covers = |dot| clock.covers(dot);
         let is_new = |record: Record| !record.dots().any(covers) && !record.is_purgeable(covers);
         self.records.retain(|(key, record)| is_known(key) && Record::decode_unchecked(record).is_ok_and(is_new));
+        for (_, record) in &mut self.records {
+            *record = Record::with_vote(std::mem::take(record), false);
+        }
         Table { records: self.records, file: None }
     }
 }

@@ -10,6 +10,7 @@ use crate::layout::{Phase, View};
 use crate::membership::MemberList;
 use crate::message::hello::RebuildState;
 use crate::node::NodeId;
+use crate::register::{Fenced, Stage};
 use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::store::SliceId;
@@ -22,6 +23,8 @@ pub struct Rebalance {
     merged: BTreeMap<SliceId, BTreeMap<NodeId, bool>>,
     /// The peers from which this node has tried to pull records, with or without success.
     asked: BTreeSet<NodeId>,
+    /// The stage in which each old owner has last promised a fence of this node, by slice.
+    fences: BTreeMap<(SliceId, NodeId), Stage>,
 }
 
 impl Rebalance {
@@ -33,6 +36,21 @@ impl Rebalance {
     /// The old owners of the slices that a node gains, except force-removed owners.
     pub fn sources(ring: &Ring, list: &MemberList, node: NodeId) -> BTreeSet<NodeId> {
         gained(ring, node).flat_map(|moved| moved.from).filter(|source| !list.is_lost(*source)).collect()
+    }
+
+    /// The slices with registers that a node gains from `source`, and whose exchange needs a fence first.
+    pub fn unfenced(&self, ring: &Ring, node: NodeId, source: NodeId) -> Vec<SliceId> {
+        let stage = Stage::of(ring.layout().view());
+        let has_registers =
+            |slice: &SliceId| ring.buckets().any(|bucket| bucket.is_linearizable() && bucket.n == slice.n);
+        let slices = gained(ring, node).filter(|moved| moved.from.contains(&source)).map(|moved| moved.slice);
+        slices.filter(|slice| has_registers(slice) && self.fences.get(&(*slice, source)) != Some(&stage)).collect()
+    }
+
+    pub fn fenced(&mut self, fences: Vec<Fenced>) {
+        for Fenced { slice, stage, peers, .. } in fences {
+            self.fences.extend(peers.into_iter().map(|peer| ((slice, peer), stage)));
+        }
     }
 
     pub fn exchanged(&mut self, peer: NodeId, view: View, exchanged: &Exchanged) {

@@ -1,13 +1,14 @@
 //! Encoding of records, on disk and between nodes.
 //!
 //! ```text
-//!   format u8 = 1, or 7 with an expiry | crc32c u32 of all that follows | digest 16 bytes | MessagePack
+//!   format u8 = 1 and flags | crc32c u32 of all that follows | digest 16 bytes | MessagePack
 //!
 //!   [ [[origin, counter], …],           counters: all dots up to them are covered
 //!     [[origin, counter], …],           single dots covered beyond the counters
 //!     [[tag, dot, request, stamp, attributes | nil, value, aliases, repeated], …],
 //!                                         tag 1: a live value; tag 2: a tombstone; tag 3: a counter's reset;
-//!                                         expiry and type follow, unless both are zero
+//!                                         expiry and type follow, unless both are zero; a register has them
+//!                                         always, and then its version and dedup entries
 //!     dedup ids ]                         8 bytes each
 //! ```
 //!
@@ -16,7 +17,7 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
 use super::{DedupIds, Digest, Extras, Record, Stamp, Value, Version};
@@ -25,8 +26,13 @@ use crate::message::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
 
-/// The format of a record with a version that expires. No flip of one bit turns it into [`FORMAT`].
-pub(super) const FORMAT_WITH_EXPIRY: u8 = 7;
+// The checksum omits the format, so each flag has two bits: no flip of one bit gives another valid format.
+/// A version of the record expires.
+pub(super) const EXPIRES: u8 = 0b110;
+/// The record belongs to a linearizable bucket.
+const REGISTER: u8 = 0b1_1000;
+/// This store has voted for the register's ballot. The flag is local, so neither digest nor checksum depend on it.
+const VOTE: u8 = 0b110_0000;
 const CRC_AT: usize = 1;
 const DIGEST_AT: usize = 5;
 pub(super) const BODY_AT: usize = 21;
@@ -38,6 +44,7 @@ const TAG_RESET: u64 = 3;
 pub(super) const RECORD_FIELDS: u32 = 4;
 pub(super) const VERSION_FIELDS: u32 = 8;
 const FIELDS_WITH_EXTRAS: u32 = 10;
+const FIELDS_OF_REGISTER: u32 = 11;
 
 /// The maximum encoded size of a version, not counting its value and aliases.
 const VERSION_LEN_MAX: usize = 64;
@@ -52,7 +59,7 @@ impl Record {
     pub fn encode(&self) -> Bytes {
         let mut header = Vec::with_capacity(self.encoded_len_max());
         let expires = self.versions.iter().any(|version| version.extras.expires_ms > 0);
-        header.push(if expires { FORMAT_WITH_EXPIRY } else { FORMAT });
+        header.push(FORMAT | if expires { EXPIRES } else { 0 } | self.register().map_or(0, |_| REGISTER));
         header.extend_from_slice(&[0; DIGEST_AT - CRC_AT]);
         header.extend_from_slice(&self.digest().0);
         let mut fields = FieldWriter::after(header);
@@ -77,7 +84,8 @@ impl Record {
     fn encoded_len_max(&self) -> usize {
         let aliases = self.versions.iter().map(|version| version.aliases.len());
         let dots = self.history.len() + aliases.sum::<usize>();
-        let versions = self.versions.len() * VERSION_LEN_MAX + self.values_len();
+        let versions =
+            self.versions.len() * VERSION_LEN_MAX + self.values_len() + self.register().map_or(0, Bytes::len);
         BODY_AT + REST_LEN + dots * DOT_LEN_MAX + versions + self.dedup_ids.encoded_len()
     }
 
@@ -120,7 +128,7 @@ impl Record {
             return Err(RecordError::TooShort { len });
         }
         let format = bytes[0];
-        if format != FORMAT && format != FORMAT_WITH_EXPIRY {
+        if format != FORMAT && !is_flagged(format) {
             return Err(RecordError::UnknownFormat { format });
         }
         let mut field = [0; 4];
@@ -131,6 +139,30 @@ impl Record {
             return Err(RecordError::Checksum { stored, computed });
         }
         Ok(())
+    }
+
+    fn register(&self) -> Option<&Bytes> {
+        self.versions.first()?.extras.register.as_deref()
+    }
+
+    /// Whether an encoded record is a register.
+    pub(super) fn is_register(bytes: &[u8]) -> bool {
+        bytes.first().is_some_and(|format| format & REGISTER != 0)
+    }
+
+    /// Whether an encoded record is marked as a vote of the store that it comes from.
+    pub fn is_vote(bytes: &[u8]) -> bool {
+        bytes.first().is_some_and(|format| format & VOTE != 0)
+    }
+
+    /// Marks an encoded register as a vote, or as a copy. Other records are returned as they are.
+    pub fn with_vote(bytes: Bytes, is_vote: bool) -> Bytes {
+        if !Self::is_register(&bytes) || Self::is_vote(&bytes) == is_vote {
+            return bytes;
+        }
+        let mut bytes = BytesMut::from(bytes);
+        bytes[0] ^= VOTE;
+        bytes.freeze()
     }
 
     /// Digest of an encoded record that was checked before; `None` if the record is too short.
@@ -148,6 +180,11 @@ impl Record {
     }
 }
 
+fn is_flagged(format: u8) -> bool {
+    [0, EXPIRES].contains(&(format & EXPIRES))
+        && [FORMAT, FORMAT | REGISTER, FORMAT | REGISTER | VOTE].contains(&(format & !EXPIRES))
+}
+
 impl Version {
     fn write_fields(&self, fields: &mut FieldWriter) {
         let (tag, attributes, value) = match &self.value {
@@ -155,8 +192,12 @@ impl Version {
             Value::Tombstone => (TAG_TOMBSTONE, None, &[][..]),
             Value::Reset(bytes) => (TAG_RESET, None, &bytes[..]),
         };
-        let has_extras = self.extras != Extras::default();
-        fields.tuple(if has_extras { FIELDS_WITH_EXTRAS } else { VERSION_FIELDS });
+        let count = match self.extras {
+            Extras { register: Some(_), .. } => FIELDS_OF_REGISTER,
+            Extras { expires_ms: 0, value_type: 0, .. } => VERSION_FIELDS,
+            _ => FIELDS_WITH_EXTRAS,
+        };
+        fields.tuple(count);
         fields.number(tag);
         fields.dot(self.dot);
         fields.bytes(&self.request.0);
@@ -165,15 +206,16 @@ impl Version {
         fields.bytes(value);
         fields.dots(self.aliases.iter().copied());
         fields.flag(self.repeated);
-        if has_extras {
+        if count > VERSION_FIELDS {
             fields.number(self.extras.expires_ms);
             fields.number(self.extras.value_type);
+            self.extras.register.iter().for_each(|register| fields.bytes(register));
         }
     }
 
     fn read_fields(fields: &mut FieldReader<'_>, bytes: &Bytes) -> Result<Self, Cause> {
-        let has_extras = fields.clone().list()? == FIELDS_WITH_EXTRAS;
-        fields.tuple(if has_extras { FIELDS_WITH_EXTRAS } else { VERSION_FIELDS })?;
+        let count = fields.clone().list()?;
+        fields.tuple(if count < FIELDS_WITH_EXTRAS { VERSION_FIELDS } else { count.min(FIELDS_OF_REGISTER) })?;
         let tag = fields.number()?;
         let (dot, request, stamp) = (fields.dot()?, fields.request()?, Stamp(fields.number()?));
         let (attributes, value) = (fields.attributes()?, fields.bytes()?);
@@ -188,8 +230,11 @@ impl Version {
             aliases.push(fields.dot()?);
         }
         let (repeated, mut extras) = (fields.flag()?, Extras::default());
-        if has_extras {
+        if count > VERSION_FIELDS {
             (extras.expires_ms, extras.value_type) = (fields.number()?, fields.number()?);
+            if count == FIELDS_OF_REGISTER {
+                extras.register = Some(Box::new(bytes.slice_ref(fields.bytes()?)));
+            }
         }
         Ok(Self { dot, aliases, repeated, extras, request, stamp, value })
     }

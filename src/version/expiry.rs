@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::ConflictRule;
-use super::encoding::FORMAT_WITH_EXPIRY;
+use super::encoding::EXPIRES;
 use super::record::{Extras, Record, Value, Version};
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::RequestError;
@@ -36,7 +36,7 @@ impl Record {
 
     /// The earliest expiry of a verified record. Only a record with an expiry is decoded.
     pub fn first_expiry_of(record: &Bytes) -> Option<WallTime> {
-        record.first().filter(|format| **format == FORMAT_WITH_EXPIRY)?;
+        record.first().filter(|format| **format & EXPIRES != 0)?;
         Self::decode_unchecked(record).ok()?.live().filter_map(Version::expiry).min()
     }
 

@@ -30,7 +30,7 @@ impl Record {
     ///
     /// Under last-writer-wins, no version is dropped here, since stamps alone decide; only the history grows.
     pub fn replace(&mut self, context: &Context, own: RequestId, rule: ConflictRule) -> Losses {
-        if rule == ConflictRule::Lww {
+        if rule.keeps_greatest_stamp() {
             self.history.join(&context.history);
             return Losses::default();
         }
@@ -78,7 +78,7 @@ impl Record {
     pub fn write(&mut self, version: Version, rule: ConflictRule) {
         self.see(version.dot);
         match rule {
-            ConflictRule::Lww => {
+            ConflictRule::Lww | ConflictRule::Linearizable => {
                 self.versions.push(version);
                 self.keep_winner(&[]);
             }
@@ -113,7 +113,9 @@ impl Record {
 
     pub(super) fn merge_record(&mut self, other: &Self, rule: ConflictRule) -> Losses {
         let losses = match rule {
-            ConflictRule::Lww => Losses { values: self.merge_last_writers(other), dedup_ids: 0 },
+            ConflictRule::Lww | ConflictRule::Linearizable => {
+                Losses { values: self.merge_last_writers(other), dedup_ids: 0 }
+            }
             ConflictRule::Siblings | ConflictRule::Refuse => {
                 Losses { values: 0, dedup_ids: self.merge_siblings(other) }
             }
@@ -198,7 +200,7 @@ impl Version {
         }
         // The time to live counts from the first attempt that has arrived, and not from one that was delayed.
         if other.extras.expires_ms.wrapping_sub(1) < self.extras.expires_ms.wrapping_sub(1) {
-            self.extras = other.extras;
+            self.extras.clone_from(&other.extras);
         }
         self.dot = dots.pop().unwrap_or(self.dot);
         self.aliases = dots;

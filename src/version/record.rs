@@ -19,19 +19,21 @@ pub struct Version {
     pub repeated: bool,
     /// The client's id for the write.
     pub request: RequestId,
-    /// The time of the write in a last-writer-wins bucket; zero in other buckets.
+    /// The time of the write in a last-writer-wins bucket, its ballot in a linearizable one, and otherwise zero.
     pub stamp: Stamp,
     pub value: Value,
     pub extras: Extras,
 }
 
 /// The fields of a version that take no space while they are zero.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
     /// The expiry time in milliseconds since 1970; zero means that the value never expires.
     pub expires_ms: u64,
     /// Reserved for values whose type differs from their bucket's; zero.
     pub value_type: u64,
+    /// In a linearizable bucket, the version of the value and the dedup entries. The box keeps other versions small.
+    pub register: Option<Box<Bytes>>,
 }
 
 impl Version {
@@ -305,6 +307,8 @@ impl Record {
 impl Version {
     /// Whether this version would lose to the result of a read with this context.
     pub fn is_older(&self, read: &Context, rule: ConflictRule) -> bool {
-        rule == ConflictRule::Lww && self.stamp <= read.stamp
+        // A register without a value shows no version, and may have been deleted since.
+        let may_be_deleted = rule == ConflictRule::Linearizable && read.stamp == Stamp::ZERO;
+        rule.keeps_greatest_stamp() && self.stamp <= read.stamp || may_be_deleted
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::encoding::{BODY_AT, RECORD_FIELDS, TAG_LIVE, VERSION_FIELDS};
 use super::fields::FieldReader;
-use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, planted};
+use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, Stamp, planted};
 use crate::limits::COUNTERS_KEPT_MAX;
 
 impl Record {
@@ -21,6 +21,19 @@ impl Record {
         let newer = Outline::of(newer)?;
         let losses = newer.succeeds(&Outline::of(older)?, has_ended)?;
         Some((newer.dot, losses))
+    }
+
+    /// The stamp of an encoded register, without decoding it; `None` for any other record.
+    pub(crate) fn register_stamp(record: &[u8]) -> Option<Stamp> {
+        RegisterOutline::of(record).map(|outline| outline.stamp)
+    }
+
+    /// Like [`Self::succeeds`], for two registers.
+    pub(crate) fn outranks(newer: &Bytes, older: &Bytes) -> Option<Dot> {
+        Self::check(newer).ok()?;
+        let newer = RegisterOutline::of(newer)?;
+        let older = RegisterOutline::of(older)?;
+        (newer.stamp > older.stamp && newer.covered.includes(&older.covered)).then_some(newer.dot)
     }
 
     /// Whether a verified record has nothing to prune: one value, few counters and no dedup id, like most records.
@@ -46,15 +59,31 @@ struct Covered<'record> {
     fields: FieldReader<'record>,
 }
 
-impl<'record> Outline<'record> {
-    fn of(record: &'record Bytes) -> Option<Self> {
-        let mut fields = FieldReader::new(record.get(BODY_AT..)?);
-        fields.tuple(RECORD_FIELDS).ok()?;
-        let left = fields.list().ok()?;
-        let covered = Covered { left, fields };
-        for _ in 0..left {
+/// The start of a register.
+struct RegisterOutline<'record> {
+    covered: Covered<'record>,
+    dot: Dot,
+    stamp: Stamp,
+}
+
+impl<'record> RegisterOutline<'record> {
+    fn of(record: &'record [u8]) -> Option<Self> {
+        let (covered, mut fields) = Record::is_register(record).then(|| Covered::of(record))??;
+        for _single in 0..fields.list().ok()? {
             fields.dot().ok()?;
         }
+        let _versions = fields.list().ok()?;
+        let _fields = fields.list().ok()?;
+        let _tag = fields.number().ok()?;
+        let dot = fields.dot().ok()?;
+        let _request = fields.request().ok()?;
+        Some(Self { covered, dot, stamp: Stamp(fields.number().ok()?) })
+    }
+}
+
+impl<'record> Outline<'record> {
+    fn of(record: &'record Bytes) -> Option<Self> {
+        let (covered, mut fields) = Covered::of(record)?;
         let (singles, versions) = (fields.list().ok()?, fields.list().ok()?);
         fields.tuple(VERSION_FIELDS).ok()?;
         let is_live = fields.number().ok()? == TAG_LIVE;
@@ -102,7 +131,20 @@ impl Iterator for Covered<'_> {
     }
 }
 
-impl Covered<'_> {
+impl<'record> Covered<'record> {
+    /// The counters of an encoded record, and the fields after them.
+    #[inline]
+    fn of(record: &'record [u8]) -> Option<(Self, FieldReader<'record>)> {
+        let mut fields = FieldReader::new(record.get(BODY_AT..)?);
+        fields.tuple(RECORD_FIELDS).ok()?;
+        let left = fields.list().ok()?;
+        let covered = Self { left, fields };
+        for _ in 0..left {
+            fields.dot().ok()?;
+        }
+        Some((covered, fields))
+    }
+
     fn up_to(mut self, origin: Origin) -> u64 {
         self.find(|own| own.origin == origin).map_or(0, |own| own.counter)
     }

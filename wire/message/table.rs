@@ -70,6 +70,8 @@ macro_rules! with_messages {
                 71 RecordsPull => RecordsPulled: Node Cold Map Read Peer 1;
                 72 SliceClocksQuery => SliceClocksRead: Node Cold Map Read Peer 1;
                 73 ReplicaScan => ReplicaScanned: Node Cold Map Read Peer 1;
+                74 AcceptorBatch => AcceptorReplies: Node Hot Array Write Peer 1;
+                75 PromisesRaise => PromisesRaised: Node Cold Map Write Peer 1;
                 83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
                 84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
                 85 MembersPush => (): Node Cold Map Write Peer 1;

@@ -139,6 +139,15 @@ pub enum ConflictRule {
     Lww,
     /// Like `Siblings`, but a put without a context on an existing key is refused.
     Refuse,
+    /// A majority of the owners agrees on each write, so a key has one value, and conditions are exact.
+    Linearizable,
+}
+
+impl ConflictRule {
+    /// Whether a merge keeps only the version with the greatest stamp, which in a register is its ballot.
+    pub fn keeps_greatest_stamp(self) -> bool {
+        matches!(self, Self::Lww | Self::Linearizable)
+    }
 }
 
 /// An invalid context: this cluster did not issue the context for this key.

@@ -7,20 +7,24 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{Delete, Operation, Put, Store};
+use crate::message::client::{Condition, Delete, Operation, Put, Store};
 use crate::version::{Attributes, RequestId};
 
 /// Derives a put's request id from the put's content and the caller's id `given`.
-pub fn of_put(given: RequestId, put: &Put) -> RequestId {
+pub fn of_put(mut given: RequestId, put: &Put) -> RequestId {
     let mut parts = vec![put.bucket.as_bytes(), &put.key];
     match &put.operation {
-        Operation::Store(Store { value, attributes, context, .. }) => {
+        Operation::Store(Store { value, attributes, context, condition }) => {
+            given = with_condition(given, condition.as_ref());
             parts.extend([&context[..], value]);
             parts.extend(attributes.as_deref().into_iter().flat_map(texts));
         }
         Operation::Add(elements) => parts.extend(elements.iter().map(|element| &element[..])),
         Operation::MergeIncrements(increments) => parts.push(increments),
-        Operation::Increment(_) => {}
+        Operation::Increment(delta) => given = hashed(given, &[&delta.to_be_bytes()]),
+        Operation::IncrementWithin { delta, bound } => {
+            given = hashed(given, &[&delta.to_be_bytes(), &bound.to_be_bytes()])
+        }
     }
     hashed(given, &parts)
 }
@@ -28,7 +32,7 @@ pub fn of_put(given: RequestId, put: &Put) -> RequestId {
 /// Derives a delete's request id from the delete's content and the caller's id `given`.
 pub fn of_delete(given: RequestId, delete: &Delete) -> RequestId {
     let parts = [delete.bucket.as_bytes(), &delete.key, &delete.context];
-    hashed(given, &parts)
+    hashed(with_condition(given, delete.condition.as_ref()), &parts)
 }
 
 /// Derives the request id of a remove from a set. Its context is left out, since each attempt of a caller reads anew.
@@ -40,6 +44,15 @@ pub fn of_remove(given: RequestId, bucket: &str, key: &[u8], elements: &[Bytes])
 /// Derives the id of one element's version from the request id of its add: versions with one id are one write.
 pub fn of_element(add: RequestId, element: &[u8]) -> RequestId {
     hashed(add, &[element])
+}
+
+/// A version or a value takes the place of a context.
+fn with_condition(given: RequestId, condition: Option<&Condition>) -> RequestId {
+    match condition {
+        Some(Condition::Version(version)) => hashed(given, &[b"version", &version.to_be_bytes()]),
+        Some(Condition::Value(value)) => hashed(given, &[b"value", value]),
+        _ => given,
+    }
 }
 
 fn texts(attributes: &Attributes) -> impl Iterator<Item = &[u8]> {

@@ -173,6 +173,8 @@ pub struct PlannedLayout {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PlanWarning {
+    /// These linearizable buckets may lose acknowledged writes with the force-removed members.
+    LostMajority { buckets: Vec<String> },
     /// Nodes have zones, but there are fewer zones than n.
     FewZones { zones: u32 },
     /// A node gets over 10% more than its share by capacity, since owners must be distinct nodes in distinct zones.

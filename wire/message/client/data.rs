@@ -8,6 +8,7 @@ use crate::extensible;
 use crate::message::extensible::{Extensible, Unknown};
 use crate::message::{DecodeError, Message, decode, encode};
 use crate::quorum::QuorumKind;
+use crate::time::WallTime;
 use crate::version::{Attributes, Issued, RequestId};
 
 /// Consistency levels that override the bucket's for one request; zero keeps the bucket's value.
@@ -96,6 +97,9 @@ pub struct Got {
     /// True if only fallbacks have replied, so the reply has only values written while the owners were down.
     #[serde(default)]
     pub from_fallbacks: bool,
+    /// In a linearizable bucket, the version of the value; 0 if the key has none.
+    #[serde(default)]
+    pub version: Option<u64>,
 }
 
 /// Writes to a key.
@@ -124,10 +128,13 @@ pub enum Operation {
     Store(Store),
     /// Adds 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) elements to a set: all of them, or none.
     Add(#[serde(deserialize_with = "crate::message::short_list")] Vec<Bytes>),
-    /// Adds a number to a counter. An increment that may have been applied is never applied again.
+    /// Adds a number to a counter, or to decimal text in a linearizable bucket. An increment is never applied twice.
     Increment(i64),
     /// Adds the encoded increments that `cartwheel salvage` has found on a lost node. Needs the role `admin`.
     MergeIncrements(Bytes),
+    /// Adds a number in a linearizable bucket, unless the total would pass the bound: a maximum, or a minimum for a
+    /// negative `delta`.
+    IncrementWithin { delta: i64, bound: i64 },
 }
 
 /// A value, and the values that it replaces.
@@ -156,7 +163,7 @@ impl Operation {
                 value.len() + context.len() + attributes.as_deref().map_or(0, Attributes::len)
             }
             Self::Add(elements) => elements.iter().map(Bytes::len).sum(),
-            Self::Increment(_) => 0,
+            Self::Increment(_) | Self::IncrementWithin { .. } => 0,
             Self::MergeIncrements(increments) => increments.len(),
         }
     }
@@ -173,6 +180,20 @@ pub enum Expiry {
 }
 
 impl Expiry {
+    /// The expiry of a write in a bucket with this time to live, which is zero for none.
+    pub fn or_ttl(given: Option<Self>, ttl_ms: u64) -> Self {
+        given.unwrap_or(if ttl_ms == 0 { Self::Never } else { Self::After(ttl_ms) })
+    }
+
+    /// The time of the expiry for a write at `now`, in milliseconds since 1970 and at least 1.
+    pub fn time_from(self, now: WallTime) -> Option<u64> {
+        match self {
+            Self::Never => None,
+            Self::After(ttl_ms) => Some(now.0.saturating_add(ttl_ms).max(1)),
+            Self::At(time_ms) => Some(time_ms.max(1)),
+        }
+    }
+
     /// The latest expiry of these values; `None` if there is no value.
     pub fn kept<'a>(values: impl IntoIterator<Item = &'a Sibling>) -> Option<Self> {
         let latest = values.into_iter().map(|value| value.expires_ms.unwrap_or(u64::MAX)).max()?;
@@ -181,13 +202,17 @@ impl Expiry {
 }
 
 /// The condition of a write. One owner decides for a key, so in a healthy cluster one of many racing writes wins. Across
-/// a network partition two writes may win: a condition is no lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// a network partition two writes may win, unless the bucket is linearizable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
     /// The key has no value.
     Absent,
     /// The key has a value, and the write's context covers all its values.
     Unchanged,
+    /// The key has this version; 0 stands for no value. Only in a linearizable bucket.
+    Version(u64),
+    /// The key has this value. Only in a linearizable bucket.
+    Value(Bytes),
 }
 
 /// The reply to a successful put.
@@ -204,6 +229,9 @@ pub struct PutDone {
     /// The total after an increment, as a read quorum saw it; capped at the range of 64 bits.
     #[serde(default)]
     pub total: Option<i64>,
+    /// In a linearizable bucket, the new version, which is above all earlier versions of the key.
+    #[serde(default)]
+    pub version: Option<u64>,
 }
 
 /// Deletes exactly the values that a context covers. Under last-writer-wins, values newer than the context survive.
@@ -237,6 +265,9 @@ pub struct Deleted {
     /// How many values or elements the delete has removed, as its coordinator saw it. A retry may find none.
     #[serde(default)]
     pub found: u32,
+    /// In a linearizable bucket, the version of the delete; 0 if the key had no value.
+    #[serde(default)]
+    pub version: Option<u64>,
 }
 
 /// Reads several keys independently.

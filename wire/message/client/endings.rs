@@ -49,10 +49,12 @@ impl RequestError {
             | Self::ConditionFailed { .. }
             | Self::ClockOff { .. }
             | Self::WrongStamp { .. }
+            | Self::RetryTooLate
+            | Self::NotLinearizable { .. }
             | Self::Outranked { .. } => writes(kind),
             Self::NotStored { .. } => writes(kind) || kind == SliceWrite::KIND,
             Self::DiskFull { .. } => matches!(kind, Put::KIND | SliceWrite::KIND),
-            Self::NotServing { .. } => writes(kind) || kind == Hello::KIND || is_of_slices(kind),
+            Self::NotServing { .. } => writes(kind) || matches!(kind, Get::KIND | Hello::KIND) || is_of_slices(kind),
             Self::StoreFailed { .. } => {
                 writes(kind)
                     || is_voted_on(kind)
@@ -65,6 +67,8 @@ impl RequestError {
             | Self::CounterOverflow { .. }
             | Self::SetFull { .. }
             | Self::IncrementInDoubt
+            | Self::BoundExceeded { .. }
+            | Self::NotAnInteger
             | Self::TooManySiblings { .. } => kind == Put::KIND,
             Self::BadCursor(_) => lists(kind),
             Self::NotOrdered { .. } => kind == Scan::KIND,

@@ -290,8 +290,16 @@ pub enum RequestError {
     #[error("users are unchanged: {cause}")]
     BadUser { cause: String },
     /// The condition of a write does not hold.
-    #[error("the condition failed: the key has {}", if *exists { "a value that the condition does not allow" } else { "no value" })]
-    ConditionFailed { exists: bool },
+    #[error("the condition failed: the key has {}", found(*exists, *version))]
+    ConditionFailed {
+        exists: bool,
+        /// In a linearizable bucket, the version that the write has found; 0 for no value.
+        #[serde(default)]
+        version: Option<u64>,
+        /// The value of that version, unless a retry finds it replaced.
+        #[serde(default)]
+        value: Option<Bytes>,
+    },
     /// The operation does not fit the type of the bucket.
     #[error("a bucket of type {value_type} has no operation {operation}")]
     WrongType { value_type: ValueType, operation: String },
@@ -334,9 +342,31 @@ pub enum RequestError {
         "{feature} needs cluster version {required}, and version {active} is active: upgrade all nodes, and run `cartwheel cluster upgrade`"
     )]
     VersionInactive { feature: String, required: u16, active: u16 },
+    /// An increment in a linearizable bucket would pass its bound, or the range of a signed 64-bit number.
+    #[error("adding {delta} to {total} would pass the bound of {bound}")]
+    BoundExceeded { total: i64, delta: i64, bound: i64 },
+    /// An increment in a linearizable bucket has found another kind of value.
+    #[error("the value is not the decimal text of a signed 64-bit number: overwrite or delete it first")]
+    NotAnInteger,
+    /// A retry in a linearizable bucket has no valid timestamp, or the key has had too many writes since the first attempt.
+    #[error("an earlier attempt of the write may have been applied, and the key's record can no longer tell")]
+    RetryTooLate,
+    /// The request needs a linearizable bucket.
+    #[error(
+        "the bucket {name:?} is not linearizable: locks, bounds, and conditions on a version or a value need a bucket that was created with `--linearizable`"
+    )]
+    NotLinearizable { name: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },
+}
+
+fn found(exists: bool, version: Option<u64>) -> String {
+    match version {
+        _ if !exists => "no value".to_owned(),
+        Some(version) => format!("the version {version}"),
+        None => "a value that the condition does not allow".to_owned(),
+    }
 }
 
 fn buckets(name: &str) -> String {
@@ -357,6 +387,11 @@ impl RequestError {
         Self::BadReply { cause: error.cause }
     }
 
+    /// `ConditionFailed` in a bucket that is not linearizable.
+    pub fn condition_failed(exists: bool) -> Self {
+        Self::ConditionFailed { exists, version: None, value: None }
+    }
+
     /// `Overloaded` with the default wait before a retry.
     pub fn overloaded() -> Self {
         Self::Overloaded { retry_after_ms: RETRY_AFTER_MS }
@@ -374,9 +409,12 @@ impl RequestError {
 
     /// The bytes of the values that the error carries. Few errors carry values, but those errors are large.
     pub fn values_len(&self) -> usize {
-        let (Self::TooManySiblings { values, .. } | Self::RecordTooLarge { values, .. }) = self else {
-            return 0;
-        };
-        values.iter().map(|sibling| sibling.value.len()).sum()
+        match self {
+            Self::TooManySiblings { values, .. } | Self::RecordTooLarge { values, .. } => {
+                values.iter().map(|sibling| sibling.value.len()).sum()
+            }
+            Self::ConditionFailed { value: Some(value), .. } => value.len(),
+            _ => 0,
+        }
     }
 }

@@ -43,6 +43,7 @@ impl RequestError {
             | Self::Restarted { .. }
             | Self::LayoutUndecided { .. }
             | Self::IncrementInDoubt
+            | Self::RetryTooLate
             | Self::BadReply { .. }
             | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
             Self::UnknownKind { .. }
@@ -63,12 +64,15 @@ impl RequestError {
             | Self::BadBucket { .. }
             | Self::WrongType { .. }
             | Self::NotOrdered { .. }
+            | Self::NotLinearizable { .. }
             | Self::BadUser { .. } => ErrorKind::FixRequest,
             Self::ContextRequired
             | Self::TooManySiblings { .. }
             | Self::RecordTooLarge { .. }
             | Self::ConditionFailed { .. }
             | Self::CounterOverflow { .. }
+            | Self::BoundExceeded { .. }
+            | Self::NotAnInteger
             | Self::SetFull { .. }
             | Self::BucketExists { .. } => ErrorKind::Conflict,
             Self::WrongCluster { .. }
@@ -93,10 +97,19 @@ impl RequestError {
             // `Outranked` needs a new stamp. After `CallLost`, the request would crash the extension on any node.
             ErrorKind::OutcomeUnknown => !matches!(
                 self,
-                Self::IncrementInDoubt | Self::Outranked { .. } | Self::CallLost { .. } | Self::LayoutUndecided { .. }
+                Self::IncrementInDoubt
+                    | Self::RetryTooLate
+                    | Self::Outranked { .. }
+                    | Self::CallLost { .. }
+                    | Self::LayoutUndecided { .. }
             ),
             ErrorKind::FixRequest | ErrorKind::Conflict | ErrorKind::NotAllowed => false,
         }
+    }
+
+    /// Whether a linearizable bucket has decided against the write, so that no attempt of it was or will be applied.
+    pub fn settles_all_attempts(&self) -> bool {
+        matches!(self, Self::ConditionFailed { version: Some(_), .. } | Self::BoundExceeded { .. } | Self::NotAnInteger)
     }
 
     /// Whether a write that ends with this error may still be stored on some owners, and be seen by a later read.

@@ -1,0 +1,158 @@
+//! The fences that precede the recovery and the transfer of registers (CONSENSUS.md, "Recovery").
+//!
+//! The exchanges that follow a fence are those of the jobs `repair`, `rebuild` and `rebalance`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::message::client::{RepairNow, RequestError};
+use cartwheel::message::register::{PromisesRaise, PromisesRaised};
+use cartwheel::node::NodeId;
+use cartwheel::register::{Fence, FencePurpose, Fenced, Recovery, Round, Stage};
+use cartwheel::repair::Exchanged;
+use cartwheel::ring::Ring;
+use cartwheel::store::SliceId;
+use cartwheel::time::Moment;
+use futures::future::join_all;
+
+use super::context::NodeContext;
+use crate::shard::AtReplica;
+
+/// The wait after a start or a change of the layout, which doubles up to the longest one.
+const FIRST_WAIT: Duration = Duration::from_millis(50);
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Sets the fence of each slice whose recovery is due, as soon as all its owners are up.
+pub async fn recover(node: Arc<NodeContext>) {
+    let mut wait = FIRST_WAIT;
+    loop {
+        let changed = node.shards.ring.changed();
+        match Fences(&node).begin_recoveries().await {
+            // Without this request, the regular exchanges end the recovery a little later.
+            Ok(true) => _ = node.peers.call(node.node, RepairNow {}).await,
+            Ok(false) => {}
+            Err(error) => tracing::debug!(%error, "could not begin the recovery of linearizable buckets"),
+        }
+        wait = if tokio::time::timeout(wait, changed).await.is_ok() { FIRST_WAIT } else { WAIT_MAX.min(2 * wait) };
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Fences<'a>(pub(super) &'a NodeContext);
+
+impl Fences<'_> {
+    /// Returns whether a fence was set.
+    async fn begin_recoveries(self) -> Result<bool, RequestError> {
+        let ring = self.0.ring();
+        let stage = Stage::of(ring.layout().view());
+        let members = self.0.members.current();
+        let is_due = move |recovery: &Recovery| recovery.needs_fence(stage, |node| members.list().is_lost(node));
+        let slices = self.slices_where(&ring, is_due).await?;
+        Ok(!self.set(FencePurpose::Recovery, &ring, slices).await?.is_empty())
+    }
+
+    /// Whether this node has recovered all its slices with registers.
+    pub(super) async fn are_recovered(self) -> bool {
+        let left = self.slices_where(&self.0.ring(), |recovery| *recovery != Recovery::Done).await;
+        left.is_ok_and(|left| left.is_empty())
+    }
+
+    async fn slices_where(
+        self,
+        ring: &Ring,
+        passes: impl Fn(&Recovery) -> bool + Clone + Send + 'static,
+    ) -> Result<Vec<SliceId>, RequestError> {
+        let slices = ring.register_slices(self.0.node);
+        if slices.is_empty() {
+            return Ok(slices);
+        }
+        let filter = move |at: AtReplica<'_>, mut slices: Vec<SliceId>| {
+            slices.retain(|slice| passes(at.machine.promises().recovery(*slice)));
+            slices
+        };
+        Ok(self.0.shards.at_replicas(slices, |slice| *slice, filter).await?.concat())
+    }
+
+    /// Sets the fences of those slices for which enough owners reply.
+    pub(super) async fn set(
+        self,
+        purpose: FencePurpose,
+        ring: &Ring,
+        slices: Vec<SliceId>,
+    ) -> Result<Vec<Fenced>, RequestError> {
+        if slices.is_empty() {
+            return Ok(Vec::new());
+        }
+        let origins: Vec<_> = self.0.shards.replica_states.iter().map(|state| state.origin()).collect();
+        let members = self.0.members.current();
+        let mut fence = Fence::new((self.0.node, purpose), ring.layout(), slices, |node| members.list().is_lost(node));
+        let stage = Stage::of(ring.layout().view());
+        self.step(&mut fence, stage).await;
+        let lost = self.step(&mut fence, stage).await;
+        let fences = fence.finish();
+        if fences.is_empty() {
+            return Ok(fences);
+        }
+        if fences.iter().any(|fenced| ring.loses_majority(fenced.slice, |owner| lost.contains(&owner))) {
+            let lost = Vec::from_iter(lost.iter().map(NodeId::to_string)).join(", ");
+            tracing::error!(%lost, "a majority of the owners has lost its data: linearizable buckets may lack writes");
+        }
+        let clock = Arc::clone(&self.0.shards.clock);
+        let note = move |at: AtReplica<'_>, fences: Vec<Fenced>| {
+            let counts =
+                at.machine.fenced((origins[at.shard.index()], purpose), fences.clone(), clock.now(), at.effects);
+            if counts { fences } else { Vec::new() }
+        };
+        let fences = self.0.shards.at_replicas(fences, |fenced| fenced.slice, note).await?.concat();
+        self.sync().await?;
+        Ok(fences)
+    }
+
+    /// Returns the owners whose stores have lost writes.
+    async fn step(self, fence: &mut Fence, stage: Stage) -> Vec<NodeId> {
+        let call = async |(owner, rounds)| {
+            Some((owner, self.0.peers.call(owner, PromisesRaise { stage, rounds }).await.ok()?))
+        };
+        let mut lost = Vec::new();
+        for (owner, raised) in join_all(fence.requests().into_iter().map(call)).await.into_iter().flatten() {
+            fence.replied(owner, &raised.rounds);
+            lost.extend(raised.has_lost.then_some(owner));
+        }
+        fence.end_step();
+        lost
+    }
+
+    /// Serves a step of a fence.
+    pub(super) async fn raise(
+        self,
+        PromisesRaise { stage, rounds }: PromisesRaise,
+    ) -> Result<PromisesRaised, RequestError> {
+        let only_asks = rounds.iter().all(|(_, round)| *round == Round(0));
+        let ring = self.0.ring();
+        let node = self.0.node;
+        let raise = move |at: AtReplica<'_>, rounds| {
+            at.machine.raise_promises((&ring, node), PromisesRaise { stage, rounds }, at.effects)
+        };
+        let rounds = self.0.shards.at_replicas(rounds, |(slice, _)| *slice, raise).await?.concat();
+        if !only_asks {
+            self.sync().await?;
+        }
+        Ok(PromisesRaised { rounds, has_lost: self.0.rebuild.has_lost() })
+    }
+
+    /// The store writes in order, so this syncs the submitted promises, and shows all earlier votes to an exchange.
+    async fn sync(self) -> Result<(), RequestError> {
+        self.0.save_store_state().await
+    }
+
+    /// Counts an exchange for the recoveries that wait for it.
+    pub(super) async fn exchanged(self, peer: NodeId, began: Moment, exchanged: &Exchanged) {
+        let mut slices = self.0.ring().register_slices(self.0.node);
+        slices.retain(|slice| exchanged.readable.contains(slice));
+        if !slices.is_empty() {
+            // A replica that restarts begins its recovery again.
+            let count = move |at: AtReplica<'_>, slices| at.machine.exchanged(peer, began, slices);
+            let _ = self.0.shards.at_replicas(slices, |slice| *slice, count).await;
+        }
+    }
+}

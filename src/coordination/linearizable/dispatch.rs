@@ -1,0 +1,283 @@
+//! The way of a request to its proposer, and back to its client (CONSENSUS.md, "The proposer").
+//!
+//! Safety does not depend on these rules: they only keep owners from preempting each other.
+
+use std::time::Duration;
+
+use super::request::{Request, operation_of};
+use super::state::{Linearizable, Task};
+use crate::coordination::explaining;
+use crate::coordination::machine::Coordinator;
+use crate::coordination::plan::options;
+use crate::coordination::request::ClientRequest;
+use crate::coordination::step::Effect;
+use crate::message::client::{ClientReply, ErrorKind, RequestError};
+use crate::message::replica::ForwardItem;
+use crate::node::{NodeId, OperationId};
+use crate::register::{Operation, Voters};
+use crate::ring::Target;
+use crate::time::{Moment, WallTime};
+use crate::version::{Issued, Stamp};
+
+/// The backoff after the first failure of a request. It doubles five times.
+const BACKOFF: Duration = Duration::from_millis(5);
+
+/// The coordinator while it handles one input for linearizable buckets.
+pub(in crate::coordination) struct Proposer<'a, C> {
+    pub(super) machine: &'a mut Coordinator<C>,
+    pub(super) now: Moment,
+    pub(super) effects: &'a mut Vec<Effect<C>>,
+}
+
+impl<C> Coordinator<C> {
+    pub(in crate::coordination) fn proposer<'a>(
+        &'a mut self,
+        now: Moment,
+        effects: &'a mut Vec<Effect<C>>,
+    ) -> Proposer<'a, C> {
+        Proposer { machine: self, now, effects }
+    }
+}
+
+impl<C> Proposer<'_, C> {
+    pub(super) fn state(&mut self) -> &mut Linearizable<C> {
+        &mut self.machine.linearizable
+    }
+
+    pub(super) fn voters(&self, target: &Target) -> Voters {
+        Voters::of(self.machine.ring.layout(), target.stored.slice())
+    }
+
+    /// The cluster time, which may be a guess, and the verified time or [`WallTime::UNKNOWN`].
+    pub(super) fn times(&self) -> (WallTime, WallTime) {
+        let (read, wall) = self.machine.linearizable.wall;
+        let wall = WallTime(wall.0.saturating_add(self.now.since(read).as_millis() as u64));
+        let Some(clocks) = Option::as_ref(&self.machine.clocks) else {
+            return (wall, WallTime::UNKNOWN);
+        };
+        (clocks.cluster_time(self.now, wall), clocks.verified_time(self.now, wall).unwrap_or(WallTime::UNKNOWN))
+    }
+
+    pub(in crate::coordination) fn start(&mut self, from: ClientRequest<C>, target: Target, wall: WallTime) {
+        let voters = self.voters(&target);
+        let explain = options(&from.key_request).explain.then(|| {
+            let view = self.machine.ring.layout().view();
+            explaining::begin(self.machine.node, from.forwarded_by, &target, view, voters.required)
+        });
+        self.state().wall = (self.now, wall);
+        self.state().requests += 1;
+        self.machine.held += from.key_request.len();
+        let mut request = Box::new(Request {
+            kind: from.kind(),
+            client: Some(from.client),
+            message: from.key_request,
+            target,
+            operation: Operation::get(),
+            forwarded_by: from.forwarded_by,
+            started: self.now,
+            deadline: from.deadline,
+            is_in_doubt: false,
+            refusals: Vec::new(),
+            failures: 0,
+            not_before: self.now,
+            explain,
+        });
+        if let Err(error) = self.admit(&mut request, from.repeated, &voters) {
+            return self.reply(&mut request, Err(error));
+        }
+        // The votes of a key with a batch in flight are about to differ.
+        let reads = !request.operation.is_write() && !self.state().queues.contains_key(&request.target.stored);
+        if reads && voters.place(self.machine.node).is_some() {
+            self.get(request, voters)
+        } else {
+            self.dispatch(request)
+        }
+    }
+
+    /// Checks a request before it has any effect, and sets its operation.
+    fn admit(&self, request: &mut Request<C>, is_repeat: bool, voters: &Voters) -> Result<(), RequestError> {
+        let Request { message, target, .. } = request;
+        let operation = operation_of(message, target, &self.machine.secret)?;
+        let quorum = target.quorum(&options(message))?;
+        if !operation.is_write() {
+            return Ok(());
+        }
+        let majority = target.bucket.w.count().max(voters.required);
+        if quorum.write_quorum() > majority || quorum.w.is_by_zone() {
+            return Err(RequestError::BadQuorum { name: "w".to_owned(), wanted: quorum.write_quorum(), n: majority });
+        }
+        if operation.adds_a_value() {
+            self.machine.check_disks(target, &quorum)?;
+        }
+        let (time, _) = self.times();
+        let stamp = match message.issued() {
+            Some(issued) => issued.stamp,
+            // Only the client's stamp tells whether the dedup entry of the earlier attempt may be evicted.
+            None if is_repeat => return Err(RequestError::RetryTooLate),
+            None => Stamp::next(time, Stamp::ZERO),
+        };
+        message.issue(Issued { stamp, is_final: false }, None);
+        match self.machine.check_stamp(stamp, target.bucket.id, self.now, time) {
+            // The client would stamp the write anew, and deduplication needs all attempts in doubt to share one stamp.
+            Err(RequestError::WrongStamp { offset_ms: 1.., .. }) if is_repeat => {
+                return Err(RequestError::RetryTooLate);
+            }
+            checked => checked?,
+        }
+        // Tombstone GC takes the dedup entries of older writes along.
+        let age = Duration::from_millis(time.0.saturating_sub(stamp.time().0));
+        request.deadline =
+            request.deadline.min(self.now.after(self.machine.options.attempt_age_max.saturating_sub(age)));
+        request.operation = Operation { stamp, is_repeat, ..operation };
+        Ok(())
+    }
+
+    pub(super) fn dispatch(&mut self, mut request: Box<Request<C>>) {
+        if !self.is_pending(&mut request) {
+            return;
+        }
+        if self.now < request.not_before {
+            return self.wait(request);
+        }
+        let voters = self.voters(&request.target);
+        match self.proposer_of(&request, &voters) {
+            Ok(Some(node)) if node == self.machine.node => self.enqueue(request, voters),
+            Ok(Some(node)) => self.forward(request, node),
+            Ok(None) => self.wait(request),
+            Err(error) => self.reply(&mut request, Err(error)),
+        }
+    }
+
+    /// The first owner that can propose; `None` if that may be an owner that is silent.
+    fn proposer_of(&self, request: &Request<C>, voters: &Voters) -> Result<Option<NodeId>, RequestError> {
+        let Coordinator { node, peers, linearizable, .. } = &*self.machine;
+        let place_of = |node| voters.place(node).filter(|place| voters.proposers.contains(*place));
+        let own = place_of(*node);
+        if own.is_none() && request.forwarded_by.is_some() {
+            return Err(RequestError::NotServing { node: *node, cause: "it does not propose for the key".to_owned() });
+        }
+        // An earlier owner forwards only what it can't propose, and any other node has given up on the earlier owners.
+        let is_passed_over = |owner, sender| {
+            place_of(sender).is_some_and(|sender| Some(sender) < own)
+                || !linearizable.probes.has_just_replied(owner, self.now)
+        };
+        let linked = voters.places(|owner| owner == *node || peers.is_linked(owner));
+        let mut refusal = request.refusals.last().map(|(_, error)| error);
+        let mut has_silent = false;
+        for place in voters.proposers.and(linked).iter() {
+            let owner = voters.node(place);
+            if owner == *node {
+                let unfit = linearizable.rounds.get(&request.target.stored.slice()).and_then(|own| own.unfit.as_ref());
+                match unfit.filter(|(until, _)| self.now < *until) {
+                    None if voters.is_quorum(linked) => return Ok(Some(owner)),
+                    unfit => refusal = unfit.map(|(_, error)| error).or(refusal),
+                }
+            } else if linearizable.probes.is_suspected(owner) {
+                has_silent = true;
+            } else if request.refusals.iter().all(|(refuser, _)| *refuser != owner)
+                && !request.forwarded_by.is_some_and(|sender| Some(place) < own && is_passed_over(owner, sender))
+            {
+                return Ok(Some(owner));
+            }
+        }
+        let down = RequestError::OwnersDown { required: voters.required, up: linked.len(), owners: voters.all().len() };
+        // A full disk refuses no get and no delete.
+        let proposes_anyway = own.is_some()
+            && matches!(refusal, Some(RequestError::DiskFull { .. }))
+            && !request.operation.adds_a_value();
+        if proposes_anyway {
+            Ok(Some(*node))
+        } else if has_silent {
+            Ok(None)
+        } else {
+            Err(refusal.cloned().unwrap_or(down))
+        }
+    }
+
+    fn forward(&mut self, request: Box<Request<C>>, to: NodeId) {
+        let encoded = request.message.encoded();
+        let len = encoded.body.len();
+        if self.machine.peers.take_forward(to, len, self.now).is_err() {
+            self.machine.counters.overloads.forward += 1;
+            return self.retry(request);
+        }
+        let remaining_ms = u32::try_from(request.deadline.since(self.now).as_millis()).unwrap_or(u32::MAX).max(1);
+        let repeated = request.operation.is_repeat;
+        let task = Task::Forward { to, len, sent: self.now, request: Some(request) };
+        let operation = self.state().tasks.insert_with(|_| task);
+        let item = ForwardItem { operation, kind: encoded.kind, remaining_ms, repeated, body: encoded.body };
+        self.effects.push(Effect::Forward(to, item));
+    }
+
+    pub(in crate::coordination) fn on_forwarded(
+        &mut self,
+        from: NodeId,
+        id: OperationId,
+        outcome: Result<ClientReply, RequestError>,
+    ) {
+        if !matches!(self.state().tasks.get_mut(id), Some(Task::Forward { to, .. }) if *to == from) {
+            return;
+        }
+        let Some(Task::Forward { len, request, .. }) = self.state().tasks.remove(id) else {
+            return;
+        };
+        self.machine.peers.give_forward(from, len, self.now);
+        self.machine.linearizable.probes.replied(from, false, self.now);
+        let Some(mut request) = request else {
+            return;
+        };
+        match outcome {
+            Err(error) if error.kind() == ErrorKind::RetryElsewhere => {
+                request.refusals.push((from, error));
+                self.dispatch(request);
+            }
+            Err(RequestError::Restarted { .. }) => {
+                request.doubt();
+                self.retry(request);
+            }
+            outcome => self.reply(&mut request, outcome),
+        }
+    }
+
+    /// Dispatches a request again after a backoff.
+    pub(super) fn retry(&mut self, mut request: Box<Request<C>>) {
+        request.not_before = self.now.after(BACKOFF * (1 << request.failures.min(5)));
+        request.failures += 1;
+        self.wait(request);
+    }
+
+    /// Dispatches a request again at the next sweep, or once its slice has a round.
+    pub(super) fn wait(&mut self, request: Box<Request<C>>) {
+        self.state().waiting.entry(request.target.stored.slice()).or_default().push(request);
+    }
+
+    /// Times out a request that is past its deadline. Returns whether the client still waits.
+    pub(super) fn is_pending(&mut self, request: &mut Request<C>) -> bool {
+        if request.deadline <= self.now {
+            let waited_ms = u32::try_from(self.now.since(request.started).as_millis()).unwrap_or(u32::MAX);
+            let required = self.voters(&request.target).required;
+            self.reply(request, Err(RequestError::TimedOut { required, acknowledged: 0, waited_ms }));
+        }
+        request.client.is_some()
+    }
+
+    pub(super) fn reply(&mut self, request: &mut Request<C>, outcome: Result<ClientReply, RequestError>) {
+        let Some(client) = request.client.take() else {
+            return;
+        };
+        let outcome = outcome.map_err(|error| self.error_of_all_attempts(request, error));
+        self.state().requests -= 1;
+        self.machine.held -= request.message.len();
+        let reply = [Effect::Reply(client, outcome)];
+        self.machine.count(request.kind, self.now.since(request.started), &reply);
+        self.effects.extend(reply);
+    }
+
+    fn error_of_all_attempts(&self, request: &Request<C>, error: RequestError) -> RequestError {
+        if request.is_in_doubt && !error.leaves_the_outcome_open() && !error.settles_all_attempts() {
+            let required = self.voters(&request.target).required;
+            return RequestError::QuorumUnreachable { required, acknowledged: 0, failed: required };
+        }
+        error
+    }
+}

@@ -1,0 +1,121 @@
+//! A poll: one request to the acceptors of a key, and the count of their replies (CONSENSUS.md, "Quorums").
+
+use bytes::Bytes;
+
+use crate::failpoints::{self, PlantedBug};
+use crate::message::register::{AcceptorReply, AcceptorRequest};
+use crate::quorum::Places;
+use crate::register::{Ballot, Round, Standing, Voters};
+use crate::replica::ReplicaError;
+use crate::ring::Target;
+use crate::time::Moment;
+
+/// A poll outlives its decision until no request is in flight, so that each credit is returned once.
+#[derive(Debug)]
+pub(super) struct Poll {
+    pub(super) target: Target,
+    pub(super) voters: Voters,
+    /// The request for the other owners; `None` while only the local replica is asked.
+    pub(super) request: Option<AcceptorRequest>,
+    pub(super) began: Moment,
+    pub(super) in_flight: Places,
+    /// The owners that have replied. An owner whose link broke is asked again.
+    pub(super) replied: Places,
+    /// The owners that have granted the request, or in a read, that have a vote for `newest`.
+    agreeing: Places,
+    recovered: Places,
+    /// Whether an owner that is up was too busy to reply, and so may have a newer record than unrecovered stores.
+    pub(super) has_busy_owner: bool,
+    /// The highest promise in a refusal.
+    pub(super) refused: Option<Round>,
+    /// The highest ballot in a reply.
+    newest: Ballot,
+    /// The ballot whose votes a read needs; `None` until the local replica has replied.
+    pub(super) wanted: Option<Ballot>,
+    /// The newest record in a reply; empty if there is none.
+    pub(super) record: Bytes,
+}
+
+impl Poll {
+    pub(super) fn new(target: Target, voters: Voters, request: Option<AcceptorRequest>, began: Moment) -> Self {
+        Self {
+            target,
+            voters,
+            request,
+            began,
+            in_flight: Places::default(),
+            replied: Places::default(),
+            agreeing: Places::default(),
+            recovered: Places::default(),
+            has_busy_owner: false,
+            refused: None,
+            newest: Ballot::NONE,
+            wanted: None,
+            record: Bytes::new(),
+        }
+    }
+
+    pub(super) fn is_read(&self) -> bool {
+        matches!(self.request, Some(AcceptorRequest::Read))
+    }
+
+    pub(super) fn agreeing(&self) -> Places {
+        self.agreeing
+    }
+
+    pub(super) fn count(&mut self, place: usize, reply: AcceptorReply) {
+        match reply {
+            AcceptorReply::Failed(ReplicaError::Unreachable) => return,
+            AcceptorReply::Failed(ReplicaError::Overloaded | ReplicaError::Late { .. }) => self.has_busy_owner = true,
+            AcceptorReply::Failed(_) => {}
+            AcceptorReply::Refused(promise) => self.refused = self.refused.max(Some(promise)),
+            AcceptorReply::Granted(standing, _) => self.agree(place, standing),
+            AcceptorReply::Holds { standing, ballot, is_vote, record } => {
+                let needs_votes = self.is_read() && !failpoints::is_planted(PlantedBug::ReadTheNewest);
+                if ballot > self.newest && needs_votes {
+                    self.agreeing = Places::default();
+                }
+                self.newest = self.newest.max(ballot);
+                if ballot == self.newest && !record.is_empty() {
+                    self.record = record;
+                }
+                if !needs_votes || ballot == self.newest && (is_vote || ballot == Ballot::NONE) {
+                    self.agree(place, standing);
+                }
+            }
+        }
+        self.replied.insert(place);
+    }
+
+    fn agree(&mut self, place: usize, standing: Standing) {
+        if standing != Standing::Lost {
+            self.agreeing.insert(place);
+        }
+        if standing == Standing::Recovered {
+            self.recovered.insert(place);
+        }
+    }
+
+    /// Whether these owners, with those that have agreed, are a quorum of recovered stores.
+    pub(super) fn is_enough(&self, awaited: Places) -> bool {
+        self.voters.is_quorum(self.agreeing.and(self.recovered).or(awaited))
+    }
+
+    /// Whether the poll has its quorum; `None` while it waits. `awaited` are the owners in flight that are not down.
+    pub(super) fn decision(&self, awaited: Places) -> Option<bool> {
+        if self.wanted.is_some_and(|wanted| wanted < self.newest) {
+            return Some(false);
+        }
+        let is_on_target = !self.is_read() || self.wanted == Some(self.newest);
+        let is_unopposed = awaited.is_empty()
+            && self.refused.is_none()
+            && !self.has_busy_owner
+            && self.voters.is_quorum(self.agreeing);
+        if is_on_target && (self.is_enough(Places::default()) || is_unopposed) {
+            return Some(true);
+        }
+        // Silent owners may still reply, and another attempt would need them too, unless it can win over a dissenter.
+        let may_do_better = self.in_flight.is_empty() || self.replied != self.agreeing || !is_on_target;
+        (awaited.is_empty() && may_do_better).then_some(false)
+    }
+}

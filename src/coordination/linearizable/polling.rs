@@ -1,0 +1,264 @@
+//! Sends the requests of polls, and passes replies, broken links and time to the tasks that wait.
+
+use super::dispatch::Proposer;
+use super::poll::Poll;
+use super::probes::PROBE_AFTER;
+use super::state::{Purpose, Task};
+use crate::coordination::peers::NoCredit;
+use crate::coordination::step::Effect;
+use crate::failpoints::{self, PlantedBug};
+use crate::message::register::{AcceptorItem, AcceptorReply, AcceptorRequest};
+use crate::message::replica::Address;
+use crate::node::{NodeId, OperationId};
+use crate::quorum::Places;
+use crate::register::{Proposed, Stage};
+use crate::replica::{Action, Command, ReplicaError, ReplicaReply};
+use crate::ring::Target;
+use crate::store::Durability;
+
+impl<C> Proposer<'_, C> {
+    /// Begins a poll with an action of the local replica.
+    pub(super) fn start_poll(&mut self, poll: Poll, purpose: Purpose<C>, action: Action) {
+        let id = self.state().tasks.insert_with(|_| Task::Poll(Box::new(poll), Some(purpose)));
+        self.step(id, |this, poll, _| this.execute(id, poll, action));
+    }
+
+    /// Passes an input to a poll, asks further owners if it needs them, and acts on its decision.
+    fn step(&mut self, id: OperationId, input: impl FnOnce(&mut Self, &mut Poll, &mut Option<Purpose<C>>)) {
+        let Some(Task::Poll(mut poll, mut purpose)) =
+            self.state().tasks.lend(id, |task| matches!(task, Task::Poll(..)))
+        else {
+            return;
+        };
+        input(self, &mut poll, &mut purpose);
+        let decision = purpose.as_ref().and_then(|_| self.advance(id, &mut poll));
+        if let Some(has_quorum) = decision
+            && let Some(purpose) = purpose.take()
+        {
+            self.decided(&poll, purpose, has_quorum);
+        }
+        let is_over = purpose.is_none() && poll.in_flight.is_empty();
+        self.state().tasks.give_back(id, Task::Poll(poll, purpose));
+        if is_over {
+            self.state().tasks.remove(id);
+        }
+    }
+
+    fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<bool> {
+        let Some(request) = &poll.request else {
+            return poll.in_flight.is_empty().then_some(false);
+        };
+        let age = self.now.since(poll.began);
+        let asks_all =
+            matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(_)) || age >= PROBE_AFTER;
+        let responsive = poll.voters.places(|owner| !self.machine.linearizable.probes.is_suspected(owner));
+        let unasked = poll.voters.all().without(poll.in_flight.or(poll.replied));
+        for place in unasked.and(responsive).iter().chain(unasked.without(responsive).iter()) {
+            let is_needed = !poll.is_enough(poll.in_flight.and(responsive));
+            if asks_all || is_needed {
+                self.ask(id, poll, place, is_needed);
+            }
+        }
+        // A peer whose disk hangs still answers probes.
+        let is_overdue = age >= self.machine.options.silent_after;
+        poll.decision(if is_overdue { Places::default() } else { poll.in_flight.and(responsive) })
+    }
+
+    /// A silent peer is asked only if the quorum needs it, since each request keeps its poll in memory.
+    fn ask(&mut self, id: OperationId, poll: &mut Poll, place: usize, is_needed: bool) {
+        let owner = poll.voters.node(place);
+        let Some(request) = poll.request.clone() else {
+            return;
+        };
+        if owner == self.machine.node {
+            return self.execute(id, poll, Action::Acceptor(poll.voters.stage, request));
+        }
+        let taken = self.machine.peers.take_replica(owner, request.record_len(), self.now, is_needed);
+        poll.has_busy_owner |= taken == Err(NoCredit::Spent) && self.machine.peers.detector.check(owner).is_ok();
+        if taken.is_ok() {
+            poll.in_flight.insert(place);
+            self.send(owner, id, &poll.target, poll.voters.stage, request);
+        }
+    }
+
+    fn execute(&mut self, operation: OperationId, poll: &mut Poll, action: Action) {
+        poll.in_flight = poll.in_flight.or(poll.voters.places(|owner| owner == self.machine.node));
+        self.effects.push(Effect::Execute(Box::new(Command {
+            requester: (),
+            operation,
+            key: poll.target.stored.clone(),
+            rule: poll.target.bucket.conflict,
+            durability: Durability::Synced,
+            stands_in_for: None,
+            action,
+        })));
+    }
+
+    fn send(&mut self, to: NodeId, operation: OperationId, target: &Target, stage: Stage, request: AcceptorRequest) {
+        let address = Address { bucket: target.bucket.id, key: target.key.clone() };
+        self.effects.push(Effect::Acceptor(to, AcceptorItem { operation, address, stage, request }));
+    }
+
+    pub(in crate::coordination) fn on_local(&mut self, id: OperationId, reply: ReplicaReply) {
+        match reply {
+            ReplicaReply::Acceptor(reply) => self.on_reply(self.machine.node, id, reply),
+            ReplicaReply::Proposed(proposed) => {
+                self.step(id, |this, poll, purpose| this.proposed(id, poll, purpose, *proposed))
+            }
+            _ => {}
+        }
+    }
+
+    fn proposed(&mut self, id: OperationId, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, proposed: Proposed) {
+        let Some(Purpose::Batch(batch)) = purpose else {
+            return;
+        };
+        poll.began = self.now;
+        let request = match proposed {
+            Proposed::Written(record, outcomes) => {
+                batch.outcomes = outcomes;
+                poll.request = Some(AcceptorRequest::Accept(record));
+                return;
+            }
+            Proposed::NeedsPull(known) => AcceptorRequest::Pull(batch.round, known),
+            Proposed::Unchanged(ballot, outcomes) => {
+                batch.outcomes = outcomes;
+                poll.wanted = Some(ballot);
+                AcceptorRequest::Read
+            }
+        };
+        self.execute(id, poll, Action::Acceptor(poll.voters.stage, request.clone()));
+        poll.request = Some(request);
+        if let Some(purpose) = purpose.take_if(|_| poll.is_read() && failpoints::is_planted(PlantedBug::FailLocally)) {
+            self.decided(poll, purpose, true);
+        }
+    }
+
+    pub(in crate::coordination) fn on_acceptor(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
+        let state = &mut self.machine.linearizable;
+        state.probes.replied(from, id == state.probe_id, self.now);
+        self.on_reply(from, id, reply);
+    }
+
+    fn on_reply(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
+        self.step(id, |this, poll, purpose| {
+            let Some(place) = poll.voters.place(from).filter(|place| poll.in_flight.remove(*place)) else {
+                return;
+            };
+            if from == this.machine.node {
+                this.own_reply(poll, purpose, &reply);
+            } else if this.machine.peers.is_linked(from) {
+                this.machine.peers.give_replica(
+                    from,
+                    poll.request.as_ref().map_or(0, AcceptorRequest::record_len),
+                    this.now,
+                );
+            }
+            if matches!(reply, AcceptorReply::Failed(ReplicaError::Corrupt)) {
+                this.machine.repair_at(from, None, poll.target.clone(), this.now, this.effects);
+            }
+            poll.count(place, reply);
+        });
+    }
+
+    fn own_reply(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, reply: &AcceptorReply) {
+        match (reply, purpose) {
+            (AcceptorReply::Holds { ballot, .. }, Some(Purpose::Get(_))) => poll.wanted = Some(*ballot),
+            // Peers learn of a round only once it is synced here, so a recovery that asks all owners finds every round.
+            (AcceptorReply::Granted(_, round), Some(Purpose::Prepare)) => {
+                poll.request = Some(AcceptorRequest::Prepare(*round));
+                poll.began = self.now;
+            }
+            (AcceptorReply::Failed(error), Some(purpose)) if poll.request.is_none() => {
+                self.failed_locally(&poll.target, purpose, error);
+            }
+            _ => {}
+        }
+    }
+
+    /// Fails all requests in flight to a peer whose link is down, or to the local replica after its restart. A peer that
+    /// `has_drained` has started no forwarded request that it has not answered.
+    pub(in crate::coordination) fn on_down(&mut self, node: NodeId, has_drained: bool) {
+        self.state().probes.link_down(node);
+        let error = if node == self.machine.node { ReplicaError::Restarted } else { ReplicaError::Unreachable };
+        for id in self.state().tasks.ids_where(|_| true) {
+            self.on_reply(node, id, AcceptorReply::Failed(error.clone()));
+        }
+        for id in self.state().tasks.ids_where(|task| matches!(task, Task::Forward { to, .. } if *to == node)) {
+            if let Some(Task::Forward { request: Some(mut request), .. }) = self.state().tasks.remove(id) {
+                if !has_drained {
+                    request.doubt();
+                }
+                self.dispatch(request);
+            }
+        }
+    }
+
+    /// Times out requests, probes slow peers, and dispatches the requests that wait.
+    pub(in crate::coordination) fn sweep(&mut self) {
+        self.machine.linearizable.probes.tick(self.now);
+        if self.state().operations() == 0 {
+            return;
+        }
+        let mut queues = std::mem::take(&mut self.state().queues);
+        for queue in queues.values_mut() {
+            queue.retain_mut(|request| self.is_pending(request));
+        }
+        self.state().queues = queues;
+        let now = self.now;
+        let is_slow = |task: &Task<C>| match task {
+            Task::Poll(poll, purpose) => purpose.is_some() && now.since(poll.began) >= PROBE_AFTER,
+            Task::Forward { sent, request, .. } => request.is_some() && now.since(*sent) >= PROBE_AFTER,
+        };
+        for id in self.state().tasks.ids_where(is_slow) {
+            self.step(id, Self::sweep_poll);
+            self.sweep_forward(id);
+        }
+        for request in std::mem::take(&mut self.state().waiting).into_values().flatten() {
+            self.dispatch(request);
+        }
+    }
+
+    fn sweep_poll(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>) {
+        for place in poll.in_flight.iter() {
+            self.probe(poll.voters.node(place), &poll.target);
+        }
+        let pending = match purpose {
+            Some(Purpose::Get(request)) => self.is_pending(request).into(),
+            Some(Purpose::Batch(batch)) => {
+                batch.requests.iter_mut().map(|request| usize::from(self.is_pending(request))).sum()
+            }
+            Some(Purpose::Prepare) | None => usize::from(poll.voters.stage == self.voters(&poll.target).stage),
+        };
+        if poll.request.is_some() {
+            purpose.take_if(|_| pending == 0).into_iter().for_each(|purpose| self.decided(poll, purpose, false));
+        } else if let Some(purpose) = purpose
+            && self.now.since(poll.began) >= self.machine.options.silent_after
+        {
+            self.failed_locally(&poll.target, purpose, &ReplicaError::Silent);
+        }
+    }
+
+    fn sweep_forward(&mut self, id: OperationId) {
+        let Some(Task::Forward { to, len, sent, mut request }) =
+            self.state().tasks.lend(id, |task| matches!(task, Task::Forward { .. }))
+        else {
+            return;
+        };
+        request.iter().for_each(|request| self.probe(to, &request.target));
+        let given_up = request.take_if(|request| !self.is_pending(request) || self.state().probes.is_suspected(to));
+        self.state().tasks.give_back(id, Task::Forward { to, len, sent, request });
+        if let Some(mut request) = given_up {
+            request.doubt();
+            self.dispatch(request);
+        }
+    }
+
+    /// Probes take no credits, since a peer has at most one in flight.
+    fn probe(&mut self, peer: NodeId, target: &Target) {
+        if self.machine.peers.is_linked(peer) && self.machine.linearizable.probes.take(peer, self.now) {
+            let stage = Stage::of(self.machine.ring.layout().view());
+            self.send(peer, self.machine.linearizable.probe_id, target, stage, AcceptorRequest::Probe);
+        }
+    }
+}

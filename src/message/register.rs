@@ -1,0 +1,105 @@
+//! Messages between the proposers and the acceptors of linearizable buckets (CONSENSUS.md).
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::replica::Address;
+use crate::layout::View;
+use crate::node::OperationId;
+use crate::register::{Ballot, Round, Stage, Standing};
+use crate::replica::ReplicaError;
+use crate::store::SliceId;
+use crate::time::WallTime;
+
+/// Requests to the acceptors of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct AcceptorBatch {
+    pub view: View,
+    /// The cluster time when the batch was sent. A record that arrives too late is not stored.
+    pub sent: WallTime,
+    pub items: Vec<AcceptorItem>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct AcceptorItem {
+    /// The operation id, which the reply repeats.
+    pub operation: OperationId,
+    pub address: Address,
+    pub stage: Stage,
+    pub request: AcceptorRequest,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AcceptorRequest {
+    /// Asks for a sign of life, which needs no disk.
+    Probe,
+    /// Begins a round of the acceptor's own node, at or above this round, in the slice of the key.
+    Begin(Round),
+    /// Asks for the promise of a round in the slice of the key.
+    Prepare(Round),
+    /// Reads the key for the proposer of a round. The reply has the record if that is newer than the ballot.
+    Pull(Round, Ballot),
+    /// Asks for a vote for this record.
+    Accept(Bytes),
+    /// Reads the ballot of the key, whatever the promise.
+    Read,
+    /// Like `Read`, with the record.
+    Fetch,
+}
+
+/// The replies to the items of [`AcceptorBatch`]es.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct AcceptorReplies {
+    pub items: Vec<(OperationId, AcceptorReply)>,
+}
+
+/// An acceptor replies once the promise and the record that it reports are synced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AcceptorReply {
+    /// The acceptor has promised this round, or has accepted its record.
+    Granted(Standing, Round),
+    /// `record` is empty unless the request asks for it.
+    Holds {
+        standing: Standing,
+        ballot: Ballot,
+        is_vote: bool,
+        record: Bytes,
+    },
+    /// The round or the stage of the request has ended. The acceptor has promised at least this round.
+    Refused(Round),
+    Failed(ReplicaError),
+}
+
+impl AcceptorRequest {
+    /// The bytes of the record in the request.
+    pub fn record_len(&self) -> usize {
+        if let Self::Accept(record) = self { record.len() } else { 0 }
+    }
+}
+
+impl AcceptorReply {
+    /// The bytes of the record in the reply.
+    pub fn record_len(&self) -> usize {
+        if let Self::Holds { record, .. } = self { record.len() } else { 0 }
+    }
+}
+
+cartwheel_wire::extensible!(Refused: AcceptorBatch, AcceptorItem, AcceptorReplies);
+
+/// A step of a [`Fence`](crate::register::Fence): raises promises to at least these rounds. Round 0 only asks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PromisesRaise {
+    pub stage: Stage,
+    pub rounds: Vec<(SliceId, Round)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PromisesRaised {
+    /// The promises of the slices that the node serves in the request's stage. Raised promises are synced.
+    pub rounds: Vec<(SliceId, Round)>,
+    /// Whether the node's store is known to have lost writes.
+    pub has_lost: bool,
+}

@@ -1,0 +1,236 @@
+//! A batch: all waiting operations on one key, applied in order and chosen by one Accept (CONSENSUS.md, "Writes").
+
+use bytes::{Buf, Bytes};
+
+use super::ballot::{Ballot, Round};
+use super::dedup::DedupEntries;
+use super::operation::{Operation, Outcome, Verdict};
+use crate::failpoints::{self, PlantedBug};
+use crate::message::client::{RequestError, Sibling};
+use crate::time::WallTime;
+use crate::version::{Dot, Extras, Record, RequestId, Stamp, Value, Version};
+
+/// A batch, as the proposer gives it to its own replica.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Proposal {
+    pub round: Round,
+    pub operations: Vec<Operation>,
+    /// The newest record of a quorum in this round; empty if the local record is as new, and `None` before the pull.
+    pub pulled: Option<Bytes>,
+    /// Whether to write the record even if no operation changes it, since it has too few votes.
+    pub must_write: bool,
+    /// The verified cluster time, or [`WallTime::UNKNOWN`].
+    pub time: WallTime,
+    /// The largest difference between the cluster times of two nodes.
+    pub skew_ms: u64,
+    /// The age from which an attempt is refused, and so needs no dedup entry.
+    pub attempt_age_ms: u64,
+}
+
+/// The replica's reply to a [`Proposal`]. No client may see an outcome before a quorum has votes for its ballot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Proposed {
+    /// The local record has this ballot, from an earlier round.
+    NeedsPull(Ballot),
+    /// No operation has changed the record with this ballot.
+    Unchanged(Ballot, Vec<Result<Outcome, RequestError>>),
+    /// The new record is queued, and the replica's own vote follows.
+    Written(Bytes, Vec<Result<Outcome, RequestError>>),
+}
+
+/// The state of one key.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Register {
+    value: Option<Sibling>,
+    /// The ballot of the operation that has written the value; 0 without a value.
+    version: u64,
+    entries: DedupEntries,
+    /// Whether the state differs from its record.
+    pub(crate) is_changed: bool,
+}
+
+impl Register {
+    /// `None` if the record is not that of a register.
+    pub(crate) fn of(record: &Record) -> Option<Self> {
+        let Some(stored) = record.versions().first() else {
+            return Some(Self::default());
+        };
+        let mut state = &stored.extras.register.as_ref()?[..];
+        let value = match &stored.value {
+            Value::Live { bytes, attributes } => Some(Sibling {
+                value: bytes.clone(),
+                attributes: attributes.clone(),
+                expires_ms: stored.expiry().map(|expiry| expiry.0),
+            }),
+            Value::Tombstone | Value::Reset(_) => None,
+        };
+        let version = state.try_get_u64().ok()?;
+        Some(Self { value, version, entries: DedupEntries::parse(state)?, is_changed: false })
+    }
+
+    /// The outcome of a get at any owner; `None` if the value may have expired, which only the proposer decides.
+    pub(crate) fn read(self, now: WallTime) -> Option<Outcome> {
+        let is_due = self.expires_ms().is_some_and(|expires_ms| now == WallTime::UNKNOWN || expires_ms <= now.0);
+        if is_due && failpoints::is_planted(PlantedBug::ExpireAtTheReader) {
+            return Self::default().read(now);
+        }
+        (!is_due).then_some(Outcome { verdict: Verdict::Unchanged, version: self.version, value: self.value })
+    }
+
+    pub(crate) fn into_version(self, ballot: Ballot, dot: Dot) -> Version {
+        let register = Some(Box::new(self.entries.encode_after(self.version).into()));
+        Version {
+            dot,
+            aliases: Vec::new(),
+            repeated: false,
+            request: RequestId::new(0),
+            stamp: Stamp(ballot.0),
+            extras: Extras { expires_ms: self.expires_ms().unwrap_or(0), value_type: 0, register },
+            value: self
+                .value
+                .map_or(Value::Tombstone, |live| Value::Live { bytes: live.value, attributes: live.attributes }),
+        }
+    }
+
+    fn expires_ms(&self) -> Option<u64> {
+        self.value.as_ref()?.expires_ms
+    }
+
+    fn expire(&mut self, proposal: &Proposal) {
+        // Another proposer has granted the lease by its own clock, and a lease must never end early.
+        let skew_ms = if Ballot(self.version).round() == proposal.round { 0 } else { proposal.skew_ms };
+        if self.expires_ms().is_some_and(|expires_ms| expires_ms.saturating_add(skew_ms) < proposal.time.0) {
+            self.value = None;
+            self.version = 0;
+            self.is_changed = true;
+        }
+    }
+
+    fn attempt(&mut self, operation: &Operation, ballot: Ballot, now: WallTime) -> Result<Outcome, RequestError> {
+        let earlier = operation.is_write().then(|| self.entries.find(operation)).flatten();
+        let (verdict, version) = match earlier {
+            Some(earlier) => earlier,
+            None => self.check(operation, now).map(|()| self.execute(operation, ballot, now))?,
+        };
+        // The write makes the outcome final: no record of an earlier attempt can be chosen after it.
+        if operation.is_repeat {
+            self.entries.note_repeat(operation);
+            self.is_changed |= !failpoints::is_planted(PlantedBug::AnswerRepeatsByARead);
+        }
+        let shows_value = matches!(verdict, Verdict::Unchanged | Verdict::ConditionFailed) && version == self.version;
+        Ok(Outcome { verdict, version, value: self.value.as_ref().filter(|_| shows_value).cloned() })
+    }
+
+    fn check(&self, operation: &Operation, now: WallTime) -> Result<(), RequestError> {
+        if operation.is_write() && self.entries.may_have_evicted(operation) {
+            return Err(RequestError::RetryTooLate);
+        }
+        if now == WallTime::UNKNOWN && operation.needs_time(self.value.as_ref()) {
+            return Err(RequestError::TimeUnverified);
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, operation: &Operation, ballot: Ballot, now: WallTime) -> (Verdict, u64) {
+        let verdict = operation.apply(&mut self.value, self.version, now);
+        if !matches!(verdict, Verdict::Changed(_)) {
+            // Without an entry, the delayed first attempt could succeed after its repeat has failed.
+            if operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
+                self.entries.add(operation, verdict, self.version);
+            }
+            return (verdict, self.version);
+        }
+        let version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
+        self.version = if self.value.is_some() { version } else { 0 };
+        self.entries.add(operation, verdict, version);
+        self.is_changed = true;
+        (verdict, version)
+    }
+}
+
+/// Applies the operations of a batch, which take the ballots after `before`. Returns one outcome for each.
+pub(crate) fn apply(
+    register: &mut Register,
+    proposal: &Proposal,
+    before: Ballot,
+) -> Vec<Result<Outcome, RequestError>> {
+    let entries = register.entries.len();
+    let latest = WallTime(proposal.time.0.saturating_add(proposal.attempt_age_ms));
+    register.is_changed |= register.entries.forget_future(proposal.time, latest);
+    let outcomes = proposal.operations.iter().zip(before.0 + 1..).map(|(operation, ballot)| {
+        register.expire(proposal);
+        register.attempt(operation, Ballot(ballot), proposal.time)
+    });
+    let outcomes = outcomes.collect();
+    register.entries.evict(entries, proposal.time, WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms)));
+    outcomes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::message::client::Expiry;
+    use crate::register::{Change, Guard};
+
+    const START_MS: u64 = 1_800_000_000_000;
+
+    /// An increment that was first sent so many milliseconds after the start, which also are its id.
+    fn increment(at_ms: u64, is_repeat: bool) -> Operation {
+        Operation {
+            change: Change::Increment { delta: 1, bound: None, expiry: Expiry::After(10_000_000) },
+            guard: Guard::Always,
+            request: RequestId::new(at_ms.into()),
+            stamp: Stamp::next(WallTime(START_MS + at_ms), Stamp::ZERO),
+            is_repeat,
+        }
+    }
+
+    fn run(register: &mut Register, round: u64, now_ms: u64, operation: Operation) -> Result<Verdict, RequestError> {
+        let proposal = Proposal {
+            round: Round(round),
+            operations: vec![operation],
+            pulled: None,
+            must_write: false,
+            time: WallTime(START_MS + now_ms),
+            skew_ms: 1_000,
+            attempt_age_ms: 60_000,
+        };
+        Ok(apply(register, &proposal, Ballot::start_of(Round(round))).remove(0)?.verdict)
+    }
+
+    /// A counter at 21 whose first increment, a repeat, is evicted.
+    fn after_an_evicted_repeat(at_ms: u64) -> Register {
+        let mut register = Register::default();
+        run(&mut register, 1, at_ms, increment(at_ms, true)).unwrap();
+        for later in at_ms + 5_000..at_ms + 5_020 {
+            run(&mut register, 1, later, increment(later, false)).unwrap();
+        }
+        register
+    }
+
+    #[test]
+    fn no_attempt_is_applied_after_the_entry_of_its_repeat_was_evicted() {
+        let mut register = after_an_evicted_repeat(0);
+        for is_repeat in [false, true] {
+            assert_eq!(run(&mut register, 1, 6_000, increment(0, is_repeat)), Err(RequestError::RetryTooLate));
+        }
+        assert_eq!(run(&mut register, 1, 6_000, increment(5_019, true)), Ok(Verdict::Changed(21)));
+    }
+
+    #[test]
+    fn a_key_takes_writes_again_after_all_clocks_were_an_hour_ahead() {
+        let mut register = after_an_evicted_repeat(3_600_000);
+        run(&mut register, 1, 10, Operation::get()).unwrap();
+        assert_eq!(run(&mut register, 1, 20, increment(20, false)), Ok(Verdict::Changed(22)));
+    }
+
+    #[test]
+    fn a_lease_lasts_longer_by_the_skew_under_any_later_proposer() {
+        let total =
+            |round, now_ms| run(&mut after_an_evicted_repeat(0), round, now_ms, increment(now_ms, false)).unwrap();
+        assert_eq!(
+            [total(1, 10_000_001), total(2, 10_001_000), total(9, 10_001_001)],
+            [1, 22, 1].map(Verdict::Changed)
+        );
+    }
+}

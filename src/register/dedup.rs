@@ -1,0 +1,133 @@
+//! Dedup entries: the outcomes of a register's last writes, for their retries (CONSENSUS.md, "Retries").
+//!
+//! ```text
+//!   evicted stamp u64 | repeat stamp u64 | (request id u64 | stamp u64 | version u64 | verdict u8 | number i64) …
+//! ```
+
+use bytes::{Buf, BufMut};
+
+use super::operation::{Operation, Verdict};
+use crate::failpoints::{self, PlantedBug};
+use crate::time::WallTime;
+use crate::version::Stamp;
+
+/// The entries of a key that is written by one client at a time.
+const ENTRIES_MIN: usize = 8;
+
+/// 33 kB, which a hot key reaches only around a failover.
+const ENTRIES_MAX: usize = 1024;
+
+/// A hot key keeps the entries of this many batches, since their replies may all be in flight when the proposer fails.
+const BATCHES_KEPT: usize = 4;
+
+/// One repeat is a sign of a failover, whose other repeats arrive within the attempt timeout of their clients.
+const FAILOVER_MS: u64 = 3_000;
+
+const ENTRY_LEN: usize = 33;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct DedupEntries {
+    /// The highest stamp of an evicted entry.
+    evicted: Stamp,
+    /// The highest stamp of a repeat.
+    repeated: Stamp,
+    /// Oldest first. Entries stay encoded, since a write only looks for one id and appends one entry.
+    entries: Vec<[u8; ENTRY_LEN]>,
+}
+
+impl DedupEntries {
+    pub(super) fn parse(mut bytes: &[u8]) -> Option<Self> {
+        let evicted = Stamp(bytes.try_get_u64().ok()?);
+        let repeated = Stamp(bytes.try_get_u64().ok()?);
+        let mut entries = Vec::with_capacity(bytes.len() / ENTRY_LEN + 1);
+        entries.extend_from_slice(bytes.as_chunks().0);
+        bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries })
+    }
+
+    /// The encoded entries, after the version of their register.
+    pub(super) fn encode_after(&self, version: u64) -> Vec<u8> {
+        let head = [version, self.evicted.0, self.repeated.0].map(u64::to_be_bytes);
+        [head.as_flattened(), self.entries.as_flattened()].concat()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// The verdict and the version of an earlier attempt.
+    pub(super) fn find(&self, operation: &Operation) -> Option<(Verdict, u64)> {
+        let id = short_id(operation);
+        let mut rest = &self.entries.iter().find(|entry| entry[..8] == id)?[16..];
+        let version = rest.get_u64();
+        let verdict = match (rest.get_u8(), rest.get_i64()) {
+            (0, total) => Verdict::Changed(total),
+            (1, _) => Verdict::Unchanged,
+            (2, _) => Verdict::ConditionFailed,
+            (3, total) => Verdict::OutOfRange(total),
+            _ => Verdict::NotAnInteger,
+        };
+        Some((verdict, version)).filter(|_| !failpoints::is_planted(PlantedBug::IgnoreDedupEntries))
+    }
+
+    /// Whether another attempt of an operation without an entry may have had an entry that is evicted.
+    pub(super) fn may_have_evicted(&self, operation: &Operation) -> bool {
+        let may_follow_a_repeat =
+            operation.stamp <= self.repeated && !failpoints::is_planted(PlantedBug::IgnoreRepeatStamp);
+        (operation.is_repeat || may_follow_a_repeat)
+            && operation.stamp <= self.evicted
+            && !failpoints::is_planted(PlantedBug::IgnoreEvictedStamp)
+    }
+
+    /// Lowers stamps beyond `latest` to `now`, and says whether there were any. They come from a majority of wrong clocks,
+    /// and would refuse all writes until the true time has caught up.
+    pub(super) fn forget_future(&mut self, now: WallTime, latest: WallTime) -> bool {
+        let mut has_lowered = false;
+        for stamp in [&mut self.evicted, &mut self.repeated] {
+            if now != WallTime::UNKNOWN && stamp.time() > latest {
+                *stamp = Stamp::next(now, Stamp::ZERO);
+                has_lowered = true;
+            }
+        }
+        has_lowered
+    }
+
+    pub(super) fn note_repeat(&mut self, operation: &Operation) {
+        self.repeated = self.repeated.max(operation.stamp);
+    }
+
+    pub(super) fn add(&mut self, operation: &Operation, verdict: Verdict, version: u64) {
+        let (tag, number) = match verdict {
+            Verdict::Changed(total) => (0, total),
+            Verdict::Unchanged => (1, 0),
+            Verdict::ConditionFailed => (2, 0),
+            Verdict::OutOfRange(total) => (3, total),
+            Verdict::NotAnInteger => (4, 0),
+        };
+        let mut entry = [0; ENTRY_LEN];
+        let mut rest = &mut entry[..];
+        rest.put_slice(&short_id(operation));
+        rest.put_u64(operation.stamp.0);
+        rest.put_u64(version);
+        rest.put_u8(tag);
+        rest.put_i64(number);
+        self.entries.push(entry);
+    }
+
+    /// Evicts entries after a batch that has found `before` entries. No attempt stamped before `oldest` is accepted.
+    pub(super) fn evict(&mut self, before: usize, now: WallTime, oldest: WallTime) {
+        let is_failing_over = now.0.abs_diff(self.repeated.time().0) < FAILOVER_MS;
+        // The list shrinks slowly, since large and small batches alternate.
+        let wanted = (BATCHES_KEPT * (self.len() - before)).max(before * 7 / 8);
+        let kept = if is_failing_over { ENTRIES_MAX } else { wanted.clamp(ENTRIES_MIN, ENTRIES_MAX) };
+        let stamp = |entry: &[u8; ENTRY_LEN]| Stamp((&entry[8..]).get_u64());
+        let aged = self.entries[..before].iter().take_while(|entry| stamp(entry).time() < oldest).count();
+        for entry in self.entries.drain(..self.entries.len().saturating_sub(kept).max(aged)) {
+            self.evicted = self.evicted.max(stamp(&entry));
+        }
+    }
+}
+
+/// Half of the bits are enough, since ids are compared only within one key.
+fn short_id(operation: &Operation) -> [u8; 8] {
+    xxhash_rust::xxh3::xxh3_64(&operation.request.0).to_be_bytes()
+}

@@ -1,0 +1,30 @@
+//! The registers of linearizable buckets (docs/CONSENSUS.md).
+//!
+//! Each key is a CASPaxos register (Rystsov: "CASPaxos: Replicated State Machines without logs", 2018, section 2.2). One
+//! promise covers all keys of a slice, as in Multi-Paxos.
+//!
+//! ```text
+//!   once for a slice   proposer ── Prepare(round) ──► a quorum promises
+//!   once for a key              ── Pull(round) ─────► a quorum returns its newest record
+//!   each batch                  ── Accept(record) ──► a quorum syncs the record as a vote
+//!   a get              any owner ─ Read ────────────► a quorum has a vote for the same ballot
+//! ```
+//!
+//! This folder has the rules. The replica is the acceptor (`replica/acceptor.rs`), and the coordinator is the proposer
+//! (`coordination/linearizable/`).
+
+mod ballot;
+mod batch;
+mod dedup;
+mod fence;
+mod operation;
+mod promises;
+mod voters;
+
+pub use ballot::{Ballot, Round, Stage};
+pub use batch::{Proposal, Proposed};
+pub(crate) use batch::{Register, apply};
+pub use fence::{Fence, FencePurpose, Fenced};
+pub use operation::{Change, Guard, Operation, Outcome, Verdict};
+pub use promises::{Promises, Recovery, Standing};
+pub use voters::Voters;

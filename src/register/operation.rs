@@ -1,0 +1,175 @@
+//! The operations on a register, each a pure function from a value to a value and a verdict.
+
+use bytes::Bytes;
+
+use crate::message::client::{Expiry, Sibling};
+use crate::time::WallTime;
+use crate::version::{Attributes, RequestId, Stamp};
+
+/// One attempt of a client's request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Operation {
+    pub change: Change,
+    pub guard: Guard,
+    pub request: RequestId,
+    /// The client's timestamp, which all attempts share.
+    pub stamp: Stamp,
+    /// Whether an earlier attempt may have been applied, or may still be.
+    pub is_repeat: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// A get.
+    Nothing,
+    Store {
+        value: Bytes,
+        attributes: Option<Box<Attributes>>,
+        expiry: Expiry,
+    },
+    Delete,
+    /// Adds to a value of decimal text; a missing key counts as 0, and only such a key takes the expiry. The total must
+    /// not pass the bound in the direction of `delta`.
+    Increment {
+        delta: i64,
+        bound: Option<i64>,
+        expiry: Expiry,
+    },
+}
+
+/// The condition of a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Guard {
+    Always,
+    Exists,
+    /// A key without a value has the version 0.
+    Version(u64),
+    Value(Bytes),
+}
+
+/// The result of an operation, small enough for a dedup entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The value was changed. The number is the total of an increment.
+    Changed(i64),
+    /// A get, or the delete of a missing key.
+    Unchanged,
+    ConditionFailed,
+    /// An increment of this total would pass its bound, or the range of 64 bits.
+    OutOfRange(i64),
+    NotAnInteger,
+}
+
+/// What the client of an operation is told.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    pub verdict: Verdict,
+    /// The version that the operation has written, or else has found.
+    pub version: u64,
+    /// The value that a get or a failed condition has found, if the register still has that version.
+    pub value: Option<Sibling>,
+}
+
+impl Operation {
+    pub fn get() -> Self {
+        let request = RequestId::new(0);
+        Self { change: Change::Nothing, guard: Guard::Always, request, stamp: Stamp::ZERO, is_repeat: false }
+    }
+
+    pub fn is_write(&self) -> bool {
+        self.change != Change::Nothing
+    }
+
+    pub fn adds_a_value(&self) -> bool {
+        self.expiry().is_some()
+    }
+
+    fn expiry(&self) -> Option<Expiry> {
+        match self.change {
+            Change::Store { expiry, .. } | Change::Increment { expiry, .. } => Some(expiry),
+            Change::Nothing | Change::Delete => None,
+        }
+    }
+
+    /// Whether the operation sets an expiry, or depends on the expiry of `value`.
+    pub(super) fn needs_time(&self, value: Option<&Sibling>) -> bool {
+        self.expiry().is_some_and(|expiry| expiry != Expiry::Never) || value.is_some_and(|old| old.expires_ms.is_some())
+    }
+
+    /// Applies the operation to a value that has this version, and has not expired at `now`.
+    pub(super) fn apply(&self, current: &mut Option<Sibling>, version: u64, now: WallTime) -> Verdict {
+        if !self.guard.holds(current.as_ref(), version) {
+            return Verdict::ConditionFailed;
+        }
+        match &self.change {
+            Change::Nothing => Verdict::Unchanged,
+            Change::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
+            Change::Store { value, attributes, expiry } => {
+                let expires_ms = expiry.time_from(now);
+                *current = Some(Sibling { value: value.clone(), attributes: attributes.clone(), expires_ms });
+                Verdict::Changed(0)
+            }
+            Change::Increment { delta, bound, expiry } => increment(current, *delta, *bound, expiry.time_from(now)),
+        }
+    }
+}
+
+impl Guard {
+    fn holds(&self, current: Option<&Sibling>, version: u64) -> bool {
+        match self {
+            Self::Always => true,
+            Self::Exists => current.is_some(),
+            Self::Version(expected) => *expected == version,
+            Self::Value(expected) => current.is_some_and(|current| current.value == expected),
+        }
+    }
+}
+
+fn increment(current: &mut Option<Sibling>, delta: i64, bound: Option<i64>, expires_ms: Option<u64>) -> Verdict {
+    let parsed = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
+    let Some(before) = current.as_ref().map_or(Some(0), |current| parsed(&current.value)) else {
+        return Verdict::NotAnInteger;
+    };
+    let is_within = |total: &i64| bound.is_none_or(|bound| if delta < 0 { *total >= bound } else { *total <= bound });
+    let Some(total) = before.checked_add(delta).filter(is_within) else {
+        return Verdict::OutOfRange(before);
+    };
+    let counter = current.get_or_insert(Sibling { value: Bytes::new(), attributes: None, expires_ms });
+    counter.value = total.to_string().into();
+    Verdict::Changed(total)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn added(text: &'static str, delta: i64, bound: Option<i64>) -> Verdict {
+        increment(&mut Some(Sibling { value: text.into(), attributes: None, expires_ms: None }), delta, bound, None)
+    }
+
+    #[test]
+    fn a_bound_stops_an_increment_in_its_own_direction() {
+        assert_eq!(
+            [added("9", 1, Some(10)), added("10", 1, Some(10))],
+            [Verdict::Changed(10), Verdict::OutOfRange(10)]
+        );
+        assert_eq!([added("2", -2, Some(0)), added("1", -2, Some(0))], [Verdict::Changed(0), Verdict::OutOfRange(1)]);
+    }
+
+    #[test]
+    fn an_increment_refuses_text_and_an_overflow() {
+        assert_eq!(
+            [added("ten", 1, None), added("1", i64::MAX, None)],
+            [Verdict::NotAnInteger, Verdict::OutOfRange(1)]
+        );
+    }
+
+    #[test]
+    fn only_the_first_increment_sets_the_expiry() {
+        let mut counter = None;
+        for expires_ms in [5, 9] {
+            increment(&mut counter, 1, None, Some(expires_ms));
+        }
+        assert_eq!(counter, Some(Sibling { value: "2".into(), attributes: None, expires_ms: Some(5) }));
+    }
+}

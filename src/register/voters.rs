@@ -1,0 +1,118 @@
+//! The owners whose replies form the quorums of a slice (CONSENSUS.md, "Layout changes").
+
+use std::collections::BTreeSet;
+
+use super::ballot::Stage;
+use crate::failpoints::{self, PlantedBug};
+use crate::layout::{Layout, Phase, PreferenceList};
+use crate::node::NodeId;
+use crate::quorum::Places;
+use crate::ring::Ring;
+use crate::store::SliceId;
+
+/// The acceptors of a slice in one stage, by place. Force-removed owners have no place.
+#[derive(Clone, Debug)]
+pub struct Voters {
+    pub stage: Stage,
+    nodes: PreferenceList,
+    /// The owners, or the old owners in a layout change. Only they propose, in the order of their places.
+    pub proposers: Places,
+    /// How many of the proposers a quorum needs.
+    pub required: u8,
+    /// The new owners in a layout change, of whom a quorum needs a majority too.
+    joint: Places,
+}
+
+impl Voters {
+    pub fn of(layout: &Layout, slice: SliceId) -> Self {
+        let stage = Stage::of(layout.view());
+        let change = layout.old_and_new(slice.partition, slice.n);
+        let is_joint = layout.view().phase != Phase::Announced;
+        let is_left = |node: &NodeId| !layout.lost().contains(node);
+        let Some((old, new)) = change.filter(|(old, _)| !is_joint || old.iter().any(is_left)) else {
+            let nodes = layout.preference_list(slice.partition).clone();
+            let proposers = first(nodes.len().min(slice.n.into()));
+            return Self { stage, nodes, proposers, required: majority(proposers), joint: Places::default() };
+        };
+        let mut nodes: Vec<_> = old.iter().copied().filter(is_left).collect();
+        let proposers = first(nodes.len());
+        let mut required = majority(first(old.len()));
+        let mut joint = Places::default();
+        if is_joint {
+            // Fewer owners are left only if the operator has accepted the loss of their writes.
+            required = required.min(proposers.len());
+            nodes.extend(new.iter().filter(|node| !old.contains(node)));
+            (0..nodes.len()).filter(|place| new.contains(&nodes[*place])).for_each(|place| joint.insert(place));
+        }
+        Self { stage, nodes: nodes.into(), proposers, required, joint }
+    }
+
+    pub fn all(&self) -> Places {
+        self.proposers.or(self.joint)
+    }
+
+    pub fn node(&self, place: usize) -> NodeId {
+        self.nodes[place]
+    }
+
+    pub fn place(&self, node: NodeId) -> Option<usize> {
+        self.all().iter().find(|place| self.nodes[*place] == node)
+    }
+
+    /// The places of the nodes that pass a test.
+    pub fn places(&self, passes: impl Fn(NodeId) -> bool) -> Places {
+        let mut places = Places::default();
+        self.all().iter().filter(|place| passes(self.nodes[*place])).for_each(|place| places.insert(place));
+        places
+    }
+
+    pub fn is_quorum(&self, places: Places) -> bool {
+        let has_new_owners = self.joint.is_empty()
+            || places.and(self.joint).len() >= majority(self.joint)
+            || failpoints::is_planted(PlantedBug::SkipJointQuorum);
+        places.and(self.proposers).len() >= self.required && has_new_owners
+    }
+}
+
+fn first(owners: usize) -> Places {
+    Places::first(u8::try_from(owners).unwrap_or(u8::MAX))
+}
+
+fn majority(owners: Places) -> u8 {
+    owners.len() / 2 + 1
+}
+
+impl Ring {
+    /// The slices that can hold registers, and in which a node is an acceptor.
+    pub fn register_slices(&self, node: NodeId) -> Vec<SliceId> {
+        let ns: BTreeSet<_> = self.buckets().filter(|bucket| bucket.is_linearizable()).map(|bucket| bucket.n).collect();
+        if ns.is_empty() {
+            return Vec::new();
+        }
+        let votes = |slice| Voters::of(self.layout(), slice).place(node).is_some();
+        self.slices().filter(|slice| ns.contains(&slice.n) && votes(*slice)).collect()
+    }
+
+    /// Whether the owners that pass `is_lost` may have all copies of an acknowledged write to a register of the slice.
+    pub fn loses_majority(&self, slice: SliceId, is_lost: impl Fn(NodeId) -> bool) -> bool {
+        let owners = self.layout().readers_and_lost(slice.partition, slice.n);
+        2 * owners.iter().filter(|owner| is_lost(**owner)).count() > owners.len()
+    }
+
+    /// The linearizable buckets in which some slice [loses its majority](Self::loses_majority).
+    pub fn buckets_without_majority(&self, is_lost: impl Fn(NodeId) -> bool) -> Vec<String> {
+        let ns: BTreeSet<_> =
+            self.slices().filter(|slice| self.loses_majority(*slice, &is_lost)).map(|slice| slice.n).collect();
+        self.buckets()
+            .filter(|bucket| bucket.is_linearizable() && ns.contains(&bucket.n))
+            .map(|bucket| bucket.name.clone())
+            .collect()
+    }
+
+    /// Whether a node owns a slice in an epoch of its layout, whatever the phase: its peers may be in a later phase.
+    pub fn is_acceptor(&self, slice: SliceId, node: NodeId) -> bool {
+        let layout = self.layout();
+        layout.preference_list(slice.partition).iter().take(slice.n.into()).any(|owner| *owner == node)
+            || layout.old_and_new(slice.partition, slice.n).is_some_and(|(old, _)| old.contains(&node))
+    }
+}

@@ -1,0 +1,258 @@
+//! The replica as the acceptor of linearizable buckets, which also applies the batches of its own proposer
+//! (CONSENSUS.md).
+
+use bytes::Bytes;
+
+use super::command::{Action, Command, Effect, ReplicaReply};
+use super::found::Found;
+use super::machine::Replica;
+use super::merge::{self, Processed};
+use super::pipeline::Change;
+use super::reply::ReplicaError;
+use crate::failpoints::{self, PlantedBug};
+use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise};
+use crate::node::NodeId;
+use crate::register::{
+    self, Ballot, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
+};
+use crate::ring::Ring;
+use crate::store::SliceId;
+use crate::time::Moment;
+use crate::version::{ConflictRule, Origin, Record};
+
+type Effects<A> = Vec<Effect<A>>;
+
+impl<A: Clone> Command<A> {
+    /// The refusal of a command for an acceptor, if the node's layout rules it out.
+    pub fn refusal_by(&self, ring: &Ring, node: NodeId) -> Option<Effect<A>> {
+        let (Action::Acceptor(stage, _) | Action::Propose(stage, _)) = &self.action else {
+            return None;
+        };
+        check_stage(ring, node, self.key.slice(), *stage).err().map(|reply| self.reply(ReplicaReply::Acceptor(reply)))
+    }
+}
+
+fn check_stage(ring: &Ring, node: NodeId, slice: SliceId, stage: Stage) -> Result<(), AcceptorReply> {
+    let served = Stage::served_in(ring.layout().view());
+    if stage < *served.start() && !failpoints::is_planted(PlantedBug::ServeEarlierStages) {
+        return Err(AcceptorReply::Refused(Round(0)));
+    }
+    if stage > *served.end() || !ring.is_acceptor(slice, node) {
+        return Err(AcceptorReply::Failed(ReplicaError::NotOwner));
+    }
+    Ok(())
+}
+
+impl<A: Clone> Replica<A> {
+    pub fn promises(&self) -> &Promises {
+        &self.pipeline.promises
+    }
+
+    /// Sets the promises that were loaded from the store.
+    pub fn open_promises(&mut self, promises: Promises) {
+        self.pipeline.promises = promises;
+    }
+
+    /// Says for the next burst whether the store may lack acknowledged writes.
+    pub fn update_rebuild(&mut self, is_rebuilding: bool) {
+        self.pipeline.promises.is_rebuilding = is_rebuilding;
+    }
+
+    /// Takes a step of a fence, and returns the promises. The caller flushes, and waits for a sync before it replies.
+    pub fn raise_promises(
+        &mut self,
+        (ring, node): (&Ring, NodeId),
+        PromisesRaise { stage, mut rounds }: PromisesRaise,
+        effects: &mut Effects<A>,
+    ) -> Vec<(SliceId, Round)> {
+        let promises = &mut self.pipeline.promises;
+        rounds.retain(|(slice, _)| check_stage(ring, node, *slice, stage).is_ok() && promises.serves(*slice, stage));
+        for (slice, round) in &mut rounds {
+            if *round > Round(0) {
+                promises.raise(*slice, *round, stage);
+            }
+            *round = promises.round(*slice);
+        }
+        self.pipeline.queue_promises(effects);
+        rounds
+    }
+
+    /// Notes fences of this node, unless the shard has left the origin that it had before them, and so may have lost a
+    /// record since. Returns whether they count. The caller flushes next.
+    pub fn fenced(
+        &mut self,
+        (origin, purpose): (Origin, FencePurpose),
+        fences: Vec<Fenced>,
+        now: Moment,
+        effects: &mut Effects<A>,
+    ) -> bool {
+        let counts = origin == self.origin();
+        for fenced in fences.into_iter().filter(|_| counts) {
+            self.pipeline.promises.fenced(purpose, fenced, now);
+        }
+        self.pipeline.queue_promises(effects);
+        counts
+    }
+
+    /// Notes that an exchange, which began at `began`, has merged a peer's records of these slices.
+    pub fn exchanged(&mut self, peer: NodeId, began: Moment, slices: impl IntoIterator<Item = SliceId>) {
+        for slice in slices {
+            self.pipeline.promises.exchanged(slice, peer, began);
+        }
+    }
+
+    /// Runs a command for the acceptor. `found` is the key's record, if the command needs it.
+    pub(super) fn run_acceptor(&mut self, command: &Command<A>, stage: Stage, found: &Found, effects: &mut Effects<A>) {
+        if let Err(reply) = self.serve(command, stage, found, effects) {
+            effects.push(command.reply(ReplicaReply::Acceptor(reply)));
+        }
+    }
+
+    fn serve(&mut self, command: &Command<A>, stage: Stage, found: &Found, effects: &mut Effects<A>) -> Served {
+        let slice = command.key.slice();
+        self.refuse_unless(self.promises().serves(slice, stage), slice)?;
+        if matches!(found, Found::Corrupt) {
+            return Err(AcceptorReply::Failed(ReplicaError::Corrupt));
+        }
+        if let Some(disk) = super::found::refuses(self.policy.disk, &command.action, found) {
+            return Err(AcceptorReply::Failed(ReplicaError::DiskFull(disk)));
+        }
+        let request = match &command.action {
+            Action::Acceptor(_, request) => request,
+            Action::Propose(_, proposal) => return self.propose(command, proposal, found, effects),
+            _ => return Err(MALFORMED),
+        };
+        let standing = self.promises().standing(slice);
+        let promised = self.promises().round(slice);
+        let reply = match *request {
+            AcceptorRequest::Accept(ref record) => return self.accept(command, stage, record, found, effects),
+            AcceptorRequest::Probe => return Err(AcceptorReply::Refused(promised)),
+            AcceptorRequest::Read | AcceptorRequest::Fetch => {
+                let known = (*request == AcceptorRequest::Fetch).then_some(Ballot::NONE);
+                let reply = ReplicaReply::Acceptor(self.holds(slice, found, known));
+                self.pipeline.reply_once_durable(command, reply, effects);
+                return Ok(());
+            }
+            AcceptorRequest::Begin(_) if standing == Standing::Lost => AcceptorReply::Failed(ReplicaError::Rebuilding),
+            AcceptorRequest::Begin(least) => {
+                AcceptorReply::Granted(standing, self.pipeline.promises.begin(slice, least, stage))
+            }
+            AcceptorRequest::Prepare(round) => {
+                let repeats = round == promised && failpoints::is_planted(PlantedBug::PromiseTwice);
+                self.refuse_unless(round > promised || repeats, slice)?;
+                self.pipeline.promises.raise(slice, round, stage);
+                AcceptorReply::Granted(standing, round)
+            }
+            AcceptorRequest::Pull(round, known) => {
+                self.refuse_unless(round >= promised, slice)?;
+                self.pipeline.promises.raise(slice, round, stage);
+                self.holds(slice, found, Some(known))
+            }
+        };
+        self.pipeline.reply_once_promised(command, ReplicaReply::Acceptor(reply), effects);
+        Ok(())
+    }
+
+    fn refuse_unless(&self, is_allowed: bool, slice: SliceId) -> Served {
+        if is_allowed { Ok(()) } else { Err(AcceptorReply::Refused(self.promises().round(slice))) }
+    }
+
+    /// Reports the local record, and includes it if it is newer than `known`.
+    fn holds(&self, slice: SliceId, found: &Found, known: Option<Ballot>) -> AcceptorReply {
+        let ballot = found.ballot();
+        let is_vote = found.is_vote() && self.promises().counts_vote(slice, ballot)
+            || failpoints::is_planted(PlantedBug::CountCopiesAsVotes);
+        let record = found.record().filter(|_| known.is_some_and(|known| ballot > known)).cloned().unwrap_or_default();
+        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, is_vote, record }
+    }
+
+    fn accept(
+        &mut self,
+        command: &Command<A>,
+        stage: Stage,
+        record: &Bytes,
+        found: &Found,
+        effects: &mut Effects<A>,
+    ) -> Served {
+        let slice = command.key.slice();
+        let ballot = Ballot::of(record);
+        let is_current = ballot.round() >= self.promises().round(slice);
+        self.refuse_unless(is_current || failpoints::is_planted(PlantedBug::AcceptBelowPromise), slice)?;
+        let merged = self.merged(command, found, record)?.unwrap_or_default();
+        // The slice clock or a later ballot may have made the record obsolete.
+        self.refuse_unless(ballot > Ballot::NONE && Ballot::of(&merged) == ballot, slice)?;
+        self.pipeline.promises.raise(slice, ballot.round(), stage);
+        self.vote(command, found, merged, ballot, effects);
+        Ok(())
+    }
+
+    /// The merge of the local record and another one, without the versions that the slice clock proves obsolete.
+    fn merged(&self, command: &Command<A>, found: &Found, record: &Bytes) -> Result<Option<Bytes>, AcceptorReply> {
+        let ours = Processed::of(command, &self.pipeline.clocks);
+        if found.record().and_then(|local| Record::outranks(record, local)).is_some_and(|dot| !ours.covers(dot)) {
+            return Ok(Some(record.clone()));
+        }
+        // An acceptor prunes the counters that the proposer has pruned, or their Merkle trees would differ.
+        let settle = |merged: &mut Record, incoming: &Record| {
+            merged.settle(|dot| ours.has_ended(dot) && !incoming.history().knows(dot.origin));
+        };
+        let merged = merge::merge(ConflictRule::Linearizable, found.record(), record, &ours, None, settle);
+        merged.map(|(merged, _)| merged).map_err(|_| MALFORMED)
+    }
+
+    /// Stores an accepted record, and replies once it is synced.
+    fn vote(&mut self, command: &Command<A>, found: &Found, record: Bytes, ballot: Ballot, effects: &mut Effects<A>) {
+        let slice = command.key.slice();
+        let record = Record::with_vote(record, self.promises().may_vote(slice));
+        let change = Change { replaced: found.replaced(), expiry: found.expiry(), record };
+        let reply = ReplicaReply::Acceptor(AcceptorReply::Granted(self.promises().standing(slice), ballot.round()));
+        self.pipeline.store_and_reply(command, Some(change), reply, effects);
+    }
+
+    fn propose(
+        &mut self,
+        command: &Command<A>,
+        proposal: &Proposal,
+        found: &Found,
+        effects: &mut Effects<A>,
+    ) -> Served {
+        let slice = command.key.slice();
+        let reply = |proposed| command.reply(ReplicaReply::Proposed(Box::new(proposed)));
+        let ballots = self.pipeline.promises.take_ballots(slice, proposal.round, proposal.operations.len());
+        let (before, ballot) = ballots.ok_or_else(|| AcceptorReply::Refused(self.promises().round(slice)))?;
+        let base = match &proposal.pulled {
+            // No other owner can have a later ballot of this node's own round.
+            None if found.ballot().round() != proposal.round && !failpoints::is_planted(PlantedBug::SkipThePull) => {
+                effects.push(reply(Proposed::NeedsPull(found.ballot())));
+                return Ok(());
+            }
+            Some(pulled) if !pulled.is_empty() => self.merged(command, found, pulled)?,
+            _ => found.record().cloned(),
+        };
+        let mut record = base.as_ref().map_or(Ok(Record::new()), Record::decode_unchecked).map_err(|_| MALFORMED)?;
+        // The merge would drop the new version in favour of a later round's.
+        self.refuse_unless(record.stamp().0 <= before.0, slice)?;
+        let mut state = Register::of(&record).ok_or(MALFORMED)?;
+        let outcomes = register::apply(&mut state, proposal, before);
+        if !state.is_changed && !proposal.must_write {
+            effects.push(reply(Proposed::Unchanged(Ballot(record.stamp().0), outcomes)));
+            return Ok(());
+        }
+        let dot = self.policy.mint.next();
+        record.write(state.into_version(ballot, dot), ConflictRule::Linearizable);
+        let clocks = &self.pipeline.clocks;
+        self.policy
+            .pruning
+            .settle(&command.key, base.as_ref(), &mut record, |slice, dot| clocks.is_at_watermark(slice, dot));
+        let record = Record::with_vote(record.encode(), true);
+        effects.push(reply(Proposed::Written(record.clone(), outcomes)));
+        self.vote(command, found, record, ballot, effects);
+        self.pipeline.clocks.minted(dot);
+        Ok(())
+    }
+}
+
+/// `Ok` if the reply is sent or queued, and otherwise the reply to send at once.
+type Served = Result<(), AcceptorReply>;
+
+const MALFORMED: AcceptorReply = AcceptorReply::Failed(ReplicaError::Malformed);
