@@ -139,7 +139,7 @@ impl Bucket {
         Set::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
     }
 
-    /// The counter under a key, in a bucket of counters.
+    /// The counter under a key, in a bucket of counters or a linearizable bucket.
     pub fn counter(&self, key: impl AsRef<[u8]>) -> Counter {
         Counter::new(self.target(), Bytes::copy_from_slice(key.as_ref()))
     }

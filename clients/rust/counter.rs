@@ -24,6 +24,7 @@ pub struct Counter {
 ///
 /// An increment counts at most once: the client retries it only after a refusal that wrote nothing. After an error whose
 /// [outcome is unknown](Error::outcome_is_unknown), the increment may have counted, and another one may count twice.
+/// In a linearizable bucket the client also retries after a lost reply, which the bucket deduplicates.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is written until it is awaited"]
 pub struct Increment {
@@ -42,7 +43,7 @@ awaited!(Increment => Result<Incremented, Error>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incremented {
     /// The total with this increment, as a read quorum saw it, capped at the range of `i64`. Concurrent increments may
-    /// get the same total.
+    /// get the same total, unless the bucket is linearizable.
     pub total: i64,
     /// The context and the explain events.
     pub written: Written,
@@ -83,6 +84,15 @@ impl Counter {
 }
 
 impl Increment {
+    /// Refuses the increment with [`BoundExceeded`](crate::RequestError::BoundExceeded) if the total would pass this bound:
+    /// a maximum, or a minimum for a negative number. The bucket must be linearizable.
+    pub fn bound(mut self, bound: i64) -> Self {
+        if let Operation::Increment(delta) | Operation::IncrementWithin { delta, .. } = self.operation {
+            self.operation = Operation::IncrementWithin { delta, bound };
+        }
+        self
+    }
+
     /// Sends the increment, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Incremented, Error> {
         let call = KeyCall::begin(self.counter.target, self.counter.key, self.options, self.timeout);

@@ -9,7 +9,7 @@ use cartwheel_wire::version::{RequestId, write_id};
 use crate::error::Error;
 use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
-use crate::options::{awaited, write_options};
+use crate::options::{awaited, exact_conditions, write_options};
 use crate::shared::Target;
 
 /// A delete request. Await it, or call [`send`](Self::send).
@@ -29,6 +29,7 @@ pub struct Delete {
 }
 
 write_options!(Delete);
+exact_conditions!(Delete);
 awaited!(Delete => Result<Written, Error>);
 
 impl Delete {
@@ -71,7 +72,8 @@ impl Delete {
     /// Sends the delete, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
         let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
-        if let Some(context) = self.context {
+        let needs_no_read = matches!(self.condition, Some(Condition::Version(_) | Condition::Value(_)));
+        if let Some(context) = self.context.or_else(|| needs_no_read.then(Context::default)) {
             call.given = self.request_id.map(|id| (id, true));
             return call.delete(context.to_bytes(), self.condition, write_id::of_delete).await;
         }
@@ -79,7 +81,7 @@ impl Delete {
             return Err(Error::IdWithoutContext);
         }
         loop {
-            match call.delete_part(Part::Head, self.condition, write_id::of_delete).await {
+            match call.delete_part(Part::Head, self.condition.clone(), write_id::of_delete).await {
                 Err(error) if call.starts_again(&error).await => {}
                 outcome => return outcome,
             }

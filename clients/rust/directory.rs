@@ -41,13 +41,15 @@ impl Directory {
         let number = |node: &NodeId| endpoints.get(node).copied().unwrap_or(usize::MAX);
         let nodes = ring.owners.iter();
         let buckets = buckets.into_iter();
+        // The other owners of a register forward its writes to the first.
+        let coordinators = |bucket: &Bucket| if bucket.is_linearizable() { 1 } else { usize::from(bucket.n) };
         Self {
             epoch: ring.epoch,
             outdated: Notify::new(),
             near: near.collect(),
             partition_bits: u8::try_from(ring.partitions.trailing_zeros()).unwrap_or_default(),
             nodes: nodes.map(|nodes| nodes.iter().map(number).collect()).collect(),
-            buckets: buckets.map(|bucket| (bucket.name, (bucket.id, usize::from(bucket.n)))).collect(),
+            buckets: buckets.map(|bucket| (bucket.name.clone(), (bucket.id, coordinators(&bucket)))).collect(),
         }
     }
 

@@ -77,6 +77,21 @@ pub enum Error {
     /// A delete has a request id and no context, so its retry would delete a later value. Nothing was sent.
     #[error("a delete with a request id needs a context: read the key first")]
     IdWithoutContext,
+    /// Another holder had the lock for the whole wait.
+    #[error("the lock is held by another client (waited {waited:.1?}): wait longer, or try again later")]
+    LockHeld {
+        /// The time since the first try.
+        waited: Duration,
+    },
+    /// The lease of a lock has ended, or its key was changed by another client.
+    #[error("the lease of the lock was lost, so another client may hold the lock now")]
+    LeaseLost,
+    /// The lease of a lock is out of range. Nothing was sent.
+    #[error("a lease of {lease:?} is outside the limits of 500 ms to one day")]
+    BadLease {
+        /// The lease that was asked for.
+        lease: Duration,
+    },
     /// A connection URL is invalid.
     #[error(transparent)]
     Url(#[from] UrlError),
@@ -112,9 +127,10 @@ impl Error {
     /// Whether a write with this error may have been applied.
     ///
     /// `false` guarantees that this request wrote nothing; an earlier request with the same id may have been applied.
-    /// After `true`, read the key or write again: at worst the value becomes a duplicate sibling.
+    /// After `true`, read the key or write again: at worst the value becomes a duplicate sibling. In a linearizable
+    /// bucket the write may still be applied later, also after a read that has not shown it.
     pub fn outcome_is_unknown(&self) -> bool {
-        Attempt::any_in_doubt(self.attempts())
+        Attempt::any_in_doubt(self.attempts()) && !self.refusal().is_some_and(RequestError::settles_all_attempts)
     }
 
     /// What the caller should do. The client has already retried within the deadline.
@@ -128,10 +144,11 @@ impl Error {
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::NoEntropy => ErrorKind::Retry,
             Self::BadAnswer { .. } => ErrorKind::RetryElsewhere,
             Self::IncompleteListing { .. } => ErrorKind::Retry,
-            Self::Conflict(_) => ErrorKind::Conflict,
+            Self::Conflict(_) | Self::LockHeld { .. } | Self::LeaseLost => ErrorKind::Conflict,
             Self::RequestTooLong { .. }
             | Self::Codec { .. }
             | Self::IdWithoutContext
+            | Self::BadLease { .. }
             | Self::Url(_)
             | Self::NoEndpoints
             | Self::LoginWithoutTls => ErrorKind::FixRequest,

@@ -27,6 +27,8 @@ pub(crate) struct KeyCall {
     time: TimeLimit,
     /// The caller's request id, and whether an earlier request may have used it.
     pub(crate) given: Option<(RequestId, bool)>,
+    /// Whether a put goes to the next node in turn, even if the owners of the key are known.
+    pub(crate) uses_any_node: bool,
     pause: Duration,
 }
 
@@ -35,7 +37,16 @@ impl KeyCall {
     pub(crate) fn begin(target: Target, key: Bytes, options: QuorumOptions, timeout: Option<Duration>) -> Self {
         let exchange = target.exchange();
         let time = TimeLimit::start(timeout.unwrap_or(exchange.settings.timeout));
-        Self { exchange, bucket: target.bucket, key, options, time, given: None, pause: Duration::from_millis(1) }
+        Self {
+            exchange,
+            bucket: target.bucket,
+            key,
+            options,
+            time,
+            given: None,
+            uses_any_node: false,
+            pause: Duration::from_millis(1),
+        }
     }
 
     pub(crate) async fn get(&self, context: Bytes, part: Option<Part>) -> Result<Got, Error> {
@@ -66,9 +77,10 @@ impl KeyCall {
             expiry,
         };
         put.request = self.given.map_or(put.request, |(given, _)| write_id::of_put(given, &put));
-        let owners = self.exchange.owners(&self.bucket, &self.key);
+        let owners = if self.uses_any_node { &[] } else { self.exchange.owners(&self.bucket, &self.key) };
         let (done, route) = self.exchange.write(put, owners, self.is_repeated(), self.time).await?;
-        Ok((Written::new(done.context, done.explain, done.found, route.is_in_doubt()), done.total))
+        let total = done.total;
+        Ok((Written::of_put(done, route.is_in_doubt()), total))
     }
 
     /// `id` derives the request id from the caller's.
@@ -90,7 +102,7 @@ impl KeyCall {
         delete.request = self.given.map_or(delete.request, |(given, _)| id(given, &delete));
         let owners = self.exchange.owners(&self.bucket, &self.key);
         let (done, route) = self.exchange.write(delete, owners, self.is_repeated(), self.time).await?;
-        Ok(Written::new(done.context, done.explain, done.found, route.is_in_doubt()))
+        Ok(Written::of_delete(done, route.is_in_doubt()))
     }
 
     /// Reads a part of the key once, and deletes exactly that, so that no retry takes a later write (decision 90).
@@ -100,13 +112,15 @@ impl KeyCall {
         condition: Option<Condition>,
         id: impl FnOnce(RequestId, &Delete) -> RequestId,
     ) -> Result<Written, Error> {
-        let Got { values, context, explain, .. } = self.get(Bytes::new(), Some(part)).await?;
+        let Got { values, context, explain, version, .. } = self.get(Bytes::new(), Some(part)).await?;
         let found = values.len();
         // A delete with the caller's id is recorded even if it finds nothing, or the caller's retry could take a later add.
         if found == 0 && self.given.is_none() {
-            return Ok(Written { context: Context::from_bytes(context), explain, found, in_doubt: false });
+            return Ok(Written { context: Context::from_bytes(context), explain, found, in_doubt: false, version });
         }
-        Ok(Written { found, ..self.delete(context, condition, id).await? })
+        let deleted = self.delete(context, condition, id).await?;
+        // Of two racing deletes in a linearizable bucket, only one finds the value.
+        Ok(if version.is_some() { deleted } else { Written { found, ..deleted } })
     }
 
     /// Whether a write has lost a race and written nothing, so that the operation may read again. Pauses before that.

@@ -80,6 +80,7 @@ mod get;
 mod health;
 mod key_call;
 mod list;
+mod lock;
 mod object;
 mod options;
 mod pool;
@@ -108,6 +109,7 @@ pub use delete::Delete;
 pub use error::{Error, UrlError};
 pub use get::Get;
 pub use list::{List, Page};
+pub use lock::{Acquire, Lock};
 pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
 pub use replace::{Expire, Replace};
@@ -116,11 +118,11 @@ pub use set::{Add, Remove, Set};
 
 pub use bytes::Bytes;
 pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};
+pub use cartwheel_wire::counters::{ConsensusCounters, LatencyCounters, RefusalCounters, RequestLatencies};
 pub use cartwheel_wire::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters, ScrubCounters,
     SiblingCounters,
 };
-pub use cartwheel_wire::counters::{LatencyCounters, RefusalCounters, RequestLatencies};
 pub use cartwheel_wire::entropy::Entropy;
 pub use cartwheel_wire::failure::PeerState;
 pub use cartwheel_wire::fixed_settings::SettingConflict;

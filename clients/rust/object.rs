@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Explain, Got, Sibling};
+use cartwheel_wire::message::client::{Deleted, Explain, Got, PutDone, Sibling};
 use cartwheel_wire::version::Attributes;
 
 /// Opaque causal context of one key, issued by a cluster: a dotted version vector (Dynamo's vector clock).
@@ -71,6 +71,8 @@ pub struct Object {
     pub context: Context,
     /// True if only fallbacks replied, so that `values` holds only writes made while the owners were down.
     pub from_fallbacks: bool,
+    /// In a linearizable bucket, the version of the value; 0 if the key has none.
+    pub version: Option<u64>,
     /// Explain events, if requested.
     pub explain: Option<Box<Explain>>,
 }
@@ -111,6 +113,7 @@ impl From<Got> for Object {
             values: got.values.into_iter().map(Value::from).collect(),
             context: Context(got.context),
             from_fallbacks: got.from_fallbacks,
+            version: got.version,
             explain: got.explain,
         }
     }
@@ -129,10 +132,17 @@ pub struct Written {
     /// Whether an earlier attempt of this write may have been applied too. The two attempts are separate versions until
     /// both reach the same replica.
     pub in_doubt: bool,
+    /// In a linearizable bucket, the version of this write: above all earlier versions of the key, and below 2^63. It is 0
+    /// after a delete that has found no value.
+    pub version: Option<u64>,
 }
 
 impl Written {
-    pub(crate) fn new(context: Bytes, explain: Option<Box<Explain>>, found: u32, in_doubt: bool) -> Self {
-        Self { context: Context(context), explain, found: found as usize, in_doubt }
+    pub(crate) fn of_put(PutDone { context, explain, found, version, .. }: PutDone, in_doubt: bool) -> Self {
+        Self::of_delete(Deleted { context, explain, found, version }, in_doubt)
+    }
+
+    pub(crate) fn of_delete(Deleted { context, explain, found, version }: Deleted, in_doubt: bool) -> Self {
+        Self { context: Context(context), explain, found: found as usize, in_doubt, version }
     }
 }

@@ -101,6 +101,27 @@ macro_rules! expiry_options {
     };
 }
 
+/// Implements the conditions that only linearizable buckets have.
+macro_rules! exact_conditions {
+    ($builder:ident) => {
+        impl $builder {
+            /// Writes only if the key has this [version](crate::Object::version); 0 stands for no value. Otherwise the error
+            /// is [`ConditionFailed`](crate::RequestError::ConditionFailed), with the present version and value. The bucket
+            /// must be linearizable.
+            pub fn if_version(mut self, version: u64) -> Self {
+                self.condition = Some(Condition::Version(version));
+                self
+            }
+
+            /// Like [`if_version`](Self::if_version), for the bytes of the value.
+            pub fn if_value(mut self, value: impl Into<Bytes>) -> Self {
+                self.condition = Some(Condition::Value(value.into()));
+                self
+            }
+        }
+    };
+}
+
 pub(crate) fn after(ttl: Duration) -> Expiry {
     Expiry::After(millis(ttl))
 }
@@ -127,4 +148,4 @@ macro_rules! awaited {
     };
 }
 
-pub(crate) use {awaited, expiry_options, read_options, request_options, write_options};
+pub(crate) use {awaited, exact_conditions, expiry_options, read_options, request_options, write_options};

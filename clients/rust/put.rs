@@ -9,13 +9,15 @@ use cartwheel_wire::version::{Attributes, RequestId};
 use crate::error::Error;
 use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
-use crate::options::{awaited, expiry_options, write_options};
+use crate::options::{awaited, exact_conditions, expiry_options, write_options};
 use crate::shared::Target;
 
 /// A put request. Await it, or call [`send`](Self::send).
 ///
 /// A put without a context replaces nothing: the new value becomes a sibling of the existing values. For a plain
 /// overwrite, use [`Bucket::replace`](crate::Bucket::replace).
+///
+/// In a linearizable bucket, a put without a context overwrites, and a put with one is a compare-and-set.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is written until it is awaited"]
 pub struct Put {
@@ -26,6 +28,7 @@ pub struct Put {
     attributes: Attributes,
     request_id: Option<RequestId>,
     first_attempt: bool,
+    uses_any_node: bool,
     expiry: Option<Expiry>,
     condition: Option<Condition>,
     options: QuorumOptions,
@@ -33,6 +36,7 @@ pub struct Put {
 }
 
 write_options!(Put);
+exact_conditions!(Put);
 expiry_options!(Put: "the value");
 awaited!(Put => Result<Written, Error>);
 
@@ -46,6 +50,7 @@ impl Put {
             attributes: Attributes::default(),
             request_id: None,
             first_attempt: false,
+            uses_any_node: false,
             expiry: None,
             condition: None,
             options: QuorumOptions::default(),
@@ -58,7 +63,7 @@ impl Put {
     ///
     /// A conditional write uses strict quorums, and one owner of the key decides it. In a healthy cluster exactly one
     /// of many racing puts wins. Across a network partition, or when the deciding owner changes, two puts may win and
-    /// become siblings: a condition is no lock.
+    /// become siblings. In a linearizable bucket at most one put wins, whatever fails.
     pub fn if_absent(mut self) -> Self {
         self.condition = Some(Condition::Absent);
         self
@@ -102,7 +107,8 @@ impl Put {
     /// further writes followed. The retried value then becomes a sibling of the newer values.
     ///
     /// In a last-writer-wins bucket, all retries of a request share one timestamp. A new request has a new timestamp,
-    /// even with the same id: on another node the new request may replace the writes made in between.
+    /// even with the same id: on another node the new request may replace the writes made in between. In a linearizable
+    /// bucket, a new request with the same id is recognized until 8 further writes to the key have followed.
     ///
     /// An error describes only its own request: even if [`Error::outcome_is_unknown`](crate::Error::outcome_is_unknown)
     /// is false, an earlier request with the same id may have been applied. Use the context of the latest reply.
@@ -120,10 +126,16 @@ impl Put {
         self
     }
 
+    pub(crate) fn through_any_node(mut self) -> Self {
+        self.uses_any_node = true;
+        self
+    }
+
     /// Sends the put, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
         let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
         call.given = self.request_id.map(|id| (id, !self.first_attempt));
+        call.uses_any_node = self.uses_any_node;
         let store = Store {
             value: self.value,
             attributes: boxed(self.attributes),

@@ -88,7 +88,7 @@ impl Item for Delete {
     }
 
     fn output(done: Deleted, in_doubt: bool) -> Written {
-        Written::new(done.context, done.explain, done.found, in_doubt)
+        Written::of_delete(done, in_doubt)
     }
 
     fn restamps(&mut self, refusal: &RequestError, in_doubt: bool, clock: &WriteClock) -> bool {

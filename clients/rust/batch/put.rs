@@ -121,7 +121,7 @@ impl Item for Put {
     }
 
     fn output(done: PutDone, in_doubt: bool) -> Written {
-        Written::new(done.context, done.explain, done.found, in_doubt)
+        Written::of_put(done, in_doubt)
     }
 
     fn restamps(&mut self, refusal: &RequestError, in_doubt: bool, clock: &WriteClock) -> bool {

@@ -8,7 +8,7 @@ use futures::future::join;
 use crate::script::{Node, body, found};
 
 fn done(key: &Bytes) -> Result<PutDone, RequestError> {
-    Ok(PutDone { context: key.clone(), explain: None, found: 0, total: None })
+    Ok(PutDone { context: key.clone(), explain: None, found: 0, total: None, version: None })
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn a_long_batch_is_sent_in_parts() {
             assert_eq!(batch.items.len(), expected);
             let items = batch.items.into_iter().map(|item| {
                 let (context, explain) = (item.key, None);
-                Ok(Deleted { context, explain, found: 0 })
+                Ok(Deleted { context, explain, found: 0, version: None })
             });
             let items: Vec<Result<Deleted, RequestError>> = items.collect();
             session.answer(&question, &Outcomes { items }).await;

@@ -11,12 +11,12 @@ const GIVEN: RequestId = RequestId([7; 16]);
 
 fn done() -> PutDone {
     let (context, explain) = (b"done"[..].into(), None);
-    PutDone { context, explain, found: 0, total: None }
+    PutDone { context, explain, found: 0, total: None, version: None }
 }
 
 fn deleted() -> Deleted {
     let (context, explain) = (b"done"[..].into(), None);
-    Deleted { context, explain, found: 0 }
+    Deleted { context, explain, found: 0, version: None }
 }
 
 #[tokio::test]

@@ -181,5 +181,6 @@ pub fn found(value: impl Into<Bytes>) -> Got {
         context: Bytes::from_static(b"context"),
         from_fallbacks: false,
         explain: None,
+        version: None,
     }
 }
