@@ -1,9 +1,10 @@
 //! Errors as `application/problem+json` (RFC 9457).
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel_actors::KeyError;
 use hyper::StatusCode;
-use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::header::{ETAG, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -19,6 +20,11 @@ pub struct Problem {
     status: u16,
     detail: String,
     kind: ErrorKind,
+    /// After a failed condition in a linearizable bucket, the present value in base64. The header ETag has its version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    #[serde(skip)]
+    version: Option<u64>,
 }
 
 impl Problem {
@@ -30,7 +36,14 @@ impl Problem {
             StatusCode::SERVICE_UNAVAILABLE => ErrorKind::Retry,
             _ => ErrorKind::FixRequest,
         };
-        Self { title: title.to_owned(), status: status.as_u16(), detail: detail.into(), kind }
+        Self {
+            title: title.to_owned(),
+            status: status.as_u16(),
+            detail: detail.into(),
+            kind,
+            value: None,
+            version: None,
+        }
     }
 
     pub fn bad_request(detail: impl Into<String>) -> Self {
@@ -52,7 +65,7 @@ impl Problem {
 
     pub fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let mut response = response(status, PROBLEM_JSON, to_json(&self));
+        let mut response = with_version(response(status, PROBLEM_JSON, to_json(&self)), self.version);
         let (name, value) = match status {
             StatusCode::UNAUTHORIZED => (WWW_AUTHENTICATE, r#"Basic realm="Cartwheel", charset="UTF-8""#),
             StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),
@@ -65,7 +78,13 @@ impl Problem {
 
 impl From<RequestError> for Problem {
     fn from(error: RequestError) -> Self {
+        let (version, value) = match &error {
+            RequestError::ConditionFailed { version, value, .. } => (*version, value.as_ref()),
+            _ => (None, None),
+        };
         Self {
+            version,
+            value: value.map(|value| BASE64_STANDARD.encode(value)),
             title: name_of(&error),
             status: status_of(&error).as_u16(),
             detail: error.to_string(),
@@ -92,6 +111,17 @@ impl From<KeyError> for Problem {
     }
 }
 
+/// Adds the version of a key in a linearizable bucket, which is also its entity tag.
+pub fn with_version(mut response: Response, version: Option<u64>) -> Response {
+    if let Some(version) = version
+        && let Ok(tag) = HeaderValue::try_from(format!("\"{version}\""))
+    {
+        response.headers_mut().insert(ETAG, tag);
+        response.headers_mut().insert("cartwheel-version", version.into());
+    }
+    response
+}
+
 fn status_of(error: &RequestError) -> StatusCode {
     match error {
         RequestError::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
@@ -100,7 +130,7 @@ fn status_of(error: &RequestError) -> StatusCode {
         RequestError::ValueTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
         RequestError::ContextRequired => StatusCode::PRECONDITION_REQUIRED,
         RequestError::ConditionFailed { .. } => StatusCode::PRECONDITION_FAILED,
-        RequestError::LayoutRefused { .. } => StatusCode::CONFLICT,
+        RequestError::LayoutRefused { .. } | RequestError::RetryTooLate => StatusCode::CONFLICT,
         RequestError::DiskFull { .. } => StatusCode::INSUFFICIENT_STORAGE,
         _ => match error.kind() {
             ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown => StatusCode::SERVICE_UNAVAILABLE,

@@ -382,6 +382,17 @@ tests:
         eval_time: 6m
         exp_samples: [{ labels: '{alertname="CartwheelCertificateReloadFailing",node="node-1"}', value: 1 }]
 
+  - name: "lasting preemptions, but not those of a restart"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_consensus_preemptions_total{job="cartwheel",node="node-1"}', values: 0+120x20 }
+      - { series: 'cartwheel_consensus_preemptions_total{job="cartwheel",node="node-2"}', values: 0x17 256x2 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CartwheelProposersDuelling",node="node-1"}', value: 1 }]
+
   - name: "guessed passwords, but not typing errors"
     interval: 1m
     input_series:

@@ -87,6 +87,15 @@ groups:
           summary: "Reads on {{ $labels.node }} return many siblings."
           runbook: docs/MONITORING.md#cartwheelmanysiblings
 
+      # A restart preempts each slice once, so only a lasting rate is a fault.
+      - alert: CartwheelProposersDuelling
+        expr: rate(cartwheel_consensus_preemptions_total[5m]) > 0.5
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The proposer of {{ $labels.node }} is preempted {{ $value | humanize }} times per second."
+          runbook: docs/MONITORING.md#cartwheelproposersduelling
+
       - alert: CartwheelDiskLow
         expr: |
           cartwheel_disk_free_bytes < 2 * cartwheel_disk_reserve_bytes

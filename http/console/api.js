@@ -59,7 +59,10 @@ function parse(text) {
 }
 
 export async function get(path) {
-  const { response, text } = await exchange(path);
+  return bodyOf(await exchange(path));
+}
+
+function bodyOf({ response, text }) {
   const body = parse(text);
   // The verdict "unavailable" comes with the status 503, and is a reply like any other.
   if (body !== null && (response.ok || body.verdict)) return body;
@@ -81,9 +84,11 @@ export async function listKeys(bucket, cursor, limit) {
 }
 
 /** The key travels in base64url, because a browser would resolve a key such as ".." as a path. */
-export function readKey(bucket, key) {
+export async function readKey(bucket, key) {
   const encoded = toBase64(key).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
-  return get(`/api/v1/buckets/${encodeURIComponent(bucket)}/keys/${encoded}?encoding=base64url`);
+  const reply = await exchange(`/api/v1/buckets/${encodeURIComponent(bucket)}/keys/${encoded}?encoding=base64url`);
+  // The version stays text, because a number would round it to 53 bits.
+  return { ...bodyOf(reply), version: reply.response.headers.get("Cartwheel-Version") };
 }
 
 /** What the console polls: each feed with the time between two of its requests, if that is more than one round. */

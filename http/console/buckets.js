@@ -9,7 +9,12 @@ export function mayRead({ user, grants }, name) {
   return user === null || grants.some(({ bucket }) => bucket === "*" || bucket === name);
 }
 
+function isLinearizable({ conflict }) {
+  return conflict === "linearizable";
+}
+
 function quorumKind(bucket) {
+  if (isLinearizable(bucket)) return "majority";
   const isByZone = [bucket.r, bucket.w].every((level) => level === "local" || level === "each");
   const isStrict = bucket.strict || isByZone || bucket.conflict === "refuse";
   const minimums = ["pr", "pw", "dw"].filter((name) => bucket[name] > 0).map((name) => `${name} = ${bucket[name]}`);
@@ -18,6 +23,10 @@ function quorumKind(bucket) {
 
 function conflictRule({ conflict, stamp_on_arrival }) {
   return (CONFLICT_RULES[conflict] ?? conflict) + (stamp_on_arrival ? ", stamped on arrival" : "");
+}
+
+function mostSiblings(bucket) {
+  return isLinearizable(bucket) ? "none" : count(bucket.siblings_max);
 }
 
 export function bucketsPage({ me, buckets }) {
@@ -31,7 +40,7 @@ export function bucketsPage({ me, buckets }) {
     { title: "Durability", cell: ({ durability }) => durability },
     { title: "Longest key", class: "number", cell: ({ key_len_max }) => size(key_len_max) },
     { title: "Largest value", class: "number", cell: ({ value_len_max }) => size(value_len_max) },
-    { title: "Most siblings", class: "number", cell: ({ siblings_max }) => count(siblings_max) },
+    { title: "Most siblings", class: "number", cell: mostSiblings },
   ];
   const rows = buckets.map(({ bucket }) => bucket);
   return card(

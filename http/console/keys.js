@@ -104,7 +104,7 @@ function valueView({ value, content_type, metadata, expires_ms }, index, all) {
   return view;
 }
 
-function valuesCard(key, { values, context }) {
+function valuesCard(key, { values, context, version }) {
   const isConflict = values.length > 1;
   const state = isConflict
     ? badge("warn", plural(values.length, "sibling"))
@@ -120,6 +120,7 @@ function valuesCard(key, { values, context }) {
         "These values were written concurrently. A put with the context below replaces them all.",
       ),
     values.length ? values.map(valueView) : empty("The replicas that replied have no value for this key."),
+    version && h("p", { class: "context" }, muted("Version "), h("code", {}, version)),
     context && h("p", { class: "context" }, muted("Context "), h("code", {}, context)),
   );
 }

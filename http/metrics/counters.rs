@@ -22,7 +22,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 27] = [
+pub const METRICS: [Metric; 30] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
@@ -52,6 +52,24 @@ pub const METRICS: [Metric; 27] = [
         help: "Read repairs: records sent to stale replicas.",
         kind: MetricType::Counter,
         samples: |node| one(node.coordinators.read_repairs),
+    },
+    Metric {
+        name: "consensus_prepares",
+        help: "Attempts to become the proposer of a slice of linearizable buckets.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.coordinators.consensus.prepares),
+    },
+    Metric {
+        name: "consensus_preemptions",
+        help: "Rounds that another proposer, a recovery or a transfer has ended.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.coordinators.consensus.preemptions),
+    },
+    Metric {
+        name: "consensus_rewrites",
+        help: "Linearizable reads that had to write their record again.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.coordinators.consensus.rewrites),
     },
     Metric {
         name: "overloads",

@@ -15,7 +15,7 @@ use super::options::KeyQuery;
 use super::values::{Elements, Values};
 use crate::body::{JSON, Response, response};
 use crate::call::Call;
-use crate::problem::Problem;
+use crate::problem::{Problem, with_version};
 use crate::route::ANY;
 use crate::route::{Action, Content, Route};
 
@@ -35,7 +35,7 @@ pub fn routes() -> Vec<Route> {
  .responds(304, "The key is unchanged.", None)
         .responds(
             200,
-            "The value with its content type, and the headers Cartwheel-Context, ETag and, if it expires, Cartwheel-Expires-Ms. In JSON, a set is {\"elements\": [...], \"context\": ...}, and a counter is a number.",
+            "The value with its content type, and the headers Cartwheel-Context, ETag and, if it expires, Cartwheel-Expires-Ms. In a linearizable bucket, Cartwheel-Version and ETag have the version. In JSON, a set is {\"elements\": [...], \"context\": ...}, and a counter is a number.",
             Content::of(ANY),
         )
         .responds(
@@ -86,7 +86,7 @@ pub async fn fetch(key_call: &mut KeyCall<'_>, context: Bytes, part: Option<Part
     match key_call.get(context, part).await {
         Ok(got) => Ok((got, false)),
         Err(RequestError::RecordTooLarge { values, context, .. }) => {
-            Ok((Got { values, context, explain: None, from_fallbacks: false }, true))
+            Ok((Got { values, context, explain: None, from_fallbacks: false, version: None }, true))
         }
         Err(error) => Err(error.into()),
     }
@@ -94,9 +94,10 @@ pub async fn fetch(key_call: &mut KeyCall<'_>, context: Bytes, part: Option<Part
 
 async fn read(call: Call<'_>) -> Result<Response, Problem> {
     let query: KeyQuery = call.query()?;
-    let (Got { values, context, .. }, has_more) = get(&call, &query, false).await?;
+    let (Got { values, context, version, .. }, has_more) = get(&call, &query, false).await?;
     let headers = ReadContext::new(&call, &query.key(&call)?, &context);
-    let tag = (!values.is_empty()).then(|| headers.tag(values.len()));
+    let tag =
+        (!values.is_empty()).then(|| version.map_or_else(|| headers.tag(values.len()), |version| version.to_string()));
     let is_known = tag.as_ref().is_some_and(|tag| is_known(&call, tag));
     let value_type = call.gateway.bucket(&call.bucket, 0).await?.value_type;
     let expires_ms =
@@ -124,7 +125,7 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
     if let Some(expires_ms) = expires_ms {
         response.headers_mut().insert("cartwheel-expires-ms", expires_ms.into());
     }
-    Ok(headers.add_to(response, tag.as_deref()))
+    Ok(with_version(headers.add_to(response, tag.as_deref()), version))
 }
 
 /// Whether `If-None-Match` has this entity tag, by the weak comparison of RFC 9110.
@@ -134,8 +135,8 @@ fn is_known(call: &Call<'_>, tag: &str) -> bool {
 }
 
 async fn explain(call: Call<'_>) -> Result<Response, Problem> {
-    let (Got { values, context, explain, .. }, _) = get(&call, &call.query()?, true).await?;
-    call.ok(&Values::new(values, &context, explain))
+    let (Got { values, context, explain, version, .. }, _) = get(&call, &call.query()?, true).await?;
+    Ok(with_version(call.ok(&Values::new(values, &context, explain))?, version))
 }
 
 async fn locate(call: Call<'_>) -> Result<Response, Problem> {

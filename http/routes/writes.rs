@@ -63,7 +63,7 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
     if query.replace && has_context(&call) {
         return Err(Problem::bad_request("`replace` has no context and no condition: leave out one of them"));
     }
-    check_time(&call, &*key_call.bucket().await?, condition)?;
+    check_time(&call, &*key_call.bucket().await?, condition.as_ref())?;
     let attributes =
         |content_type: &str| Box::new(Attributes { content_type: content_type.to_owned(), metadata: Vec::new() });
     let attributes = call.header("content-type")?.map(attributes);
@@ -77,14 +77,14 @@ async fn put(mut call: Call<'_>) -> Result<Response, Problem> {
         key_call.put(Operation::Store(Store { value, attributes, context, condition }), query.expiry()?).await
     };
     let done = done.map_err(|error| problem(&key_call, error))?;
-    Ok(acknowledged(&call, key_call.key(), &done.context))
+    Ok(acknowledged(&call, key_call.key(), &done.context, done.version))
 }
 
 async fn delete(call: Call<'_>) -> Result<Response, Problem> {
     let mut key_call = begin(&call, &call.query()?)?;
     let (condition, context) = condition_and_context(&call, &mut key_call).await?;
     let bucket = key_call.bucket().await?;
-    check_time(&call, &bucket, condition)?;
+    check_time(&call, &bucket, condition.as_ref())?;
     // An empty context, as a read of a missing key returns it, must not delete a later value.
     let deleted = if has_context(&call) || bucket.conflict == ConflictRule::Lww {
         key_call.delete(context, condition).await
@@ -92,7 +92,7 @@ async fn delete(call: Call<'_>) -> Result<Response, Problem> {
         key_call.delete_all().await
     };
     let deleted = deleted.map_err(|error| problem(&key_call, error))?;
-    let mut response = acknowledged(&call, key_call.key(), &deleted.context);
+    let mut response = acknowledged(&call, key_call.key(), &deleted.context, deleted.version);
     response.headers_mut().insert("cartwheel-found", deleted.found.into());
     Ok(response)
 }
@@ -127,9 +127,10 @@ fn check_headers(call: &Call<'_>) -> Result<(), Problem> {
 /// A node can't tell how long a write was delayed in a proxy or a network partition, so only the client or the bucket may choose the
 /// time of arrival as the timestamp. `If-Match` fails after a later write, and needs no timestamp; `If-None-Match`
 /// holds again after a delete.
-fn check_time(call: &Call<'_>, bucket: &Bucket, condition: Option<Condition>) -> Result<(), Problem> {
+fn check_time(call: &Call<'_>, bucket: &Bucket, condition: Option<&Condition>) -> Result<(), Problem> {
+    check_retry_time(call, bucket)?;
     let needs_time = bucket.conflict == ConflictRule::Lww && !bucket.stamp_on_arrival;
-    if !needs_time || condition == Some(Condition::Unchanged) || call.head.headers.contains_key(TIME) {
+    if !needs_time || condition == Some(&Condition::Unchanged) || call.head.headers.contains_key(TIME) {
         return Ok(());
     }
     Err(Problem::new(
@@ -141,6 +142,19 @@ fn check_time(call: &Call<'_>, bucket: &Bucket, condition: Option<Condition>) ->
             call.gateway.time().0
         ),
     ))
+}
+
+/// A register tells by the timestamp of a retry whether it may have forgotten the first attempt.
+pub fn check_retry_time(call: &Call<'_>, bucket: &Bucket) -> Result<(), Problem> {
+    let headers = &call.head.headers;
+    if bucket.is_linearizable() && headers.contains_key(IDEMPOTENCY_KEY) && time_of(call)?.is_none() {
+        let detail = format!(
+            "in a linearizable bucket, all attempts with one Idempotency-Key need the same header `Cartwheel-Time: {}` (every response has the time)",
+            call.gateway.time().0
+        );
+        return Err(Problem::new(StatusCode::PRECONDITION_REQUIRED, "TimeRequired", detail));
+    }
+    Ok(())
 }
 
 /// The problem of a write. Only the client may change a timestamp that it has given, so a plain retry is futile then.
@@ -168,7 +182,7 @@ pub const IF_MATCH: &str = "if-match";
 pub fn described(route: Route) -> Route {
     let route = route
         .header(IF_MATCH, "The ETag of an earlier response: write only if the key is unchanged since. Or `*`: replace the values that the key has, and fail if it has none.")
-        .responds(412, "The condition does not hold. A condition is no lock: across a network partition two writes may win.", None);
+        .responds(412, "The condition does not hold. In a linearizable bucket, the ETag is the present version. In other buckets, two writes may win across a network partition.", None);
     if route.method == Method::PUT {
         route.header(IF_NONE_MATCH, "`*`: write only if the key has no value.")
     } else {
@@ -190,14 +204,25 @@ pub async fn condition_and_context(
                 "`If-Match: *` without a context has no Idempotency-Key, since each attempt replaces the values that it finds: send the ETag of a read instead",
             ));
         }
+        // The context is the condition already, and a read could find the effect of an earlier attempt.
+        (Some("*"), None) if call.header(CONTEXT)?.is_some() && key_call.bucket().await?.is_linearizable() => {
+            (Some(Condition::Unchanged), given)
+        }
         (Some("*"), None) => {
             let got = read(key_call).await?;
             if got.values.is_empty() {
-                return Err(RequestError::ConditionFailed { exists: false }.into());
+                return Err(RequestError::ConditionFailed { exists: false, version: got.version, value: None }.into());
             }
-            (None, if call.header(CONTEXT)?.is_some() { given } else { GivenContext::Whole(got.context) })
+            (
+                got.version.map(|_| Condition::Unchanged),
+                if call.header(CONTEXT)?.is_some() { given } else { GivenContext::Whole(got.context) },
+            )
         }
-        (Some(tag), None) => (Some(Condition::Unchanged), context_in(tag, &given)?),
+        // The base64 of a context begins with a letter.
+        (Some(tag), None) => match original_tag(tag).and_then(|tag| tag.parse().ok()) {
+            Some(version) => (Some(Condition::Version(version)), given),
+            None => (Some(Condition::Unchanged), context_in(tag, &given)?),
+        },
         _ => {
             return Err(Problem::bad_request("If-None-Match must be `*`, on a PUT without If-Match"));
         }
@@ -208,7 +233,7 @@ pub async fn condition_and_context(
             got if ReadContext::new(call, key_call.key(), &got.context).digest() == given => {
                 Ok((condition, got.context))
             }
-            got if condition.is_some() => Err(RequestError::ConditionFailed { exists: !got.values.is_empty() }.into()),
+            got if condition.is_some() => Err(RequestError::condition_failed(!got.values.is_empty()).into()),
             _ => Err(Problem::new(
                 StatusCode::CONFLICT,
                 "ContextOutdated",

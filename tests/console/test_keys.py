@@ -4,6 +4,7 @@ import json
 import re
 
 from browsing import log_in, read_key, section
+from cartwheel_client import Client
 from playwright.sync_api import expect
 
 MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script><b>&amp;</b>"
@@ -94,3 +95,15 @@ def test_a_bucket_that_stamps_on_arrival_says_so(open_cluster, page):
     rows = section(page, "Buckets").get_by_role("row").filter(has_text="stamped on arrival")
     expect(rows).to_contain_text(["last writer wins"])
     expect(rows).to_have_count(1)
+
+
+def test_a_linearizable_bucket_is_marked_and_its_keys_show_their_exact_version(open_cluster, page):
+    open_cluster.create_bucket("exact", "--linearizable")
+    with Client(open_cluster.endpoints, timeout=30) as client:
+        version = client.bucket("exact").put("leader", b"ada").version
+    page.goto(f"{open_cluster.url()}/#buckets")
+    row = section(page, "Buckets").get_by_role("row").filter(has_text="linearizable")
+    expect(row).to_contain_text("majority")
+    row.get_by_role("link", name="exact").click()
+    read_key(page, "leader")
+    expect(section(page, "Values")).to_contain_text(f"Version {version}Context")
