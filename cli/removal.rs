@@ -1,7 +1,7 @@
 //! Deletion of the keys of a listing.
 
 use bytes::Bytes;
-use cartwheel_client::{BoxStream, Bucket, Error};
+use cartwheel_client::{BoxStream, Bucket, Error, RequestError};
 use futures::StreamExt;
 
 use crate::error::failure::Failure;
@@ -23,8 +23,12 @@ pub async fn delete_keys(
         let entries = options.read_batch(bucket.get_batch(keys)).entries().await?;
         let items = entries.into_iter().map(|(key, object)| (key, object.context));
         for outcome in options.delete_batch(bucket.delete_batch(items)).await {
-            outcome.map_err(Failure::Write)?;
-            deleted += 1;
+            match outcome {
+                Ok(_) => deleted += 1,
+                // In a linearizable bucket, this is how a concurrent write survives.
+                Err(error) if matches!(error.refusal(), Some(RequestError::ConditionFailed { .. })) => {}
+                Err(error) => return Err(Failure::Write(error)),
+            }
         }
     }
     Ok(deleted)

@@ -69,6 +69,18 @@ pub struct Expiry {
     pub ttl: Option<Ttl>,
 }
 
+/// The conditions of a write to a linearizable bucket.
+#[derive(Debug, Args)]
+#[group(multiple = false, conflicts_with = "context")]
+pub struct Expected {
+    /// Only if the key has this version, from `get -o json`; else the exit code is 3. Needs a linearizable bucket
+    #[arg(long, value_name = "VERSION")]
+    pub if_version: Option<u64>,
+    /// Only if the key has this value; else the exit code is 3. Needs a linearizable bucket
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
+    pub if_value: Option<std::ffi::OsString>,
+}
+
 /// Context of an earlier read or write.
 #[derive(Clone, Debug, Default, Args)]
 struct Seen {
@@ -215,3 +227,15 @@ impl Seen {
         self.context.clone().unwrap_or_default().0
     }
 }
+
+/// Sets the condition of an [`Expected`] on a put or a delete.
+macro_rules! with_expected {
+    ($request:expr, $expected:expr) => {
+        match ($expected.if_version, &$expected.if_value) {
+            (Some(version), _) => $request.if_version(version),
+            (_, Some(value)) => $request.if_value($crate::tokens::word(value.clone())),
+            _ => $request,
+        }
+    };
+}
+pub(crate) use with_expected;

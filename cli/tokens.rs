@@ -71,6 +71,25 @@ impl Serialize for JsonKey<'_> {
     }
 }
 
+/// The context of a reply, and in a linearizable bucket its version.
+#[derive(Serialize)]
+pub struct Tokens {
+    context: String,
+    /// As text, since many JSON parsers round numbers above 2^53.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
+}
+
+impl Tokens {
+    pub fn new(context: &Context, version: Option<u64>) -> Self {
+        Self { context: token(context), version: version.map(|version| version.to_string()) }
+    }
+
+    pub fn as_text(&self) -> String {
+        let version = self.version.as_ref().map(|version| format!("\nversion {version}"));
+        format!("context {}{}", self.context, version.unwrap_or_default())
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;

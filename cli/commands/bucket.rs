@@ -76,6 +76,9 @@ struct Create {
     /// Conflict resolution for concurrent values; can't be changed later
     #[arg(long, value_enum, default_value_t = Conflict::Siblings)]
     conflict: Conflict,
+    /// Make each key linearizable, for compare-and-set, exact counters and locks; needs a majority of a key's owners
+    #[arg(long, conflicts_with = "conflict")]
+    linearizable: bool,
     /// Durability of an acknowledged write; can't be changed later
     #[arg(long, value_enum, default_value_t = Durability::Synced)]
     durability: Durability,
@@ -208,7 +211,7 @@ impl Create {
             pw: self.pw,
             dw: self.dw,
             strict: self.strict,
-            conflict: self.conflict.into(),
+            conflict: if self.linearizable { ConflictRule::Linearizable } else { self.conflict.into() },
             durability: self.durability.into(),
             key_len_max: self.key_len_max.unwrap_or(default.key_len_max),
             value_len_max: self.value_len_max.unwrap_or(default.value_len_max),

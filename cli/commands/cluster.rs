@@ -212,7 +212,13 @@ impl Cluster {
                     show_plan(&client, &plan, format).await
                 }
                 Action::Commit(commit) => commit.run(target, &client, format).await,
-                Action::Upgrade => show(client.upgrade_cluster().await?).await,
+                Action::Upgrade => {
+                    let cluster = client.upgrade_cluster().await?;
+                    if format != Some(Format::Json) {
+                        output::line(&format!("Version {} is active.", cluster.version))?;
+                    }
+                    show(cluster).await
+                }
                 Action::Cancel => show(client.cancel_layout().await?).await,
             }
         })

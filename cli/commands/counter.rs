@@ -12,7 +12,8 @@ use crate::tokens;
 
 /// Add a number to a counter
 ///
-/// The bucket must have been created with --type counter. `get` prints the total, and `delete` resets it.
+/// The bucket must have been created with --type counter or --linearizable. `cartwheel get` prints the total, and
+/// `cartwheel delete` resets it.
 #[derive(Debug, Args)]
 pub struct Counter {
     #[command(subcommand)]
@@ -23,7 +24,7 @@ pub struct Counter {
 enum Action {
     /// Add a number, and print the total; with --ttl the whole counter expires that long after its first increment
     ///
-    /// An increment that may have been applied is not retried: the command fails, and says so.
+    /// An increment never counts twice. If its outcome is unknown, the command fails, and says so.
     Add(Add),
 }
 
@@ -36,6 +37,9 @@ struct Add {
     /// Number to add; a negative number subtracts
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     number: i64,
+    /// Fail with exit code 3 if the total would rise above this bound, or fall below it. Needs a linearizable bucket
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
+    bound: Option<i64>,
     #[command(flatten)]
     expiry: Expiry,
     #[command(flatten)]
@@ -48,6 +52,7 @@ impl Counter {
         let counted = connection::block_on(async {
             let bucket = target.connect().await?.bucket(&add.bucket);
             let request = bucket.counter(tokens::word(add.key.clone())).add(add.number);
+            let request = add.bound.into_iter().fold(request, |request, bound| request.bound(bound));
             add.options.increment(with_expiry!(request, add.expiry)).await.map_err(Failure::Write)
         })?;
         Ok(output::show(format, &serde_json::json!({ "total": counted.total }), |_| counted.total.to_string())?)

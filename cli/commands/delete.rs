@@ -13,8 +13,8 @@ use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
 use crate::output::{self, Format};
 use crate::removal::delete_keys;
-use crate::request_options::RequestOptions;
-use crate::tokens;
+use crate::request_options::{Expected, RequestOptions, with_expected};
+use crate::tokens::{self, Tokens};
 
 /// Delete a key, the values that a context covers, or all keys with a prefix
 ///
@@ -31,20 +31,17 @@ pub struct Delete {
     /// Delete only if the key has a value, and --context covers all its values; else the exit code is 3
     #[arg(long, requires = "context")]
     if_unchanged: bool,
+    #[command(flatten)]
+    expected: Expected,
     /// Delete all keys with this prefix from an ordered bucket, one by one; with -o json: {"deleted":NUMBER}
     ///
     /// A value that is written meanwhile may survive. An interrupted delete can be repeated.
-    #[arg(long, value_name = "TEXT", conflicts_with_all = ["key", "context", "if_unchanged"])]
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["key", "context", "if_unchanged", "Expected"])]
     prefix: Option<OsString>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
     options: RequestOptions,
-}
-
-#[derive(Serialize)]
-struct Report {
-    context: String,
 }
 
 #[derive(Serialize)]
@@ -58,12 +55,10 @@ impl Delete {
             return self.delete_prefix(&tokens::word(prefix.clone()), target, format);
         }
         let deleted = connection::block_on(self.delete(target))?;
-        let context = tokens::token(&deleted.context);
-        match format {
-            Some(Format::Json) => Ok(output::json(&Report { context })?),
-            Some(Format::Table) => Ok(output::line(&format!("context {context}"))?),
-            None => Ok(()),
+        if format.is_some() {
+            output::show(format, &Tokens::new(&deleted.context, deleted.version), Tokens::as_text)?;
         }
+        Ok(())
     }
 
     fn delete_prefix(&self, prefix: &[u8], target: &Target, format: Option<Format>) -> Result<(), Failure> {
@@ -86,17 +81,22 @@ impl Delete {
         let key = tokens::word(self.key.clone().unwrap_or_default());
         let context = match self.options.context() {
             Some(given) => given,
+            None if self.expected.if_version.is_some() || self.expected.if_value.is_some() => Context::default(),
             None => self.read(&bucket, &key).await?,
         };
         let mut request = self.options.delete(bucket.delete(key).context(context));
         if self.if_unchanged {
             request = request.if_unchanged();
         }
-        request.send().await.map_err(Failure::Write)
+        with_expected!(request, self.expected).send().await.map_err(Failure::Write)
     }
 
     async fn read(&self, bucket: &Bucket, key: &Bytes) -> Result<Context, Failure> {
         let object = self.options.read(bucket.get(key)).send().await?;
-        if object.is_absent() { Err(Failure::not_found(self.bucket.clone(), key, None)) } else { Ok(object.context) }
+        if object.is_absent() {
+            return Err(Failure::not_found(self.bucket.clone(), key, None));
+        }
+        // In a linearizable bucket a context is a condition.
+        Ok(if object.version.is_some() { Context::default() } else { object.context })
     }
 }

@@ -47,6 +47,9 @@ struct Report {
     events: Vec<Event>,
     /// One entry for each owner if the key does not exist.
     tombstones: Vec<Kept>,
+    /// In a linearizable bucket, the version for which the owners in the events have a vote.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -62,9 +65,9 @@ struct Event {
 impl Explain {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let key = tokens::word(self.key.clone());
-        let (account, is_absent) = connection::block_on(self.ask(target, &key))?;
+        let (account, is_absent, version) = connection::block_on(self.ask(target, &key))?;
         let account = account.ok_or(Failure::NotExplained)?;
-        let mut report = Report::from(*account);
+        let mut report = Report { version: version.map(|version| version.to_string()), ..Report::from(*account) };
         if is_absent {
             report.tombstones = connection::block_on(ask_owners(target, &self.bucket, &key))?;
         }
@@ -72,21 +75,21 @@ impl Explain {
         if is_absent { Err(Failure::not_found(self.bucket, &key, format)) } else { Ok(()) }
     }
 
-    /// Sends the request. Returns the explain events, and whether a read found no value.
-    async fn ask(&self, target: &Target, key: &Bytes) -> Result<(Option<Box<Account>>, bool), Failure> {
+    /// Sends the request. Returns the explain events, whether a read found no value, and the version.
+    async fn ask(&self, target: &Target, key: &Bytes) -> Result<(Option<Box<Account>>, bool, Option<u64>), Failure> {
         let bucket = target.connect().await?.bucket(&self.bucket);
         match &self.put {
             None => {
                 let request = self.options.read(bucket.get(key)).explain();
                 let object = request.send().await?;
                 let is_absent = object.is_absent();
-                Ok((object.explain, is_absent))
+                Ok((object.explain, is_absent, object.version))
             }
             Some(value) => {
                 let value = tokens::word(value.clone());
                 let request = self.options.put(bucket.put(key, value)).explain();
                 let written = request.send().await.map_err(Failure::Write)?;
-                Ok((written.explain, false))
+                Ok((written.explain, false, written.version))
             }
         }
     }
@@ -103,6 +106,7 @@ impl From<Account> for Report {
             required: account.required,
             events: account.events.into_iter().map(Event::from).collect(),
             tombstones: Vec::new(),
+            version: None,
         }
     }
 }
@@ -152,7 +156,11 @@ fn as_text(report: &Report) -> String {
     let owners: Vec<String> = report.owners.iter().map(ToString::to_string).collect();
     let forwarded = report.forwarded_by;
     let forwarded = forwarded.map_or(String::new(), |node| format!(", forwarded by {node}"));
-    let tombstones: Vec<_> = report.tombstones.iter().flat_map(Kept::lines).collect();
+    let chosen = report
+        .version
+        .iter()
+        .map(|version| format!("linearizable: these owners are a majority for the version {version}"));
+    let notes: Vec<_> = chosen.chain(report.tombstones.iter().flat_map(Kept::lines)).collect();
     format!(
         "coordinator {}{forwarded}, partition {}, epoch {}, owners {}, {} required\n{table}\n{}",
         report.coordinator,
@@ -160,7 +168,7 @@ fn as_text(report: &Report) -> String {
         report.epoch,
         owners.join(" "),
         report.required,
-        tombstones.join("\n"),
+        notes.join("\n"),
     )
 }
 /// The tombstone on one owner.

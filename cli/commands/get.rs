@@ -15,7 +15,7 @@ use crate::import_export::ms_of;
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::request_options::ReadOptions;
-use crate::tokens;
+use crate::tokens::{self, Tokens};
 
 /// Read a key: its values and their context (vector clock)
 ///
@@ -25,6 +25,7 @@ use crate::tokens;
 /// With -o json: {"values":[base64, …],
 /// "content_types":[TYPE or null, …],"metadata":[[[NAME,VALUE], …], …],"expires_ms":[TIME or null, …],
 /// "context":TOKEN}, with a content type, metadata and an expiry in ms since 1970 for each value.
+/// A linearizable bucket adds "version":"DIGITS", which is "0" for a missing key.
 /// Pass the context to `put` or `delete` to replace or delete these
 /// values. The exit code is 1 if the key does not exist; the JSON has no values then.
 #[derive(Debug, Args)]
@@ -45,7 +46,8 @@ struct Report {
     /// The name-value pairs of each value.
     metadata: Vec<Vec<(String, String)>>,
     expires_ms: Vec<Option<u64>>,
-    context: String,
+    #[serde(flatten)]
+    tokens: Tokens,
     /// Whether no owner has replied, so that values may be missing.
     from_fallbacks: bool,
 }
@@ -89,7 +91,7 @@ fn report(object: &Object) -> Report {
         content_types: values.clone().map(content_type).collect(),
         metadata: values.clone().map(|value| value.attributes.metadata.clone()).collect(),
         values: values.map(|value| tokens::base64(&value.bytes)).collect(),
-        context: tokens::token(&object.context),
+        tokens: Tokens::new(&object.context, object.version),
     }
 }
 
@@ -103,7 +105,7 @@ fn as_table(object: &Object) -> String {
             value.expires.map(as_text).unwrap_or_default(),
         ]);
     }
-    format!("{table}\ncontext {}", tokens::token(&object.context))
+    format!("{table}\n{}", Tokens::new(&object.context, object.version).as_text())
 }
 
 fn as_text(time: SystemTime) -> String {

@@ -20,6 +20,7 @@ mod hints;
 mod import;
 mod jobs;
 mod list;
+mod lock;
 mod put;
 mod rebuilds;
 mod repair;
@@ -50,6 +51,7 @@ pub enum Command {
     List(OnCluster<list::List>),
     Set(OnCluster<set::Set>),
     Counter(OnCluster<counter::Counter>),
+    Lock(OnCluster<lock::Lock>),
     Import(OnCluster<import::Import>),
     Export(OnCluster<export::Export>),
     Backup(OnCluster<backup::Backup>),
@@ -84,6 +86,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::List(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Set(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Counter(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Lock(on) => on.command.run(&on.target),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Backup(on) => on.command.run(&on.target, format),

@@ -9,21 +9,20 @@ use bytes::Bytes;
 use cartwheel::limits::VALUE_LEN_CEILING;
 use cartwheel_client::Written;
 use clap::Args;
-use serde::Serialize;
 
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
 use crate::output::{self, Format};
-use crate::request_options::{Expiry, WriteOptions, with_expiry};
-use crate::tokens;
+use crate::request_options::{Expected, Expiry, WriteOptions, with_expected, with_expiry};
+use crate::tokens::{self, Tokens};
 
 /// Write a value
 ///
 /// Without --replace or --context (the vector clock from `get`), existing values are kept as siblings, so that no write
-/// is lost; in a bucket with `conflict` lww they are replaced.
+/// is lost; in a bucket with `conflict` lww or linearizable they are replaced.
 /// With -o json: {"context":TOKEN}, a context that covers the new value
-/// and the replaced values.
+/// and the replaced values, and in a linearizable bucket "version":"DIGITS".
 #[derive(Debug, Args)]
 pub struct Put {
     /// Bucket name
@@ -40,38 +39,33 @@ pub struct Put {
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
     /// Overwrite: replace all values of the key, without a context
-    #[arg(long, conflicts_with_all = ["context", "if_absent"])]
+    #[arg(long, conflicts_with_all = ["context", "if_absent", "Expected"])]
     replace: bool,
     /// Write only if the key has no value; else the exit code is 3
     ///
     /// Of many racing puts exactly one wins in a healthy cluster. Across a network partition two may win and become
-    /// siblings: a condition is no lock.
-    #[arg(long)]
+    /// siblings: a condition is exact only in a linearizable bucket.
+    #[arg(long, conflicts_with = "Expected")]
     if_absent: bool,
     /// Write only if the key has a value, and --context covers all its values; else the exit code is 3
     #[arg(long, requires = "context", conflicts_with = "if_absent")]
     if_unchanged: bool,
+    #[command(flatten)]
+    expected: Expected,
     #[command(flatten)]
     expiry: Expiry,
     #[command(flatten)]
     options: WriteOptions,
 }
 
-#[derive(Serialize)]
-struct Report {
-    context: String,
-}
-
 impl Put {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let value = self.value()?;
         let written = connection::block_on(self.write(target, value))?;
-        let context = tokens::token(&written.context);
-        match format {
-            Some(Format::Json) => Ok(output::json(&Report { context })?),
-            Some(Format::Table) => Ok(output::line(&format!("context {context}"))?),
-            None => Ok(()),
+        if format.is_some() {
+            output::show(format, &Tokens::new(&written.context, written.version), Tokens::as_text)?;
         }
+        Ok(())
     }
 
     async fn write(&self, target: &Target, value: Bytes) -> Result<Written, Failure> {
@@ -82,7 +76,7 @@ impl Put {
             let request = bucket.replace(key, value).content_type(content_type);
             return self.options.replace(with_expiry!(request, self.expiry)).await.map_err(Failure::Write);
         }
-        let mut request = bucket.put(key, value).content_type(content_type);
+        let mut request = with_expected!(bucket.put(key, value), self.expected).content_type(content_type);
         if self.if_absent {
             request = request.if_absent();
         }

@@ -49,10 +49,10 @@ pub struct Salvage {
     /// Only the keys with this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
-    /// Put the values as new writes: as siblings, or over older values in a last-writer-wins bucket
+    /// Put the values as new writes: as siblings, or over older values in a last-writer-wins or linearizable bucket
     #[arg(long)]
     write: bool,
-    /// In a last-writer-wins bucket, also OVERWRITE newer values and deletes. For keys whose newer value came from the
+    /// In such a bucket, also OVERWRITE newer values and deletes. For keys whose newer value came from the
     /// salvage of another node
     #[arg(long, requires_all = ["write", "bucket", "prefix"])]
     older: bool,

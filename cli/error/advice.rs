@@ -72,7 +72,8 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A key has at least one byte; `cartwheel bucket list -o json` shows the bucket's maximum."
         }
         RequestError::BadQuorum { .. } => {
-            "A consistency level (r, w) is at most the bucket's replication factor (n): see `cartwheel bucket list`."
+            "A consistency level (r, w) is at most the bucket's replication factor (n), and w at most a majority in a \
+             linearizable bucket: see `cartwheel bucket list`."
         }
         RequestError::BadBucket { .. } => {
             "`cartwheel bucket create --help` lists the valid values; the replication factor (n) is at most 3 or the \
@@ -105,10 +106,13 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
 /// Advice on the errors of conditions, sets, counters and ordered keys.
 fn on_data(refusal: &RequestError) -> Option<&'static str> {
     Some(match refusal {
-        RequestError::ConditionFailed { exists: true } => {
+        RequestError::ConditionFailed { version: Some(1..), .. } => {
+            "Nothing was written. `cartwheel get -o json` shows the value with its version."
+        }
+        RequestError::ConditionFailed { exists: true, .. } => {
             "Read the current value and its context with `cartwheel get -o json`."
         }
-        RequestError::ConditionFailed { exists: false } => {
+        RequestError::ConditionFailed { exists: false, .. } => {
             "The key was deleted, has expired, or was never written: `cartwheel put --if-absent` creates it."
         }
         RequestError::WrongType { .. } => {

@@ -25,6 +25,9 @@ pub enum Failure {
     /// The command's output already shows the failure, so no error message is printed.
     #[error("see the output")]
     Shown(FailureKind),
+    /// `cartwheel lock` or its command has failed with this exit code, and has printed its message.
+    #[error("the command has exited with {0}")]
+    Exited(u8),
     #[error(transparent)]
     Configuration(#[from] ConfigurationError),
     #[error(transparent)]
@@ -163,8 +166,10 @@ impl Failure {
         if matches!(self, Self::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe) {
             return ExitCode::SUCCESS;
         }
-        if let Self::Shown(kind) = self {
-            return ExitCode::from(kind.code());
+        match self {
+            Self::Shown(kind) => return kind.code().into(),
+            Self::Exited(code) => return (*code).into(),
+            _ => {}
         }
         let (kind, message, advice) = (self.kind(), self.to_string(), self.advice());
         match (format, &advice) {
@@ -193,7 +198,7 @@ fn kind_of(error: &cartwheel_client::Error) -> FailureKind {
     match error {
         _ if error.is_tls() => FailureKind::Refused,
         Error::Unreachable { .. } | Error::TimedOut { .. } => FailureKind::Unreachable,
-        Error::NoEndpoints | Error::LoginWithoutTls => FailureKind::Usage,
+        Error::NoEndpoints | Error::LoginWithoutTls | Error::BadLease { .. } => FailureKind::Usage,
         _ => match error.refusal() {
             Some(RequestError::TimedOut { .. }) => FailureKind::Unreachable,
             _ => FailureKind::Refused,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
 use cartwheel_backup::increments;
-use cartwheel_client::{Bucket, Client, Context, Error, QuorumKind, ValueType};
+use cartwheel_client::{Bucket, Client, Conflict, Context, Error, QuorumKind, ValueType};
 
 use super::item::time_of;
 use super::source::too_large;
@@ -64,10 +64,15 @@ impl Writer {
             Held::Kept => return Ok(false),
             Held::Other(context) => context,
         };
+        let siblings = item.values.len();
         for value in item.values {
             let put = value.put(&self.bucket, &item.key);
             // Only the first put replaces the old values: the later puts must become siblings of the first.
-            put.context(std::mem::take(&mut context)).send().await?;
+            let written = put.context(std::mem::take(&mut context)).send().await?;
+            // A linearizable bucket keeps one value.
+            if siblings > 1 && written.version.is_some() {
+                return Err(Conflict { siblings }.into());
+            }
         }
         Ok(true)
     }

@@ -152,6 +152,11 @@ fn shares(plan: &PlannedLayout) -> String {
 
 fn warning(warning: &PlanWarning, n: u8) -> String {
     match warning {
+        PlanWarning::LostMajority { buckets } => format!(
+            "warning: the linearizable buckets {} lose a majority of some keys' owners: writes may be lost, and locks \
+             granted twice",
+            buckets.join(", ")
+        ),
         PlanWarning::FewZones { zones } => format!(
             "warning: the {n} replicas of a key are in only {zones} zone(s), so several fail together: give every \
              node a zone, and use at least {n}"

@@ -35,7 +35,7 @@ pub struct Offered {
     pub present: usize,
     /// Values that the cluster lacked.
     pub missing: usize,
-    /// Missing values that are older than the cluster's value, in a last-writer-wins bucket.
+    /// Missing values that are older than the cluster's value, in a last-writer-wins or linearizable bucket.
     pub older: usize,
     pub written: usize,
     /// Values that the cluster lacked, and that have expired.
@@ -95,6 +95,9 @@ impl Offers {
                 // The put has no context: the lost value is concurrent with the cluster's current values.
                 let bucket = self.client.bucket(&policy.name);
                 match policy.value_type {
+                    ValueType::Bytes if policy.is_linearizable() => {
+                        drop(value.put(&bucket, key).if_version(read.stamp.0).await?)
+                    }
                     ValueType::Bytes => drop(value.put(&bucket, key).strict().await?),
                     ValueType::Set => drop(value.add_to(&bucket, key).strict().await?),
                     ValueType::Counter => drop(value.merge(&bucket, key).strict().await?),
