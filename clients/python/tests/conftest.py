@@ -6,7 +6,7 @@ import pytest
 from fake_node import FakeNode
 from support import PASSWORD, PATIENT, Connect, OverAsyncio
 
-from cartwheel_client import Client
+from cartwheel_client import Bucket, Client
 from cartwheel_client.testing import LocalCluster
 
 
@@ -32,6 +32,14 @@ def fake() -> Iterator[Callable[..., FakeNode]]:
 def key(request: pytest.FixtureRequest) -> str:
     """A key that no other test uses."""
     return str(request.node.nodeid)
+
+
+@pytest.fixture(scope="session")
+def exact(cartwheel_cluster: LocalCluster) -> Iterator[Bucket[bytes]]:
+    """The linearizable bucket `exact`."""
+    cartwheel_cluster.create_bucket("exact", "--linearizable")
+    with Client(cartwheel_cluster.endpoints, **PATIENT) as client:
+        yield client.bucket("exact")
 
 
 @pytest.fixture(scope="session")

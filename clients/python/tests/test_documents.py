@@ -51,7 +51,7 @@ class Reader:
         snippets = re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
         assert snippets
         for language, code in snippets:
-            if language == "ini":
+            if language in ("ini", "rust"):
                 continue
             for written, real in self.addresses.items():
                 code = code.replace(written, real)
@@ -95,6 +95,10 @@ def test_the_guide(reader: Reader) -> None:
 
 def test_the_data_types(reader: Reader) -> None:
     reader.follow((ROOT / "docs" / "DATA_TYPES.md").read_text())
+
+
+def test_the_linearizable_buckets(reader: Reader) -> None:
+    reader.follow((ROOT / "docs" / "LINEARIZABLE.md").read_text())
 
 
 def test_the_readme_of_the_project(reader: Reader) -> None:

@@ -154,7 +154,7 @@ def test_batches(bucket: Operations[bytes]) -> None:
     assert call.encode() == golden("021_PutBatch", "request: two keys")
     reply = messages.unpack(golden("020_GetBatch", "reply: found, failed and not found"))
     two, failed, nothing = messages.outcomes(messages.got, 3, reply)
-    assert (two[1], nothing) == (CONTEXT, ([], b"", False))  # type: ignore[index]
+    assert (two[1], nothing) == (CONTEXT, ([], b"", False, None))  # type: ignore[index]
     assert isinstance(failed, Refusal)
     assert failed.name == "ContextRequired"
 

@@ -203,7 +203,7 @@ def test_invalid_replies_are_typed_errors(connect: Connect, fake: Fake, action: 
 
 
 def test_replies_and_errors_of_newer_nodes_are_understood(connect: Connect, fake: Fake) -> None:
-    longer = reply([[[b"v", None, None, "more"]], b"context", None, False, "more"])
+    longer = reply([[[b"v", None, None, "more"]], b"context", None, False, None, "more"])
     node = fake(refuse("Retry", "New", 1), refuse("Retry", "Overloaded", "changed"), longer)
     assert connect(node.endpoint).bucket("b").get("k").value() == b"v"
 

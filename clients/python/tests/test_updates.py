@@ -16,7 +16,7 @@ from cartwheel_client.testing import LocalCluster
 
 Fake = Callable[..., FakeNode]
 
-CHANGED = refuse("Conflict", "ConditionFailed")
+CHANGED = refuse("Conflict", "ConditionFailed", True)
 
 
 @pytest.fixture(params=["siblings", "lww", "refuse"])

@@ -2,6 +2,7 @@
 
 from .async_client import AsyncBucket, AsyncClient
 from .async_data_types import AsyncCounter, AsyncSet
+from .async_lock import AsyncLock
 from .client import Bucket, Client
 from .codec import BYTES, JSON, TEXT, Codec
 from .data_types import Counter, Set
@@ -10,6 +11,7 @@ from .errors import (
     BadContext,
     BadValue,
     BatchError,
+    BoundExceeded,
     BucketExists,
     ConditionFailed,
     Conflict,
@@ -19,7 +21,11 @@ from .errors import (
     Forbidden,
     IncompleteListing,
     InvalidRequest,
+    LeaseLost,
+    LockHeld,
     NotAllowed,
+    NotAnInteger,
+    NotLinearizable,
     NotOrdered,
     OutcomeUnknown,
     Overloaded,
@@ -27,6 +33,7 @@ from .errors import (
     RecordTooLarge,
     Refusal,
     RequestTooLong,
+    RetryTooLate,
     SetFull,
     TimedOut,
     TlsRequired,
@@ -38,6 +45,7 @@ from .errors import (
     VersionInactive,
     WrongType,
 )
+from .lock import Lock
 from .options import (
     BucketOptions,
     Credentials,
@@ -63,11 +71,13 @@ __all__ = [
     "AsyncBucket",
     "AsyncClient",
     "AsyncCounter",
+    "AsyncLock",
     "AsyncSet",
     "Attempt",
     "BadContext",
     "BadValue",
     "BatchError",
+    "BoundExceeded",
     "Bucket",
     "BucketExists",
     "BucketOptions",
@@ -88,7 +98,12 @@ __all__ = [
     "IncompleteListing",
     "InvalidRequest",
     "Key",
+    "LeaseLost",
+    "Lock",
+    "LockHeld",
     "NotAllowed",
+    "NotAnInteger",
+    "NotLinearizable",
     "NotOrdered",
     "Object",
     "OutcomeUnknown",
@@ -102,6 +117,7 @@ __all__ = [
     "RecordTooLarge",
     "Refusal",
     "RequestTooLong",
+    "RetryTooLate",
     "ScanOptions",
     "ScanPage",
     "Set",

@@ -1,14 +1,17 @@
-"""Sets, counters and scans of the asyncio client."""
+"""Sets, counters, locks and scans of the asyncio client."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._core import scan
+from ._core.claim import Claim
 from ._core.operations import Operations
 from ._io.asynchronous import Transport
-from .options import ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
+from .async_lock import AsyncLock, holding
+from .options import Duration, ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
 from .values import Key, Object, ScanPage
 
 if TYPE_CHECKING:
@@ -59,14 +62,19 @@ class AsyncCounter:
     def __init__(self, transport: Transport, operations: Operations[Any], key: Key) -> None:
         self._run, self._operations, self._key = transport.run, operations, key
 
-    async def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> int:
+    async def add(
+        self, delta: int = 1, *, bound: int | None = None, **options: Unpack[ExpiringOptions]
+    ) -> int:
         """Adds a number at most once, and returns the total that its read quorum saw.
 
         Concurrent calls may get the same total. After `OutcomeUnknown`, a new call may count twice.
         With a `ttl`, the whole counter expires that long after its first increment.
         Like `ttl`, `expires_at` applies only to a new counter.
+
+        In a linearizable bucket the total is exact. A total that would pass `bound` raises
+        `BoundExceeded`: the bound is a maximum, or a minimum for a negative `delta`.
         """
-        return await self._run(self._operations.increment(self._key, delta, options))
+        return await self._run(self._operations.increment(self._key, delta, options, bound))
 
     async def get(self, **options: Unpack[ReadOptions]) -> int:
         """The total; zero if the key does not exist."""
@@ -84,8 +92,28 @@ class AsyncDataTypes(Generic[T]):
         return AsyncSet(self._transport, self._operations, key)
 
     def counter(self, key: Key) -> AsyncCounter:
-        """The counter under a key, in a bucket of counters. This sends no request."""
+        """The counter under a key, in a bucket of counters or a linearizable bucket."""
         return AsyncCounter(self._transport, self._operations, key)
+
+    def lock(
+        self,
+        name: Key,
+        *,
+        lease: Duration = 10,
+        wait: Duration | None = None,
+        on_lost: Callable[[], object] | None = None,
+    ) -> AbstractAsyncContextManager[AsyncLock]:
+        """Holds the lock on a key of a linearizable bucket for one `async with` block.
+
+        If the lease is lost, the block is cancelled, and raises `LeaseLost`.
+
+        Args:
+            lease: The time for which a dead holder blocks the lock: 500 ms to a day.
+            wait: The time after which to raise `LockHeld`, or the error of the last try. Zero
+                tries once, and `None` waits for ever, also through outages.
+            on_lost: Called once, in the event loop, if the lease is lost while the block runs.
+        """
+        return holding(self._transport, Claim(self._operations, name, lease, wait), on_lost)
 
     async def scan_page(
         self,

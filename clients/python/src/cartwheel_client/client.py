@@ -104,7 +104,8 @@ class Bucket(DataTypes[T]):
         siblings raise `Conflict`. Both are called again if the write was refused for a conflict,
         but never after a write that may have been applied.
         A `conditional` update starts over if the key has changed since the read, and raises
-        `ConditionFailed` once its timeout is used up.
+        `ConditionFailed` once its timeout is used up. In a linearizable bucket, every update is
+        conditional.
         """
         steps = update.Update(self._operations, key, resolve, options).run(change, conditional)
         return self._run(steps)
@@ -130,8 +131,11 @@ class Bucket(DataTypes[T]):
     ) -> Written:
         """Replaces the values that `context` covers. Without a context, this adds a sibling.
 
+        In a linearizable bucket, a put without a context overwrites, and a put with a context is a
+        compare-and-set.
+
         Calls with the same `request_id` and the same content count as one write, if they are made
-        within a minute of the first.
+        within a minute of the first; in a linearizable bucket, also within 8 writes to the key.
         """
         item = PutItem(key, value, context, content_type, metadata, request_id)
         return self._run(self._operations.put(item, options))
@@ -148,6 +152,7 @@ class Bucket(DataTypes[T]):
 
         A concurrent write survives, unless the delete has `if_unchanged` and no context: that
         delete starts over if the key has changed since its read.
+        A delete with `if_version` or `if_value` needs no read.
         """
         return self._run(update.delete(self._operations, key, context, request_id, options))
 

@@ -1,14 +1,17 @@
-"""Sets, counters and scans of the blocking client."""
+"""Sets, counters, locks and scans of the blocking client."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._core import scan
+from ._core.claim import Claim
 from ._core.operations import Operations
 from ._io.blocking import Transport
-from .options import ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
+from .lock import Lock, holding
+from .options import Duration, ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
 from .values import Key, Object, ScanPage
 
 if TYPE_CHECKING:
@@ -62,14 +65,19 @@ class Counter:
     def __init__(self, transport: Transport, operations: Operations[Any], key: Key) -> None:
         self._run, self._operations, self._key = transport.run, operations, key
 
-    def add(self, delta: int = 1, **options: Unpack[ExpiringOptions]) -> int:
+    def add(
+        self, delta: int = 1, *, bound: int | None = None, **options: Unpack[ExpiringOptions]
+    ) -> int:
         """Adds a number at most once, and returns the total that its read quorum saw.
 
         Concurrent calls may get the same total. After `OutcomeUnknown`, a new call may count twice.
         With a `ttl`, the whole counter expires that long after its first increment.
         Like `ttl`, `expires_at` applies only to a new counter.
+
+        In a linearizable bucket the total is exact. A total that would pass `bound` raises
+        `BoundExceeded`: the bound is a maximum, or a minimum for a negative `delta`.
         """
-        return self._run(self._operations.increment(self._key, delta, options))
+        return self._run(self._operations.increment(self._key, delta, options, bound))
 
     def get(self, **options: Unpack[ReadOptions]) -> int:
         """The total; zero if the key does not exist."""
@@ -87,8 +95,28 @@ class DataTypes(Generic[T]):
         return Set(self._transport, self._operations, key)
 
     def counter(self, key: Key) -> Counter:
-        """The counter under a key, in a bucket of counters. This sends no request."""
+        """The counter under a key, in a bucket of counters or a linearizable bucket."""
         return Counter(self._transport, self._operations, key)
+
+    def lock(
+        self,
+        name: Key,
+        *,
+        lease: Duration = 10,
+        wait: Duration | None = None,
+        on_lost: Callable[[], object] | None = None,
+    ) -> AbstractContextManager[Lock]:
+        """Holds the lock on a key of a linearizable bucket for one `with` block.
+
+        If the lease is lost, the block runs on, and raises `LeaseLost` at its end.
+
+        Args:
+            lease: The time for which a dead holder blocks the lock: 500 ms to a day.
+            wait: The time after which to raise `LockHeld`, or the error of the last try. Zero
+                tries once, and `None` waits for ever, also through outages.
+            on_lost: Called once, in another thread, if the lease is lost while the block runs.
+        """
+        return holding(self._transport, Claim(self._operations, name, lease, wait), on_lost)
 
     def scan_page(
         self,

@@ -47,6 +47,10 @@ class OutcomeUnknown(Error):
     outcome_is_unknown = True
 
 
+class RetryTooLate(OutcomeUnknown):
+    """A linearizable key has had too many writes to tell whether an earlier attempt was applied."""
+
+
 class Unavailable(Error):
     """Nothing was written, and the same request may succeed later."""
 
@@ -89,6 +93,10 @@ class NotOrdered(InvalidRequest):
     """Only an ordered bucket can be scanned."""
 
 
+class NotLinearizable(InvalidRequest):
+    """Locks, `bound`, `if_version` and `if_value` need a linearizable bucket."""
+
+
 class RequestTooLong(InvalidRequest):
     """The request is over the frame limit of the nodes, and was not sent."""
 
@@ -113,7 +121,31 @@ class ContextRequired(Conflict):
 
 
 class ConditionFailed(Conflict):
-    """The condition of the write does not hold. This error has no values: read the key."""
+    """The condition of the write does not hold. This error has no `values`."""
+
+    version: int | None = None
+    """In a linearizable bucket, the version that the write has found; 0 for no value."""
+    value: Any = None
+    """The value of that version; `None` if there is none, or if a retry finds it replaced."""
+
+
+class BoundExceeded(Conflict):
+    """An increment in a linearizable bucket would pass its bound, or the range of 64 bits."""
+
+    total: int = 0
+    """The total without the increment."""
+
+
+class NotAnInteger(Conflict):
+    """An increment in a linearizable bucket has found a value that is not a decimal integer."""
+
+
+class LockHeld(Conflict):
+    """Another holder had the lock for the whole wait."""
+
+
+class LeaseLost(Conflict):
+    """The lease of a lock has ended, or another client has changed the lock's key."""
 
 
 class SetFull(Conflict):

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
-from typing import Literal, TypeAlias, TypedDict
+from typing import Any, Literal, TypeAlias, TypedDict
 
 Quorum: TypeAlias = int | Literal["one", "quorum", "all", "local", "each"]
 """A consistency level: a number of replicas, or its name."""
@@ -58,6 +58,13 @@ class ExpiringOptions(WriteOptions, total=False):
 class _Conditional(WriteOptions, total=False):
     if_unchanged: bool
     """Raise `ConditionFailed` unless the key has a value, and the context covers all its values."""
+    if_version: int | None
+    """Raise `ConditionFailed` unless the key has this version; 0 stands for no value.
+
+    The bucket must be linearizable: `None`, the version in other buckets, is a `ValueError`.
+    """
+    if_value: Any
+    """Like `if_version`, for the bytes to which the codec encodes this value."""
 
 
 class ReadWriteOptions(ReadOptions, WriteOptions, total=False):
@@ -69,7 +76,7 @@ class DeleteOptions(ReadOptions, _Conditional, total=False):
 
 
 class PutOptions(ExpiringOptions, _Conditional, total=False):
-    """Options of `put`. Across a network partition, two conditional puts may both succeed."""
+    """Options of `put`. Only a linearizable bucket keeps conditions exact under faults."""
 
     if_absent: bool
     """Raise `ConditionFailed` if the key has a value."""
@@ -98,6 +105,8 @@ class BucketOptions(TypedDict, total=False):
 
     type: Literal["bytes", "set", "counter"]
     conflict: Literal["siblings", "lww", "refuse"]
+    linearizable: bool
+    """A majority of a key's owners agrees on each write: for exact conditions, and locks."""
     durability: Literal["synced", "buffered"]
     ttl: Ttl
     ordered: bool

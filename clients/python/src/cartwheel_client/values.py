@@ -37,6 +37,8 @@ class Object(Generic[T]):
     from_fallbacks: bool = False
     """No owner replied, so `values` has only what was written while the owners were down."""
     _stored: Sequence[Any] = field(default=(), repr=False, compare=False)
+    version: int | None = None
+    """In a linearizable bucket, the version of the value; 0 if the key has none."""
 
     def __bool__(self) -> bool:
         return bool(self.values)
@@ -79,6 +81,8 @@ class Written:
 
     context: bytes
     """A write with this context replaces this write; a read with it is at least as new."""
+    version: int | None = field(default=None, kw_only=True)
+    """In a linearizable bucket, the new version; 0 after a delete that has found no value."""
 
 
 @dataclass(frozen=True)
@@ -98,6 +102,7 @@ class Updated(Generic[T]):
 
     value: T
     context: bytes
+    version: int | None = None
 
 
 @dataclass(frozen=True)

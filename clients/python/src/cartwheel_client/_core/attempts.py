@@ -59,12 +59,14 @@ class Attempts:
 
 def error_of(attempts: Sequence[Attempt]) -> Error:
     """The error of a request: that of its last attempt, unless any attempt is in doubt."""
+    refusal = attempts[-1].refusal
+    is_settled = refusal is not None and refusals.settles_all_attempts(refusal)
     # A refused login says more than another endpoint that is down.
     refused = [attempt for attempt in attempts if issubclass(attempt.error, NotAllowed)]
-    last = (refused or attempts)[-1]
+    last = refused[-1] if refused and not is_settled else attempts[-1]
     error = last.error(_listed(attempts))
     error.attempts, error.refusal = tuple(attempts), last.refusal
-    if not any(attempt.in_doubt for attempt in attempts):
+    if is_settled or error.outcome_is_unknown or not any(attempt.in_doubt for attempt in attempts):
         return error
     unknown = OutcomeUnknown(f"the write may have been applied: {error}")
     unknown.attempts, unknown.refusal, unknown.__cause__ = error.attempts, error.refusal, error

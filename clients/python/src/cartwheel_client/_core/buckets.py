@@ -22,6 +22,10 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
         raise TypeError(f"unexpected options {sorted(unknown)}")
     given = dict(options)
     value_type, ttl = given.pop("type", "bytes"), given.pop("ttl", "never")
+    if given.pop("linearizable", False):
+        if "conflict" in given:
+            raise ValueError("`linearizable` and `conflict` exclude each other")
+        given["conflict"] = "linearizable"
     majority = given.get("n", 3) // 2 + 1
     return {
         "id": 0,

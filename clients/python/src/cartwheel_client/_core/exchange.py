@@ -30,6 +30,8 @@ class Request(Generic[T]):
     owners: Collection[str] = ()
     restamp: Callable[[Refusal, list[Attempt]], bool] | None = None
     """Changes a write as a refusal demands, and says whether it did."""
+    turn: int | None = None
+    """Chooses the endpoint of the first attempt, in place of health and ownership."""
 
 
 class Exchange:
@@ -77,7 +79,10 @@ class Exchange:
     def _next_call(self, request: Request[T], attempts: Attempts) -> Call | None:
         now = time.monotonic()
         tried, skipped = attempts.tried, attempts.unconnected
-        endpoint = self.health.pick(now, tried, skipped, self.near, request.owners)
+        if request.turn is not None and not tried:
+            endpoint = self.health.nth(request.turn)
+        else:
+            endpoint = self.health.pick(now, tried, skipped, self.near, request.owners)
         if endpoint is None:
             return None
         tried.append(endpoint)

@@ -95,6 +95,11 @@ class Health(ForkAware):
             best = min(ranks.values())
             return self._take_turn([name for name in ranks if ranks[name] == best], now)
 
+    def nth(self, turn: int) -> str | None:
+        """The endpoints in strict rotation, whatever their health."""
+        names = list(self._endpoints)
+        return names[turn % len(names)] if names else None
+
     def _take_turn(self, equal: list[str], now: float) -> str:
         # Each cycle starts one endpoint later. Otherwise a program that alternates reads and
         # writes on two nodes would always read from one node and write to the other.

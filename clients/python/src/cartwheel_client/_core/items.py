@@ -9,6 +9,7 @@ from ..errors import Attempt, Refusal
 from ..options import ReadOptions, WriteOptions
 from ..values import Key
 from .clock import WriteClock
+from .messages import pack
 from .terms import PLAIN, Terms
 
 Quorums: TypeAlias = tuple[int | str | bool, ...]
@@ -103,6 +104,9 @@ class Write:
         """Hashes the content too, so that an id that is used twice by mistake does no harm."""
         digest = hashlib.blake2b(digest_size=16)
         parts = [key_bytes(given), self._bucket.encode(), self.key, self._context]
+        if isinstance(self._terms.condition, dict):
+            # A version or a value says what the write replaces, as a context does.
+            parts.append(pack(self._terms.condition))
         for part in parts if self._value is None else [*parts, self._value, *self._texts()]:
             digest.update(len(part).to_bytes(8, "big"))
             digest.update(part)

@@ -15,9 +15,17 @@ def key_hasher() -> Callable[[bytes], int]:
 
 
 def bucket_table(reply: Any) -> dict[str, tuple[bytes, int]]:
-    """The hash prefix and the replication factor of each bucket in a reply to `BucketList`."""
+    """The hash prefix and the number of coordinators of each bucket in a reply to `BucketList`."""
     buckets = [description["bucket"] for description in reply]
-    return {bucket["name"]: (bucket["id"].to_bytes(4, "big"), bucket["n"]) for bucket in buckets}
+    return {
+        bucket["name"]: (bucket["id"].to_bytes(4, "big"), _coordinators(bucket))
+        for bucket in buckets
+    }
+
+
+def _coordinators(bucket: Any) -> int:
+    # The other owners of a linearizable key forward its writes to the first.
+    return 1 if bucket.get("conflict") == "linearizable" else int(bucket["n"])
 
 
 class Layout:

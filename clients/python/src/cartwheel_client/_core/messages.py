@@ -22,8 +22,8 @@ WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH, BUCKET_CREATE})
 Stored: TypeAlias = list[list[Any]]
 """Siblings as on the wire: each is a value, its attributes and its expiry."""
 
-Got: TypeAlias = tuple[Stored, bytes, bool]
-"""Siblings, their context, and whether only fallbacks replied."""
+Got: TypeAlias = tuple[Stored, bytes, bool, int | None]
+"""Siblings, their context, whether only fallbacks replied, and a linearizable key's version."""
 
 
 class Page(NamedTuple):
@@ -71,16 +71,23 @@ def stored(siblings: Any) -> Stored:
     return checked
 
 
+def appended(kind: type[T], fields: Any, position: int) -> T | None:
+    """An optional field, which older nodes don't send."""
+    is_missing = len(fields) <= position or fields[position] is None
+    return None if is_missing else expect(kind, fields[position])
+
+
 def got(reply: Any) -> Got:
-    return stored(reply[0]), expect(bytes, reply[1]), len(reply) > 3 and reply[3] is True
+    from_fallbacks = len(reply) > 3 and reply[3] is True
+    return stored(reply[0]), expect(bytes, reply[1]), from_fallbacks, appended(int, reply, 4)
 
 
 def written(reply: Any) -> Written:
-    return Written(expect(bytes, reply[0]))
+    return Written(expect(bytes, reply[0]), version=appended(int, reply, 4))
 
 
 def deleted(reply: Any) -> Deleted:
-    return Deleted(expect(bytes, reply[0]), found(reply))
+    return Deleted(expect(bytes, reply[0]), found(reply), version=appended(int, reply, 3))
 
 
 def found(reply: Any) -> int:
@@ -123,6 +130,7 @@ def _refusal(reply: Any) -> Refusal:
 
 # The fields that the client acts on, by their position.
 _FIELDS: dict[str, dict[int, Callable[[Any], object]]] = {
+    "BoundExceeded": {0: lambda field: expect(int, field)},
     "Overloaded": {0: lambda field: expect(int, field)},
     "WrongStamp": {0: lambda field: expect(int, field), 1: lambda field: expect(int, field)},
     "Outranked": {0: lambda field: expect(bytes, field), 1: lambda field: expect(int, field)},
@@ -135,4 +143,6 @@ def _variant(detail: Any) -> tuple[str, Any]:
     [(name, fields)] = [(detail, None)] if isinstance(detail, str) else detail.items()
     for position, check in _FIELDS.get(name, {}).items():
         check(expect(list, fields)[position])
+    if name == "ConditionFailed":
+        fields = [expect(list, fields)[0], appended(int, fields, 1), appended(bytes, fields, 2)]
     return name, fields

@@ -4,7 +4,15 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
 from ..codec import BYTES, Codec
-from ..errors import BadValue, BatchError, Conflict, Error, IncompleteListing
+from ..errors import (
+    BadValue,
+    BatchError,
+    BoundExceeded,
+    ConditionFailed,
+    Conflict,
+    Error,
+    IncompleteListing,
+)
 from ..options import Duration
 from ..values import Deleted, Key, Object, PutItem, Written
 from . import batch, messages, refusals
@@ -30,6 +38,9 @@ class Operations(Generic[T]):
     def __init__(self, exchange: Exchange, follower: Follower, name: str, codec: Codec[T]) -> None:
         self._exchange, self._follower, self._name, self._codec = exchange, follower, name, codec
 
+    def with_codec(self, codec: Codec[R]) -> "Operations[R]":
+        return Operations(self._exchange, self._follower, self._name, codec)
+
     def deadline(self, options: Options) -> float:
         return self._exchange.deadline(options.get("timeout"))
 
@@ -40,7 +51,7 @@ class Operations(Generic[T]):
 
     def put(self, item: PutItem[T], options: Options) -> Steps[Written]:
         levels = quorums(options, PUT_OPTIONS)
-        return self.write(item, levels, terms(options), self.deadline(options))
+        return self.write(item, levels, self._terms(options), self.deadline(options))
 
     def add(self, key: Key, elements: Iterable[T], options: Options) -> Steps[int]:
         encoded = self._elements(elements)
@@ -52,30 +63,32 @@ class Operations(Generic[T]):
         levels, deadline = quorums(options, WRITE_OPTIONS), self.deadline(options)
         read_levels = quorums({"strict": options.get("strict")}, READ_OPTIONS)
         key, part = key_bytes(key), {"Elements": self._elements(elements)}
-        stored, context, _ = yield from self.fetch(key, read_levels, deadline, part)
+        stored, context, *_ = yield from self.fetch(key, read_levels, deadline, part)
         if stored:
             yield from self.erase(key, context, levels, PLAIN, deadline)
         return len(stored)
 
     def contains(self, key: Key, element: T, options: Options) -> Steps[bool]:
         levels, part = quorums(options, READ_OPTIONS), {"Elements": [self._encoded(element)]}
-        stored, _, _ = yield from self.fetch(key_bytes(key), levels, self.deadline(options), part)
+        stored, *_ = yield from self.fetch(key_bytes(key), levels, self.deadline(options), part)
         return bool(stored)
 
-    def increment(self, key: Key, delta: int, options: Options) -> Steps[int]:
-        if type(delta) is not int or not -(2**63) <= delta < 2**63:
-            raise ValueError(f"an increment is a signed 64-bit integer, not {delta!r}")
-        return self._apply(key, {"Increment": delta}, messages.total, options)
+    def increment(
+        self, key: Key, delta: int, options: Options, bound: int | None = None
+    ) -> Steps[int]:
+        operation: Operation = {"Increment": _signed("an increment", delta)}
+        if bound is not None:
+            operation = {"IncrementWithin": (delta, _signed("a bound", bound))}
+        return self._apply(key, operation, messages.total, options)
 
     def total(self, key: Key, options: Options) -> Steps[int]:
-        numbers = Operations(self._exchange, self._follower, self._name, _DECIMAL)
-        return (yield from numbers.get(key, b"", options)).value() or 0
+        return (yield from self.with_codec(_DECIMAL).get(key, b"", options)).value() or 0
 
     def delete(
         self, key: Key, context: bytes, request_id: str | bytes | None, options: Options
     ) -> Steps[Deleted]:
         levels, deadline = quorums(options, DELETE_OPTIONS), self.deadline(options)
-        return self.erase(key, context, levels, terms(options), deadline, request_id)
+        return self.erase(key, context, levels, self._terms(options), deadline, request_id)
 
     def fetch(
         self, key: bytes, levels: Quorums, deadline: float, part: Part = None, context: bytes = b""
@@ -84,15 +97,21 @@ class Operations(Generic[T]):
         return self._ask(Request(messages.GET, lambda: body, messages.got), key, deadline)
 
     def write(
-        self, item: PutItem[T], levels: Quorums, own: Terms, deadline: float
+        self,
+        item: PutItem[T],
+        levels: Quorums,
+        own: Terms,
+        deadline: float,
+        turn: int | None = None,
     ) -> Steps[Written]:
-        return self._send(messages.PUT, self._put(item, levels, own), messages.written, deadline)
+        write = self._put(item, levels, own)
+        return self._send(messages.PUT, write, messages.written, deadline, turn)
 
     def rewrite(
         self, key: bytes, got: messages.Got, levels: Quorums, own: Terms, deadline: float
     ) -> Steps[Written]:
         """Writes the only sibling of a read again, without decoding its value."""
-        [[value, attributes, *_]], context, _ = got
+        [[value, attributes, *_]], context, *_ = got
         clock = self._exchange.clock
         write = Write(clock, self._name, key, value, context, attributes, levels, None, own)
         return self._send(messages.PUT, write, messages.written, deadline)
@@ -155,6 +174,11 @@ class Operations(Generic[T]):
     def _encoded(self, value: T) -> bytes:
         return as_bytes("an encoded value (see `codec`)", self._codec.encode(value))
 
+    def _terms(self, options: Options) -> Terms:
+        if "if_value" in options:
+            options = {**options, "if_value": self._encoded(options["if_value"])}
+        return terms(options)
+
     def _elements(self, elements: Iterable[T]) -> list[bytes]:
         return list(dict.fromkeys(map(self._encoded, elements)))
 
@@ -190,10 +214,15 @@ class Operations(Generic[T]):
         )
 
     def _send(
-        self, kind: int, write: Write, decode: Callable[[Any], R], deadline: float
+        self,
+        kind: int,
+        write: Write,
+        decode: Callable[[Any], R],
+        deadline: float,
+        turn: int | None = None,
     ) -> Steps[R]:
         request = Request(kind, lambda: messages.pack(write.fields()), decode)
-        request.restamp = write.restamp
+        request.restamp, request.turn = write.restamp, turn
         return self._ask(request, write.key, deadline, write.is_repeat)
 
     def _ask(
@@ -207,7 +236,7 @@ class Operations(Generic[T]):
         try:
             return (yield from self._exchange.ask(request, attempts))
         except Conflict as conflict:
-            self._add_siblings(conflict)
+            self._add_details(conflict)
             raise
 
     def _batch(
@@ -232,19 +261,27 @@ class Operations(Generic[T]):
             if not isinstance(reply, Error):
                 return result(reply)
             if isinstance(reply, Conflict):
-                self._add_siblings(reply)
+                self._add_details(reply)
             return reply
         except BadValue as error:
             return error
 
-    def _add_siblings(self, conflict: Conflict) -> None:
-        if conflict.refusal and (carried := refusals.siblings(conflict.refusal)):
+    def _add_details(self, conflict: Conflict) -> None:
+        if (refusal := conflict.refusal) is None:
+            return
+        if isinstance(conflict, ConditionFailed):
+            _, conflict.version, value = refusal.details
+            if value is not None:
+                [conflict.value] = self._values([[value]], b"")
+        elif isinstance(conflict, BoundExceeded):
+            conflict.total = refusal.details[0]
+        elif carried := refusals.siblings(refusal):
             stored, context = carried
             conflict.values, conflict.context = self._values(stored, context), context
 
     def decoded(self, got: messages.Got) -> Object[T]:
-        stored, context, from_fallbacks = got
-        return Object(self._values(stored, context), context, from_fallbacks, stored)
+        stored, context, from_fallbacks, version = got
+        return Object(self._values(stored, context), context, from_fallbacks, stored, version)
 
     def _values(self, stored: messages.Stored, context: bytes) -> list[T]:
         values = [sibling[0] for sibling in stored]
@@ -256,6 +293,12 @@ class Operations(Generic[T]):
             error = BadValue(f"can't decode a value in {self._name}: {type(cause).__name__}")
             error.values, error.context = values, context
             raise error from cause
+
+
+def _signed(what: str, number: int) -> int:
+    if type(number) is not int or not -(2**63) <= number < 2**63:
+        raise ValueError(f"{what} is a signed 64-bit integer, not {number!r}")
+    return number
 
 
 def _batch_error(outcomes: Sequence[object]) -> BatchError:

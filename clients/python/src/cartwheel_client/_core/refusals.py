@@ -7,14 +7,18 @@ from .steps import Failure
 
 _BY_NAME: dict[str, type[Error]] = {
     "BadContext": errors.BadContext,
+    "BoundExceeded": errors.BoundExceeded,
     "BucketExists": errors.BucketExists,
     "ConditionFailed": errors.ConditionFailed,
     "ContextRequired": errors.ContextRequired,
     "CounterOverflow": errors.CounterOverflow,
     "Forbidden": errors.Forbidden,
+    "NotAnInteger": errors.NotAnInteger,
+    "NotLinearizable": errors.NotLinearizable,
     "NotOrdered": errors.NotOrdered,
     "Overloaded": errors.Overloaded,
     "RecordTooLarge": errors.RecordTooLarge,
+    "RetryTooLate": errors.RetryTooLate,
     "SetFull": errors.SetFull,
     "TimedOut": errors.TimedOut,
     "TlsRequired": errors.TlsRequired,
@@ -35,6 +39,8 @@ _BY_KIND: dict[str, type[Error]] = {
     "NotAllowed": errors.NotAllowed,
 }
 
+_NEVER_RETRIED = ("Outranked", "CallLost", "LayoutUndecided", "IncrementInDoubt", "RetryTooLate")
+
 
 def failure(refusal: Refusal) -> Failure:
     error = _BY_NAME.get(refusal.name) or _BY_KIND.get(refusal.kind, Error)
@@ -46,9 +52,16 @@ def leaves_outcome_open(refusal: Refusal) -> bool:
     return refusal.kind == "OutcomeUnknown" or refusal.kind not in _BY_KIND
 
 
+def settles_all_attempts(refusal: Refusal) -> bool:
+    """Whether a linearizable bucket has decided that no attempt of the write is ever applied."""
+    if refusal.name == "ConditionFailed":
+        return refusal.details[1] is not None
+    return refusal.name in ("BoundExceeded", "NotAnInteger")
+
+
 def is_worth_a_retry(refusal: Refusal) -> bool:
     if refusal.kind == "OutcomeUnknown":
-        return refusal.name not in ("Outranked", "CallLost", "LayoutUndecided", "IncrementInDoubt")
+        return refusal.name not in _NEVER_RETRIED
     return refusal.kind in ("Retry", "RetryElsewhere")
 
 

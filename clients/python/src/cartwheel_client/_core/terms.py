@@ -16,11 +16,14 @@ PUT_OPTIONS = PutOptions.__optional_keys__
 Expiry: TypeAlias = str | dict[str, int] | None
 """`None` is the bucket's time to live."""
 Operation: TypeAlias = dict[str, Any]
+Condition: TypeAlias = str | dict[str, int | bytes] | None
+
+_FLAGS = {"if_absent": "Absent", "if_unchanged": "Unchanged"}
 
 
 class Terms(NamedTuple):
     expiry: Expiry = None
-    condition: str | None = None
+    condition: Condition = None
     operation: Operation | None = None
     """The change of a set or a counter, in place of a value to store."""
 
@@ -43,12 +46,21 @@ def latest_expiry(stored: Stored) -> Expiry:
     return "Never" if None in times else {"At": max(times)}
 
 
-def _condition(options: Mapping[str, Any]) -> str | None:
-    if not options.get("if_absent"):
-        return "Unchanged" if options.get("if_unchanged") else None
-    if options.get("if_unchanged"):
-        raise ValueError("if_absent and if_unchanged exclude each other")
-    return "Absent"
+def _condition(options: Mapping[str, Any]) -> Condition:
+    given: list[Condition] = [name for flag, name in _FLAGS.items() if options.get(flag)]
+    if "if_version" in options:
+        given.append({"Version": _version(options["if_version"])})
+    if "if_value" in options:
+        given.append({"Value": options["if_value"]})
+    if len(given) > 1:
+        raise ValueError("if_absent, if_unchanged, if_version and if_value exclude each other")
+    return given[0] if given else None
+
+
+def _version(version: object) -> int:
+    if type(version) is not int or not 0 <= version < 2**64:
+        raise ValueError(f"if_version must be a version of a linearizable key, not {version!r}")
+    return version
 
 
 def _after(ttl: object) -> Expiry:

@@ -50,7 +50,7 @@ def replace(bucket: Operations[T], item: PutItem[T], options: Options) -> Steps[
     levels = quorums({"notfound_ok": True, **options}, UpdateOptions.__optional_keys__)
     key, own, rounds = key_bytes(item.key), terms(options), _Rounds(bucket.deadline(options))
     while True:
-        _, context, _ = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
+        _, context, *_ = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
         try:
             item = dataclasses.replace(item, context=context)
             return (yield from bucket.write(item, levels, own, rounds.deadline))
@@ -66,19 +66,20 @@ def delete(
     request_id: str | bytes | None,
     options: Options,
 ) -> Steps[Deleted]:
-    if context is not None:
-        return (yield from bucket.delete(key, context, request_id, options))
+    if context is not None or "if_version" in options or "if_value" in options:
+        return (yield from bucket.delete(key, context or b"", request_id, options))
     if request_id is not None:
         raise ValueError("`request_id` needs a context: a repeat would read, and delete, anew")
     key, levels = key_bytes(key), quorums(options, DELETE_OPTIONS)
     own, rounds = terms(options), _Rounds(bucket.deadline(options))
     while True:
-        stored, context, _ = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
+        stored, context, _, version = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
         if not stored:
-            return Deleted(context, 0)
+            return Deleted(context, 0, version=version)
         try:
             done = yield from bucket.erase(key, context, levels, own, rounds.deadline)
-            return Deleted(done.context, len(stored))
+            # Of two racing deletes in a linearizable bucket, only one finds the value.
+            return Deleted(done.context, len(stored)) if version is None else done
         except ConditionFailed as error:
             yield from rounds.start_over(error)
 
@@ -123,7 +124,8 @@ class Update(Generic[T]):
             value = change(self._merged(got) if got[0] else None)
             condition = ("Unchanged" if got[0] else "Absent") if is_conditional else None
             try:
-                return Updated(value, (yield from self._write(value, got, condition)).context)
+                written = yield from self._write(value, got, condition)
+                return Updated(value, written.context, written.version)
             except TooManySiblings as error:
                 yield from self._rounds.start_over(error)
                 got = _carried(error)
@@ -147,7 +149,7 @@ class Update(Generic[T]):
                 yield from self._write(self._merged(part), part)
 
     def _write(self, value: T, got: Got, condition: str | None = None) -> Steps[Written]:
-        stored, context, _ = got
+        stored, context, *_ = got
         item, own = (
             PutItem(self._key, value, context),
             Terms(self._expiry or latest_expiry(stored), condition),
@@ -164,4 +166,4 @@ class Update(Generic[T]):
 def _carried(error: Conflict) -> Got:
     siblings = error.refusal and refusals.siblings(error.refusal)
     assert siblings
-    return *siblings, False
+    return *siblings, False, None
