@@ -21,6 +21,8 @@ pub enum Feature {
     Files,
     /// Puts and deletes in a last-writer-wins bucket that operators change.
     Cache,
+    /// Gets, compare-and-sets, increments and leases in a linearizable bucket.
+    Registers,
     /// Times to live, of writes and of buckets.
     Expiry,
     /// Conditional writes.
@@ -96,7 +98,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 2] = [(Http, 50), (Upgrade, 30)];
+const LATER_CHANCES: [(Feature, u64); 3] = [(Http, 50), (Upgrade, 30), (Registers, 65)];
 
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
@@ -157,7 +159,7 @@ impl Features {
 
     /// Removes the features that need a bucket of the typed workload if there is none, and says whether it has done so.
     pub(crate) fn need_buckets(&mut self) -> bool {
-        let lacks_buckets = ![Sets, Counters, Files, Cache].into_iter().any(|workload| self.has(workload));
+        let lacks_buckets = ![Sets, Counters, Files, Cache, Registers].into_iter().any(|workload| self.has(workload));
         self.0.retain(|feature| {
             !(lacks_buckets && matches!(feature, Expiry | BucketUpdates | Truncations | BucketDeletions | Backups))
         });

@@ -115,4 +115,12 @@ pub(super) const SOMETIMES: &[&str] = &[
     "command: backup prune",
     "command: restore of a bucket",
     "a node that has drained",
+    "a linearizable get",
+    "a linearizable write",
+    "a linearizable write of unknown outcome",
+    "a linearizable request that was refused",
+    "a compare-and-set that failed",
+    "an increment that met its bound",
+    "a proposer that was preempted",
+    "a linearizable read that had to write",
 ];

@@ -116,8 +116,13 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
         let weight = dice.between(1, 9);
         mix = mix.weight(kind, if features.has(Feature::Fault(kind)) { weight } else { 0 });
     }
-    // Expiry follows the majority of the clocks.
-    if features.has(Feature::Expiry) { mix.only_clock_of(dice.between(1, nodes + 1)) } else { mix }
+    // Expiry follows the majority of the clocks, and so do the versions of a register after a truncation.
+    let empties = features.has(Feature::Truncations) || features.has(Feature::BucketDeletions);
+    if features.has(Feature::Expiry) || features.has(Feature::Registers) && empties {
+        mix.only_clock_of(dice.between(1, nodes + 1))
+    } else {
+        mix
+    }
 }
 
 /// When the clients work: during the faults, and again once tombstones are purged.

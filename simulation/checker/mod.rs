@@ -29,6 +29,7 @@ mod bucket_ids;
 mod covering;
 mod ending;
 mod key;
+mod linearizable;
 mod listing;
 mod lww;
 mod metadata;
@@ -45,6 +46,7 @@ use cartwheel::version::ConflictRule;
 
 use crate::history::{Asked, BucketKey, History, Page, Read, Write};
 
+pub use linearizable::check_register;
 pub use violation::Violation;
 
 /// All violations of a history.
@@ -65,6 +67,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     let ids = bucket_ids::BucketIds::of(history);
     violations.extend(metadata::check(history, &ids));
     violations.extend(typed::check(history, &ids));
+    violations.extend(linearizable::check(history, &ids));
     violations.extend(listing::check(history, &writes));
     violations.extend(ending::check(history, &writes));
     violations.extend(history.too_few.iter().cloned().map(Violation::QuorumNotMet));

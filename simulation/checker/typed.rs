@@ -19,7 +19,7 @@ use crate::history::{BucketKey, History, NEVER, Sees, Shows, Span, Takes, TypedB
 const CLOCK_ERROR: Duration = Duration::from_millis(600);
 
 pub(super) fn check(history: &History, ids: &BucketIds<'_>) -> Vec<Violation> {
-    let keys = history.typed_keys.iter();
+    let keys = history.typed_keys.iter().filter(|key| TypedBucket::of(key) != Some(TypedBucket::Registers));
     let keys = keys.filter_map(|key| Some(TypedKey::new(history, ids, key, TypedBucket::of(key)?)));
     keys.flat_map(|key| key.violations()).collect()
 }
@@ -68,7 +68,7 @@ impl<'a> TypedKey<'a> {
         match bucket {
             TypedBucket::Sets => own.follow_later_adds(),
             TypedBucket::Counters => own.share_windows(),
-            TypedBucket::Files | TypedBucket::Cache => {}
+            TypedBucket::Files | TypedBucket::Cache | TypedBucket::Registers => {}
         }
         own
     }

@@ -202,6 +202,13 @@ pub enum Violation {
     QuorumNotMet(String),
     /// A dot names two things.
     DotReused(String),
+    /// No order of the operations on a register explains their results.
+    NotLinearizable {
+        /// The key.
+        key: BucketKey,
+        /// The first result that is wrong.
+        first: String,
+    },
     /// A request did not end, or not in time.
     PastDeadline {
         /// When it was asked.

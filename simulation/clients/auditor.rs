@@ -165,6 +165,8 @@ impl Auditor {
             self.count("a tombstone that was purged", purged);
             let settled = counters.replicas.pruned;
             self.count("a record that lost old counters", settled);
+            self.count("a proposer that was preempted", counters.coordinators.consensus.preemptions);
+            self.count("a linearizable read that had to write", counters.coordinators.consensus.rewrites);
         }
         match self.status_at_rest(client).await {
             Ok(status) => {

@@ -20,7 +20,7 @@ use super::Cluster;
 use super::typed_client::items_of;
 use super::typed_worker::Workload;
 use crate::dice::Dice;
-use crate::history::{BucketKey, Sees, Shows, Span, TypedBucket, TypedRead};
+use crate::history::{BucketKey, Does, Expects, RegisterCall, Sees, Shows, Span, Told, TypedBucket, TypedRead};
 use crate::simulation::{millis, secs};
 
 /// The bucket into which another one is restored.
@@ -86,6 +86,18 @@ impl Operator<'_> {
     fn record(&self, key: &BucketKey, span: Span, items: Vec<String>) {
         let items = Vec::from_iter(BTreeSet::from_iter(items));
         self.cluster.note(&format!("since {}: the backup of {key} has {items:?}", span.asked.as_micros()));
+        if TypedBucket::of(key) == Some(TypedBucket::Registers) {
+            let call = RegisterCall {
+                key: key.key.to_string(),
+                asked: span.asked,
+                ended: span.ended,
+                does: Does::Backup,
+                expects: Expects::Anything,
+                told: Told::Found(0, items.into_iter().next()),
+                context: Bytes::new(),
+            };
+            return self.cluster.history.borrow_mut().register_calls.push(call);
+        }
         let read = TypedRead {
             key: key.clone(),
             span,

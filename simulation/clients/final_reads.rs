@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use super::cluster::Cluster;
+use super::registers::Registers;
 use super::typed_client::TypedClient;
-use crate::history::{BucketKey, Sees};
+use crate::history::{BucketKey, Does, Expects, Sees, TypedBucket};
 
 /// How often the last look tries a read, and the time between two attempts.
 const ATTEMPTS: u32 = 20;
@@ -18,7 +19,13 @@ pub(super) async fn final_reads(cluster: &Cluster, node: u64) {
     }
     let client = TypedClient::new(cluster, cluster.library_client(vec![node], 4, None).await);
     for key in &keys {
-        persist(cluster, key, async || client.get(key, Sees::Everything, Duration::from_secs(5)).await.is_some()).await;
+        let timeout = Duration::from_secs(5);
+        if TypedBucket::of(key) == Some(TypedBucket::Registers) {
+            let registers = Registers { cluster, bucket: client.bucket(key), timeout, ttl: None, http: None };
+            persist(cluster, key, async || registers.call(&key.key, Does::Get, Expects::Anything).await).await;
+        } else {
+            persist(cluster, key, async || client.get(key, Sees::Everything, timeout).await.is_some()).await;
+        }
     }
     for bucket in keys.chunk_by(|one, other| one.bucket == other.bucket) {
         persist(cluster, &bucket[0], async || client.list(&bucket[0], Sees::Everything, None).await).await;

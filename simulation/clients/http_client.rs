@@ -63,9 +63,15 @@ pub(super) async fn send(
     }
     cluster.happened("a write over HTTP");
     let context = head.lines().find_map(|line| BASE64_STANDARD.decode(line.strip_prefix("cartwheel-context: ")?).ok());
+    let version = head.lines().find_map(|line| line.strip_prefix("cartwheel-version: ")?.parse().ok());
     let found = body["found"].as_u64().unwrap_or(0) as usize;
-    let written =
-        Written { context: Context::from_bytes(context.unwrap_or_default()), explain: None, found, in_doubt: true };
+    let written = Written {
+        context: Context::from_bytes(context.unwrap_or_default()),
+        explain: None,
+        found,
+        in_doubt: true,
+        version,
+    };
     Ok(Some((written, body["total"].as_i64())).filter(|_| found > 0 || *plain != Plain::Expire))
 }
 

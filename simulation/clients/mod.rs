@@ -14,6 +14,7 @@ mod metadata_commands;
 mod operator;
 mod recorded;
 mod recovery;
+mod registers;
 mod typed_client;
 mod typed_worker;
 mod work;

@@ -185,16 +185,16 @@ impl TypedClient {
 
     /// The outcome of a condition is a strict read.
     fn note_condition(&self, write: &TypedWrite, result: &Result<Written, Error>) {
-        let shows = match (write.condition, result.as_ref().map_err(Error::refusal), &write.takes) {
+        let shows = match (&write.condition, result.as_ref().map_err(Error::refusal), &write.takes) {
             (Some(Condition::Absent), Ok(_), _)
-            | (_, Err(Some(RequestError::ConditionFailed { exists: false })), _) => Shows::AtMost(Vec::new()),
+            | (_, Err(Some(RequestError::ConditionFailed { exists: false, .. })), _) => Shows::AtMost(Vec::new()),
             (Some(Condition::Unchanged), Ok(_), Takes::Read(read)) => {
                 match self.cluster.history.borrow().typed_reads[*read].shows.clone() {
                     Shows::Items(items) => Shows::AtMost(items),
                     shows => shows,
                 }
             }
-            (_, Err(Some(RequestError::ConditionFailed { exists: true })), _) => Shows::Something,
+            (_, Err(Some(RequestError::ConditionFailed { exists: true, .. })), _) => Shows::Something,
             _ => return,
         };
         self.cluster.happened(if result.is_ok() { "a condition that held" } else { "a condition that failed" });

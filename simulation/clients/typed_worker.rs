@@ -10,6 +10,7 @@ use futures::{FutureExt, TryFutureExt};
 
 use super::cluster::{ClientResult, Cluster};
 use super::http_client;
+use super::registers::Registers;
 use super::typed_client::{Done, Plain, TypedClient};
 use super::work::RetryPolicy;
 use crate::dice::Dice;
@@ -107,6 +108,7 @@ impl TypedWorker<'_> {
     async fn step(&mut self) {
         let (bucket, slot) = (*self.dice.pick(&self.load.buckets), self.dice.below(2));
         let key = match bucket {
+            TypedBucket::Registers => return self.registers().await,
             TypedBucket::Counters => self.counter(slot).0,
             TypedBucket::Files => {
                 BucketKey::new(bucket.name(), self.dice.pick::<&str>(&["a/1", "a/2", "b/1", "cc", SESSION]))
@@ -139,9 +141,22 @@ impl TypedWorker<'_> {
             }
             (18..24, TypedBucket::Files) => self.delete(&key).await,
             (_, TypedBucket::Files) => self.put_file(&key).await,
-            (_, TypedBucket::Cache) => {
+            _ => {
                 let write = TypedWrite { takes: Takes::Older, ..self.write_to(&key) };
                 self.put(write, Context::default()).await;
+            }
+        }
+    }
+
+    /// A burst of operations, since a fault shows only if it meets one in flight.
+    async fn registers(&mut self) {
+        for _ in 0..self.dice.between(1, 6) {
+            let bucket = self.client.bucket(&BucketKey::new(TypedBucket::Registers.name(), ""));
+            let ttl = self.load.short_ttl.map(|ttl| ttl / *self.dice.pick(&[1, 4, 40]));
+            let http = (self.load.has_http && self.dice.one_in(3)).then(|| *self.dice.pick(&self.cluster.serving()));
+            Registers { cluster: self.cluster, bucket, timeout: self.timeout(), ttl, http }.step(self.dice).await;
+            if self.cluster.now() >= self.load.until {
+                return;
             }
         }
     }
@@ -193,7 +208,7 @@ impl TypedWorker<'_> {
         let put = match write.condition {
             Some(Condition::Absent) => put.if_absent(),
             Some(Condition::Unchanged) => put.if_unchanged(),
-            None => put,
+            _ => put,
         };
         write.adds = Some(value);
         self.client.write(write, put).await;
@@ -261,7 +276,8 @@ impl TypedWorker<'_> {
             Plain::Expire => {
                 self.cluster.happened("a change of an expiry");
                 let expire = if let Ttl::Own(ttl) = ttl { bucket.expire(key, ttl) } else { bucket.persist(key) };
-                let written = Written { context: Context::default(), explain: None, found: 1, in_doubt: true };
+                let written =
+                    Written { context: Context::default(), explain: None, found: 1, in_doubt: true, version: None };
                 with_options!(self, write, expire)
                     .send()
                     .map_ok(|was_found| was_found.then_some((written, None)))
@@ -362,6 +378,7 @@ impl TypedLoad {
             (Feature::Counters, TypedBucket::Counters),
             (Feature::Files, TypedBucket::Files),
             (Feature::Cache, TypedBucket::Cache),
+            (Feature::Registers, TypedBucket::Registers),
         ];
         let short_ttl = features.has(Feature::Expiry).then_some(secs(dice.between(2, 8)));
         Self(Workload {

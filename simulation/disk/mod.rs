@@ -186,7 +186,8 @@ impl Disk {
     /// The record that the disk holds, in whatever state.
     pub fn found(&self, key: &StoredKey) -> Option<Bytes> {
         let memory = self.store.memory();
-        memory.written(Family::Objects, key.as_bytes())
+        // Equal records may differ in the local mark of a vote.
+        memory.written(Family::Objects, key.as_bytes()).map(|record| Record::with_vote(record, false))
     }
 }
 

@@ -7,6 +7,7 @@ mod dropped_ids;
 mod json;
 mod operation;
 mod read;
+mod register;
 mod span;
 mod typed;
 mod write;
@@ -32,6 +33,7 @@ pub use json::json_lines;
 pub use operation::{Asked, Ended};
 pub use read::Read;
 pub use read::{Excerpt, Page};
+pub use register::{Does, Expects, RegisterCall, Told};
 pub(crate) use span::START;
 pub use span::{NEVER, Span};
 pub use typed::{Sees, Shows, Takes, TypedBucket, TypedRead, TypedWrite};
@@ -55,6 +57,8 @@ pub struct History {
     pub typed_writes: Vec<TypedWrite>,
     /// The reads of the typed workload, in the order in which they ended.
     pub typed_reads: Vec<TypedRead>,
+    /// The operations on the linearizable bucket, in the order in which they were asked.
+    pub register_calls: Vec<RegisterCall>,
     /// The keys of the typed workload.
     pub typed_keys: BTreeSet<BucketKey>,
     /// The commands that change the metadata, in the order in which they were asked.

@@ -26,10 +26,12 @@ pub enum TypedBucket {
     Files,
     /// Last writer wins.
     Cache,
+    /// Linearizable and ordered.
+    Registers,
 }
 
 impl TypedBucket {
-    const ALL: [Self; 4] = [Self::Sets, Self::Counters, Self::Files, Self::Cache];
+    const ALL: [Self; 5] = [Self::Registers, Self::Sets, Self::Counters, Self::Files, Self::Cache];
 
     /// The name in the cluster.
     pub fn name(self) -> &'static str {
@@ -38,6 +40,7 @@ impl TypedBucket {
             Self::Counters => "counters",
             Self::Files => "files",
             Self::Cache => "cache",
+            Self::Registers => "registers",
         }
     }
 
@@ -53,10 +56,14 @@ impl TypedBucket {
             value_type: match self {
                 Self::Sets => ValueType::Set,
                 Self::Counters => ValueType::Counter,
-                Self::Files | Self::Cache => ValueType::Bytes,
+                Self::Files | Self::Cache | Self::Registers => ValueType::Bytes,
             },
-            conflict: if self == Self::Cache { ConflictRule::Lww } else { ConflictRule::Siblings },
-            ordered: self == Self::Files,
+            conflict: match self {
+                Self::Cache => ConflictRule::Lww,
+                Self::Registers => ConflictRule::Linearizable,
+                _ => ConflictRule::Siblings,
+            },
+            ordered: matches!(self, Self::Files | Self::Registers),
             stamp_on_arrival: self == Self::Cache,
             siblings_max: SIBLINGS_MAX,
             ttl_ms: ttl.map_or(0, |ttl| ttl.as_millis() as u64),

@@ -26,6 +26,7 @@ mod mix;
 mod operator_faults;
 mod peer_states;
 mod rebalance;
+mod registers;
 mod request_ids;
 mod same_seed;
 mod scenarios;

@@ -35,7 +35,7 @@ macro_rules! kinds_of_violations {
 kinds_of_violations! {
     Lost Resurrected Expired Undone Invented Missed Reappeared FalseSibling DuplicateSibling BlindPutAccepted TwoValues StaleRead WrongStamp
     StampBehind StampAhead NotListed WronglyListed ListedTwice ListedOutOfOrder PageTooLong
-    IncompleteElsewhere PagePastDeadline DotReused PastDeadline QuorumNotMet
+    IncompleteElsewhere PagePastDeadline DotReused PastDeadline QuorumNotMet NotLinearizable
 }
 
 /// One test for all, because what is planted is planted for the whole process.
@@ -76,6 +76,20 @@ fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
     assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
     let unshown: Vec<_> = KINDS.iter().filter(|kind| !shown.contains(*kind)).collect();
     assert!(chosen.is_some() || unshown.is_empty(), "nothing shows {unshown:?}");
+}
+
+#[test]
+fn every_planted_bug_of_consensus_is_found_among_the_interleavings() {
+    let _alone = PLANTING.lock();
+    let is_unnoticed = |(bug, from): &&(PlantedBug, u64)| {
+        plant(Some(*bug));
+        let red = (*from..from + 5_000).find_map(|seed| cases::interleavings::run(seed).err());
+        plant(None);
+        println!("{bug:?}: {red:?}");
+        red.is_none()
+    };
+    let unnoticed: Vec<_> = bugs::OF_CONSENSUS.iter().filter(is_unnoticed).collect();
+    assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
 }
 
 /// The report of a run that shows what it must not.

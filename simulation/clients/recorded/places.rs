@@ -32,7 +32,9 @@ impl Recorder {
         // A small cluster has fewer owners than the bucket asks for.
         let most = u8::try_from(explain.owners.len()).unwrap_or(u8::MAX);
         let required = required.min(most);
-        let by_owners = if self.has_fallbacks() { self.policy.pw.min(required) } else { required };
+        // The node that joins after the faults gives a cluster of three its first fallback.
+        let has_grown = explain.epoch > 1 && !self.policy.is_strict() && !self.is_strict();
+        let by_owners = if self.has_fallbacks() || has_grown { self.policy.pw.min(required) } else { required };
         let enough = |nodes: &BTreeSet<_>, required| nodes.len() >= usize::from(required);
         if !enough(&places.all, required) || !enough(&places.owners, by_owners) {
             let (key, value) = (&write.key, &write.value);

@@ -137,7 +137,8 @@ pub fn racing_conditional_writes(seed: u64) -> Simulation {
         cluster.until(secs(3)).await;
         create(&cluster, |_| ()).await?;
         let nodes = [at(&cluster, 1).await, at(&cluster, 2).await, at(&cluster, 3).await];
-        let has_lost = |error: &Error| matches!(error.refusal(), Some(RequestError::ConditionFailed { exists: true }));
+        let has_lost =
+            |error: &Error| matches!(error.refusal(), Some(RequestError::ConditionFailed { exists: true, .. }));
         let losers = |outcomes: Vec<Result<_, Error>>| {
             outcomes.iter().filter(|outcome| outcome.as_ref().is_err_and(has_lost)).count()
         };

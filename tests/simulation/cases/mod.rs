@@ -18,6 +18,7 @@ pub mod flood;
 pub mod full_disks;
 pub mod full_trees;
 pub mod hints;
+pub mod interleavings;
 pub mod interrupted_transfers;
 pub mod keys;
 pub mod last_writers;

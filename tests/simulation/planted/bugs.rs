@@ -27,6 +27,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::DropDeletedBucketIds, In(cases::data_types::recreated_bucket)),
     (PlantedBug::RestartCounterExpiry, In(cases::data_types::counter_expiry_on_stale_owner)),
     (PlantedBug::VerifyByTheMidpoint, Showing("Expired", &[Cache, Expiry, Fault(LongOutage), Fault(LongClockError)])),
+    (PlantedBug::IgnoreDedupEntries, Showing("NotLinearizable", &[Registers, Fault(Hold), Fault(Break)])),
+    (PlantedBug::KeepRoundAfterTruncate, Showing("NotLinearizable", &[Registers, Truncations])),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
     (PlantedBug::ReportLocalTotal, Only(&[Counters, Fault(Hold)])),
     (PlantedBug::ReplaceWithoutContext, Only(&[Files, Http])),
@@ -151,4 +153,27 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::AcknowledgeBeforeWrite, With(&[])),
     (PlantedBug::IgnoreQueuedWrites, With(&[])),
     (PlantedBug::ReuseAnOrigin, With(&[])),
+];
+
+/// The bugs that the interleavings of one register show, each with the seed at which the search begins. The test prints
+/// the red seeds: enter them here if the search has become long.
+pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
+    (PlantedBug::AcknowledgeBeforeWrite, 152),
+    (PlantedBug::PromiseTwice, 69),
+    (PlantedBug::SkipThePull, 2),
+    (PlantedBug::AcceptBelowPromise, 184),
+    (PlantedBug::FailLocally, 229),
+    (PlantedBug::ReadTheNewest, 1),
+    (PlantedBug::CountCopiesAsVotes, 1155),
+    (PlantedBug::IgnoreDedupEntries, 1),
+    (PlantedBug::IgnoreEvictedStamp, 15),
+    (PlantedBug::IgnoreRepeatStamp, 15),
+    (PlantedBug::AnswerRepeatsByARead, 88),
+    (PlantedBug::ForgetFailedRepeats, 247),
+    (PlantedBug::CountVersions, 1),
+    (PlantedBug::ExpireAtTheReader, 5),
+    (PlantedBug::SkipJointQuorum, 82),
+    (PlantedBug::ServeEarlierStages, 107),
+    (PlantedBug::CountALostStore, 72),
+    (PlantedBug::TrustAStart, 326),
 ];

@@ -1,0 +1,152 @@
+//! The operations of the typed workload on its linearizable bucket.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel_client::{Bucket, Context, Error, Written};
+
+use super::cluster::Cluster;
+use super::http_client;
+use super::typed_client::Plain;
+use crate::dice::Dice;
+use crate::history::{BucketKey, Does, Expects, NEVER, RegisterCall, Told, TypedBucket, TypedWrite};
+
+/// Each write of unknown outcome doubles the checker's search, so writes move on to another key after this many.
+const UNKNOWN_MAX: usize = 7;
+
+/// A client of registers, with the options of its next operation.
+pub(super) struct Registers<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) bucket: Bucket,
+    pub(super) timeout: Duration,
+    pub(super) ttl: Option<Duration>,
+    /// The node that gets a plain write over HTTP.
+    pub(super) http: Option<u64>,
+}
+
+impl Registers<'_> {
+    pub(super) async fn step(&self, dice: &mut Dice) {
+        let kind = *dice.pick(&["count", "name", "lock"]);
+        let (generation, known) = self.newest(kind);
+        let key = format!("{kind}-{generation}");
+        let value = format!("value-{}", self.cluster.history.borrow().register_calls.len());
+        let expects = match (dice.below(5), known) {
+            (0 | 1, Some(Told::Found(_, Some(value)))) => Expects::Value(value),
+            (0..3, Some(told)) => Expects::Version(told.version().unwrap_or(0)),
+            (3, _) => Expects::Version(0),
+            _ => Expects::Anything,
+        };
+        match (dice.below(20), kind) {
+            (0, _) => self.call(&format!("{kind}-{}", dice.below(generation + 1)), Does::Get, Expects::Anything).await,
+            (1..7, _) => self.call(&key, Does::Get, Expects::Anything).await,
+            (7, _) | (8..12, "lock") => self.call(&key, Does::Delete, expects).await,
+            (_, "count") => {
+                self.call(
+                    &key,
+                    Does::Add(dice.between(1, 9).cast_signed(), dice.one_in(3).then_some(40)),
+                    Expects::Anything,
+                )
+                .await
+            }
+            _ => self.call(&key, Does::Put(value, self.ttl.filter(|_| kind == "lock")), expects).await,
+        };
+    }
+
+    /// The first key of a kind that still takes writes, and the last version that any client has seen of it.
+    fn newest(&self, kind: &str) -> (u64, Option<Told>) {
+        let history = self.cluster.history.borrow();
+        let of = |generation| {
+            let key = format!("{kind}-{generation}");
+            history.register_calls.iter().filter(move |call| call.key == key).map(|call| &call.told)
+        };
+        let has_room = |generation: &u64| of(*generation).filter(|told| **told == Told::Unknown).count() < UNKNOWN_MAX;
+        let generation = (0..u64::MAX).find(has_room).unwrap_or(0);
+        (generation, of(generation).rfind(|told| told.version().is_some()).cloned())
+    }
+
+    /// Sends and records an operation. Returns whether it has succeeded.
+    pub(super) async fn call(&self, key: &str, does: Does, expects: Expects) -> bool {
+        let history = &self.cluster.history;
+        // A killed client leaves this result.
+        let told = if does == Does::Get { Told::Refused } else { Told::Unknown };
+        let asked = self.cluster.now();
+        let mut call =
+            RegisterCall { key: key.to_owned(), asked, ended: NEVER, does, expects, told, context: Bytes::new() };
+        let index = history.borrow().register_calls.len();
+        history.borrow_mut().register_calls.push(call.clone());
+        history.borrow_mut().typed_keys.insert(BucketKey::new(TypedBucket::Registers.name(), key));
+        let result = self.send(&call).await;
+        call.ended = self.cluster.now();
+        match &result {
+            Ok((told, context)) => {
+                (call.told, call.context) = (told.clone(), Bytes::copy_from_slice(context.as_bytes()))
+            }
+            Err(error) => call.told = Told::of_error(error.refusal(), error.outcome_is_unknown()),
+        }
+        self.cluster.happened(match (&call.does, &call.told) {
+            (_, Told::Unknown) => "a linearizable write of unknown outcome",
+            (_, Told::Refused) => "a linearizable request that was refused",
+            (_, Told::AtBound(_)) => "an increment that met its bound",
+            (Does::Get, _) => "a linearizable get",
+            (_, Told::Found(..)) => "a compare-and-set that failed",
+            (_, Told::Written(..)) => "a linearizable write",
+        });
+        let RegisterCall { does, expects, told, .. } = &call;
+        let error = result.as_ref().err().map(ToString::to_string).unwrap_or_default();
+        self.cluster.note(&format!("since {}: {key} {does:?} if {expects:?}: {told:?} {error}", asked.as_micros()));
+        history.borrow_mut().register_calls[index] = call;
+        result.is_ok()
+    }
+
+    async fn send(&self, call: &RegisterCall) -> Result<(Told, Context), Error> {
+        if call.does == Does::Get {
+            let object = self.bucket.get(&call.key).timeout(self.timeout).await?;
+            return Ok((Told::found(object.version.unwrap_or(u64::MAX), object.value()?), object.context));
+        }
+        let (written, total) = match self.http.zip(as_plain(call)) {
+            Some((node, plain)) => {
+                let write = TypedWrite::to(&BucketKey::new(self.bucket.name(), &call.key), true);
+                let sent =
+                    http_client::send(self.cluster, node, (&write, &plain), Some("never".to_owned()), self.timeout);
+                sent.await?.ok_or(Error::NoEndpoints)?
+            }
+            None => self.write(call).await?,
+        };
+        Ok((Told::Written(written.version.unwrap_or(0), total), written.context))
+    }
+
+    async fn write(
+        &self,
+        RegisterCall { key, does, expects, .. }: &RegisterCall,
+    ) -> Result<(Written, Option<i64>), Error> {
+        macro_rules! send {
+            ($request:expr) => {{
+                let request = $request.timeout(self.timeout);
+                match expects {
+                    Expects::Anything => request.await?,
+                    Expects::Version(version) => request.if_version(*version).await?,
+                    Expects::Value(value) => request.if_value(value.clone()).await?,
+                }
+            }};
+        }
+        Ok(match does {
+            Does::Put(value, Some(ttl)) => (send!(self.bucket.put(key, value.clone()).ttl(*ttl)), None),
+            Does::Put(value, None) => (send!(self.bucket.put(key, value.clone()).no_expiry()), None),
+            Does::Add(delta, bound) => {
+                let add = self.bucket.counter(key).add(*delta).no_expiry().timeout(self.timeout);
+                let added = bound.iter().fold(add, |add, bound| add.bound(*bound)).await?;
+                (added.written, Some(added.total))
+            }
+            _ => (send!(self.bucket.delete(key)), None),
+        })
+    }
+}
+
+fn as_plain(call: &RegisterCall) -> Option<Plain> {
+    match (call.expects == Expects::Anything).then_some(&call.does)? {
+        Does::Put(value, None) => Some(Plain::Replace(value.clone())),
+        Does::Delete => Some(Plain::Delete),
+        Does::Add(delta, None) => Some(Plain::Increment(*delta)),
+        _ => None,
+    }
+}
