@@ -92,7 +92,7 @@ fn an_optional_field_at_the_end_may_be_left_out() {
     let is_get = |example: &Example| example.kind == Kind(16) && example.part == Part::Reply;
     let example = examples::all().into_iter().find(is_get).unwrap();
     let mut fields = value_of(&example).as_array().unwrap().clone();
-    assert_eq!(fields.pop(), Some(false.into()));
+    assert_eq!([fields.pop(), fields.pop()], [Some(Value::Nil), Some(false.into())]);
     assert_eq!((example.is_the_same)(&encoded(&fields.into())), Ok(true));
 }
 

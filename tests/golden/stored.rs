@@ -37,6 +37,7 @@ fn records_keep_their_form() {
         ("a value beside single dots", beside_single_dots()),
         ("a value of two attempts, and a dedup id", retried()),
         ("a last-writer-wins tombstone", written(&[version(7, Value::Tombstone)])),
+        ("a register", register()),
     ];
     let mut file = HexFile::new("record", "An encoded record, on disk and between nodes: src/version/encoding.rs.");
     for (label, record) in forms {
@@ -152,6 +153,12 @@ fn written(versions: &[Version]) -> Record {
         record.write(version.clone(), ConflictRule::Siblings);
     }
     record
+}
+
+fn register() -> Record {
+    let mut version = version(7, milk(None));
+    version.extras.register = Some(Box::new([7_u64, 0, 0].map(u64::to_be_bytes).concat().into()));
+    written(&[version])
 }
 
 fn deleted() -> Record {

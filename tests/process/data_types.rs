@@ -40,7 +40,7 @@ async fn one_of_many_racing_conditional_puts_wins() {
             match outcome {
                 Ok(_) => winners.push(racer.to_string()),
                 Err(error) => {
-                    assert_eq!(error.refusal(), Some(&RequestError::ConditionFailed { exists: true }), "{error}")
+                    assert_eq!(error.refusal(), Some(&RequestError::condition_failed(true)), "{error}")
                 }
             }
         }

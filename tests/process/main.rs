@@ -42,6 +42,7 @@ mod idle_clients;
 mod init;
 mod joining;
 mod killed;
+mod linearizable;
 mod logins;
 mod lost_disk;
 mod network_partition;

@@ -1,5 +1,6 @@
 //! The laws of the core, checked against dumb twins: models too simple to be wrong.
 
+mod acceptor;
 mod admission;
 mod anti_entropy;
 mod blind_puts;

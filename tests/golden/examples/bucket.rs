@@ -16,6 +16,7 @@ pub fn examples() -> Vec<Example> {
     vec![
         request("last writer wins, buffered", BucketCreate { bucket: carts(), request: 4711 }),
         reply::<BucketCreate>("created", described(carts())),
+        request("linearizable", BucketCreate { bucket: linearizable(), request: 4712 }),
         request("all", BucketList {}),
         reply::<BucketList>("every rule", buckets.map(described).to_vec()),
         request("an update of every field", change(BucketEdit::Update(update()))),
@@ -80,6 +81,10 @@ fn carts() -> Bucket {
     }
 }
 
+fn linearizable() -> Bucket {
+    Bucket { name: "names".to_owned(), conflict: ConflictRule::Linearizable, ..default() }
+}
+
 fn locks() -> Bucket {
     Bucket {
         name: "locks".to_owned(),
@@ -97,7 +102,7 @@ mod tests {
 
     #[test]
     fn every_rule_and_durability_of_a_bucket_has_an_example() {
-        let buckets = [default(), carts(), locks()];
+        let buckets = [default(), carts(), locks(), linearizable()];
         assert_all_shown(&buckets.clone().map(|bucket| bucket.conflict));
         assert_all_shown(&buckets.map(|bucket| bucket.durability));
     }

@@ -91,14 +91,14 @@ fn get_with_options() -> Get {
 }
 
 fn not_found() -> Got {
-    Got { values: Vec::new(), context: Bytes::new(), from_fallbacks: false, explain: None }
+    Got { values: Vec::new(), context: Bytes::new(), from_fallbacks: false, explain: None, version: None }
 }
 
 fn siblings() -> Got {
     let plain = Sibling { value: Bytes::from_static(b"milk"), attributes: None, expires_ms: None };
     let described =
         Sibling { value: Bytes::new(), attributes: Some(attributes()), expires_ms: Some(1_700_000_000_000) };
-    Got { values: vec![plain, described], context: context(), from_fallbacks: false, explain: None }
+    Got { values: vec![plain, described], context: context(), from_fallbacks: false, explain: None, version: None }
 }
 
 fn attributes() -> Box<Attributes> {
@@ -134,7 +134,7 @@ fn put_with_attributes() -> Put {
 }
 
 fn put_done() -> PutDone {
-    PutDone { context: context(), explain: None, found: 0, total: None }
+    PutDone { context: context(), explain: None, found: 0, total: None, version: None }
 }
 
 pub fn delete() -> Delete {
@@ -150,5 +150,5 @@ pub fn delete() -> Delete {
 }
 
 fn deleted() -> Deleted {
-    Deleted { context: context(), explain: None, found: 0 }
+    Deleted { context: context(), explain: None, found: 0, version: None }
 }

@@ -34,7 +34,7 @@ fn conditions() -> Vec<Example> {
 fn updates() -> Vec<Example> {
     let of = |operation| Put { operation, ..put() };
     let elements = || vec![Bytes::from("milk"), Bytes::from("tea")];
-    let done = PutDone { context: "context".into(), explain: None, found: 0, total: None };
+    let done = PutDone { context: "context".into(), explain: None, found: 0, total: None, version: None };
     vec![
         request("add to a set", of(Operation::Add(elements()))),
         reply::<Put>("one element was there", PutDone { found: 1, ..done.clone() }),
@@ -70,7 +70,14 @@ fn scans() -> Vec<Example> {
 
 pub fn errors() -> Vec<(&'static str, RequestError)> {
     vec![
-        ("ConditionFailed", RequestError::ConditionFailed { exists: true }),
+        (
+            "ConditionFailed",
+            RequestError::ConditionFailed { exists: true, version: Some(7), value: Some("milk".into()) },
+        ),
+        ("BoundExceeded", RequestError::BoundExceeded { total: 10, delta: 1, bound: 10 }),
+        ("NotAnInteger", RequestError::NotAnInteger),
+        ("RetryTooLate", RequestError::RetryTooLate),
+        ("NotLinearizable", RequestError::NotLinearizable { name: "carts".to_owned() }),
         ("WrongType", RequestError::WrongType { value_type: ValueType::Set, operation: "increment".to_owned() }),
         ("CounterOverflow", RequestError::CounterOverflow { total: i64::MAX.to_string(), delta: 1 }),
         (

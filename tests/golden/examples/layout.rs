@@ -179,6 +179,7 @@ fn planned() -> PlannedLayout {
         partition_bytes: Some(4_000_000),
         warnings: vec![
             PlanWarning::FewZones { zones: 1 },
+            PlanWarning::LostMajority { buckets: vec!["locks".to_owned()] },
             PlanWarning::Unbalanced { node: NodeId(2), partitions: 128, fair: 64 },
         ],
     }

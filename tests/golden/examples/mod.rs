@@ -12,6 +12,7 @@ mod hello;
 mod jobs;
 mod layout;
 mod membership;
+mod register;
 mod replica;
 mod slices;
 mod status;
@@ -66,6 +67,7 @@ pub fn all() -> Vec<Example> {
     all.extend(bucket::examples());
     all.extend(status::examples());
     all.extend(replica::examples());
+    all.extend(register::examples());
     all.extend(tombstone::examples());
     all.extend(tree::examples());
     all.extend(clock::examples());

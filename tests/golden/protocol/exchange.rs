@@ -105,7 +105,7 @@ fn context() -> Bytes {
 }
 
 fn put_done() -> PutDone {
-    PutDone { context: context(), explain: None, found: 0, total: None }
+    PutDone { context: context(), explain: None, found: 0, total: None, version: None }
 }
 
 fn get(bucket: &str) -> Get {
@@ -120,5 +120,5 @@ fn get(bucket: &str) -> Get {
 
 fn got() -> Got {
     let value = Sibling { value: Bytes::from_static(b"milk"), attributes: attributes(), expires_ms: None };
-    Got { values: vec![value], context: context(), from_fallbacks: false, explain: None }
+    Got { values: vec![value], context: context(), from_fallbacks: false, explain: None, version: None }
 }

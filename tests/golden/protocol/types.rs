@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::counters::{
-    CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters, ReplicaCounters,
-    RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
+    ConsensusCounters, CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
+    ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
 };
 use cartwheel::failure::PeerState;
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
@@ -162,6 +162,7 @@ fn counters() -> Vec<(&'static str, Shape)> {
         SiblingCounters,
         LatencyCounters,
         RefusalCounters,
+        ConsensusCounters,
         RequestLatencies
     ]
 }

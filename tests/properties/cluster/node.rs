@@ -254,7 +254,7 @@ impl Node {
                     continue;
                 }
                 // These clusters deliver no hints.
-                Wish::HandedOff(..) => continue,
+                Wish::HandedOff(..) | Wish::Acceptor(..) => continue,
                 Wish::Put(to, item) => (to, Body::Put(item)),
                 Wish::Get(to, item) => (to, Body::Get(item)),
                 Wish::Forward(to, item) => (to, Body::Forward(item)),
@@ -309,7 +309,9 @@ impl Node {
                         | ReplicaReply::Refused(_)
                         | ReplicaReply::GotWithLeaf(..)
                         | ReplicaReply::Outranked(_)
-                        | ReplicaReply::Processed(_) => continue,
+                        | ReplicaReply::Processed(_)
+                        | ReplicaReply::Acceptor(_)
+                        | ReplicaReply::Proposed(_) => continue,
                     };
                     self.send(to, body, outcome, around);
                 }

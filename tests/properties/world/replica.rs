@@ -84,7 +84,9 @@ impl Replica {
     /// Rule 8: above every stamp that the context or the record covers.
     fn stamp(&self, context: &Context, rule: ConflictRule, tick: u64) -> Stamp {
         match rule {
-            ConflictRule::Lww => Stamp::next(WallTime(tick), context.stamp.max(self.record.stamp())),
+            ConflictRule::Lww | ConflictRule::Linearizable => {
+                Stamp::next(WallTime(tick), context.stamp.max(self.record.stamp()))
+            }
             ConflictRule::Siblings | ConflictRule::Refuse => Stamp::ZERO,
         }
     }

@@ -1,0 +1,67 @@
+//! Linearizable buckets.
+
+use cartwheel::key::{BucketId, PartitionId};
+use cartwheel::layout::View;
+use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
+use cartwheel::message::register::{
+    AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, PromisesRaise, PromisesRaised,
+};
+use cartwheel::message::replica::Address;
+use cartwheel::node::OperationId;
+use cartwheel::register::{Ballot, Round, Stage, Standing};
+use cartwheel::replica::ReplicaError;
+use cartwheel::store::SliceId;
+use cartwheel::time::WallTime;
+
+use super::data::{delete, put};
+use super::{Example, reply, request};
+
+pub fn examples() -> Vec<Example> {
+    let operation = OperationId::default();
+    let address = Address { bucket: BucketId(7), key: "lock".into() };
+    let item = |request| AcceptorItem { operation, address: address.clone(), stage: Stage(3), request };
+    let rounds = vec![(SliceId { partition: PartitionId(5), n: 3 }, Round(9))];
+    let counted = PutDone { context: "context".into(), explain: None, found: 0, total: Some(10), version: Some(7) };
+    vec![
+        request("if the version is 7", Delete { condition: Some(Condition::Version(7)), ..delete() }),
+        request("if the value is milk", Delete { condition: Some(Condition::Value("milk".into())), ..delete() }),
+        request("increment up to 10", Put { operation: Operation::IncrementWithin { delta: 1, bound: 10 }, ..put() }),
+        reply::<Put>("with a version", counted),
+        request(
+            "every request",
+            AcceptorBatch { view: View::default(), sent: WallTime(1), items: requests().map(item).into() },
+        ),
+        reply::<AcceptorBatch>(
+            "every reply",
+            AcceptorReplies { items: replies().map(|reply| (operation, reply)).into() },
+        ),
+        request("one slice", PromisesRaise { stage: Stage(3), rounds: rounds.clone() }),
+        reply::<PromisesRaise>("one slice", PromisesRaised { rounds, has_lost: false }),
+    ]
+}
+
+fn requests() -> [AcceptorRequest; 7] {
+    use AcceptorRequest::*;
+    [Probe, Begin(Round(9)), Prepare(Round(9)), Pull(Round(9), Ballot(4)), Accept("record".into()), Read, Fetch]
+}
+
+fn replies() -> [AcceptorReply; 5] {
+    [
+        AcceptorReply::Granted(Standing::Recovered, Round(9)),
+        AcceptorReply::Granted(Standing::Lost, Round(9)),
+        AcceptorReply::Holds {
+            standing: Standing::Unrecovered,
+            ballot: Ballot(4),
+            is_vote: true,
+            record: "record".into(),
+        },
+        AcceptorReply::Refused(Round(10)),
+        AcceptorReply::Failed(ReplicaError::NotOwner),
+    ]
+}
+
+#[test]
+fn every_request_and_reply_of_an_acceptor_has_an_example() {
+    super::variants::assert_all_shown(&requests());
+    super::variants::assert_all_shown(&replies());
+}
