@@ -154,7 +154,7 @@ impl Cluster {
                 Wish::Put(to, item) => self.mail.push_back((from, to, Mail::Put(item))),
                 Wish::Get(to, item) => self.mail.push_back((from, to, Mail::Get(item))),
                 Wish::Reply(_, outcome) => self.answered += usize::from(outcome.is_ok()),
-                Wish::Forward(..) | Wish::HandedOff(..) => {}
+                Wish::Forward(..) | Wish::HandedOff(..) | Wish::Acceptor(..) => {}
             }
         }
     }

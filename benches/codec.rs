@@ -47,9 +47,10 @@ fn frames(criterion: &mut Criterion) {
 }
 
 fn answers(criterion: &mut Criterion) {
-    let done = PutDone { context: vec![7; 40].into(), explain: None, found: 0, total: None };
+    let done = PutDone { context: vec![7; 40].into(), explain: None, found: 0, total: None, version: None };
     let value = Sibling { value: vec![0; put(1).operation.bytes()].into(), attributes: None, expires_ms: None };
-    let got = Got { values: vec![value], context: vec![7; 40].into(), from_fallbacks: false, explain: None };
+    let got =
+        Got { values: vec![value], context: vec![7; 40].into(), from_fallbacks: false, explain: None, version: None };
     let mut group = criterion.benchmark_group("64 answers");
     group.throughput(Throughput::Elements(u64::from(BATCH)));
     group.bench_function("encode to puts", |bencher| {

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use cartwheel_client::{Bucket, Client};
+use cartwheel_client::{Bucket, Client, RequestError};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncCommands, AsyncConnectionConfig};
 
@@ -13,6 +13,9 @@ pub const BUCKET: &str = "compared";
 /// By default the client of Redis gives up after half a second, which a slow sync may take
 /// (`findings/redis-rs-blpop-loses-what-comes-after-half-a-second.sh`).
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The new version, or the version and the value that a failed compare-and-set has found.
+pub type Swapped = Result<u64, (u64, Vec<u8>)>;
 
 /// A connection that takes many requests at once. Clones share it.
 #[derive(Clone)]
@@ -24,8 +27,9 @@ pub enum Connection {
 }
 
 impl Connection {
-    pub async fn to_cartwheel(endpoints: &[String]) -> Result<Self, Box<dyn Error>> {
-        let client = Client::builder().endpoints(endpoints).build().await?;
+    pub async fn to_cartwheel(endpoints: &[String], follows_layout: bool) -> Result<Self, Box<dyn Error>> {
+        let builder = Client::builder().endpoints(endpoints);
+        let client = if follows_layout { builder.follow_layout() } else { builder }.build().await?;
         Ok(Self::Cartwheel(client.bucket(BUCKET)))
     }
 
@@ -36,10 +40,64 @@ impl Connection {
         Ok(Self::Redis(connection.await?))
     }
 
+    /// Connects to the leader, so that no request is forwarded.
     #[cfg(feature = "etcd")]
     pub async fn to_etcd(endpoints: &[String]) -> Result<Self, Box<dyn Error>> {
-        let client = etcd_client::Client::connect(&endpoints[..1], None).await?;
-        Ok(Self::Etcd(Box::new(client.kv_client())))
+        for endpoint in endpoints {
+            let mut client = etcd_client::Client::connect([endpoint], None).await?;
+            let status = client.status().await?;
+            if status.header().is_some_and(|header| header.member_id() == status.leader()) {
+                return Ok(Self::Etcd(Box::new(client.kv_client())));
+            }
+        }
+        Err("etcd has no leader".into())
+    }
+
+    /// Writes if the key has the version, where 0 is a missing key.
+    pub async fn swap(&mut self, key: &str, version: u64, value: Vec<u8>) -> Result<Swapped, Box<dyn Error>> {
+        match self {
+            Self::Cartwheel(bucket) => match bucket.put(key, value).if_version(version).send().await {
+                Ok(written) => Ok(Ok(written.version.ok_or("no version")?)),
+                Err(error) => match error.refusal() {
+                    Some(RequestError::ConditionFailed { version: Some(version), value, .. }) => {
+                        Ok(Err((*version, value.as_deref().unwrap_or_default().to_vec())))
+                    }
+                    _ => Err(error.into()),
+                },
+            },
+            Self::Redis(_) => Err("one node of Redis is not compared with consensus".into()),
+            #[cfg(feature = "etcd")]
+            Self::Etcd(client) => {
+                use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse};
+                let unchanged = Compare::mod_revision(key, CompareOp::Equal, version as i64);
+                let swap = Txn::new()
+                    .when([unchanged])
+                    .and_then([TxnOp::put(key, value, None)])
+                    .or_else([TxnOp::get(key, None)]);
+                let done = client.txn(swap).await?;
+                let Some(TxnOpResponse::Get(read)) = done.op_responses().pop() else {
+                    return Ok(Ok(done.header().ok_or("no header")?.revision() as u64));
+                };
+                let found = read.kvs().first().ok_or("the key is missing")?;
+                Ok(Err((found.mod_revision() as u64, found.value().to_vec())))
+            }
+        }
+    }
+
+    /// Adds one to a counter. Without such an operation, loops on compare-and-set from the last known version and total.
+    pub async fn increment(&mut self, key: &str, known: &mut (u64, u64)) -> Result<(), Box<dyn Error>> {
+        if let Self::Cartwheel(bucket) = self {
+            return Ok(bucket.counter(key).add(1).send().await.map(drop)?);
+        }
+        loop {
+            match self.swap(key, known.0, (known.1 + 1).to_string().into()).await? {
+                Ok(version) => {
+                    *known = (version, known.1 + 1);
+                    return Ok(());
+                }
+                Err((version, total)) => *known = (version, String::from_utf8(total)?.parse()?),
+            }
+        }
     }
 
     pub async fn put(&mut self, key: &str, value: &[u8]) -> Result<(), Box<dyn Error>> {

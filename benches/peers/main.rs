@@ -21,8 +21,15 @@ use report::Report;
 use stores::Store;
 
 /// The loads, and how they are called in the report.
-const LOADS: [Load; 4] =
-    [Load::new("put", 6, 64), Load::new("get", 6, 64), Load::new("put", 50, 1), Load::new("get", 50, 1)];
+const LOADS: [Load; 7] = [
+    Load::new("put", 6, 64),
+    Load::new("get", 6, 64),
+    Load::new("put", 50, 1),
+    Load::new("get", 50, 1),
+    Load::new("swap", 6, 64),
+    Load::new("swap", 50, 1),
+    Load::new("incr", 50, 1),
+];
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -34,7 +41,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut report = Report::default();
     for round in 0..rounds {
         for load in LOADS {
-            for store in &mut stores {
+            let is_plain = matches!(load.request, "put" | "get");
+            for store in stores.iter_mut().filter(|store| is_plain || !store.versions.is_empty()) {
                 let outcome = measure(store, load, duration).await?;
                 report.add(store.name, load, outcome);
             }

@@ -7,7 +7,7 @@ use crate::load::Load;
 use crate::report::{COLUMNS, Column, Report};
 
 /// Colours that can be told apart by everybody.
-const COLOURS: [&str; 4] = ["#0072b2", "#e69f00", "#d55e00", "#009e73"];
+const COLOURS: [&str; 5] = ["#0072b2", "#56b4e9", "#e69f00", "#d55e00", "#009e73"];
 
 const PANELS_PER_ROW: usize = 3;
 const LEFT: f64 = 80.0;
@@ -45,7 +45,7 @@ fn row(svg: &mut String, report: &Report, columns: &[Column], mut top: f64) -> f
         let name = format!("{} {} × {}", load.request, load.connections, load.depth);
         text(svg, 8.0, top + BAR, &name);
         panels().for_each(|(left, column)| group(svg, report, load, *column, (left, top)));
-        top += BAR * report.stores().len() as f64 + GAP;
+        top += BAR * report.stores_with(load).count() as f64 + GAP;
     }
     top
 }
@@ -54,7 +54,7 @@ fn row(svg: &mut String, report: &Report, columns: &[Column], mut top: f64) -> f
 fn group(svg: &mut String, report: &Report, load: Load, column: Column, (x, mut y): (f64, f64)) {
     let figure = |store: &&'static str| report.median(store, load, column.1);
     let most = report.stores().iter().map(figure).fold(f64::MIN_POSITIVE, f64::max);
-    for (store, colour) in report.stores().iter().zip(COLOURS) {
+    for (store, colour) in report.stores().iter().zip(COLOURS).filter(|(store, _)| !figure(store).is_nan()) {
         let width = BAR_WIDTH_MAX * figure(store) / most;
         bar(svg, (x, y), width, colour, &report.cell(store, load, column));
         y += BAR;

@@ -48,12 +48,17 @@ impl Report {
         &self.stores
     }
 
+    /// The stores that have taken a load.
+    pub fn stores_with(&self, load: Load) -> impl Iterator<Item = &'static str> {
+        self.stores.iter().copied().filter(move |store| self.outcomes.contains_key(&(load, store)))
+    }
+
     pub fn table(&self) -> String {
         let headings = COLUMNS.map(|(heading, ..)| heading).join(" | ");
         let rule = "---|".repeat(2 + COLUMNS.len());
         let mut table = format!("| load | store | {headings} |\n|{rule}\n");
         for load in crate::LOADS {
-            for store in &self.stores {
+            for store in self.stores_with(load) {
                 self.row(&mut table, store, load);
             }
         }
@@ -62,12 +67,9 @@ impl Report {
 
     /// The median of a column, with its ratio against the first store.
     pub fn cell(&self, store: &'static str, load: Load, (_, figure, decimals): Column) -> String {
-        let [own, first] = [store, self.stores[0]].map(|store| self.median(store, load, figure));
-        if store == self.stores[0] {
-            format!("{own:.decimals$}")
-        } else {
-            format!("{own:.decimals$} ({:.2})", own / first)
-        }
+        let base = self.stores_with(load).next().unwrap_or(store);
+        let [own, first] = [store, base].map(|store| self.median(store, load, figure));
+        if store == base { format!("{own:.decimals$}") } else { format!("{own:.decimals$} ({:.2})", own / first) }
     }
 
     fn row(&self, table: &mut String, store: &'static str, load: Load) {

@@ -1,5 +1,6 @@
 //! The stores, and how each is started on loopback.
 
+use std::cell::Cell;
 use std::error::Error;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy)]
 enum Kind {
-    Cartwheel,
+    Cartwheel(ConflictRule),
     Redis { fsync: &'static str },
     Etcd,
 }
@@ -39,12 +40,14 @@ pub struct Plan {
 pub struct Store {
     pub name: &'static str,
     pub processes: Processes,
+    /// The versions of the keys for compare-and-set; empty in a store without consensus.
+    pub versions: Vec<Cell<u64>>,
     endpoints: Vec<String>,
     kind: Kind,
 }
 
 /// All of them.
-pub fn plans(cartwheel: &Path) -> [Plan; 4] {
+pub fn plans(cartwheel: &Path) -> [Plan; 5] {
     let plan = |name, package, program: &OsStr, first_port, kind| Plan {
         name,
         package,
@@ -57,10 +60,17 @@ pub fn plans(cartwheel: &Path) -> [Plan; 4] {
         plan(name, "redis-server", program, port, Kind::Redis { fsync })
     };
     [
-        plan("Cartwheel, 3 nodes, 2 synced", "", cartwheel.as_os_str(), 7800, Kind::Cartwheel),
+        plan("Cartwheel, 3 nodes, 2 synced", "", cartwheel.as_os_str(), 7800, Kind::Cartwheel(ConflictRule::Lww)),
+        plan("Cartwheel, linearizable", "", cartwheel.as_os_str(), 7900, Kind::Cartwheel(ConflictRule::Linearizable)),
         redis("Redis, 1 node, synced each second", 7850, "everysec"),
         redis("Redis, 1 node, synced", 7851, "always"),
-        plan("etcd, 3 nodes, 2 synced", "etcd-server protobuf-compiler", OsStr::new("etcd"), 7860, Kind::Etcd),
+        plan(
+            "etcd, 3 nodes, 2 synced",
+            "etcd-server protobuf-compiler libprotobuf-dev",
+            OsStr::new("etcd"),
+            7860,
+            Kind::Etcd,
+        ),
     ]
 }
 
@@ -80,14 +90,15 @@ impl Plan {
         for command in &mut self.commands(&directory, &mut endpoints) {
             processes.start(command)?;
         }
-        let store = Store { name: self.name, processes, endpoints, kind: self.kind };
-        fill(&store.first_connection().await?).await?;
+        let mut store = Store { name: self.name, processes, versions: Vec::new(), endpoints, kind: self.kind };
+        let has_consensus = matches!(self.kind, Kind::Etcd | Kind::Cartwheel(ConflictRule::Linearizable));
+        store.versions = fill(&store.first_connection().await?, has_consensus).await?;
         Ok(store)
     }
 
     fn commands(&self, directory: &Path, endpoints: &mut Vec<String>) -> Vec<Command> {
         let (nodes, step) = match self.kind {
-            Kind::Cartwheel => (3, 10),
+            Kind::Cartwheel(_) => (3, 10),
             Kind::Redis { .. } => (1, 1),
             Kind::Etcd => (3, 2),
         };
@@ -95,7 +106,7 @@ impl Plan {
         endpoints.extend(ports.iter().map(|port| format!("127.0.0.1:{port}")));
         let mut command = Command::new(&self.program);
         match self.kind {
-            Kind::Cartwheel => {
+            Kind::Cartwheel(_) => {
                 command.args(["dev", "--nodes", "3", "--port", &ports[0].to_string(), "--data"]);
                 command.arg(directory.join("nodes"));
             }
@@ -132,7 +143,10 @@ impl Store {
         let nodes = endpoints.len();
         endpoints.rotate_left(number % nodes);
         match self.kind {
-            Kind::Cartwheel => Connection::to_cartwheel(&endpoints[..1]).await,
+            // Any of three nodes coordinates a plain put, but only one proposes for a register.
+            Kind::Cartwheel(rule) => {
+                Connection::to_cartwheel(&endpoints[..1], rule == ConflictRule::Linearizable).await
+            }
             Kind::Redis { .. } => Connection::to_redis(&endpoints).await,
             #[cfg(feature = "etcd")]
             Kind::Etcd => Connection::to_etcd(&endpoints).await,
@@ -156,13 +170,9 @@ impl Store {
     }
 
     async fn prepare(&self) -> Result<Connection, Box<dyn Error>> {
-        if let Kind::Cartwheel = self.kind {
+        if let Kind::Cartwheel(conflict) = self.kind {
             let client = Client::builder().endpoints(&self.endpoints).build().await?;
-            let policy = BucketPolicy {
-                name: BUCKET.to_owned(),
-                conflict: ConflictRule::Lww,
-                ..BucketPolicy::default_bucket(N_DEFAULT)
-            };
+            let policy = BucketPolicy { name: BUCKET.to_owned(), conflict, ..BucketPolicy::default_bucket(N_DEFAULT) };
             client.create_bucket(policy).await?;
         }
         let mut connection = self.connect(0).await?;
