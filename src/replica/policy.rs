@@ -393,12 +393,15 @@ impl Policy {
                 let is_new = |add: &&ClientWrite| existing.written_by(add.request).is_none();
                 let added = adds.iter().filter(is_new).filter_map(|add| Some(&add.value.as_ref()?.0));
                 set::check_room(added, write.time, write.siblings_max as usize, &existing)?;
-                let mut all = Written::unchanged(existing);
+                let (mut all, mut minted) = (Written::unchanged(existing), None);
                 for add in &adds {
-                    let (written, _) = self.written_by(command, add, std::mem::take(&mut all.record), ours)?;
+                    let (written, is_retry) = self.written_by(command, add, std::mem::take(&mut all.record), ours)?;
+                    minted = written.dot.filter(|_| !is_retry).or(minted);
                     all.follow(written);
                 }
-                (all, false)
+                // A retried element may have another node's dot, which must not enter this shard's slice clocks.
+                all.dot = minted.or(all.dot);
+                (all, minted.is_none())
             }
         };
         // One id recognizes a retry, even when the record has no room for the ids of all removed elements.

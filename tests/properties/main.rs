@@ -46,6 +46,7 @@ mod rebalance_reads;
 mod record_sizes;
 mod records;
 mod replication_rules;
+mod retried_adds;
 mod retries;
 mod rings;
 mod set_sums;
