@@ -18,7 +18,7 @@ TESTED := --workspace --exclude cartwheel-benches --no-default-features
 STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR="$$library" ROCKSDB_STATIC=1}
 
 # The packages that never see RocksDB.
-FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-change-feed -p cartwheel-counter -p cartwheel-tally
+FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
 # run. The planted bugs and the build of the ratchet use one core, so other checks run beside them.

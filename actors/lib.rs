@@ -14,6 +14,8 @@
 //!   ├── cleanup          drains slices that are not owned     a pass, repeated later
 //!   ├── deleted buckets  discards their records               a sweep, begun again
 //!   ├── expiry           deletes expired versions             a step, repeated later
+//!   ├── trim             trims the change log                 a pass, begun again
+//!   ├── tails            follows change logs for watches      the cached entries
 //!   ├── anti-entropy      repair between owners                an exchange, repeated later
 //!   ├── gc               the GC watermark; purges tombstones  a round, begun again
 //!   ├── scrub            checksums; finds tombstones          its position in the store
@@ -33,6 +35,7 @@
 //! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
 //! | `background/` | the scheduler and its jobs: rebuild, rebalance, hinted handoff, cleanup, anti-entropy, GC, scrub |
 //! | `admin/` | admin requests: status, counters, ring, buckets, key listing, membership and layout changes |
+//! | `feed/` | the change feed: reads of the change log, its cached tails, watches |
 //! | `extension/` | actors of other crates |
 //! | `frames/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
 //! | `supervision.rs` | restarts after panics |
@@ -50,6 +53,7 @@ mod cluster;
 #[warn(missing_docs)]
 pub mod extension;
 pub mod failpoints;
+mod feed;
 mod frames;
 pub mod node;
 pub mod runtime;

@@ -14,7 +14,7 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 16] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 17] {
     [
         ("n", policy.n.to_string()),
         ("r", policy.r.to_string()),
@@ -32,6 +32,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 16] {
         ("ordered", policy.ordered.to_string()),
         ("type", policy.value_type.to_string()),
         ("stamp_on_arrival", policy.stamp_on_arrival.to_string()),
+        ("feed", if policy.has_feed() { Ttl(policy.feed_retention_ms).to_string() } else { "off".to_owned() }),
     ]
 }
 

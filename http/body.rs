@@ -1,24 +1,29 @@
 //! The bodies of requests and responses, within one budget of memory for all connections.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
-use http_body_util::{BodyExt, Full};
+use futures::stream::LocalBoxStream;
+use http_body_util::{BodyExt, Either, Full, StreamBody};
 use hyper::StatusCode;
-use hyper::body::{Body, Incoming};
+use hyper::body::{Body, Frame, Incoming};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::problem::Problem;
 
-pub type Response = hyper::Response<Full<Bytes>>;
+pub type Response = hyper::Response<ResponseBody>;
+type ResponseBody = Either<Full<Bytes>, StreamBody<Frames>>;
+type Frames = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 
 /// A body up to this length is not counted: the limit of connections bounds the memory of such bodies.
 const UNCOUNTED_LEN: usize = 64 * 1024;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
+#[derive(Clone)]
 pub struct BodyBudget {
     free: Arc<Semaphore>,
     bytes: u32,
@@ -89,8 +94,12 @@ fn counted(body: Bytes, permits: Vec<OwnedSemaphorePermit>) -> Bytes {
     if permits.is_empty() { body } else { Bytes::from_owner(Counted(body, permits)) }
 }
 
+pub fn whole(body: Bytes) -> ResponseBody {
+    Either::Left(Full::new(body))
+}
+
 pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
-    let mut response = Response::new(Full::new(body.into()));
+    let mut response = Response::new(whole(body.into()));
     *response.status_mut() = status;
     // The response to a get has seven headers, one more than fit by default.
     response.headers_mut().reserve(8);

@@ -8,12 +8,15 @@ use std::time::Duration;
 use cartwheel_actors::runtime::Arriving;
 use cartwheel_actors::runtime::tls::Accepted;
 use cartwheel_actors::{ConnectionState, Slot};
+use futures::StreamExt;
+use http_body_util::{Either, StreamBody};
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::time::{sleep, timeout};
 
+use crate::body::Response;
 use crate::dispatch::{Peer, respond};
 use crate::shared::Shared;
 
@@ -66,7 +69,7 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             state.set_busy(false, shared.clock.now());
-            Ok::<_, Infallible>(response)
+            Ok::<_, Infallible>(keeping_alive(response, &shared, state))
         });
         let mut http = http1::Builder::new();
         // hyper would read the clock of the machine for the header `Date`, and `Cartwheel-Time` is the time that counts.
@@ -89,4 +92,15 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
         _ = served => {}
         () = state.replaced() => {}
     }
+}
+
+/// Each message of a stream counts as activity, so only a reader that stops reading times out.
+fn keeping_alive(response: Response, shared: &Shared, state: &Arc<ConnectionState>) -> Response {
+    response.map(|body| match body {
+        Either::Right(frames) => {
+            let (clock, state) = (Arc::clone(&shared.clock), Arc::clone(state));
+            Either::Right(StreamBody::new(frames.inspect(move |_| state.set_busy(false, clock.now())).boxed_local()))
+        }
+        whole => whole,
+    })
 }

@@ -23,6 +23,8 @@ pub enum Feature {
     Cache,
     /// Gets, compare-and-sets, increments and leases in a linearizable bucket.
     Registers,
+    /// Readers keep copies of buckets by their change feeds.
+    Feeds,
     /// Times to live, of writes and of buckets.
     Expiry,
     /// Conditional writes.
@@ -98,7 +100,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 3] = [(Http, 50), (Upgrade, 30), (Registers, 65)];
+const LATER_CHANCES: [(Feature, u64); 4] = [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50)];
 
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];

@@ -58,6 +58,11 @@ impl Progress {
         self.working.set(self.working.get().saturating_sub(1));
     }
 
+    /// Whether only one client is still at work.
+    pub fn is_one_at_work(&self) -> bool {
+        self.working.get() <= 1
+    }
+
     /// Whether all is done, and nothing is healed yet.
     pub fn is_work_done(&self) -> bool {
         !self.is_healed() && self.working.get() == 0

@@ -14,6 +14,7 @@ pub mod coordination;
 pub mod crdt;
 pub mod extension;
 pub mod failure;
+pub mod feed;
 pub mod gc;
 pub mod health;
 pub mod hints;

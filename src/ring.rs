@@ -26,6 +26,7 @@ pub struct Ring {
     names: BTreeMap<BucketId, String>,
     /// When this node learned of each bucket that may have replaced a deleted or truncated bucket of the same name.
     emptied: BTreeMap<BucketId, Moment>,
+    feeds: Arc<[BucketId]>,
 }
 
 /// The location and policy of one key.
@@ -44,7 +45,13 @@ pub struct Target {
 impl Ring {
     /// The ring of a layout with these buckets.
     pub fn new(layout: SharedLayout, buckets: impl IntoIterator<Item = Bucket>) -> Self {
-        let mut ring = Self { layout, buckets: BTreeMap::new(), names: BTreeMap::new(), emptied: BTreeMap::new() };
+        let mut ring = Self {
+            layout,
+            buckets: BTreeMap::new(),
+            names: BTreeMap::new(),
+            emptied: BTreeMap::new(),
+            feeds: Arc::default(),
+        };
         buckets.into_iter().for_each(|bucket| ring.insert(bucket));
         ring
     }
@@ -80,7 +87,16 @@ impl Ring {
         self.emptied.get(&id).copied()
     }
 
+    /// The buckets that have a change feed, in order.
+    pub fn feeds(&self) -> &Arc<[BucketId]> {
+        &self.feeds
+    }
+
     pub fn insert(&mut self, bucket: Bucket) {
+        let mut feeds: Vec<_> = self.feeds.iter().copied().filter(|id| *id != bucket.id).collect();
+        feeds.extend(bucket.has_feed().then_some(bucket.id));
+        feeds.sort();
+        self.feeds = feeds.into();
         self.names.insert(bucket.id, bucket.name.clone());
         self.buckets.insert(bucket.name.clone(), Arc::new(bucket));
     }

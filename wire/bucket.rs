@@ -52,6 +52,9 @@ pub struct Bucket {
     /// replace a later one.
     #[serde(default)]
     pub stamp_on_arrival: bool,
+    /// How long a cursor of the change feed stays valid, in milliseconds; zero for a bucket without a feed.
+    #[serde(default)]
+    pub feed_retention_ms: u64,
 }
 
 /// What the keys of a bucket hold.
@@ -121,6 +124,7 @@ impl Bucket {
             ordered: false,
             value_type: ValueType::Bytes,
             stamp_on_arrival: false,
+            feed_retention_ms: 0,
         }
     }
 
@@ -139,6 +143,7 @@ impl Bucket {
             return Err(BucketError::N { n, most });
         }
         self.check_quorum()?;
+        self.check_feed()?;
         if self.is_linearizable() {
             self.check_linearizable()?;
         }
@@ -168,6 +173,19 @@ impl Bucket {
 
     pub fn is_linearizable(&self) -> bool {
         self.conflict == ConflictRule::Linearizable
+    }
+
+    pub fn has_feed(&self) -> bool {
+        self.feed_retention_ms > 0
+    }
+
+    fn check_feed(&self) -> Result<(), BucketError> {
+        match self.feed_retention_ms {
+            0 => Ok(()),
+            _ if !self.durability.is_synced() => Err(BucketError::BufferedFeed),
+            ms if limits::FEED_RETENTIONS_MS.contains(&ms) => Ok(()),
+            ms => Err(BucketError::FeedRetention { ms }),
+        }
     }
 
     fn check_linearizable(&self) -> Result<(), BucketError> {
@@ -274,6 +292,10 @@ pub enum BucketError {
     Conflict { value_type: ValueType },
     #[error("a linearizable bucket always has {needs}: leave that setting out")]
     Linearizable { needs: &'static str },
+    #[error("a change feed needs the durability synced: a power cut could take back a write that was reported")]
+    BufferedFeed,
+    #[error("a feed retention of {ms} ms is outside 10 seconds to 366 days")]
+    FeedRetention { ms: u64 },
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit { name: &'static str, value: u32, limit: u32 },

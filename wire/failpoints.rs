@@ -313,6 +313,18 @@ planted_bugs! {
     TrustAStart,
     /// A truncated bucket takes its versions from rounds that began before the truncation.
     KeepRoundAfterTruncate,
+    /// A cursor passes a write that the log of its coordinator has missed.
+    TrustTheFirstLog,
+    /// The event of a logged write comes from owners that have missed the write.
+    ReportWithoutTheWrite,
+    /// Tombstone GC ignores the retention of a feed.
+    PurgeWithinRetention,
+    /// A watch of a prefix loses the writes between two of its requests.
+    SkipPrefixBetweenPolls,
+    /// The cursor of a watch is accepted after a truncation.
+    KeepCursorAfterTruncate,
+    /// An expiry enters no change log.
+    ExpireInSilence,
 }
 
 #[cfg(feature = "failpoints")]

@@ -359,3 +359,24 @@ pub const EPOCHS_KEPT_MAX: usize = 50;
 /// How many epoch numbers a new lineage skips. Force-removed members can't commit this many layouts on their own before
 /// they learn of their removal.
 pub const EPOCHS_PER_LINEAGE: u64 = 1_000_000;
+
+/// The default retention of a change feed: a reader that fails in the evening can go on the next day.
+pub const FEED_RETENTION_DEFAULT_MS: u64 = 24 * 3600 * 1000;
+
+/// A cursor must outlive a heartbeat, and the change log takes disk space for the whole retention.
+pub const FEED_RETENTIONS_MS: std::ops::RangeInclusive<u64> = 10_000..=366 * FEED_RETENTION_DEFAULT_MS;
+
+/// The most requests of watches that wait at one node. Each takes a few kilobytes.
+pub const WATCHES_MAX: usize = 16 * 1024;
+
+/// The most pages of watches that a node assembles at once.
+pub const WATCH_READS_MAX: usize = 16;
+
+/// The bytes of the events of one reply, unless its only event is larger.
+pub const WATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// The memory for the newest entries of the members' change logs: a second of 50 000 writes, which idle watches skip.
+pub const TAIL_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The reads of change logs in flight to one peer: a long poll for each bucket, and pages that may have timed out.
+pub const FEED_CREDITS: u32 = (BUCKETS_MAX + 4 * WATCH_READS_MAX) as u32;

@@ -66,6 +66,7 @@ pub struct StatusAdmin {
     pub hints: Snapshot<HintStats>,
     /// Counts list requests by outcome.
     pub lists: Arc<SharedStats<OutcomeCounters>>,
+    pub watches: Arc<SharedStats<OutcomeCounters>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     /// The rebuild of the store.
@@ -207,6 +208,7 @@ impl StatusAdmin {
             scrubbed: **self.scrubbed.read(),
             disk: self.disk(),
             lists: *self.lists.lock(),
+            watches: *self.watches.lock(),
             restarts: self.restarts(),
             gossip_rounds: self.members.current().rounds(),
             hints: self.hints().owners,

@@ -21,8 +21,8 @@ use cartwheel::transfer::Rebalance;
 use super::scheduler::SchedulerHandle;
 use crate::bridge::Peers;
 use crate::bridge::Router;
-use crate::cluster::{Members, RingActor, SaveStoreState};
-use crate::runtime::{EntropySource, Snapshot, StoreReader, StoreRebuild};
+use crate::cluster::{ClusterClock, Members, RingActor, SaveStoreState};
+use crate::runtime::{EntropySource, NodeLog, Snapshot, StoreReader, StoreRebuild};
 use crate::shard::ShardDispatcher;
 
 pub struct NodeContext {
@@ -39,6 +39,8 @@ pub struct NodeContext {
     pub ring_actor: Addr<RingActor>,
     pub entropy: Arc<dyn EntropySource>,
     pub published: Published,
+    pub cluster_clock: ClusterClock,
+    pub log: Arc<NodeLog>,
 }
 
 /// The state that jobs publish. Each snapshot has one writer.
@@ -77,11 +79,11 @@ impl NodeContext {
         router.route(move |message| handler(Arc::clone(&node), message));
     }
 
-    pub(super) fn ring(&self) -> Arc<Ring> {
+    pub(crate) fn ring(&self) -> Arc<Ring> {
         self.shards.ring.current()
     }
 
-    pub(super) fn now(&self) -> Moment {
+    pub(crate) fn now(&self) -> Moment {
         self.shards.clock.now()
     }
 
@@ -89,7 +91,7 @@ impl NodeContext {
         Duration::from_millis(self.config.interval_ms.into())
     }
 
-    pub(super) fn partition_bits(&self) -> u8 {
+    pub(crate) fn partition_bits(&self) -> u8 {
         self.shards.ring.read().layout().partition_bits()
     }
 
@@ -104,6 +106,12 @@ impl NodeContext {
 
     pub(super) fn exchange_peers(&self, ring: &Ring) -> Vec<NodeId> {
         ring.exchange_peers(self.node, self.members.current().list())
+    }
+
+    /// Waits until all that the replicas have queued is synced. The store writes in order.
+    pub(crate) async fn barrier(&self) -> Result<(), RequestError> {
+        self.shards.read_slices(&[]).await?;
+        self.save_store_state().await
     }
 
     /// Saves the store state (rebuild progress and store ages) durably.

@@ -14,7 +14,6 @@ use futures::future::join_all;
 
 use super::context::NodeContext;
 use super::local_records::LocalRecords;
-use crate::cluster::ClusterClock;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -25,7 +24,7 @@ const PASSES_PER_FULL_ONE: u32 = 30;
 /// A step deletes this many times as many records as the throttle allows deliveries: it needs no other node.
 const RECORDS_PER_DELIVERY: usize = 4;
 
-pub async fn expire(node: Arc<NodeContext>, clock: ClusterClock) {
+pub async fn expire(node: Arc<NodeContext>) {
     let mut from = Bytes::new();
     for pass in (0..PASSES_PER_FULL_ONE).cycle() {
         tokio::time::sleep(PASS_INTERVAL).await;
@@ -34,7 +33,7 @@ pub async fn expire(node: Arc<NodeContext>, clock: ClusterClock) {
         }
         // A restore ends by comparing the stored records with its backup.
         if node.ring().restoring().is_none()
-            && let Some(now) = clock.certain()
+            && let Some(now) = node.cluster_clock.certain()
             && let Err(error) = ExpiryJob(&node).expire_until(&mut from, now).await
         {
             tracing::warn!(%error, "could not read the index of expiries");

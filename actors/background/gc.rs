@@ -8,7 +8,9 @@ use std::time::Duration;
 use actix::{
     Actor, ActorFutureExt, Context, Handler, Message, ResponseActFuture, ResponseFuture, Supervised, WrapFuture,
 };
+use bytes::Bytes;
 use cartwheel::background::{Delivered, StepReport};
+use cartwheel::feed::tombstone_wait;
 use cartwheel::gc::{Collector, KeptTombstone, SliceClocks};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError, Tombstone, TombstoneDescription, TombstoneWait};
@@ -176,7 +178,8 @@ impl Purges<'_> {
         let ring = self.0.shards.unknown.buckets.ring_of(bucket).await?;
         let target = ring.locate(bucket, key)?;
         let (node, slice) = (self.0.node, target.stored.slice());
-        let record = self.stored_record(&target.stored).await?;
+        let stored = self.stored_record(&target.stored).await?;
+        let record = Record::decode(&stored).ok();
         let record = record.filter(|record| record.siblings() == 0 && target.owners().contains(&node));
         let read = self.0.shards.read_slices(&[slice]).await?.into_iter();
         let clock = read.flat_map(|read| read.slices).next();
@@ -186,13 +189,14 @@ impl Purges<'_> {
             slice,
             clock,
             history: record.history().clone(),
+            retention_left_ms: tombstone_wait(&ring, &target.stored, &stored, self.0.cluster_clock.now()),
         }))
     }
 
-    /// Reads the record of a key; `None` if the record is corrupt.
-    async fn stored_record(self, key: &StoredKey) -> Result<Option<Record>, RequestError> {
+    /// Reads the record of a key; empty if there is none.
+    async fn stored_record(self, key: &StoredKey) -> Result<Bytes, RequestError> {
         let range = Range::of_records(key.as_bytes().clone(), successor(key.as_bytes()), 1, RANGE_BYTES_MAX);
         let entry = self.0.reader.read(range).await?.entries.pop();
-        Ok(entry.and_then(|(_, record)| Record::decode(&record).ok()))
+        Ok(entry.unwrap_or_default().1)
     }
 }

@@ -6,7 +6,7 @@
 //! | hints | `hint_store.rs` | `src/hints/` |
 //! | cleanup | `cleanup.rs`, `deleted_buckets.rs` | `src/transfer/cleanup.rs` |
 //! | repair | `anti_entropy.rs` | `src/repair/` |
-//! | gc | `gc.rs`, `expiry.rs` | `src/gc/` |
+//! | gc | `gc.rs`, `expiry.rs`, `trim.rs` | `src/gc/` |
 //! | scrub | `scrub.rs` | `src/repair/scrub.rs` |
 
 mod anti_entropy;
@@ -28,6 +28,7 @@ mod slice_pages;
 mod streams;
 mod transfer;
 mod trees;
+mod trim;
 
 use std::sync::Arc;
 
@@ -50,6 +51,7 @@ pub use recovery::recover;
 pub use scheduler::{SchedulerActor, SchedulerHandle};
 pub use scrub::scrub;
 pub use transfer::TransferActor;
+pub use trim::trim;
 
 /// Routes the requests that peers, backups and restores send to the jobs of this node.
 pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix::Addr;
 use cartwheel::background::{Delivered, JobProgress, StepReport};
 use cartwheel::counters::ScrubCounters;
+use cartwheel::feed::tombstone_wait;
 use cartwheel::key::KeyHash;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
@@ -73,7 +74,15 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
     if let Ok(read) = &read {
         LocalRecords(node).discard_deleted(&read.entries).await;
     }
-    let scrubbed = read.map(|read| scrub.read(&read, &watermark));
+    let scrubbed = read.map(|read| {
+        let mut scrubbed = scrub.read(&read, &watermark);
+        let (ring, now) = (node.ring(), node.cluster_clock.now());
+        scrubbed.purgeable.retain(|key| {
+            let at = read.entries.binary_search_by(|(own, _)| own.cmp(key.as_bytes()));
+            at.is_ok_and(|at| tombstone_wait(&ring, key, &read.entries[at].1, now).is_none())
+        });
+        scrubbed
+    });
     // A failed read is throttled like a full range, so that the read is not retried at once.
     let counters = scrubbed.as_ref().map(|scrubbed| scrubbed.counters);
     let (records, bytes) = counters.map_or((0, RANGE_BYTES_MAX as u64), |own| (own.records, own.bytes));

@@ -8,9 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS, MESSAGE_LEN_MAX};
+use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, MESSAGE_LEN_MAX};
 use cartwheel::membership::PeerAddresses;
 use cartwheel::message::clock::ClockQuery;
+use cartwheel::message::feed::ChangesRead;
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::hello::VersionRange;
 use cartwheel::message::{Kind, Message, encode, encode_as};
@@ -257,11 +258,18 @@ impl Link {
     }
 }
 
-// The calls in flight on one connection, and their credits. Node calls and extension calls have separate credits, so
-// that extensions can't block the calls of nodes.
+// The calls in flight on one connection, and their credits. Extensions and change feeds have their own credits, so that
+// neither can block the other calls of nodes.
 //
 // A credit is released when the reply arrives or the connection ends. A caller that stops waiting does not release its
 // credit, because the peer is still working on the call.
+
+/// The credits of each class of calls.
+pub(crate) const CALL_CREDITS: [u32; 3] = [BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS];
+
+pub(crate) fn class_of(kind: Kind) -> usize {
+    if kind == ChangesRead::KIND { 2 } else { kind.is_of_extensions().into() }
+}
 
 /// The caller that waits for a reply.
 pub(super) type Waiting = oneshot::Sender<Result<Bytes, CallError>>;
@@ -270,8 +278,7 @@ pub(super) type Waiting = oneshot::Sender<Result<Bytes, CallError>>;
 #[derive(Default)]
 pub(super) struct PendingCalls {
     waiting: BTreeMap<u64, (Kind, Waiting)>,
-    /// The number of calls for extensions.
-    of_extensions: usize,
+    in_flight: [u32; CALL_CREDITS.len()],
 }
 
 /// All credits of the call's class are in use.
@@ -283,15 +290,11 @@ pub(super) struct CreditsSpent {
 impl PendingCalls {
     /// Takes a credit for a call.
     pub(super) fn open(&mut self, call: u64, kind: Kind, waiting: Waiting) -> Result<(), CreditsSpent> {
-        let (in_flight, limit) = if kind.is_of_extensions() {
-            (self.of_extensions, EXTENSION_CREDITS)
-        } else {
-            (self.waiting.len() - self.of_extensions, BACKGROUND_CREDITS)
-        };
-        if in_flight >= limit as usize {
+        let limit = CALL_CREDITS[class_of(kind)];
+        if self.in_flight[class_of(kind)] >= limit {
             return Err(CreditsSpent { limit });
         }
-        self.of_extensions += usize::from(kind.is_of_extensions());
+        self.in_flight[class_of(kind)] += 1;
         self.waiting.insert(call, (kind, waiting));
         Ok(())
     }
@@ -299,7 +302,7 @@ impl PendingCalls {
     /// Releases the credit of a completed call, and returns its caller.
     pub(super) fn close(&mut self, call: u64) -> Option<Waiting> {
         let (kind, waiting) = self.waiting.remove(&call)?;
-        self.of_extensions -= usize::from(kind.is_of_extensions());
+        self.in_flight[class_of(kind)] -= 1;
         Some(waiting)
     }
 }

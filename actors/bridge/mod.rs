@@ -28,3 +28,5 @@ pub use peers::Peers;
 pub use peers::{Links, ShardLinks};
 pub use router::{Call, Envelope, MissingHandler, Router};
 pub use seed::Seed;
+
+pub(crate) use link::{CALL_CREDITS, class_of};

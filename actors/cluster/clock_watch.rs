@@ -11,6 +11,7 @@ use cartwheel::message::clock::{ClockQuery, ClockReading};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
+use cartwheel::version::FeedTime;
 use futures::future::join_all;
 
 use crate::bridge::{Peers, Router};
@@ -134,6 +135,10 @@ impl ClusterClock {
     /// The time by which values expire; `None` if this node never had a verified time.
     pub fn verified(&self) -> Option<WallTime> {
         Option::as_ref(&self.offsets.read())?.verified_time(self.clock.now(), self.clock.wall())
+    }
+
+    pub fn feed_time(&self) -> FeedTime {
+        self.verified().map_or_else(|| FeedTime::new(self.now(), false), |time| FeedTime::new(time, true))
     }
 
     /// A time that has certainly passed; `None` unless a majority of the members confirms this node's clock.

@@ -8,12 +8,14 @@ use std::sync::Arc;
 use actix::{Actor, Context, Handler, Supervised};
 use cartwheel::config::settings_of_extension;
 use cartwheel::extension::{Declaration, Reach};
-use cartwheel::message::Message;
+use cartwheel::message::client::{ALL_BUCKETS, Role};
+use cartwheel::message::{Kind, Message};
 use cartwheel::util::RestartBudget;
 use futures::future::{FutureExt, LocalBoxFuture};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
+use super::consumer::{Consumed, Consumer};
 use super::handle::{Environment, NodeHandle};
 use super::mailbox_proxy::{MailboxProxy, Request};
 use super::observer::{Observed, Observer, ObserverFeed};
@@ -57,6 +59,8 @@ impl Extension {
             make: Arc::new(make),
             answered: Vec::new(),
             asked: Vec::new(),
+            consumes: None,
+            needs: Vec::new(),
             parts: Parts { routes: Vec::new(), observes: None, show: None },
         }
     }
@@ -74,6 +78,8 @@ pub struct ExtensionBuilder<A: Actor, S> {
     answered: Vec<Declaration>,
     asked: Vec<Declaration>,
     parts: Parts<A>,
+    consumes: Option<(BucketOf<S>, Consume<A>)>,
+    needs: Vec<(Kind, Role, &'static str)>,
 }
 
 /// The parts that depend only on the actor's type.
@@ -85,6 +91,9 @@ struct Parts<A: Actor> {
 
 /// Sends observed records to the actor.
 type Pump<A> = fn(Observer, MailboxProxy<A>) -> LocalBoxFuture<'static, Infallible>;
+
+type BucketOf<S> = fn(&S) -> String;
+type Consume<A> = fn(NodeHandle, String, MailboxProxy<A>) -> LocalBoxFuture<'static, Infallible>;
 
 impl<A: Actor> Clone for Parts<A> {
     fn clone(&self) -> Self {
@@ -106,6 +115,23 @@ where
     {
         self.answered.push(declaration::<M>(self.name, reach));
         self.parts.routes.push(route::<A, M>);
+        self
+    }
+
+    /// Names the role that a client needs for a message of [`Self::answers`], on one bucket or on `*`. The default is the
+    /// role `write` on all buckets.
+    pub fn needs<M: Message>(mut self, role: Role, bucket: &'static str) -> Self {
+        self.needs.push((M::KIND, role, bucket));
+        self
+    }
+
+    /// Sends the actor the changes of a bucket, which must have a feed. The cluster divides the changes among its nodes,
+    /// and delivers each at least once. `bucket` takes the bucket's name from the settings.
+    pub fn consumes(mut self, bucket: fn(&S) -> String) -> Self
+    where
+        A: Handler<Consumed>,
+    {
+        self.consumes = Some((bucket, |node, bucket, mailbox| Consumer::run(node, bucket, mailbox).boxed_local()));
         self
     }
 
@@ -137,7 +163,11 @@ where
     }
 
     /// Builds the extension.
-    pub fn build(self) -> Extension {
+    pub fn build(mut self) -> Extension {
+        for (kind, role, bucket) in self.needs {
+            self.answered.iter_mut().filter(|own| own.kind == kind).for_each(|own| own.needs = (role, bucket));
+        }
+        let consumes = self.consumes;
         let (name, make, parts) = (self.name, self.make, self.parts);
         let prepare = move |state: Arc<RuntimeState>, settings: toml::Table| {
             let settings: S = settings_of_extension(settings).map_err(Box::new)?;
@@ -146,6 +176,7 @@ where
             Ok(Box::new(Start {
                 state,
                 feed: observes.map(|(records_max, _)| ObserverFeed::new(records_max)),
+                consumes: consumes.map(|(bucket, consume)| (bucket(&settings), consume)),
                 make: Box::new(move |node| make(node, settings.clone())),
                 parts: parts.clone(),
                 mailbox: Mailbox::new(),
@@ -156,7 +187,7 @@ where
 }
 
 fn declaration<M: Message>(extension: &'static str, reach: Reach) -> Declaration {
-    Declaration { kind: M::KIND, message: type_name::<M>(), extension, reach }
+    Declaration { kind: M::KIND, message: type_name::<M>(), extension, reach, needs: (Role::Write, ALL_BUCKETS) }
 }
 
 /// An extension with its settings, for one start of one node.
@@ -181,6 +212,7 @@ struct Start<A: Actor> {
     state: Arc<RuntimeState>,
     make: Box<dyn Fn(NodeHandle) -> A + Send>,
     parts: Parts<A>,
+    consumes: Option<(String, Consume<A>)>,
     feed: Option<Arc<ObserverFeed>>,
     mailbox: Mailbox<A>,
 }
@@ -222,7 +254,10 @@ where
         let observer = self.feed.map(Observer::new);
         let (make, observed) = (self.make, observer.zip(self.parts.observes));
         let (mailbox, here) = (self.mailbox, proxy.clone());
+        let consumes = self.consumes;
         proxy.run(move || {
+            let consumer = consumes
+                .map_or(pending().boxed_local(), |(bucket, consume)| consume(node.clone(), bucket, here.clone()));
             let supervisor = ExtensionSupervisor {
                 state: Arc::clone(&here.state),
                 clock: Arc::clone(&node.clock),
@@ -235,7 +270,8 @@ where
                 Some((observer, (_, pump))) => pump(observer, here),
                 None => pending().boxed_local(),
             };
-            supervisor.run(mailbox.into_context(), pump, started)
+            let pumps = futures::future::select(pump, consumer).map(|ended| ended.factor_first().0).boxed_local();
+            supervisor.run(mailbox.into_context(), pumps, started)
         });
         made
     }

@@ -3,9 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::extension::Accepted;
-use cartwheel::message::client::{Deleted, Got, List, Listed, Operation, PutDone, RequestError};
+use cartwheel::message::Message;
+use cartwheel::message::client::{
+    BucketCreate, Deleted, Got, List, Listed, Operation, PutDone, RequestError, Scan, Scanned, Watch, Watched,
+};
 use cartwheel::version::RecordError;
+use futures::{StreamExt, TryStreamExt};
 
 use crate::server::{Caller, Gateway, KeyCall};
 
@@ -50,14 +55,67 @@ impl Data {
 
     /// Lists a page of a bucket's keys.
     pub async fn list(&self, bucket: &str, cursor: Bytes, limit: u32) -> Result<Listed, RequestError> {
+        self.ask(List { bucket: bucket.to_owned(), cursor, limit }).await
+    }
+
+    /// Lists a page of the keys of an ordered bucket, by prefix or range.
+    pub async fn scan(&self, scan: Scan) -> Result<Scanned, RequestError> {
+        self.ask(scan).await
+    }
+
+    /// Reads several keys independently. The first error ends the batch.
+    pub async fn get_batch(
+        &self,
+        bucket: &str,
+        keys: impl IntoIterator<Item = Bytes>,
+    ) -> Result<Vec<Got>, RequestError> {
+        batch(keys.into_iter().map(|key| self.get(bucket, key))).await
+    }
+
+    /// Replaces the values of several keys independently. After an error, any of the keys may be written.
+    pub async fn replace_batch(
+        &self,
+        bucket: &str,
+        items: impl IntoIterator<Item = (Bytes, Bytes)>,
+    ) -> Result<Vec<PutDone>, RequestError> {
+        batch(items.into_iter().map(async |(key, value)| Ok(self.key(bucket, key).replace(value, None, None).await?)))
+            .await
+    }
+
+    /// Deletes several keys independently. After an error, any of the keys may be deleted.
+    pub async fn delete_batch(
+        &self,
+        bucket: &str,
+        keys: impl IntoIterator<Item = Bytes>,
+    ) -> Result<Vec<Deleted>, RequestError> {
+        batch(keys.into_iter().map(async |key| Ok(self.key(bucket, key).delete_all().await?))).await
+    }
+
+    /// Waits for the next batch of a watch, within the timeout.
+    pub async fn watch(&self, watch: &Watch) -> Result<Watched, RequestError> {
+        self.ask(watch.clone()).await
+    }
+
+    /// Creates a bucket, unless a bucket with its name exists. Returns the policy that the bucket has.
+    pub async fn create_bucket(&self, bucket: Bucket) -> Result<Bucket, RequestError> {
+        match self.gateway.bucket(&bucket.name, self.timeout_ms).await {
+            Err(RequestError::UnknownBucket { .. }) => Ok(self.ask(BucketCreate { bucket, request: 0 }).await?.bucket),
+            known => Ok(Bucket::clone(&*known?)),
+        }
+    }
+
+    /// Sends any request of a client that does not go to a key's coordinator, such as `BucketChange` or `Status`.
+    pub async fn ask<M: Message<Reply: 'static> + 'static>(&self, message: M) -> Result<M::Reply, RequestError> {
+        if M::KIND.entry().is_some_and(|entry| entry.sender == cartwheel::message::Sender::Node) {
+            return Err(RequestError::UnknownKind { kind: M::KIND.0 });
+        }
         let credit = self.gateway.credit()?;
-        let list = List { bucket: bucket.to_owned(), cursor, limit };
         let Self { gateway, caller, timeout_ms } = self.clone();
-        let page = actix_rt::spawn(async move {
+        let reply = actix_rt::spawn(async move {
             let _credit = credit;
-            gateway.ask(&caller, &list, timeout_ms).await
+            gateway.ask(&caller, &message, timeout_ms).await
         });
-        page.await.map_err(|_| RequestError::Restarted { node: self.gateway.node() })?
+        reply.await.map_err(|_| RequestError::Restarted { node: self.gateway.node() })?
     }
 
     /// Returns a context that covers exactly the values of an accepted record. A put with this context replaces these
@@ -66,4 +124,11 @@ impl Data {
         let context = accepted.record()?.context();
         Ok(context.seal(self.gateway.secret(), accepted.bucket(), &accepted.key()))
     }
+}
+
+/// A batch uses a quarter of the extension's credits.
+async fn batch<T>(
+    requests: impl Iterator<Item: Future<Output = Result<T, RequestError>>>,
+) -> Result<Vec<T>, RequestError> {
+    futures::stream::iter(requests).buffered(cartwheel::limits::EXTENSION_REQUESTS_MAX / 4).try_collect().await
 }

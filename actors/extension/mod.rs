@@ -3,6 +3,7 @@
 //! ```text
 //!   Extension::new(name, factory)          names, kinds, settings: checked before anything starts
 //!       .answers::<Message>(reach)    ──►  router: MessagePack only from other nodes
+//!       .consumes(bucket)             ──►  this node's shares of a bucket's change feed
 //!       .observes(bound)              ──►  a feed of the records that this node's replicas accept
 //!       .shows_state()               ──►  a line in the status of the node
 //!       .build()                      ──►  NodeOptions::extensions
@@ -15,6 +16,7 @@
 //! the extension's store. An extension that fails too often stops, but the node continues. See `docs/EXTENDING.md`.
 
 mod builder;
+mod consumer;
 mod data;
 mod handle;
 mod mailbox_proxy;
@@ -27,6 +29,7 @@ mod supervisor;
 
 pub use builder::{Extension, ExtensionBuilder, NoSettings};
 pub use cartwheel::extension::{Accepted, Notice, Reach};
+pub use consumer::{Consumed, SHARES};
 pub use data::Data;
 pub(crate) use handle::Environment;
 pub use handle::NodeHandle;

@@ -1,5 +1,6 @@
 //! The runtime state of an extension: its phase, its quota, its restarts.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
@@ -9,6 +10,10 @@ use cartwheel::extension::Quota;
 use cartwheel::message::client::{ExtensionState, RequestError};
 use cartwheel::node::NodeId;
 use futures::task::AtomicWaker;
+use tokio::time::Instant;
+
+/// A consumer counts as stalled after this time without progress, which is longer than any failover.
+const STALLED_AFTER: Duration = Duration::from_secs(30);
 
 /// The state of one extension, shared by all threads of the node.
 pub(super) struct RuntimeState {
@@ -20,6 +25,8 @@ pub(super) struct RuntimeState {
     /// Whether the running actor has lost a message in a future that runs outside the actor's context.
     lost: AtomicBool,
     waker: AtomicWaker,
+    /// When each share of a consumed feed has last advanced, and its error since.
+    shares: crate::runtime::Locked<BTreeMap<u16, (Instant, Option<String>)>>,
 }
 
 enum Phase {
@@ -49,6 +56,7 @@ impl RuntimeState {
             restarts: AtomicU64::new(0),
             lost: AtomicBool::new(false),
             waker: AtomicWaker::new(),
+            shares: Default::default(),
         })
     }
 
@@ -70,13 +78,28 @@ impl RuntimeState {
     /// The extension's state for the node's status; `None` if the actor can report its state itself.
     pub(super) fn state(&self) -> Option<ExtensionState> {
         match &*self.phase() {
-            Phase::Running | Phase::Starting => None,
+            Phase::Running | Phase::Starting => self.stalled(),
             Phase::BackingOff { delay, cause } => Some(ExtensionState::BackingOff {
                 delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
                 cause: cause.clone(),
             }),
             Phase::Ended { cause } => Some(ExtensionState::Ended { cause: cause.clone() }),
         }
+    }
+
+    pub(super) fn progressed(&self, share: u16) {
+        self.shares.lock().insert(share, (Instant::now(), None));
+    }
+
+    pub(super) fn failed_to_consume(&self, share: u16, error: String) {
+        self.shares.lock().entry(share).and_modify(|(_, last)| *last = Some(error));
+    }
+
+    fn stalled(&self) -> Option<ExtensionState> {
+        let (since, error) =
+            self.shares.lock().values().min().filter(|(since, _)| since.elapsed() > STALLED_AFTER)?.clone();
+        let cause = error.unwrap_or_else(|| "its handler has not returned".to_owned());
+        Some(ExtensionState::Stalled { for_ms: since.elapsed().as_millis() as u64, cause })
     }
 
     /// Takes a slot for a request of `bytes` bytes, if the quota allows. Dropping the slot returns it to the quota.

@@ -11,7 +11,7 @@ use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup, expire,
-    recover, scrub, sweep_deleted_buckets,
+    recover, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
@@ -56,8 +56,10 @@ impl NodeParts {
         self.start_job("recovery", recover);
         self.start_job("cleanup", cleanup);
         self.start_job("deleted buckets", sweep_deleted_buckets);
-        let clock = self.services.cluster_clock.clone();
-        self.start_job("expiry", move |node| expire(node, clock.clone()));
+        self.start_job("expiry", expire);
+        self.start_job("trim", trim);
+        let tails = Arc::clone(&self.tails);
+        self.start_job("tails", move |node| Arc::clone(&tails).run(node));
         self.start_job("scrub", move |node| scrub(node, gc.clone()));
         Ok(())
     }
@@ -139,6 +141,8 @@ impl NodeParts {
             rebuild: Arc::clone(&self.services.rebuild),
             stats: self.stats(shard),
             runtime: self.options.runtime.clone(),
+            cluster_clock: self.services.cluster_clock.clone(),
+            log: Arc::clone(&self.background.log),
             coordinator: mailboxes.coordinator.address(),
             observers: self.observers.clone(),
             store_failed: Arc::clone(&self.options.fatal),
@@ -187,7 +191,7 @@ impl NodeParts {
         let mut watch = ClockWatch {
             peers: self.peers.clone(),
             clock: Arc::clone(&self.options.runtime.clock),
-            snapshot: self.clocks.clone(),
+            snapshot: self.services.cluster_clock.offsets.clone(),
             ring: self.ring.clone(),
             offsets: ClockOffsets::unverified(max_offset),
             refuses: false,

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::config::Config;
 use cartwheel::hints::{HintCounts, HintQuota};
 use cartwheel::limits::{EXTENSION_REQUESTS_MAX, UNFINISHED_SHARE_BYTES};
@@ -29,8 +28,9 @@ use crate::cluster::{
     first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Observers, Registered};
+use crate::feed::Tails;
 use crate::frames::ByteBudget;
-use crate::runtime::{Mailbox, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
+use crate::runtime::{Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
@@ -74,8 +74,7 @@ pub struct NodeParts {
     pub options: NodeOptions,
     pub supervision: Arc<Supervision>,
     pub ring: Snapshot<Ring>,
-    /// The offsets of the peers' clocks; `None` until the first measurement.
-    pub clocks: Snapshot<Option<ClockOffsets>>,
+
     pub members: Members,
     pub links: Links,
     pub peer_states: Arc<PeerStates>,
@@ -84,6 +83,7 @@ pub struct NodeParts {
     pub buckets: LayoutSource,
     pub observers: Observers,
     pub services: Arc<Services>,
+    pub tails: Arc<Tails>,
 }
 
 impl NodeParts {
@@ -99,13 +99,14 @@ impl NodeParts {
         let members = members(&options, incarnation, mailboxes)?;
         let shards = Arc::new(dispatcher(&options, mailboxes, &ring));
         let rebuild = rebuild(&options, &identity, &ring)?;
-        let clocks = Snapshot::new(None);
-        let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild);
+
+        let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild, incarnation)?;
         let auth = Arc::new(authenticator(&options, &shards, &rebuild));
         let routes = Routes {
             auth: Arc::clone(&auth),
             drain: Arc::default(),
-            cluster_clock: cluster_clock(&options, &clocks),
+            tails: Arc::default(),
+            cluster_clock: background.cluster_clock.clone(),
             options: &options,
             mailboxes,
             extensions,
@@ -145,8 +146,7 @@ impl NodeParts {
             buckets: layout_source(&peers, &ring, mailboxes),
             supervision,
             ring,
-
-            clocks,
+            tails: routes.tails,
             members,
             links,
             peer_states,
@@ -234,10 +234,6 @@ fn layout_source(peers: &Peers, ring: &Snapshot<Ring>, mailboxes: &Mailboxes) ->
     LayoutSource { peers: peers.clone(), ring: ring.clone(), ring_actor: mailboxes.ring.address() }
 }
 
-fn cluster_clock(options: &NodeOptions, offsets: &Snapshot<Option<ClockOffsets>>) -> ClusterClock {
-    ClusterClock { clock: Arc::clone(&options.runtime.clock), offsets: offsets.clone() }
-}
-
 fn supervision(options: &NodeOptions) -> Arc<Supervision> {
     let budget = RestartRule {
         restarts_max: options.config.supervision.restarts_max,
@@ -273,10 +269,11 @@ fn background(
     peers: &Peers,
     members: &Members,
     rebuild: &Arc<StoreRebuild>,
-) -> Arc<NodeContext> {
+    incarnation: IncarnationId,
+) -> Result<Arc<NodeContext>, StoreError> {
     let (node, config) = (options.config.node.id, options.config.repair.clone());
     let quota = HintQuota::new(config.hint_bounds(), &HintCounts::default(), options.shards);
-    Arc::new(NodeContext {
+    Ok(Arc::new(NodeContext {
         node,
         config,
         shards: Arc::clone(shards),
@@ -289,7 +286,9 @@ fn background(
         ring_actor: mailboxes.ring.address(),
         entropy: Arc::clone(&options.runtime.entropy),
         published: Published { hint_quota: Snapshot::new(quota), ..Published::default() },
-    })
+        cluster_clock: ClusterClock { clock: Arc::clone(&options.runtime.clock), offsets: Snapshot::new(None) },
+        log: Arc::new(NodeLog::open(&*options.runtime.store, incarnation)?),
+    }))
 }
 
 fn unfinished(config: &Config) -> ByteBudget {

@@ -17,6 +17,7 @@ use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
 use crate::extension::Registered;
+use crate::feed::{Tails, Watches};
 use crate::runtime::SharedStats;
 use crate::server::Authenticator;
 use crate::server::Drain;
@@ -30,6 +31,7 @@ pub struct Routes<'a> {
     pub identity: PeerIdentity,
     pub auth: Arc<Authenticator>,
     pub drain: Arc<Drain>,
+    pub tails: Arc<Tails>,
     pub supervision: Arc<Supervision>,
     pub shards: Arc<ShardDispatcher>,
     pub links: Links,
@@ -56,7 +58,10 @@ impl Routes<'_> {
         metadata.routes(&mut router);
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);
-        self.status(lists).routes(&mut router);
+        let watches =
+            Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);
+        self.status(lists, &watches).routes(&mut router);
+        crate::feed::routes(watches, &mut router);
         let buckets = &self.shards.unknown.buckets;
         ring_routes(&mut router, buckets, &self.members, &self.options.config);
         founding_routes(&mut router, &self.options.config);
@@ -130,7 +135,7 @@ impl Routes<'_> {
         }
     }
 
-    fn status(&self, lists: Arc<SharedStats<OutcomeCounters>>) -> StatusAdmin {
+    fn status(&self, lists: Arc<SharedStats<OutcomeCounters>>, watches: &Watches) -> StatusAdmin {
         let drain = Arc::clone(&self.drain);
         StatusAdmin {
             identity: self.identity.clone(),
@@ -146,6 +151,7 @@ impl Routes<'_> {
             members: self.members.clone(),
             hints: self.background.published.hint_stats.clone(),
             lists,
+            watches: Arc::clone(&watches.outcomes),
             is_serving: Box::new(move || drain.is_serving()),
             tls: self.options.runtime.tls.clone(),
             rebuild: Arc::clone(&self.background.rebuild),

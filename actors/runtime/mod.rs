@@ -2,6 +2,7 @@
 //! actors run on a machine and in a simulation. Mailboxes, snapshots and shared stats connect the
 //! actors.
 
+mod change_log;
 mod clock;
 mod entropy;
 mod mailbox;
@@ -21,6 +22,7 @@ use cartwheel::store::ReplicaStore;
 
 use self::tls::Tls;
 
+pub(crate) use change_log::NodeLog;
 pub use clock::{Clock, MonotonicClock};
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};

@@ -41,6 +41,7 @@ pub enum Stage {
 pub struct Drain {
     /// A [`Stage`], or zero while the node starts.
     stage: AtomicU8,
+    begun: tokio::sync::SetOnce<()>,
     clients: Sessions,
     peers: Sessions,
 }
@@ -53,6 +54,14 @@ pub struct Session(Arc<ConnectionState>);
 impl Drain {
     pub fn enter(&self, stage: Stage) {
         self.stage.fetch_max(stage as u8, Ordering::SeqCst);
+        if !self.is_serving() {
+            let _already = self.begun.set(());
+        }
+    }
+
+    /// Waits until the node is about to stop.
+    pub async fn begun(&self) {
+        self.begun.wait().await;
     }
 
     pub fn is_serving(&self) -> bool {

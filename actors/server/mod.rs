@@ -20,3 +20,5 @@ pub use gateway::{VitalSources, Vitals};
 pub use handshake::accept_frames;
 pub use key_call::{KeyCall, KeyError};
 pub use services::Services;
+
+pub(crate) use drain::stopping;

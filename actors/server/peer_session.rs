@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel::admission::{ListenerKind, is_shut_out};
 use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
-use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS};
+
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply};
@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 use super::accept::ConnectionState;
 use super::drain::end_session;
 use super::services::{CLIENT_REPLY_LEN_MAX, PEER_REPLY_LEN_MAX, Services};
+use crate::bridge::{CALL_CREDITS, class_of};
 use crate::frames::{FrameReader, Outbox, ReplyTo, reply_frame, write_out};
 use crate::runtime::Stream;
 use crate::shard::{CommandBatch, RequestBatch, Requester};
@@ -53,8 +54,7 @@ pub async fn serve_peer(
         peer,
         incarnation,
         outbox: Arc::clone(&outbox),
-        calls: Arc::new(Semaphore::new(BACKGROUND_CREDITS as usize)),
-        extension_calls: Arc::new(Semaphore::new(EXTENSION_CREDITS as usize)),
+        calls: CALL_CREDITS.map(|credits| Arc::new(Semaphore::new(credits as usize))),
     };
     let served = async {
         let mut frames = Vec::new();
@@ -85,9 +85,7 @@ struct PeerSession {
     incarnation: IncarnationId,
     outbox: Arc<Outbox>,
     /// Credits for calls in flight. Batches are counted separately.
-    calls: Arc<Semaphore>,
-    /// Credits for calls to extensions.
-    extension_calls: Arc<Semaphore>,
+    calls: [Arc<Semaphore>; CALL_CREDITS.len()],
 }
 
 impl PeerSession {
@@ -288,12 +286,8 @@ impl PeerSession {
             let _ = outbox.push(&reply_frame(frame.kind, frame.call, unknown));
             return;
         }
-        let (credits, len_max) = if of_extensions {
-            (&self.extension_calls, CLIENT_REPLY_LEN_MAX)
-        } else {
-            (&self.calls, PEER_REPLY_LEN_MAX)
-        };
-        let Ok(credit) = Arc::clone(credits).try_acquire_owned() else {
+        let len_max = if of_extensions { CLIENT_REPLY_LEN_MAX } else { PEER_REPLY_LEN_MAX };
+        let Ok(credit) = Arc::clone(&self.calls[class_of(frame.kind)]).try_acquire_owned() else {
             let overloaded = Err(RequestError::overloaded());
             let _ = outbox.push(&reply_frame(frame.kind, frame.call, overloaded));
             return;

@@ -11,9 +11,9 @@ use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX};
-use cartwheel::message::Kind;
-use cartwheel::message::client::RequestError;
+use cartwheel::message::client::{Get, MetadataExport, Put, RequestError, Role, UserList, Watch};
 use cartwheel::message::frame::HEADER_LEN;
+use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
 use cartwheel::replica::ReplicaError;
 use cartwheel::time::WallTime;
@@ -83,18 +83,25 @@ impl Services {
         is_repeated: bool,
     ) -> Result<Bytes, RequestError> {
         let bucket = bucket_of(kind, &body)?;
-        let authorized = self.auth.authorize(caller, kind, bucket.as_deref());
+        let authorized = match self.extensions.needs(kind) {
+            Some((role, bucket)) => self.auth.authorize(caller, kind_for(role), Some(bucket)),
+            None => self.auth.authorize(caller, kind, bucket.as_deref()),
+        };
         let command = audited(kind, &body);
         let outcome = match authorized {
             Ok(()) => {
                 // Log before the command runs: the node may not live to log the outcome.
                 command.iter().for_each(|command| caller.audit(command, "received"));
-                let authority = Some(Authority { principal: caller.principal.clone(), kind, bucket });
+                let authority = Some(Authority { principal: caller.principal.clone(), kind, bucket: bucket.clone() });
                 let envelope = Envelope { is_repeated, authority, ..self.envelope(remaining_ms) };
                 self.handle(kind, body, envelope, CLIENT_REPLY_LEN_MAX).await
             }
             Err(error) => Err(error),
         };
+        if kind == Watch::KIND && outcome.is_ok() {
+            // The role may have been revoked during the long poll.
+            self.auth.authorize(caller, kind, bucket.as_deref())?;
+        }
         command.iter().for_each(|command| caller.audit_outcome(command, outcome.as_ref().err()));
         outcome
     }
@@ -151,6 +158,15 @@ fn unless_too_large(body: Bytes, limit: usize) -> Result<Bytes, RequestError> {
     Ok(body)
 }
 
+/// A message that needs exactly this role.
+fn kind_for(role: Role) -> Kind {
+    match role {
+        Role::Read => Get::KIND,
+        Role::Write => Put::KIND,
+        Role::Backup => MetadataExport::KIND,
+        Role::Admin => UserList::KIND,
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;

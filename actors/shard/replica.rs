@@ -10,6 +10,7 @@ use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message
 use cartwheel::entropy::Entropy;
 use cartwheel::extension::Accepted;
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::feed::LogWriter;
 use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
 use cartwheel::merkle::{Forest, LeafLoad};
@@ -27,10 +28,11 @@ use super::ReplicaState;
 use super::coordinator::{CoordinatorActor, RecordsLost, ReplicaRestarted};
 use super::replica_replies::ReplicaReplies;
 use super::stats::ShardStats;
+use crate::cluster::ClusterClock;
 use crate::extension::Observers;
 use crate::failpoints::{Step, step};
 use crate::frames::Outbox;
-use crate::runtime::{Completions, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
+use crate::runtime::{Completions, NodeLog, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
 
 /// The advice to operators if the stored slice clocks are damaged, which would make every start of the node fail.
 const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";
@@ -66,6 +68,8 @@ pub struct ReplicaParts {
     pub stats: Arc<SharedStats<ShardStats>>,
     pub state: Arc<ReplicaState>,
     pub runtime: Runtime,
+    pub cluster_clock: ClusterClock,
+    pub log: Arc<NodeLog>,
     pub coordinator: Addr<CoordinatorActor>,
     /// The observers of accepted records.
     pub(crate) observers: Observers,
@@ -166,7 +170,7 @@ impl ReplicaActor {
         }
     }
 
-    /// Refreshes the time, the disk usage, the hint quota and the GC watermark for a burst.
+    /// Refreshes the time, the disk usage, the hint quota, the GC watermark and the feeds for a burst.
     fn update(&mut self) {
         let now = self.parts.runtime.clock.wall();
         let disk = self.parts.runtime.store.disk_usage();
@@ -177,6 +181,13 @@ impl ReplicaActor {
             None => self.machine.update_hints(now, &self.parts.hint_quota.read()),
         }
         self.parts.gc_watermark.update(self.machine.gc_watermark_mut());
+        let (writer, ring) = (self.machine.log_writer(), self.parts.ring.read());
+        if !Arc::ptr_eq(&writer.buckets, ring.feeds()) {
+            writer.buckets = Arc::clone(ring.feeds());
+        }
+        if !writer.buckets.is_empty() {
+            writer.time = self.parts.cluster_clock.feed_time();
+        }
     }
 
     /// Handles a completion during the replica's startup.
@@ -189,6 +200,7 @@ impl ReplicaActor {
             Ok((clocks, promises)) => {
                 self.machine.open(trees, clocks);
                 self.machine.open_promises(promises);
+                self.machine.open_log(LogWriter::new(self.parts.log.clone(), self.parts.shard), &mut self.effects);
             }
             Err(error) => return (self.parts.store_failed)(&error),
         }
@@ -298,6 +310,7 @@ impl ReplicaActor {
 
     fn resume(&mut self, context: &mut Context<Self>) {
         self.resuming = false;
+        self.update();
         let store = &*self.parts.runtime.store;
         self.machine.resume(store, &mut *self.entropy, &mut self.effects);
         self.flush_soon(context);

@@ -9,7 +9,7 @@ use cartwheel::merkle::{LEAVES, Sum, TreeNode};
 use cartwheel::message::client::RequestError;
 use cartwheel::node::ShardId;
 use cartwheel::replica::{Effect, Replica};
-use cartwheel::store::{DirtySlice, SliceId};
+use cartwheel::store::{Batch, DirtySlice, SliceId};
 use cartwheel::version::Origin;
 
 use super::dispatcher::ShardDispatcher;
@@ -77,6 +77,11 @@ impl ShardDispatcher {
             all.push(result.ok_or(RequestError::Restarted { node: self.node })?);
         }
         Ok(all)
+    }
+
+    /// Writes entries that belong to no record, unless the first replica is starting.
+    pub async fn write_entries(&self, entries: Batch) {
+        let _ = self.replicas[0].send(Run(Box::new(|at| at.machine.write_entries(entries, at.effects)))).await;
     }
 
     /// Reads the root hashes and clocks of slices, shard by shard.

@@ -2,7 +2,7 @@
 
 use bytesize::ByteSize;
 use cartwheel::bucket::{Bucket as Policy, BucketDurability, ValueType};
-use cartwheel::limits::{N_MAX, SIBLINGS_CEILING};
+use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
@@ -103,6 +103,12 @@ struct Create {
     /// With --conflict lww: take HTTP writes without the header Cartwheel-Time; a delayed write may replace a later one
     #[arg(long)]
     stamp_on_arrival: bool,
+    /// Keep a change feed, for `cartwheel watch`
+    #[arg(long)]
+    feed: bool,
+    /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
+    #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
+    feed_retention: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -220,6 +226,7 @@ impl Create {
             ordered: self.ordered,
             value_type: self.value_type.into(),
             stamp_on_arrival: self.stamp_on_arrival,
+            feed_retention_ms: self.feed_retention.unwrap_or(if self.feed { FEED_RETENTION_DEFAULT_MS } else { 0 }),
             ..default
         }
         .resolved()
@@ -306,6 +313,12 @@ pub struct Update {
     /// Under last-writer-wins, take HTTP writes without the header Cartwheel-Time; a delayed write may replace a later one
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     stamp_on_arrival: Option<bool>,
+    /// Keep a change feed, with a retention of one day unless --feed-retention is given; false ends all its cursors
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    feed: Option<bool>,
+    /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
+    #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
+    feed_retention: Option<u64>,
 }
 
 impl Update {
@@ -321,9 +334,17 @@ impl Update {
             value_len_max: self.value_len_max,
             siblings_max: self.siblings_max,
             ttl_ms: self.ttl.map(|ttl| ttl.0),
+            feed_retention_ms: match self.feed {
+                Some(false) => Some(0),
+                feed => self.feed_retention.or(feed.map(|_| FEED_RETENTION_DEFAULT_MS)),
+            },
             stamp_on_arrival: self.stamp_on_arrival,
         }
     }
+}
+
+fn retention_ms(text: &str) -> Result<u64, humantime::DurationError> {
+    Ok(u64::try_from(humantime::parse_duration(text)?.as_millis()).unwrap_or(u64::MAX).max(1))
 }
 
 /// A bucket, with its estimated size if that is known.

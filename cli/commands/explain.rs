@@ -224,6 +224,9 @@ fn reason(wait: &TombstoneWait) -> String {
         TombstoneWait::Exchange { peer } => {
             format!("it waits for an anti-entropy exchange with {peer}")
         }
+        TombstoneWait::FeedRetention { left_ms } => {
+            format!("the change feed keeps it for another {} s", left_ms.div_ceil(1000))
+        }
         TombstoneWait::Scrub => "the next scrub purges it".to_owned(),
     }
 }

@@ -39,7 +39,7 @@ pub struct Get {
 }
 
 #[derive(Serialize)]
-struct Report {
+pub(super) struct Report {
     values: Vec<String>,
     /// The content type of each value.
     content_types: Vec<Option<String>>,
@@ -79,7 +79,7 @@ impl Get {
     }
 }
 
-fn report(object: &Object) -> Report {
+pub(super) fn report(object: &Object) -> Report {
     let values = object.values.iter();
     let content_type = |value: &Value| {
         let content_type = value.attributes.content_type.clone();

@@ -31,6 +31,7 @@ mod serve;
 mod set;
 mod status;
 mod user;
+mod watch;
 
 use cartwheel_actors::extension::Extension;
 use clap::Subcommand;
@@ -52,6 +53,7 @@ pub enum Command {
     Set(OnCluster<set::Set>),
     Counter(OnCluster<counter::Counter>),
     Lock(OnCluster<lock::Lock>),
+    Watch(OnCluster<watch::Watch>),
     Import(OnCluster<import::Import>),
     Export(OnCluster<export::Export>),
     Backup(OnCluster<backup::Backup>),
@@ -87,6 +89,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Set(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Counter(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Lock(on) => on.command.run(&on.target),
+        Command::Watch(on) => on.command.run(&on.target, format),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Backup(on) => on.command.run(&on.target, format),

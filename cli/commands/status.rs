@@ -233,6 +233,7 @@ fn shown(state: &ExtensionState) -> String {
         ExtensionState::Shown(values) => {
             values.iter().map(|(name, value)| format!(" {name} {value}")).collect::<Vec<_>>().join(",")
         }
+        ExtensionState::Stalled { for_ms, cause } => format!(" stalled for {} s: {cause}", for_ms / 1000),
         ExtensionState::Silent => " no reply".to_owned(),
         ExtensionState::BackingOff { delay_ms, cause } => {
             format!(" restarting in {delay_ms} ms (backoff); last failure: {cause}")

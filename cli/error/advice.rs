@@ -124,6 +124,7 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
             "Remove elements with `cartwheel set remove`, or split the set into several keys."
         }
         RequestError::IncrementInDoubt => "Repeat the increment only if counting it twice is better than missing it.",
+        RequestError::StaleCursor { .. } => "Remove the cursor file, and run the command again.",
         RequestError::NotOrdered { .. } => {
             "Create a bucket with `cartwheel bucket create NAME --ordered`, and move the keys with `export` and `import`."
         }

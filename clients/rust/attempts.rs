@@ -78,7 +78,7 @@ impl Attempts {
     /// Deadline of an attempt that starts now. The last attempt may use all of the request's remaining time.
     pub(crate) fn attempt_deadline(&self) -> Instant {
         let attempt = if self.pauses.are_spent() { self.time.timeout } else { self.settings.attempt_timeout };
-        self.deadline().min(Instant::now() + attempt)
+        self.deadline().min(Instant::now() + attempt + self.time.wait)
     }
 
     pub(crate) fn failed(&self) -> &[Attempt] {

@@ -21,6 +21,7 @@ use crate::scan::Scan;
 use crate::set::Set;
 use crate::shared::Target;
 use crate::typed::{Json, Raw, Typed, Updated};
+use crate::watch::Watch;
 
 /// Handle for a bucket, by name. Creating the handle does not check that the bucket exists.
 #[derive(Clone, Debug)]
@@ -43,6 +44,11 @@ impl Bucket {
     /// The client of this handle.
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Watches the bucket, which must have a change feed.
+    pub fn watch(&self) -> Watch {
+        Watch::new(self.target())
     }
 
     pub(crate) fn target(&self) -> Target {

@@ -113,6 +113,12 @@ pub enum Error {
 pub struct UrlError(pub(crate) String);
 
 impl Error {
+    /// Whether a later request may succeed without any change by the caller.
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self.kind(), ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown)
+            || matches!(self.refusal(), Some(RequestError::WrongStamp { .. }))
+    }
+
     /// The failed attempts of the request, in their order.
     pub fn attempts(&self) -> &[Attempt] {
         match self {

@@ -95,6 +95,7 @@ mod time_limit;
 mod tls;
 mod typed;
 mod url;
+mod watch;
 mod write_clock;
 
 pub use attempt::{Attempt, AttemptError};
@@ -115,6 +116,7 @@ pub use put::Put;
 pub use replace::{Expire, Replace};
 pub use scan::{Scan, ScanPage};
 pub use set::{Add, Remove, Set};
+pub use watch::{Changes, Event, Watch};
 
 pub use bytes::Bytes;
 pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};
@@ -132,7 +134,8 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cartwheel_wire::membership::MemberState;
 pub use cartwheel_wire::message::Message;
 pub use cartwheel_wire::message::client::{
-    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, Expiry, Grant, Password, Role, UserDescription, UserEdit,
+    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, EventKind, Expiry, Grant, Password, Role, UserDescription,
+    UserEdit,
 };
 pub use cartwheel_wire::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange, MemberShare,

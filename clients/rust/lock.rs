@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{ErrorKind, RequestError};
+use cartwheel_wire::message::client::{EventKind, RequestError};
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -14,6 +14,7 @@ use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::options::awaited;
 use crate::put::Put;
+use crate::watch::Watch;
 
 const LEASE: Duration = Duration::from_secs(10);
 
@@ -24,7 +25,11 @@ const LEASES: std::ops::RangeInclusive<Duration> = Duration::from_millis(500)..=
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// The acquisition of a lock, from [`Bucket::lock`]. Await it, or call [`send`](Self::send). Waiters poll, in no order.
+/// The longest wait for an event. A try finds an expired lease sooner than the feed does.
+const WATCHED_PAUSE: Duration = Duration::from_secs(1);
+
+/// The acquisition of a lock, from [`Bucket::lock`]. Await it, or call [`send`](Self::send). Waiters have no order.
+/// A release wakes them if the bucket has a change feed, and otherwise they poll.
 #[derive(Debug)]
 #[must_use = "nothing is locked until it is awaited"]
 pub struct Acquire {
@@ -102,6 +107,7 @@ impl Acquire {
         }
         let started = Instant::now();
         let mut pause = PAUSE_MIN;
+        let mut watch = Some(claim.bucket.watch().key(&claim.name).heartbeat(WATCHED_PAUSE).outage_max(Duration::ZERO));
         loop {
             let until = claim.held_until();
             let error = match claim.take().await {
@@ -109,10 +115,17 @@ impl Acquire {
                 Ok(token) if Instant::now() + claim.lease / 3 < until => return Ok(Lock::new(claim, token, until)),
                 Ok(_) => Error::LeaseLost,
                 Err(error) if has_failed_condition(&error) => Error::LockHeld { waited: started.elapsed() },
-                Err(error) if is_transient(&error) => error,
+                Err(error) if error.is_transient() => error,
                 Err(error) => return Err(error),
             };
+            let is_held = matches!(error, Error::LockHeld { .. });
             let left = wait.checked_sub(started.elapsed()).filter(|left| !left.is_zero()).ok_or(error)?;
+            if let Some(changes) = watch.as_mut().filter(|_| is_held) {
+                match tokio::time::timeout(left.min(WATCHED_PAUSE), released(changes)).await {
+                    Ok(Err(error)) => watch = watch.filter(|_| error.is_transient()),
+                    _ => continue,
+                }
+            }
             let jitter = claim.bucket.client().new_request_id().0[0];
             sleep(left.min(pause / 2 + pause * jitter.into() / 512)).await;
             pause = PAUSE_MAX.min(2 * pause);
@@ -163,8 +176,7 @@ impl Claim {
         loop {
             tokio::select! {
                 biased;
-                Some(outcome) = tries.next() => match outcome {
-                    Err(error) if is_transient(&error) => {}
+                Some(outcome) = tries.next() => match outcome { Err(error) if Error::is_transient(&error) => {}
                     outcome => return outcome.ok(),
                 },
                 _ = ticks.tick() => tries.push(self.try_renewal()),
@@ -226,7 +238,8 @@ fn has_failed_condition(error: &Error) -> bool {
     matches!(error.refusal(), Some(RequestError::ConditionFailed { .. }))
 }
 
-fn is_transient(error: &Error) -> bool {
-    matches!(error.kind(), ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown)
-        || matches!(error.refusal(), Some(RequestError::WrongStamp { .. }))
+/// Waits for a batch without a holder. The first batch is empty if the lock is free already.
+async fn released(watch: &mut Watch) -> Result<(), Error> {
+    while watch.next().await?.events.iter().any(|event| event.kind == EventKind::Put) {}
+    Ok(())
 }

@@ -9,6 +9,8 @@ use tokio::time::Instant;
 pub(crate) struct TimeLimit {
     began: Instant,
     pub(crate) timeout: Duration,
+    /// The part of the timeout for which the node may hold a long poll.
+    pub(crate) wait: Duration,
 }
 
 /// The longest timeout that a frame can encode, seven weeks. A much longer timeout would overflow the clock.
@@ -17,7 +19,11 @@ pub(crate) const TIMEOUT_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 impl TimeLimit {
     /// Starts the timeout now.
     pub(crate) fn start(timeout: Duration) -> Self {
-        Self { began: Instant::now(), timeout: timeout.min(TIMEOUT_MAX) }
+        Self { began: Instant::now(), timeout: timeout.min(TIMEOUT_MAX), wait: Duration::ZERO }
+    }
+
+    pub(crate) fn waiting(self, wait: Duration) -> Self {
+        Self { timeout: self.timeout + wait, wait, ..self }
     }
 
     pub(crate) fn deadline(&self) -> Instant {

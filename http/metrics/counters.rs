@@ -232,6 +232,7 @@ fn requests(node: &CountersDescription) -> Vec<Sample> {
         ("put", requests.put),
         ("delete", requests.delete),
         ("list", node.lists),
+        ("watch", node.watches),
         ("forwarded", requests.forwarded),
     ];
     let samples = kinds.into_iter().flat_map(|(kind, counters)| {

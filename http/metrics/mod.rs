@@ -90,6 +90,7 @@ mod tests {
             scrubbed: None,
             disk: Some(DiskUsage { data_bytes: 300, free_bytes: 700, reserve_bytes: 100 }),
             lists: OutcomeCounters::default(),
+            watches: OutcomeCounters::default(),
             restarts: vec![("hint store".to_owned(), 2)],
             gossip_rounds: 60,
             hints: Vec::new(),

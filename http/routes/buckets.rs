@@ -87,6 +87,7 @@ pub struct NewBucket {
     ordered: Option<bool>,
     value_type: Option<ValueType>,
     stamp_on_arrival: Option<bool>,
+    feed_retention_ms: Option<u64>,
 }
 
 impl NewBucket {
@@ -110,6 +111,7 @@ impl NewBucket {
             ordered: self.ordered.unwrap_or(default.ordered),
             value_type,
             stamp_on_arrival: self.stamp_on_arrival.unwrap_or(default.stamp_on_arrival),
+            feed_retention_ms: self.feed_retention_ms.unwrap_or(default.feed_retention_ms),
             ..default
         }
     }

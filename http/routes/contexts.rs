@@ -12,7 +12,7 @@ use hyper::header::{ETAG, HeaderName, HeaderValue};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::options::decoded;
-use crate::body::Response;
+use crate::body::{Response, whole};
 use crate::call::Call;
 use crate::problem::{Problem, with_version};
 
@@ -108,7 +108,7 @@ fn with_context(mut response: Response, whole: &[u8], short: &[u8], tag: Option<
 /// The response to an acknowledged write. It has no entity tag if even the shortened context is too long for one, since
 /// no read would match the digest.
 pub fn acknowledged(call: &Call<'_>, key: &[u8], context: &Bytes, version: Option<u64>) -> Response {
-    let mut response = Response::default();
+    let mut response = Response::new(whole(Bytes::new()));
     *response.status_mut() = StatusCode::NO_CONTENT;
     let short = shortened(call, key, context, Context::without_replaced);
     let tag = (short.len() <= TAG_LEN_MAX).then(|| BASE64_STANDARD.encode(&short));

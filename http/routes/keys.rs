@@ -13,7 +13,7 @@ use hyper::{Method, StatusCode};
 use super::contexts::{CONTEXT, GivenContext, ReadContext, original_tag};
 use super::options::KeyQuery;
 use super::values::{Elements, Values};
-use crate::body::{JSON, Response, response};
+use crate::body::{JSON, Response, response, whole};
 use crate::call::Call;
 use crate::problem::{Problem, with_version};
 use crate::route::ANY;
@@ -105,7 +105,7 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
     let mut response = match &values[..] {
         [] => Problem::new(StatusCode::NOT_FOUND, "NotFound", "the key has no value").into_response(),
         _ if is_known => {
-            let mut response = Response::default();
+            let mut response = Response::new(whole(Bytes::new()));
             *response.status_mut() = StatusCode::NOT_MODIFIED;
             response
         }

@@ -2,6 +2,7 @@
 
 mod admin;
 mod buckets;
+mod changes;
 mod console;
 mod contexts;
 #[cfg(feature = "fuzzing")]
@@ -35,6 +36,7 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         writes::routes(),
         updates::routes(),
         listing::routes(),
+        changes::routes(),
         health::routes(),
         admin::queries(),
         admin::commands(),

@@ -13,7 +13,7 @@ use super::keys::{IF_NONE_MATCH, KEY_PATH};
 use super::options::{KeyQuery, expiry};
 use super::values::JsonKey;
 use super::writes::{IDEMPOTENCY_KEY, IF_MATCH, begin, check_retry_time, problem};
-use crate::body::{JSON, Response, to_json};
+use crate::body::{JSON, Response, to_json, whole};
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
@@ -108,7 +108,7 @@ async fn post(mut call: Call<'_>) -> Result<Response, Problem> {
     };
     match outcome.map_err(|error| problem(&key_call, error)) {
         Ok((context, version, updated)) => {
-            let mut response = acknowledged(&call, key_call.key(), &context, version).map(|_| to_json(&updated).into());
+            let mut response = acknowledged(&call, key_call.key(), &context, version).map(|_| whole(to_json(&updated)));
             *response.status_mut() = StatusCode::OK;
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
             Ok(response)

@@ -8,7 +8,9 @@ use cartwheel::bucket::{Bucket, BucketDurability};
 use cartwheel::version::ConflictRule;
 use futures::future::try_join;
 
-use crate::clients::{ClientResult, Cluster, HTTP_PORT, RetryPolicy, TypedLoad, WriteJournal, operate, work};
+use crate::clients::{
+    ClientResult, Cluster, HTTP_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies, operate, work,
+};
 use crate::convergence::Alone;
 use crate::dice::Dice;
 use crate::faults::{FaultKind, Mix};
@@ -60,6 +62,10 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
             };
             try_join(values, typed.work(&cluster, retry_policy)).await.map(drop)
         });
+    }
+    if features.has(Feature::Feeds) {
+        let (features, typed) = (features.clone(), typed.clone());
+        simulation = simulation.client("reader", move |cluster| keep_copies(cluster, features, typed));
     }
     let features = features.clone();
     simulation.client("operator", move |cluster| operate(cluster, features, typed, until))

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use futures::stream::TryStreamExt;
 
 use super::cluster::{ClientResult, Cluster};
+use super::copies::compare_copies;
 use super::final_reads::final_reads;
 use super::recorded::{RecordedClient, RecordedGet};
 use crate::history::BucketKey;
@@ -41,6 +42,7 @@ impl Auditor {
     /// Heals every key by reading it, then looks at it through every node.
     pub async fn look(self) -> ClientResult {
         self.cluster.progress.settled().await;
+        compare_copies(&self.cluster).await;
         let nodes = self.cluster.serving();
         let healer = self.cluster.observer(nodes.clone()).await;
         for key in self.keys() {

@@ -42,6 +42,7 @@ impl MetadataCommands<'_> {
             value_len_max: Some(value_len_max as u32),
             siblings_max: Some(*dice.pick(&[5, 100])),
             stamp_on_arrival: Some(dice.one_in(2)),
+            feed_retention_ms: None,
             ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));

@@ -4,6 +4,7 @@
 mod auditor;
 mod backups;
 mod cluster;
+mod copies;
 mod final_reads;
 mod http_client;
 mod incarnations;
@@ -34,3 +35,5 @@ pub use recorded::{
 };
 pub(crate) use typed_worker::TypedLoad;
 pub use work::{RetryPolicy, work};
+
+pub(crate) use copies::keep_copies;

@@ -19,6 +19,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::layout::Metadata;
 use cartwheel::version::{self, ConflictRule, Dot, Stamp};
@@ -53,6 +54,8 @@ pub struct History {
     pub reads: Vec<Read>,
     /// Pages of listings, in the order in which they were asked.
     pub pages: Vec<Page>,
+    /// The copies that readers of change feeds keep.
+    pub(crate) copies: Vec<Rc<RefCell<BucketCopy>>>,
     /// The writes of the typed workload, in the order in which they were asked.
     pub typed_writes: Vec<TypedWrite>,
     /// The reads of the typed workload, in the order in which they ended.
@@ -260,3 +263,20 @@ impl History {
 
 /// The history while the run goes on.
 pub type SharedHistory = Rc<RefCell<History>>;
+
+/// A reader's copy of the keys with a prefix of one letter, of one key, or of all keys.
+#[derive(Clone, Debug)]
+pub(crate) struct BucketCopy {
+    pub bucket: &'static str,
+    pub prefix: &'static str,
+    /// Whether a cursor may seem older than it is.
+    pub has_wrong_clocks: bool,
+    pub shares: Vec<ShareCopy>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ShareCopy {
+    pub keys: BTreeMap<Bytes, Vec<Bytes>>,
+    pub cursor: Bytes,
+    pub caught_up: Duration,
+}

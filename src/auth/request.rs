@@ -3,11 +3,11 @@
 use std::fmt::Debug;
 
 use crate::limits::{BUCKET_NAME_LEN_MAX, USERS_MAX};
-use crate::message::client::MetadataExport;
 use crate::message::client::{
     BucketChange, BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError,
     RestoreBegin, Scan, Tombstone, UserChange,
 };
+use crate::message::client::{MetadataExport, Watch};
 use crate::message::{Access, Kind, Message, decode};
 
 /// The most characters of a command in the audit log: enough for a user with the most grants.
@@ -22,6 +22,7 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         BucketCreate::KIND => decode(kind, body).map(|BucketCreate { bucket, .. }| bucket.name),
         BucketChange::KIND => decode(kind, body).map(|BucketChange { name, .. }| name),
         Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
+        Watch::KIND => decode(kind, body).map(|Watch { bucket, .. }| bucket),
         _ => return Ok(None),
     };
     bucket.map(Some).map_err(RequestError::malformed)

@@ -149,6 +149,12 @@ impl Ring {
                 metadata.deleted.drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
                 metadata.deleted.push(id);
             }
+            if next.as_ref().is_none_or(|next| next.id != id || bucket.has_feed() && !next.has_feed()) {
+                metadata.ended_feeds.retain(|(own, _)| *own != id);
+                metadata
+                    .ended_feeds
+                    .extend(next.iter().filter(|next| next.id == id).map(|_| (id, epoch.metadata.revision + 1)));
+            }
             if next.is_none() {
                 metadata.users.revoke_all(name);
             }

@@ -92,6 +92,10 @@ impl Work {
 /// The options that apply to the request.
 pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
     let options = match key_request {
+        // Read repair writes to w owners, and no later event may have an older state.
+        KeyRequest::Get(Get { part: Some(Part::Settled), .. }) => {
+            QuorumOptions { r: QuorumKind::Quorum, w: QuorumKind::Quorum, strict: true, ..QuorumOptions::default() }
+        }
         KeyRequest::Get(get) => get.options.for_read(),
         KeyRequest::Put(put) => put.options.for_write(),
         KeyRequest::Delete(delete) => delete.options.for_write(),

@@ -158,8 +158,11 @@ impl ReadMerge {
 
     /// The merged record as bytes, encoded once.
     pub(super) fn encoded(&mut self) -> Bytes {
-        let merged = &self.merged;
-        self.encoded.get_or_insert_with(|| merged.encode()).clone()
+        // With the feed dot of its state, a read repair causes no event.
+        let equal = self.replies.iter().filter_map(|reply| reply.record.as_ref());
+        let mut equal = equal.filter(|record| Record::digest_unchecked(record) == self.merged_digest);
+        let encode = || Record::with_feed_dot(self.merged.encode(), equal.find_map(|record| Record::feed_dot(record)));
+        self.encoded.get_or_insert_with(encode).clone()
     }
 
     pub(super) fn explain(&self, place: usize) -> ExplainStep {

@@ -38,7 +38,7 @@ pub(super) fn reply_of<C>(
 ) -> Result<Got, RequestError> {
     let (value_type, now) = (step.common.target.bucket.value_type, step.common.time);
     record.check_time(now)?;
-    if record.values_len() > ANSWER_VALUES_LEN_MAX && wanted.part.is_none() {
+    if record.values_len() > ANSWER_VALUES_LEN_MAX && matches!(wanted.part, None | Some(Part::Settled)) {
         let mut unexpired = record.clone();
         unexpired.expire(now, step.common.target.bucket.conflict);
         if unexpired.values_len() > ANSWER_VALUES_LEN_MAX {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::message::Kind;
+use crate::message::client::Role;
 
 /// The senders that may send a kind of message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub struct Declaration {
     pub message: &'static str,
     pub extension: &'static str,
     pub reach: Reach,
+    /// The role that a client needs, and on which bucket.
+    pub needs: (Role, &'static str),
 }
 
 /// The kinds handled by the extensions of this node.
@@ -56,6 +59,10 @@ impl Kinds {
     /// Whether other nodes may send this kind.
     pub fn are_for_nodes(&self, kind: Kind) -> bool {
         self.reach(kind).is_some_and(|reach| reach != Reach::Clients)
+    }
+
+    pub fn needs(&self, kind: Kind) -> Option<(Role, &'static str)> {
+        Some(self.answered.get(&kind)?.needs)
     }
 
     fn reach(&self, kind: Kind) -> Option<Reach> {
@@ -177,7 +184,7 @@ mod tests {
     use super::*;
 
     fn declared(kind: u16, message: &'static str, reach: Reach) -> Declaration {
-        Declaration { kind: Kind(kind), message, extension: "feed", reach }
+        Declaration { kind: Kind(kind), message, extension: "feed", reach, needs: (Role::Write, "*") }
     }
 
     #[test]

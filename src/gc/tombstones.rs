@@ -130,11 +130,16 @@ pub struct KeptTombstone {
     pub clock: SliceClock,
     /// The dots of the record.
     pub history: History,
+    /// The time for which the bucket's change feed still needs the tombstone.
+    pub retention_left_ms: Option<u64>,
 }
 
 impl GcRounds {
     /// The reasons why a tombstone has not passed its next GC step; at least one.
     pub fn waits_of(&self, tombstone: &KeptTombstone, gc_watermark: &SliceClocks, now: Moment) -> Vec<TombstoneWait> {
+        if let Some(left_ms) = tombstone.retention_left_ms {
+            return vec![TombstoneWait::FeedRetention { left_ms }];
+        }
         let clock = gc_watermark.get(&tombstone.slice);
         if clock.is_some_and(|clock| tombstone.history.is_within(|dot| clock.covers(dot))) {
             return vec![TombstoneWait::Scrub];
@@ -266,6 +271,7 @@ mod tests {
         let dot = Dot { origin: Origin(1), counter: 7 };
         history.insert(dot);
         let tombstone = KeptTombstone {
+            retention_left_ms: None,
             node: NodeId(1),
             others: vec![NodeId(2), NodeId(3)],
             slice: SLICE,

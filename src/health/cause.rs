@@ -60,6 +60,8 @@ pub enum Cause {
     Blocked { node: NodeId },
     /// An extension is waiting to be restarted, or has stopped.
     ExtensionFailed { node: NodeId, extension: String, cause: String },
+    /// An extension makes no progress in the change feed that it consumes.
+    ExtensionStalled { node: NodeId, extension: String, cause: String },
 }
 
 impl Cause {
@@ -104,6 +106,9 @@ impl Cause {
             Self::WouldNotStart { node, files } => {
                 format!("{node} would not start again: it can't load its {files}")
             }
+            Self::ExtensionStalled { node, extension, cause } => {
+                format!("extension {extension} of {node} makes no progress in its feed: {cause}")
+            }
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed { node, extension, cause } => {
                 format!("extension {extension} of {node} has failed: {cause}")
@@ -132,6 +137,9 @@ impl Cause {
             Self::JobPaused { .. } => "Run `cartwheel jobs resume KIND` once the pause has served its purpose.",
             Self::CertificateExpired { .. } => "Renew the certificate with `cartwheel cert node`, or replace the CA.",
             Self::WouldNotStart { .. } => "Correct the files: `cartwheel check-config` on that node names the fault.",
+            Self::ExtensionStalled { .. } => {
+                "Fix the cause within the feed's retention, or the extension reads all again."
+            }
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }

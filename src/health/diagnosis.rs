@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::observations::{Observations, unreachable_from};
 use crate::membership::MemberState;
-use crate::message::client::{ClusterMember, ExtensionState, StatusDescription};
+use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, StatusDescription};
 use crate::store::DiskPressure;
 
 /// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
@@ -62,14 +62,15 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
     if status.shards.iter().any(|shard| shard.reported_ms >= BLOCKED_MS) {
         causes.push(Cause::Blocked { node });
     }
-    for extension in &status.extensions {
-        let cause = match &extension.state {
-            ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => cause.clone(),
-            ExtensionState::Shown(_) | ExtensionState::Silent => continue,
-        };
-        let extension = extension.name.clone();
-        causes.push(Cause::ExtensionFailed { node, extension, cause });
-    }
+    causes.extend(status.extensions.iter().cloned().filter_map(
+        |ExtensionStatus { name: extension, state, .. }| match state {
+            ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => {
+                Some(Cause::ExtensionFailed { node, extension, cause })
+            }
+            ExtensionState::Stalled { cause, .. } => Some(Cause::ExtensionStalled { node, extension, cause }),
+            ExtensionState::Shown(_) | ExtensionState::Silent => None,
+        },
+    ));
     causes
 }
 

@@ -18,6 +18,8 @@ pub struct Metadata {
     pub users: Users,
     /// The ids of deleted and truncated buckets, oldest first. Nodes discard the records of these buckets.
     pub deleted: Vec<BucketId>,
+    /// The buckets whose change feed was turned off at some time, each with the revision that has last done so.
+    pub ended_feeds: Vec<(BucketId, u32)>,
     /// The id of the backup whose restore has begun and not ended.
     #[serde(default)]
     pub restoring: Option<String>,
@@ -39,6 +41,7 @@ impl Default for Metadata {
             jobs: JobSettings::default(),
             users: Users::default(),
             deleted: Vec::new(),
+            ended_feeds: Vec::new(),
             restoring: None,
             was_restored: false,
             commands: Vec::new(),

@@ -1,6 +1,7 @@
 //! The messages between nodes. The message table and the client messages are in `wire/message/`.
 
 pub mod clock;
+pub mod feed;
 pub mod layout;
 pub mod membership;
 pub mod register;
@@ -8,6 +9,7 @@ pub mod replica;
 pub mod tree;
 
 use clock::*;
+use feed::*;
 use layout::*;
 use membership::*;
 use register::*;

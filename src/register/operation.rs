@@ -12,7 +12,7 @@ pub struct Operation {
     pub change: Change,
     pub guard: Guard,
     pub request: RequestId,
-    /// The client's timestamp, which all attempts share.
+    /// The client's timestamp, which all attempts share. For a get, the ballot of a vote that the get must settle.
     pub stamp: Stamp,
     /// Whether an earlier attempt may have been applied, or may still be.
     pub is_repeat: bool,
@@ -78,6 +78,11 @@ impl Operation {
 
     pub fn is_write(&self) -> bool {
         self.change != Change::Nothing
+    }
+
+    /// Whether a get knows of a vote above this ballot. That vote could be chosen later, unless the get writes.
+    pub fn knows_vote_above(&self, ballot: Stamp) -> bool {
+        !self.is_write() && self.stamp > ballot
     }
 
     pub fn adds_a_value(&self) -> bool {

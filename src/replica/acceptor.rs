@@ -182,6 +182,7 @@ impl<A: Clone> Replica<A> {
         // The slice clock or a later ballot may have made the record obsolete.
         self.refuse_unless(ballot > Ballot::NONE && Ballot::of(&merged) == ballot, slice)?;
         self.pipeline.promises.raise(slice, ballot.round(), stage);
+        let merged = self.pipeline.log(command, found.record(), merged, effects);
         self.vote(command, found, merged, ballot, effects);
         Ok(())
     }
@@ -234,7 +235,8 @@ impl<A: Clone> Replica<A> {
         self.refuse_unless(record.stamp().0 <= before.0, slice)?;
         let mut state = Register::of(&record).ok_or(MALFORMED)?;
         let outcomes = register::apply(&mut state, proposal, before);
-        if !state.is_changed && !proposal.must_write {
+        let settles = proposal.operations.iter().any(|operation| operation.knows_vote_above(record.stamp()));
+        if !state.is_changed && !proposal.must_write && !settles {
             effects.push(reply(Proposed::Unchanged(Ballot(record.stamp().0), outcomes)));
             return Ok(());
         }
@@ -244,7 +246,7 @@ impl<A: Clone> Replica<A> {
         self.policy
             .pruning
             .settle(&command.key, base.as_ref(), &mut record, |slice, dot| clocks.is_at_watermark(slice, dot));
-        let record = Record::with_vote(record.encode(), true);
+        let record = self.pipeline.log(command, found.record(), Record::with_vote(record.encode(), true), effects);
         effects.push(reply(Proposed::Written(record.clone(), outcomes)));
         self.vote(command, found, record, ballot, effects);
         self.pipeline.clocks.minted(dot);

@@ -19,12 +19,15 @@ use super::reply::{RecordReply, ReplicaError};
 use crate::counters::ReplicaCounters;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
+use crate::feed::LogWriter;
 use crate::gc::{Clocks, SliceClock, SliceClocks};
 use crate::hints::HintQuota;
 use crate::merkle::{Forest, Replaced, Sum, TreeNode};
 use crate::message::register::AcceptorRequest;
 use crate::node::ShardId;
-use crate::store::{Completion, DirtySlice, DiskUsage, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket};
+use crate::store::{
+    Batch, Completion, DirtySlice, DiskUsage, Durability, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
+};
 use crate::time::WallTime;
 use crate::version::{ConflictRule, ContextSecret, Origin, Record};
 
@@ -110,9 +113,29 @@ impl<A: Clone> Replica<A> {
 
     /// Removes the dirty slices that their owner has repaired. The caller must call [`Self::flush`] next.
     pub fn remove_dirty_slices(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
+        let mut entries = Batch::new();
+        marks.iter().for_each(|mark| entries.delete(Family::Hints, mark.to_bytes()));
+        self.write_entries(entries, effects);
+    }
+
+    /// Writes entries that belong to no record. The caller must call [`Self::flush`] next.
+    pub fn write_entries(&mut self, entries: Batch, effects: &mut Vec<Effect<A>>) {
         if self.failed.is_none() {
-            self.pipeline.remove_dirty_slices(marks, effects);
+            self.pipeline.write_entries(entries, effects);
         }
+    }
+
+    /// Sets the writer of the change log. The caller must call [`Self::flush`] next.
+    pub fn open_log(&mut self, writer: LogWriter, effects: &mut Vec<Effect<A>>) {
+        if writer.needs_a_batch() {
+            self.pipeline.batch_for(Durability::Synced, effects);
+        }
+        self.pipeline.feed = writer;
+    }
+
+    /// The caller updates the writer's buckets and time before each burst of commands.
+    pub fn log_writer(&mut self) -> &mut LogWriter {
+        &mut self.pipeline.feed
     }
 
     /// The origin of the replica's next dot.
@@ -384,12 +407,20 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    fn decide<'a>(&mut self, command: &'a Command<A>, found: Found) -> Decision<'a> {
-        let register = (command.rule == ConflictRule::Linearizable).then(|| found.clone());
-        match (self.policy.decide(command, found, &self.pipeline.clocks, &self.pipeline.trees), register) {
-            (Decision::Store(record), Some(found)) => {
-                self.pipeline.promises.cover(&command.key, &record);
-                Decision::Store(found.keeping_vote(record))
+    fn decide<'a>(&mut self, command: &'a Command<A>, found: Found, effects: &mut Vec<Effect<A>>) -> Decision<'a> {
+        let is_register = command.rule == ConflictRule::Linearizable;
+        let before = (is_register || self.pipeline.feed.logs(&command.key)).then(|| found.clone());
+        match (self.policy.decide(command, found, &self.pipeline.clocks, &self.pipeline.trees), before) {
+            (Decision::Store(mut record), Some(before)) => {
+                if is_register {
+                    self.pipeline.promises.cover(&command.key, &record);
+                    record = before.keeping_vote(record);
+                }
+                Decision::Store(self.pipeline.log(command, before.record(), record, effects))
+            }
+            (Decision::Write(mut prepared), Some(before)) => {
+                prepared.record = self.pipeline.log(command, before.record(), prepared.record, effects);
+                Decision::Write(prepared)
             }
             (decision, _) => decision,
         }
@@ -412,7 +443,7 @@ impl<A: Clone> Replica<A> {
         if let Action::Acceptor(stage, _) | Action::Propose(stage, _) = command.action {
             return self.run_acceptor(command, stage, &found, effects);
         }
-        let decision = self.decide(command, found);
+        let decision = self.decide(command, found, effects);
         if let Some(stamp) = self.policy.outranked.take() {
             effects.push(command.reply(ReplicaReply::Outranked(stamp)));
         }

@@ -26,6 +26,7 @@ mod hints;
 mod holds;
 mod large_reads;
 mod loads;
+mod logging;
 mod machine;
 mod merge;
 mod mint;

@@ -19,13 +19,14 @@ use super::overlay::Overlay;
 use super::reply::{ReplicaError, Summary};
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
+use crate::feed::LogWriter;
 use crate::gc::{ClockChange, Clocks, SliceClock};
 use crate::hints::HintQuota;
 use crate::limits::UNWRITTEN_BYTES_MAX;
 use crate::merkle::{Forest, Replaced};
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::register::Promises;
-use crate::store::{Batch, DirtySlice, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket, index};
+use crate::store::{Batch, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket, index};
 use crate::time::WallTime;
 use crate::version::{Origin, Record};
 
@@ -47,6 +48,7 @@ pub(super) struct Pipeline<A> {
     /// The slice clocks: the dots processed in each slice.
     pub(super) clocks: Clocks,
     pub(super) promises: Promises,
+    pub(super) feed: LogWriter,
     /// The last batch with a raised promise.
     promised_in: Option<Ticket>,
     open: Option<OpenBatch>,
@@ -89,6 +91,7 @@ impl<A: Clone> Pipeline<A> {
             trees: Forest::default(),
             clocks: Clocks::default(),
             promises: Promises::default(),
+            feed: LogWriter::default(),
             promised_in: None,
             open: None,
             batches: BTreeMap::new(),
@@ -280,13 +283,13 @@ impl<A: Clone> Pipeline<A> {
         self.cache.remove(key);
     }
 
-    /// Removes dirty slices that their owner has repaired since. Sends no reply.
-    pub(super) fn remove_dirty_slices(&mut self, marks: &[DirtySlice], effects: &mut Vec<Effect<A>>) {
+    /// Writes entries that belong to no record, without a sync or a reply.
+    pub(super) fn write_entries(&mut self, entries: Batch, effects: &mut Vec<Effect<A>>) {
         if self.open.is_none() {
             self.batch_for(Durability::Buffered, effects);
         }
         if let Some(OpenBatch { batch, .. }) = &mut self.open {
-            marks.iter().for_each(|mark| batch.delete(Family::Hints, mark.to_bytes()));
+            batch.append(entries);
         }
     }
 
@@ -339,7 +342,7 @@ impl<A: Clone> Pipeline<A> {
 
     /// The open batch of this durability. An open batch of another durability is submitted first, so that batches keep
     /// the order of the commands.
-    fn batch_for(&mut self, durability: Durability, effects: &mut Vec<Effect<A>>) -> Ticket {
+    pub(super) fn batch_for(&mut self, durability: Durability, effects: &mut Vec<Effect<A>>) -> Ticket {
         if let Some(open) = &self.open {
             if open.durability == durability {
                 return open.ticket;
@@ -406,6 +409,7 @@ impl<A: Clone> Pipeline<A> {
             self.promises.write(&mut open.batch);
             self.promised_in = Some(open.ticket);
         }
+        self.feed.write(open.ticket, &mut open.batch);
         let committing = self.batches.entry(open.ticket).or_default();
         committing.clocks = self.clocks.write(&mut open.batch);
         committing.is_synced = open.durability == Durability::Synced;
@@ -424,6 +428,7 @@ impl<A: Clone> Pipeline<A> {
             return Vec::new();
         };
         self.unwritten_bytes -= batch.bytes;
+        self.feed.committed(ticket);
         self.clocks.committed(batch.clocks, batch.is_synced);
         for key in &batch.keys {
             self.overlay.written(key, ticket);

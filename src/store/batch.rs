@@ -103,6 +103,10 @@ impl Batch {
         self.entries.push(BatchEntry { family, key, value });
     }
 
+    pub fn append(&mut self, other: Self) {
+        self.entries.extend(other.entries);
+    }
+
     /// The changes in order.
     pub fn entries(&self) -> &[BatchEntry] {
         &self.entries

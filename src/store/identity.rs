@@ -12,10 +12,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::node::{ClusterId, NodeId, StoreId};
 
 /// The number of the on-disk format that this version of Cartwheel writes.
-pub const STORE_FORMAT: u32 = 8;
+pub const STORE_FORMAT: u32 = 9;
 
 /// The oldest on-disk format that this version opens.
-pub const OLDEST_STORE_FORMAT: u32 = 8;
+pub const OLDEST_STORE_FORMAT: u32 = 9;
 
 /// The bytes before the checksum.
 const BODY_LEN: usize = 4 + 8 + 8 + 16;

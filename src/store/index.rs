@@ -4,6 +4,7 @@
 //! ```text
 //!   1 u8 | bucket u32 | key …             → partition u16 | last expiry u64     a live key of an ordered bucket
 //!   2 u8 | first expiry u64 | stored key  → empty                               a record with a version that expires
+//!   3 u8 | …                                                                    the change log: `feed/block.rs`
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};

@@ -70,6 +70,13 @@ impl fmt::Debug for ContextSecret {
 }
 
 impl Context {
+    /// Adds the history or ballot of an entry of a change log.
+    pub fn join_outline(&mut self, outline: &[u8]) {
+        let mut fields = FieldReader::new(outline);
+        self.history.join(&fields.history().unwrap_or_default());
+        self.stamp = self.stamp.max(Stamp(fields.number().unwrap_or(0)));
+    }
+
     /// Encodes the context and signs it for a key.
     pub fn seal(&self, secret: &ContextSecret, bucket: BucketId, key: &[u8]) -> Bytes {
         let mut header = Vec::with_capacity(self.encoded_len_max());

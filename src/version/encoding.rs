@@ -9,7 +9,8 @@
 //!                                         tag 1: a live value; tag 2: a tombstone; tag 3: a counter's reset;
 //!                                         expiry and type follow, unless both are zero; a register has them
 //!                                         always, and then its version and dedup entries
-//!     dedup ids ]                         8 bytes each
+//!     dedup ids,                          8 bytes each
+//!     feed dot ]                          only in a bucket with a change feed; decoding drops it
 //! ```
 //!
 //! The format number and the tags are stored on disk, so their meaning must never change. The digest precedes the body,
@@ -19,6 +20,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 
+use super::feed_dot::FeedDot;
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
 use super::{DedupIds, Digest, Extras, Record, Stamp, Value, Version};
 use crate::limits::DEDUP_IDS_MAX;
@@ -46,6 +48,10 @@ pub(super) const VERSION_FIELDS: u32 = 8;
 const FIELDS_WITH_EXTRAS: u32 = 10;
 const FIELDS_OF_REGISTER: u32 = 11;
 
+/// MessagePack's markers of a list of five fields, and of the bytes of a feed dot.
+const FIELDS_WITH_FEED_DOT: u8 = 0x95;
+const FEED_DOT_HEADER: [u8; 2] = [0xc4, FeedDot::LEN as u8];
+
 /// The maximum encoded size of a version, not counting its value and aliases.
 const VERSION_LEN_MAX: usize = 64;
 
@@ -64,10 +70,7 @@ impl Record {
         header.extend_from_slice(&self.digest().0);
         let mut fields = FieldWriter::after(header);
         self.write_fields(&mut fields);
-        let mut bytes = fields.into_vec();
-        let checksum = crc32c::crc32c(&bytes[DIGEST_AT..]);
-        bytes[CRC_AT..DIGEST_AT].copy_from_slice(&checksum.to_be_bytes());
-        bytes.into()
+        with_checksum(fields.into_vec())
     }
 
     fn write_fields(&self, fields: &mut FieldWriter) {
@@ -104,7 +107,7 @@ impl Record {
 
     fn read_fields(mut fields: FieldReader<'_>, bytes: &Bytes) -> Result<Self, Cause> {
         let mut record = Self::new();
-        fields.tuple(RECORD_FIELDS)?;
+        let has_feed_dot = fields.record_header()?;
         record.history = fields.history()?;
         let versions = fields.list()? as usize;
         record.versions.reserve_exact(versions.min(bytes.len() / VERSION_LEN_MIN));
@@ -115,7 +118,7 @@ impl Record {
         }
         let dedup_ids = fields.bytes()?;
         record.dedup_ids = DedupIds::from_bytes(dedup_ids).ok_or(Cause::DedupIds(dedup_ids.len()))?;
-        fields.end()?;
+        fields.record_end(has_feed_dot)?;
         record.versions.sort_unstable_by_key(|version| version.dot);
         record.versions.dedup_by_key(|version| version.dot);
         Ok(record)
@@ -165,6 +168,38 @@ impl Record {
         bytes.freeze()
     }
 
+    /// The feed dot of an encoded record.
+    pub fn feed_dot(bytes: &[u8]) -> Option<FeedDot> {
+        FeedDot::read(&mut &bytes.last_chunk::<{ FeedDot::LEN }>().filter(|_| has_feed_dot(bytes))?[..])
+    }
+
+    /// A verified record with this feed dot. The dot is no part of the digest.
+    pub fn with_feed_dot(record: Bytes, dot: Option<FeedDot>) -> Bytes {
+        let len =
+            record.len().saturating_sub(if has_feed_dot(&record) { FEED_DOT_HEADER.len() + FeedDot::LEN } else { 0 });
+        if Self::feed_dot(&record) == dot || len <= BODY_AT {
+            return record;
+        }
+        let mut bytes = Vec::with_capacity(len + FEED_DOT_HEADER.len() + FeedDot::LEN);
+        bytes.extend_from_slice(&record[..len]);
+        bytes[BODY_AT] = FIELDS_WITH_FEED_DOT - u8::from(dot.is_none());
+        if let Some(dot) = dot {
+            bytes.extend_from_slice(&FEED_DOT_HEADER);
+            dot.write(&mut bytes);
+        }
+        with_checksum(bytes)
+    }
+
+    /// Appends the history of a verified record, or the ballot of a register, for [`super::Context::join_outline`].
+    pub fn write_outline(bytes: &Bytes, out: &mut Vec<u8>) {
+        let mut fields = FieldWriter::after(std::mem::take(out));
+        let ballot = Self::register_stamp(bytes);
+        let record = ballot.is_none().then(|| Self::decode_unchecked(bytes).ok()).flatten().unwrap_or_default();
+        fields.history(&record.history, |_| true);
+        fields.number(ballot.unwrap_or_default().0);
+        *out = fields.into_vec();
+    }
+
     /// Digest of an encoded record that was checked before; `None` if the record is too short.
     pub fn digest_unchecked(bytes: &[u8]) -> Option<Digest> {
         let digest = bytes.get(DIGEST_AT..BODY_AT)?;
@@ -177,6 +212,37 @@ impl Record {
         let mut digest = [0; 16];
         digest.copy_from_slice(&bytes[DIGEST_AT..BODY_AT]);
         Ok(Digest(digest))
+    }
+}
+
+#[inline]
+fn with_checksum(mut bytes: Vec<u8>) -> Bytes {
+    let checksum = crc32c::crc32c(&bytes[DIGEST_AT..]);
+    bytes[CRC_AT..DIGEST_AT].copy_from_slice(&checksum.to_be_bytes());
+    bytes.into()
+}
+
+pub(super) fn has_feed_dot(record: &[u8]) -> bool {
+    record.get(BODY_AT) == Some(&FIELDS_WITH_FEED_DOT)
+}
+
+impl FieldReader<'_> {
+    /// Reads the number of a record's fields, and returns whether the record has a feed dot.
+    #[inline]
+    pub(super) fn record_header(&mut self) -> Result<bool, Malformed> {
+        match self.list()? {
+            RECORD_FIELDS => Ok(false),
+            fields if fields == RECORD_FIELDS + 1 => Ok(true),
+            fields => Err(Malformed { cause: format!("{fields} fields, expected {RECORD_FIELDS}") }),
+        }
+    }
+
+    #[inline]
+    pub(super) fn record_end(mut self, has_feed_dot: bool) -> Result<(), Malformed> {
+        if has_feed_dot && self.bytes()?.len() != FeedDot::LEN {
+            return Err(Malformed { cause: format!("a feed dot has {} bytes", FeedDot::LEN) });
+        }
+        self.end()
     }
 }
 

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::encoding::{BODY_AT, RECORD_FIELDS, TAG_LIVE, VERSION_FIELDS};
+use super::encoding::{BODY_AT, TAG_LIVE, VERSION_FIELDS, has_feed_dot};
 use super::fields::FieldReader;
 use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, Stamp, planted};
 use crate::limits::COUNTERS_KEPT_MAX;
@@ -94,7 +94,7 @@ impl<'record> Outline<'record> {
         let aliases = fields.list().ok()?;
         let repeated = fields.flag().ok()?;
         let dedup_ids = DedupIds::from_bytes(fields.bytes().ok()?)?;
-        fields.end().ok()?;
+        fields.record_end(has_feed_dot(record)).ok()?;
         let outline = Self { covered, dot, request, repeated, dedup_ids };
         let is_simple = is_live && (singles, versions, aliases) == (0, 1, 0);
         (is_simple && outline.covers(dot)).then_some(outline)
@@ -136,7 +136,7 @@ impl<'record> Covered<'record> {
     #[inline]
     fn of(record: &'record [u8]) -> Option<(Self, FieldReader<'record>)> {
         let mut fields = FieldReader::new(record.get(BODY_AT..)?);
-        fields.tuple(RECORD_FIELDS).ok()?;
+        fields.record_header().ok()?;
         let left = fields.list().ok()?;
         let covered = Self { left, fields };
         for _ in 0..left {

@@ -15,7 +15,7 @@ const WITHOUT_ROCKSDB: [&str; 11] = [
     "cartwheel-memory-store",
     "cartwheel-simulation",
     "cartwheel-tests",
-    "cartwheel-change-feed",
+    "cartwheel-index",
     "cartwheel-counter",
     "cartwheel-tally",
 ];

@@ -60,7 +60,7 @@ async fn fail_to_the_end(cluster: &Cluster, expected: Duration) -> ClientResult 
                 assert_eq!(rests, expected);
                 return Ok(());
             }
-            ExtensionState::Shown(_) | ExtensionState::Silent => {}
+            ExtensionState::Shown(_) | ExtensionState::Silent | ExtensionState::Stalled { .. } => {}
         }
     }
 }

@@ -12,6 +12,7 @@ mod deadlines;
 mod decommission;
 mod dying_clients;
 mod failing_extension;
+mod feeds;
 mod first_scenario;
 mod frozen_peers;
 mod growing;

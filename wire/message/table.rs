@@ -24,6 +24,7 @@ macro_rules! with_messages {
                 21 PutBatch => Outcomes<PutDone>: Client Batch Array Write Write 1;
                 22 DeleteBatch => Outcomes<Deleted>: Client Batch Array Write Write 1;
                 23 Scan => Scanned: Client Cold Array Read Read 1;
+                24 Watch => Watched: Client Cold Array Read Read 1;
                 30 ClusterUpgrade => ClusterDescription: Client Cold Map Write Admin 1;
                 31 Survey => Vec<MemberStatus>: Client Cold Map Read Monitor 1;
                 32 BucketCreate => BucketDescription: Client Cold Map Write Admin 1;
@@ -72,6 +73,7 @@ macro_rules! with_messages {
                 73 ReplicaScan => ReplicaScanned: Node Cold Map Read Peer 1;
                 74 AcceptorBatch => AcceptorReplies: Node Hot Array Write Peer 1;
                 75 PromisesRaise => PromisesRaised: Node Cold Map Write Peer 1;
+                76 ChangesRead => Changes: Node Cold Map Read Peer 1;
                 83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
                 84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
                 85 MembersPush => (): Node Cold Map Write Peer 1;

@@ -100,6 +100,7 @@ impl<C> Proposer<'_, C> {
         let operation = operation_of(message, target, &self.machine.secret)?;
         let quorum = target.quorum(&options(message))?;
         if !operation.is_write() {
+            request.operation = operation;
             return Ok(());
         }
         let majority = target.bucket.w.count().max(voters.required);

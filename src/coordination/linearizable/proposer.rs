@@ -140,7 +140,7 @@ impl<C> Proposer<'_, C> {
     /// Takes the next step after a poll that has got its quorum, or can't get it.
     pub(super) fn decided(&mut self, poll: &Poll, purpose: Purpose<C>, has_quorum: bool) {
         match purpose {
-            Purpose::Get(mut request) => match has_quorum.then(|| self.read(&poll.record)).flatten() {
+            Purpose::Get(mut request) => match has_quorum.then(|| self.read(&poll.record, &request)).flatten() {
                 Some(outcome) => self.finish(&mut request, Ok(outcome), poll),
                 None => self.dispatch(request),
             },
@@ -149,9 +149,9 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    fn read(&self, record: &Bytes) -> Option<Outcome> {
+    fn read(&self, record: &Bytes, request: &Request<C>) -> Option<Outcome> {
         let record = if record.is_empty() { Record::new() } else { Record::decode_unchecked(record).ok()? };
-        Register::of(&record)?.read(self.times().1)
+        Register::of(&record).filter(|_| !request.operation.knows_vote_above(record.stamp()))?.read(self.times().1)
     }
 
     fn prepared(&mut self, poll: &Poll, has_quorum: bool) {

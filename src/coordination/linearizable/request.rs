@@ -64,7 +64,8 @@ impl<C> Request<C> {
         Ok(match &self.message {
             KeyRequest::Get(Get { part, .. }) => {
                 let head = |found| Sibling { value: Bytes::new(), attributes: None, ..found };
-                let (value, read) = if part.is_some() { (value.map(head), ANY_VERSION) } else { (value, version) };
+                let (value, read) =
+                    if *part == Some(Part::Head) { (value.map(head), ANY_VERSION) } else { (value, version) };
                 let values = Vec::from_iter(value);
                 ClientReply::Got(Got {
                     values,
@@ -100,6 +101,10 @@ pub(super) fn operation_of(
     let bucket = &target.bucket;
     let (request, change, sealed) = match message {
         KeyRequest::Get(Get { part: Some(Part::Elements(_)), .. }) => return Err(wrong_type(bucket, "on elements")),
+        KeyRequest::Get(Get { part: Some(Part::Settled), context, .. }) => {
+            let stamp = Context::open(context, secret, bucket.id, &target.key)?.stamp;
+            return Ok(Operation { stamp, ..Operation::get() });
+        }
         KeyRequest::Get(_) => return Ok(Operation::get()),
         KeyRequest::Delete(delete) => (delete.request, Change::Delete, &delete.context[..]),
         KeyRequest::Put(put @ Put { operation: client::Operation::Store(store), .. }) => {

@@ -4,9 +4,11 @@ use bytes::Bytes;
 
 use super::{OpenBatch, Pipeline};
 use crate::failpoints::{self, PlantedBug};
+use crate::feed::block::Arrival;
 use crate::replica::command::{Command, Effect, ReplicaReply};
 use crate::store::{Bulk, Durability, StoredKey, Ticket, index};
 use crate::time::WallTime;
+use crate::version::Record;
 
 impl<A: Clone> Pipeline<A> {
     /// Submits a bulk change with the changed leaves and clocks, and replies once it is synced. Returns its batch.
@@ -26,7 +28,12 @@ impl<A: Clone> Pipeline<A> {
         }
         if let Some(open) = &mut self.open {
             if let Bulk::Ingest(table) = &bulk {
-                table.records.iter().for_each(|(key, record)| index::update(&mut open.batch, key, None, Some(record)));
+                for (key, record) in &table.records {
+                    index::update(&mut open.batch, key, None, Some(record));
+                    if self.feed.logs(key) {
+                        self.feed.append(key, record, Arrival::Pulled(Record::feed_dot(record)), false);
+                    }
+                }
             }
             open.batch.bulk = Some(bulk);
         }

@@ -49,6 +49,7 @@ fn update() -> BucketUpdate {
         siblings_max: Some(10),
         ttl_ms: Some(1_800_000),
         stamp_on_arrival: Some(true),
+        feed_retention_ms: Some(86_400_000),
     }
 }
 

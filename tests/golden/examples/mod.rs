@@ -8,6 +8,7 @@ mod data;
 mod data_types;
 mod errors;
 mod explain;
+mod feed;
 mod hello;
 mod jobs;
 mod layout;
@@ -70,6 +71,7 @@ pub fn all() -> Vec<Example> {
     all.extend(register::examples());
     all.extend(tombstone::examples());
     all.extend(tree::examples());
+    all.extend(feed::examples());
     all.extend(clock::examples());
     all.extend(membership::examples());
     all.extend(layout::examples());

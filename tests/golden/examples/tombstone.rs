@@ -19,6 +19,7 @@ pub fn examples() -> Vec<Example> {
         kept("writes may be in flight", vec![TombstoneWait::GracePeriod { left_ms: 40_000 }]),
         kept("a fallback has records", vec![TombstoneWait::Fallback { node: peer }]),
         kept("a comparison is due", vec![TombstoneWait::Exchange { peer }]),
+        kept("a feed needs it", vec![TombstoneWait::FeedRetention { left_ms: 5000 }]),
         kept("it may go", vec![TombstoneWait::Scrub]),
     ]
 }

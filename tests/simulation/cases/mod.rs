@@ -14,6 +14,7 @@ pub mod deletes;
 pub mod duplicate_nodes;
 pub mod failed_rebalances;
 pub mod fallbacks;
+pub mod feeds;
 pub mod flood;
 pub mod full_disks;
 pub mod full_trees;

@@ -65,6 +65,8 @@ pub struct BucketUpdate {
     pub siblings_max: Option<u32>,
     pub ttl_ms: Option<u64>,
     pub stamp_on_arrival: Option<bool>,
+    /// Zero turns the feed off, which ends its cursors.
+    pub feed_retention_ms: Option<u64>,
 }
 
 impl BucketUpdate {
@@ -82,6 +84,7 @@ impl BucketUpdate {
             siblings_max: self.siblings_max.unwrap_or(bucket.siblings_max),
             ttl_ms: self.ttl_ms.unwrap_or(bucket.ttl_ms),
             stamp_on_arrival: self.stamp_on_arrival.unwrap_or(bucket.stamp_on_arrival),
+            feed_retention_ms: self.feed_retention_ms.unwrap_or(bucket.feed_retention_ms),
             ..bucket.clone()
         }
         .resolved()

@@ -70,6 +70,8 @@ pub enum Part {
     /// Those of 1 to [`ELEMENTS_MAX`](crate::limits::ELEMENTS_MAX) elements that a set has. The context covers only their
     /// adds, so a [`Delete`] with it removes the elements, and takes no later add however often it is sent.
     Elements(#[serde(deserialize_with = "crate::message::short_list")] Vec<Bytes>),
+    /// All values, as an event of a watch has them: a majority of the owners holds them, whatever the bucket's quorums.
+    Settled,
 }
 
 /// One value of a key.

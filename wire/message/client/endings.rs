@@ -1,5 +1,6 @@
 //! Possible errors of each kind of request.
 
+use super::watch::Watch;
 use super::{
     BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Get, GetBatch, JobsChange,
     LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RecordMerge,
@@ -16,6 +17,7 @@ impl RequestError {
         match kind {
             RestoreBegin::KIND => self.ends(BucketCreate::KIND) || self.ends(UserChange::KIND),
             RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND => self.ends(JobsChange::KIND),
+            Watch::KIND => is_of_watches(self) || self.ends(kind),
             RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
             _ => self.ends(kind),
         }
@@ -72,6 +74,7 @@ impl RequestError {
             | Self::TooManySiblings { .. } => kind == Put::KIND,
             Self::BadCursor(_) => lists(kind),
             Self::NotOrdered { .. } => kind == Scan::KIND,
+            Self::NoFeed { .. } | Self::StaleCursor { .. } => kind == Watch::KIND,
             Self::BadUser { .. } => kind == UserChange::KIND,
             Self::BucketExists { .. } => kind == BucketCreate::KIND,
             Self::BadBucket { .. } => matches!(kind, BucketCreate::KIND | BucketChange::KIND),
@@ -93,6 +96,14 @@ impl RequestError {
 fn is_of_merges(error: &RequestError) -> bool {
     use RequestError::{KeyLength, NotServing, NotStored, UnknownBucket};
     matches!(error, UnknownBucket { .. } | KeyLength { .. } | NotServing { .. } | NotStored { .. })
+}
+
+fn is_of_watches(error: &RequestError) -> bool {
+    use RequestError::{
+        KeyLength, NotServing, OwnersDown, QuorumUnreachable, Restoring, TimeUnverified, UnknownBucket,
+    };
+    matches!(error, UnknownBucket { .. } | KeyLength { .. } | NotServing { .. } | Restoring { .. })
+        || matches!(error, OwnersDown { .. } | QuorumUnreachable { .. } | TimeUnverified)
 }
 
 fn writes(kind: Kind) -> bool {

@@ -356,6 +356,12 @@ pub enum RequestError {
         "the bucket {name:?} is not linearizable: locks, bounds, and conditions on a version or a value need a bucket that was created with `--linearizable`"
     )]
     NotLinearizable { name: String },
+    /// Only a bucket with a change feed can be watched.
+    #[error("the bucket {name:?} has no change feed: run `cartwheel bucket update {name} --feed`")]
+    NoFeed { name: String },
+    /// A watch can't go on from its cursor without missing changes.
+    #[error("the cursor {cause}: discard your copy and read all again, by a watch without a cursor")]
+    StaleCursor { cause: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

@@ -64,6 +64,8 @@ impl RequestError {
             | Self::BadBucket { .. }
             | Self::WrongType { .. }
             | Self::NotOrdered { .. }
+            | Self::NoFeed { .. }
+            | Self::StaleCursor { .. }
             | Self::NotLinearizable { .. }
             | Self::BadUser { .. } => ErrorKind::FixRequest,
             Self::ContextRequired

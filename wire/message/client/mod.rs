@@ -13,6 +13,7 @@ mod list;
 mod repair;
 mod status;
 mod users;
+mod watch;
 
 pub use backup::{BackupEnd, ExportedMetadata, ExportedUser, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd};
 pub use backup::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
@@ -45,3 +46,4 @@ pub use status::{Hints, HintsDescription, HintsForOwner};
 pub use users::{
     ALL_BUCKETS, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit, UserList,
 };
+pub use watch::{Event, EventKind, Watch, Watched, WatchedKeys};

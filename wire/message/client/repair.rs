@@ -114,4 +114,6 @@ pub enum TombstoneWait {
     Exchange { peer: NodeId },
     /// The tombstone is at or below the GC watermark, and is purged when the scrub reaches the key.
     Scrub,
+    /// The bucket's change feed keeps the tombstone for its retention.
+    FeedRetention { left_ms: u64 },
 }

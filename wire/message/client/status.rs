@@ -160,6 +160,8 @@ pub enum ExtensionState {
     },
     /// The extension has failed too often, and stays stopped until the node restarts.
     Ended { cause: String },
+    /// The extension consumes a change feed, and has made no progress for this long.
+    Stalled { for_ms: u64, cause: String },
 }
 
 /// Requests members and ownership.
@@ -277,6 +279,8 @@ pub struct CountersDescription {
     pub disk: Option<DiskUsage>,
     /// The list requests of clients, by outcome.
     pub lists: OutcomeCounters,
+    /// The requests of watches, by outcome.
+    pub watches: OutcomeCounters,
     /// Restarts by the name of the actor.
     pub restarts: Vec<(String, u64)>,
     pub gossip_rounds: u64,

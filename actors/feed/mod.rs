@@ -1,0 +1,16 @@
+//! The change feed: a node serves its change log to its peers, and watches to its clients. `src/feed/` has the rules.
+
+mod events;
+mod source;
+mod tails;
+mod watches;
+
+pub use tails::Tails;
+pub use watches::Watches;
+
+pub fn routes(watches: Watches, router: &mut crate::bridge::Router) {
+    let node = std::sync::Arc::clone(&watches.node);
+    router.route(move |read| source::changes(node.clone(), read));
+    let watches = std::sync::Arc::new(watches);
+    router.route_within(move |watch, timeout| watches.clone().serve(watch, timeout));
+}

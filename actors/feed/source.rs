@@ -1,0 +1,134 @@
+//! This node's part of the watches that any node serves: the blocks of its change log, or the keys of its records.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::feed::ChangeLog;
+use cartwheel::feed::block::{self, Arrival};
+use cartwheel::key::PartitionId;
+use cartwheel::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
+use cartwheel::listing::Excerpt;
+use cartwheel::message::client::RequestError;
+use cartwheel::message::feed::{Changes, ChangesRead, Wanted};
+use cartwheel::message::replica::ReplicaList;
+use cartwheel::store::{Range, RangeRead, SliceId, StoredKey, successor};
+use cartwheel::version::Record;
+
+use crate::background::NodeContext;
+use crate::cluster::AskForBuckets;
+
+pub async fn changes(
+    node: Arc<NodeContext>,
+    ChangesRead { feed, wanted }: ChangesRead,
+) -> Result<Changes, RequestError> {
+    if node.ring().feed_of(feed.bucket) != Some(feed) {
+        // The check below reports a failure.
+        let _ = node.shards.unknown.buckets.ask.send(AskForBuckets).await;
+    }
+    let ring = node.ring();
+    let unknown = || RequestError::NotServing { node: node.node, cause: "it does not know the feed".to_owned() };
+    let bucket = ring.bucket_of(feed.bucket).filter(|_| ring.feed_of(feed.bucket) == Some(feed)).ok_or_else(unknown)?;
+    let source = Source { node: &node, bucket };
+    source.wait_for(&wanted).await?;
+    let mut reply = source.reply();
+    match wanted {
+        Wanted::Ends => reply.logs = node.log.read(ChangeLog::ends),
+        Wanted::Entries { after, bytes, .. } => {
+            let mut read = node.log.read(|log| log.read(bucket.id, &after, bytes));
+            let blocks = source.read(read.range.take()).await?;
+            read.reply(blocks, &mut reply);
+        }
+        Wanted::Records { partitions, from, until } => source.records(&partitions, from..until, &mut reply).await?,
+    }
+    // Take the view after the read: cleanup may have dropped a slice meanwhile.
+    Ok(Changes { view: node.ring().layout().view(), ..reply })
+}
+
+struct Source<'a> {
+    node: &'a NodeContext,
+    bucket: &'a Bucket,
+}
+
+impl Source<'_> {
+    async fn wait_for(&self, wanted: &Wanted) -> Result<(), RequestError> {
+        let log = &self.node.log;
+        match wanted {
+            // A write from before the feed may still be queued, and is in no log.
+            Wanted::Ends => self.node.barrier().await?,
+            Wanted::Entries { after, wait_ms: wait_ms @ 1.., .. } => {
+                let news = log.until(|log| log.read(self.bucket.id, after, 0).range.is_some());
+                if tokio::time::timeout(Duration::from_millis((*wait_ms).into()), news).await.is_ok() {
+                    return Ok(());
+                }
+            }
+            Wanted::Entries { .. } | Wanted::Records { .. } => {}
+        }
+        // With a stalled disk the call times out here, and the other owners report this node's writes.
+        let reserved = log.read(ChangeLog::reserved);
+        log.until(|log| log.head() >= reserved).await;
+        Ok(())
+    }
+
+    fn reply(&self) -> Changes {
+        let NodeContext { node, rebuild, .. } = self.node;
+        let ring = self.node.ring();
+        // A rebuilding node may own a slice in a layout that the node does not know yet.
+        let lacks = |slice: &SliceId| rebuild.lacks(*slice) || !ring.placement(*slice).owners().contains(node);
+        let slices = rebuild.is_rebuilding().then(|| ring.slices().filter(|slice| slice.n == self.bucket.n));
+        Changes {
+            view: ring.layout().view(),
+            lacking: slices.into_iter().flatten().filter(lacks).map(|slice| slice.partition.0).collect(),
+            time: self.node.cluster_clock.feed_time().verified_seconds(),
+            current: self.node.log.read(ChangeLog::id),
+            logs: Vec::new(),
+            blocks: Vec::new(),
+            rest: Bytes::new(),
+            is_whole: true,
+            is_behind: false,
+        }
+    }
+
+    async fn read(&self, range: Option<Range>) -> Result<RangeRead, RequestError> {
+        match range.filter(|range| range.from < range.until) {
+            Some(range) => self.node.reader.foreground().read(range).await,
+            None => Ok(RangeRead { entries: Vec::new(), whole: true }),
+        }
+    }
+
+    /// Lists tombstones too: a quorum may not have the delete yet.
+    async fn records(
+        &self,
+        partitions: &[u16],
+        keys: std::ops::Range<Bytes>,
+        reply: &mut Changes,
+    ) -> Result<(), RequestError> {
+        let Bucket { id: bucket, n, .. } = *self.bucket;
+        let mut entries = block::begin(0, 0);
+        let (mut limit, mut bytes) = (LIST_LIMIT_MAX, 0);
+        for &partition in partitions {
+            let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), n }).await;
+            let list = ReplicaList { bucket, partition, after: Bytes::new(), limit };
+            let all = Excerpt::new(list, n).range(&leaves, self.node.partition_bits());
+            let range = Range { from: all.from.max(keys.start.clone()), until: all.until.min(keys.end.clone()), ..all };
+            let read = self.read(Some(range)).await?;
+            for (key, record) in &read.entries {
+                bytes += record.len();
+                if let Some(key) = StoredKey::parse(key.clone()).ok().filter(|key| key.bucket() == bucket) {
+                    // The get of a corrupt record repairs it.
+                    let record = Record::check(record).map(|()| record.clone()).unwrap_or_default();
+                    block::append(&mut entries, &key.key(), &record, Arrival::Own, false);
+                    limit -= 1;
+                }
+            }
+            if let Some((last, _)) = read.entries.last().filter(|_| !read.whole || bytes > 4 * RANGE_BYTES_MAX) {
+                reply.rest = successor(last);
+                reply.is_whole = false;
+                break;
+            }
+        }
+        reply.blocks.push((0, 0, entries.into()));
+        Ok(())
+    }
+}

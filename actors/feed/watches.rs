@@ -1,0 +1,209 @@
+//! The watches of clients. A node keeps nothing of a watch between two of its requests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::counters::OutcomeCounters;
+use cartwheel::feed::{Cursor, Excerpt, Excerpts, Scope};
+use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_READS_MAX, WATCHES_MAX};
+use cartwheel::message::client::{Event, EventKind, RequestError, Watch, Watched};
+use cartwheel::message::feed::{ChangesRead, Wanted};
+use cartwheel::version::ContextSecret;
+use futures::future::join_all;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, sleep_until};
+
+use super::events::{GETS_MAX, Gets, States};
+use super::tails::Tails;
+use crate::background::NodeContext;
+use crate::cluster::AskForBuckets;
+use crate::runtime::SharedStats;
+use crate::server::Drain;
+
+/// The longest wait for a member's excerpt, and for the gets of a page.
+const STEP_TIMEOUT: Duration = Duration::from_millis(2500);
+
+pub struct Watches {
+    pub(super) node: Arc<NodeContext>,
+    tails: Arc<Tails>,
+    drain: Arc<Drain>,
+    secret: ContextSecret,
+    cluster: u64,
+    pub outcomes: Arc<SharedStats<OutcomeCounters>>,
+    requests: Semaphore,
+    /// Bounds the pages in memory, and the calls to each peer.
+    pages: Semaphore,
+    gets: Arc<Semaphore>,
+}
+
+/// One request of a watch.
+struct Request<'a> {
+    watches: &'a Watches,
+    watch: &'a Watch,
+    deadline: Instant,
+}
+
+impl Watches {
+    pub fn new(
+        node: Arc<NodeContext>,
+        tails: Arc<Tails>,
+        drain: Arc<Drain>,
+        config: &cartwheel::config::Config,
+    ) -> Self {
+        Self {
+            node,
+            tails,
+            drain,
+            secret: config.cluster.secret.clone(),
+            cluster: config.cluster.id.0 as u64,
+            outcomes: Arc::default(),
+            requests: Semaphore::new(WATCHES_MAX),
+            pages: Semaphore::new(WATCH_READS_MAX),
+            gets: Arc::new(Semaphore::new(GETS_MAX)),
+        }
+    }
+
+    pub(super) async fn serve(self: Arc<Self>, watch: Watch, timeout: Duration) -> Result<Watched, RequestError> {
+        let request = Request { watches: &self, watch: &watch, deadline: Instant::now() + timeout };
+        let outcome = match self.requests.try_acquire() {
+            Ok(_credit) => request.reply(timeout).await,
+            Err(_) => Err(RequestError::overloaded()),
+        };
+        self.outcomes.lock().count(&outcome);
+        outcome
+    }
+}
+
+impl Request<'_> {
+    async fn reply(&self, timeout: Duration) -> Result<Watched, RequestError> {
+        let Watches { node, tails, drain, secret, .. } = self.watches;
+        // The rest of the timeout is for the last page.
+        let last_page = self.deadline - STEP_TIMEOUT.min(timeout * 3 / 4);
+        let heartbeat = last_page.min(Instant::now() + Duration::from_millis(self.watch.wait_ms.into()));
+        let mut cursor = self.cursor().await?;
+        let was_caught_up = cursor.is_caught_up;
+        loop {
+            if !drain.is_serving() {
+                return Err(crate::server::stopping(node.node));
+            }
+            let metadata = node.shards.ring.changed();
+            let waiter = tails.follow(Scope::of(node.ring(), self.watch)?);
+            cursor.check(&waiter.scope)?;
+            let before = cursor.clone();
+            let events = self.page(&waiter.scope, &mut cursor).await?;
+            let is_caught_up = cursor.is_caught_up;
+            let watched = |events| Watched { events, cursor: cursor.seal(secret), is_caught_up };
+            let is_due = Instant::now() >= if is_caught_up { heartbeat } else { last_page };
+            if !events.is_empty() || is_due || is_caught_up && !was_caught_up {
+                return Ok(watched(events));
+            }
+            if is_caught_up || cursor == before {
+                tokio::select! {
+                    biased;
+                    // A role may be revoked, which the reply finds out.
+                    () = metadata => return Ok(watched(events)),
+                    () = drain.begun() => {}
+                    () = waiter.woken.notified() => {}
+                    () = sleep_until(heartbeat.max(Instant::now() + Duration::from_millis(5))) => {}
+                }
+            }
+        }
+    }
+
+    async fn cursor(&self) -> Result<Cursor, RequestError> {
+        let buckets = &self.watches.node.shards.unknown.buckets;
+        let (scope, mut cursor) = match self.open() {
+            // This node may have missed a change of the bucket.
+            Err(
+                RequestError::NoFeed { .. } | RequestError::StaleCursor { .. } | RequestError::UnknownBucket { .. },
+            ) => {
+                buckets.ask.send(AskForBuckets).await.unwrap_or(Err(RequestError::overloaded()))?;
+                self.open()?
+            }
+            opened => opened?,
+        };
+        if self.watch.cursor.is_empty() {
+            let _page = self.admit().await?;
+            let _tails = self.watches.tails.follow(scope.clone());
+            let excerpts = self.excerpts(&scope, &cursor, Wanted::Ends).await?;
+            excerpts.check()?;
+            excerpts.begin(&mut cursor, !self.watch.from_now);
+        }
+        Ok(cursor)
+    }
+
+    fn open(&self) -> Result<(Scope, Cursor), RequestError> {
+        let Watches { node, secret, cluster, .. } = self.watches;
+        let scope = Scope::of(node.ring(), self.watch)?;
+        let new = Cursor::new(&scope, *cluster, self.now()?);
+        let cursor = if self.watch.cursor.is_empty() { new } else { new.open(&self.watch.cursor, secret, &scope)? };
+        Ok((scope, cursor))
+    }
+
+    fn now(&self) -> Result<u32, RequestError> {
+        let time = self.watches.node.cluster_clock.feed_time();
+        let cause = || "it has no verified time: start a majority of the members, and correct their clocks".to_owned();
+        time.is_verified
+            .then_some(time.seconds)
+            .ok_or_else(|| RequestError::NotServing { node: self.watches.node.node, cause: cause() })
+    }
+
+    async fn admit(&self) -> Result<SemaphorePermit<'_>, RequestError> {
+        self.watches.pages.acquire().await.map_err(|_| RequestError::overloaded())
+    }
+
+    fn step_timeout(&self) -> Duration {
+        STEP_TIMEOUT.min(self.deadline.saturating_duration_since(Instant::now()) / 2)
+    }
+
+    /// The members' excerpts: from their tails where that is possible, and else from the members.
+    async fn excerpts<'a>(
+        &self,
+        scope: &'a Scope,
+        cursor: &Cursor,
+        wanted: Wanted,
+    ) -> Result<Excerpts<'a>, RequestError> {
+        let Watches { node, tails, .. } = self.watches;
+        let may_lag = self.watch.wait_ms > 0 && matches!(wanted, Wanted::Entries { .. });
+        let read = &ChangesRead { feed: scope.feed, wanted };
+        let excerpts =
+            tails.excerpts(scope, Some(cursor).filter(|_| may_lag)).into_iter().map(async |(member, cached)| {
+                let excerpt = match cached {
+                    Some(cached) => Ok(cached),
+                    None => {
+                        let reply = Box::pin(node.peers.call_within(member, read.clone(), self.step_timeout())).await;
+                        Excerpt::of(reply.ok()?, scope, cursor)
+                    }
+                };
+                Some(excerpt.map(|excerpt| (member, excerpt)))
+            });
+        let of = join_all(excerpts).await.into_iter().flatten().collect::<Result<_, _>>()?;
+        Ok(Excerpts { scope, of, now: self.now()?, grace: node.config.max_write_age_ms.div_ceil(1000) })
+    }
+
+    /// The next events. The cursor moves only if they are returned.
+    async fn page(&self, scope: &Scope, cursor: &mut Cursor) -> Result<Vec<Event>, RequestError> {
+        let Watches { node, secret, gets: credits, .. } = self.watches;
+        let _page = self.admit().await?;
+        let limit = if self.watch.limit == 0 { LIST_LIMIT_MAX } else { self.watch.limit.min(LIST_LIMIT_MAX) } as usize;
+        let may_wait = self.watch.wait_ms > 0;
+        let mut excerpts = self.excerpts(scope, cursor, cursor.wanted(scope, limit)).await?;
+        loop {
+            excerpts.check()?;
+            let mut page = excerpts.page(cursor, limit, may_wait);
+            let deadline = node.now().after(self.step_timeout());
+            let gets = Gets { shards: &node.shards, secret, credits, scope, deadline };
+            match gets.states(&page.changed).await? {
+                States::Unreplicated(sources) => excerpts.of.retain(|member, _| !sources.contains(member)),
+                States::Read(states) => {
+                    if states.len() < page.changed.len() {
+                        page = excerpts.page(cursor, states.len(), may_wait);
+                    }
+                    let lists_keys = std::mem::replace(cursor, page.cursor).is_reading_all();
+                    let events = page.changed.into_iter().zip(states).map(|(key, state)| key.into_event(state));
+                    return Ok(events.filter(|event| !lists_keys || event.kind == EventKind::Put).collect());
+                }
+            }
+        }
+    }
+}

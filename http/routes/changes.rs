@@ -1,0 +1,163 @@
+//! The change feed over HTTP: a long poll, and server-sent events (HTML standard, section 9.2).
+
+use std::convert::Infallible;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use bytes::Bytes;
+use cartwheel::message::Message;
+use cartwheel::message::client::{EventKind, RequestError, Watch, Watched, WatchedKeys};
+use futures::{StreamExt, stream};
+use http_body_util::{Either, StreamBody};
+use hyper::body::Frame;
+use hyper::header::HeaderValue;
+use hyper::{Method, StatusCode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::options::{Encoding, decoded};
+use super::values::{JsonKey, Values};
+use crate::body::{Response, response, to_json};
+use crate::call::Call;
+use crate::problem::Problem;
+use crate::route::{Action, Content, Route};
+
+const EVENT_STREAM: &str = "text/event-stream";
+
+/// Both are below the timeouts of common proxies.
+const WAIT_DEFAULT_MS: u32 = 5000;
+const WAIT_MAX_MS: u32 = 50_000;
+
+/// The time for a page, after the wait.
+const PAGE_MS: u32 = 5000;
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct WatchQuery {
+    /// The cursor of the previous batch, from any node. Without a cursor, the watch first reads all keys.
+    cursor: String,
+    /// Watch only the keys with this prefix.
+    prefix: String,
+    /// Watch only this key.
+    key: Option<String>,
+    /// Watch only one share of the partitions, as INDEX/COUNT, such as 0/4.
+    share: Option<String>,
+    /// Without a cursor, leave out the keys that exist already.
+    from_now: bool,
+    /// The most events of a batch, up to 1000.
+    limit: u32,
+    /// The longest wait for an event: 5000 by default, and at most 50000.
+    wait_ms: Option<u32>,
+    /// The encoding of prefix and key, for bytes that are not UTF-8.
+    encoding: Option<Encoding>,
+}
+
+/// One batch of a watch. A batch without events is a heartbeat.
+#[derive(Serialize, JsonSchema)]
+struct Changes {
+    events: Vec<Event>,
+    /// The position after these events.
+    cursor: String,
+    /// Whether the watch has no backlog.
+    is_caught_up: bool,
+}
+
+/// The latest state of a key.
+#[derive(Serialize, JsonSchema)]
+struct Event {
+    key: JsonKey,
+    kind: EventKind,
+    #[serde(flatten)]
+    values: Values,
+    /// In a linearizable bucket, the version as decimal text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
+}
+
+pub fn routes() -> Vec<Route> {
+    let poll = Action::Guarded(Watch::KIND, |call| Box::pin(poll(call)));
+    let poll = Route::new(Method::GET, "/v1/buckets/{bucket}/changes", "Wait for the next changes", poll);
+    let events = Action::Guarded(Watch::KIND, |call| Box::pin(events(call)));
+    let events = Route::new(Method::GET, "/v1/buckets/{bucket}/events", "Stream changes as server-sent events", events)
+        .header("Last-Event-ID", "A cursor, which overrides the parameter.")
+        .responds(
+            200,
+            "A message for each batch, with its cursor as the id. An event `problem` ends the stream.",
+            Content::of(EVENT_STREAM),
+        );
+    vec![
+        poll.query::<WatchQuery>().replies::<Changes>().named("watch"),
+        events.query::<WatchQuery>().named("stream_events"),
+    ]
+}
+
+fn watch_of(call: &Call<'_>) -> Result<Watch, Problem> {
+    let query: WatchQuery = call.query()?;
+    if query.key.is_some() && !query.prefix.is_empty() {
+        return Err(Problem::bad_request("give a key or a prefix, not both"));
+    }
+    let text = query.key.as_ref().unwrap_or(&query.prefix).as_bytes();
+    let prefix = match query.encoding {
+        Some(Encoding::Base64url) => decoded(&BASE64_URL_SAFE_NO_PAD, text, "the key or prefix")?,
+        None => Bytes::copy_from_slice(text),
+    };
+    let share = query.share.as_deref().map(WatchedKeys::parse_share).transpose().map_err(Problem::bad_request)?;
+    let cursor = call.header("last-event-id")?.unwrap_or(&query.cursor);
+    Ok(Watch {
+        bucket: call.bucket.clone(),
+        cursor: decoded(&BASE64_URL_SAFE_NO_PAD, cursor.as_bytes(), "the cursor")?,
+        keys: WatchedKeys { prefix, is_key: query.key.is_some(), share },
+        from_now: query.from_now,
+        limit: query.limit,
+        wait_ms: query.wait_ms.unwrap_or(WAIT_DEFAULT_MS).min(WAIT_MAX_MS),
+    })
+}
+
+async fn poll(call: Call<'_>) -> Result<Response, Problem> {
+    let watch = watch_of(&call)?;
+    call.ok(&Changes::of(call.gateway.ask(&call.caller, &watch, watch.wait_ms + PAGE_MS).await?))
+}
+
+/// The next batch is read only when the connection has taken the last one, so a slow reader holds one batch.
+async fn events(call: Call<'_>) -> Result<Response, Problem> {
+    let watch = watch_of(&call)?;
+    // The first batch does not wait, and its error is the status of the response.
+    let first = call.gateway.ask(&call.caller, &Watch { wait_ms: 0, ..watch.clone() }, PAGE_MS).await?;
+    let watch = Watch { cursor: first.cursor.clone(), wait_ms: watch.wait_ms.max(100), ..watch };
+    let first = call.shared.bodies.hold(message(first))?;
+    let state = (call.gateway.clone(), call.caller, call.shared.bodies.clone(), watch);
+    let rest = stream::unfold(Some(state), async |state| {
+        let (gateway, caller, bodies, watch) = state?;
+        let watched = gateway.ask(&caller, &watch, watch.wait_ms + PAGE_MS).await;
+        Some(match watched.and_then(|watched| Ok((watched.cursor.clone(), bodies.hold(message(watched))?))) {
+            Ok((cursor, message)) => (message, Some((gateway, caller, bodies, Watch { cursor, ..watch }))),
+            Err(error) => (problem(error), None),
+        })
+    });
+    let frames = stream::iter([first]).chain(rest).map(|bytes| Ok::<_, Infallible>(Frame::data(bytes)));
+    let mut response =
+        response(StatusCode::OK, EVENT_STREAM, "").map(|_| Either::Right(StreamBody::new(frames.boxed_local())));
+    // nginx would otherwise keep the messages until its buffer is full.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    Ok(response)
+}
+
+fn message(watched: Watched) -> Bytes {
+    let changes = Changes::of(watched);
+    [b"data: ", &to_json(&changes)[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat().into()
+}
+
+fn problem(error: RequestError) -> Bytes {
+    [b"event: problem\ndata: ", &to_json(&Problem::from(error))[..], b"\n\n"].concat().into()
+}
+
+impl Changes {
+    fn of(Watched { events, cursor, is_caught_up }: Watched) -> Self {
+        let events = events.into_iter().map(|event| Event {
+            key: JsonKey::new(&event.key),
+            kind: event.kind,
+            version: event.state.version.map(|version| version.to_string()),
+            values: Values::new(event.state.values, &event.state.context, None),
+        });
+        Self { events: events.collect(), cursor: BASE64_URL_SAFE_NO_PAD.encode(cursor), is_caught_up }
+    }
+}

@@ -1,0 +1,197 @@
+//! Readers that keep copies of buckets by their change feeds. At rest each copy must equal its bucket.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use cartwheel_client::{
+    Bucket, BucketPolicy, BucketUpdate, Bytes, Client, ConflictRule, Error, EventKind, Object, RequestError,
+};
+use futures::TryStreamExt;
+use futures::future::join_all;
+
+use super::cluster::{ClientResult, Cluster};
+use super::typed_worker::TypedLoad;
+use crate::dice::Dice;
+use crate::faults::FaultKind;
+use crate::feature::{Feature, Features};
+use crate::history::BucketCopy;
+use crate::simulation::{millis, secs};
+
+/// A bucket whose keys get few writes each, so that no later event hides a lost one.
+const WATCHED: &str = "watched";
+
+/// Short enough for tombstone GC to end within a run.
+const RETENTION: Duration = secs(60);
+
+type Shared = Rc<RefCell<BucketCopy>>;
+
+/// Writes to [`WATCHED`] and follows all buckets, until the other clients are done. The copies outlive a crash.
+pub async fn keep_copies(cluster: Cluster, features: Features, TypedLoad(load): TypedLoad) -> ClientResult {
+    if cluster.history.borrow().copies.is_empty() {
+        let has_wrong_clocks = [FaultKind::ClockJump, FaultKind::LongClockError].map(Feature::Fault);
+        let has_wrong_clocks = has_wrong_clocks.into_iter().any(|fault| features.has(fault));
+        let watched = [("", 1), ("b", 1), ("", 2), ("a0", 1)].map(|(prefix, shares)| (WATCHED, prefix, shares));
+        let typed = load.buckets.iter().map(|bucket| (bucket.name(), "", 1));
+        let copies = watched.into_iter().chain(typed).map(|(bucket, prefix, shares)| {
+            let shares = vec![Default::default(); shares];
+            Rc::new(RefCell::new(BucketCopy { bucket, prefix, has_wrong_clocks, shares }))
+        });
+        cluster.history.borrow_mut().copies = copies.collect();
+    }
+    let copies = cluster.history.borrow().copies.clone();
+    let shares = copies.iter().flat_map(|copy| (0..copy.borrow().shares.len()).map(move |share| (copy, share)));
+    let readers = shares
+        .enumerate()
+        .map(|(number, (copy, share))| follow(cluster.named(format!("{} {number}", cluster.name())), copy, share));
+    let done = async {
+        write(&cluster, load.until, load.short_ttl).await;
+        while !cluster.progress.is_one_at_work() {
+            cluster.sleep(millis(200)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = done => {}
+        _ = join_all(readers) => {}
+    }
+    Ok(())
+}
+
+async fn connect(cluster: &Cluster, dice: &mut Dice) -> Option<Client> {
+    let node = *dice.pick(&cluster.serving());
+    tokio::time::timeout(millis(500), cluster.library_client(vec![node], 1, None)).await.ok()
+}
+
+async fn write(cluster: &Cluster, until: Duration, ttl: Option<Duration>) {
+    let rules = [ConflictRule::Siblings, ConflictRule::Siblings, ConflictRule::Lww, ConflictRule::Linearizable];
+    let conflict = *Dice::new(cluster.seed, WATCHED).pick(&rules);
+    let feed_retention_ms = RETENTION.as_millis() as u64;
+    let policy = BucketPolicy { name: WATCHED.into(), conflict, feed_retention_ms, ..BucketPolicy::default_bucket(3) };
+    let mut dice = cluster.dice();
+    while cluster.now() < until {
+        let Some(client) = connect(cluster, &mut dice).await else { continue };
+        if !cluster.history.borrow().has_bucket(WATCHED) {
+            let _ = client.create_bucket(policy.clone()).await;
+        }
+        let bucket = client.bucket(WATCHED);
+        for _ in 0..6 {
+            let number = (cluster.now().as_millis() as u64 / 400).saturating_sub(dice.below(3));
+            let key = format!("{}{number}", dice.pick(&["a", "b", "c"]));
+            let value = cluster.now().as_micros().to_string();
+            // Any outcome is allowed: the copies are compared with the bucket, and not with the writes.
+            let _ = match (dice.below(5), ttl) {
+                (0, _) => bucket.delete(key).timeout(millis(300)).await,
+                (1, Some(ttl)) => bucket.put(key, value).ttl(ttl).timeout(millis(300)).await,
+                (2, _) => bucket.replace(key, value).timeout(millis(300)).await,
+                _ => bucket.put(key, value).timeout(millis(300)).await,
+            };
+            cluster.sleep(millis(dice.below(100))).await;
+        }
+    }
+}
+
+/// Reads a few batches from one node, rests, and turns to another node.
+async fn follow(cluster: Cluster, copy: &Shared, share: usize) {
+    let mut dice = cluster.dice();
+    let rest_ms_max = *dice.pick(&[300, 2000, 2000, 15_000]);
+    loop {
+        cluster.sleep(millis(dice.below(rest_ms_max))).await;
+        let Some(client) = connect(&cluster, &mut dice).await else { continue };
+        for _ in 0..dice.between(1, 10) {
+            let (limit, wait) = (*dice.pick(&[1, 3, 1000, 1000]), millis(*dice.pick(&[0, 1500, 1500])));
+            if read(&cluster, &client, (copy, share), limit, wait).await.is_err() {
+                break;
+            }
+        }
+    }
+}
+
+/// Applies one batch to a copy, and returns whether the copy is caught up.
+async fn read(
+    cluster: &Cluster,
+    client: &Client,
+    (copy, index): (&Shared, usize),
+    limit: u32,
+    wait: Duration,
+) -> Result<bool, Error> {
+    let BucketCopy { bucket, prefix, has_wrong_clocks, shares } = copy.borrow().clone();
+    let began = cluster.now();
+    let watch = client.bucket(bucket).watch().share(index as u16, shares.len() as u16);
+    let watch = if prefix.len() > 1 { watch.key(prefix) } else { watch.prefix(prefix) };
+    let mut watch = watch.cursor(shares[index].cursor.clone()).limit(limit).heartbeat(wait).outage_max(Duration::ZERO);
+    let outcome = watch.next().await;
+    match outcome.as_ref().err().and_then(Error::refusal) {
+        Some(RequestError::NoFeed { .. }) => {
+            let update = BucketUpdate { feed_retention_ms: Some(RETENTION.as_millis() as u64), ..Default::default() };
+            client.update_bucket(bucket, update).await?;
+        }
+        Some(RequestError::StaleCursor { cause }) => {
+            let is_emptied = bucket != WATCHED && cause.contains("truncation");
+            let is_old = has_wrong_clocks || cluster.now() > shares[index].caught_up + RETENTION - secs(10);
+            if !(is_emptied || is_old && cause.contains("old")) {
+                cluster.fail(format!("the cursor of {bucket} {cause}"));
+            }
+            cluster.happened("a watch that had to read all again");
+            copy.borrow_mut().shares[index] = Default::default();
+        }
+        _ => {}
+    }
+
+    let changes = outcome?;
+    let share = &mut copy.borrow_mut().shares[index];
+    if changes.is_caught_up || share.cursor.is_empty() {
+        share.caught_up = began;
+    }
+    share.cursor = changes.cursor;
+    for event in changes.events {
+        cluster.note(&format!("{bucket}: {} {:?} {:?}", event.kind, event.key, values(&event.object)));
+        cluster.happened(if event.kind == EventKind::Expire { "an event of an expiry" } else { "an event of a write" });
+        share.keys.insert(event.key, values(&event.object));
+    }
+    share.keys.retain(|_, values| !values.is_empty());
+    Ok(changes.is_caught_up)
+}
+
+fn values(object: &Object) -> Vec<Bytes> {
+    let mut values: Vec<_> = object.values.iter().map(|value| value.bytes.clone()).collect();
+    values.sort();
+    values
+}
+
+/// Fails the run unless each copy becomes equal to its bucket. An expiry or a repair may still be on its way.
+pub(super) async fn compare_copies(cluster: &Cluster) {
+    let copies = cluster.history.borrow().copies.clone();
+    for copy in copies.iter().filter(|copy| cluster.history.borrow().has_bucket(copy.borrow().bucket)) {
+        let client = cluster.library_client(cluster.serving(), 4, None).await;
+        for attempt in 1.. {
+            match difference(cluster, &client, copy).await {
+                Ok(keys) if keys.is_empty() => break,
+                outcome if attempt == 10 => {
+                    let BucketCopy { bucket, prefix, .. } = *copy.borrow();
+                    return cluster.fail(format!("the copy of {bucket} {prefix} differs: {outcome:?}"));
+                }
+                _ => cluster.sleep(secs(1)).await,
+            }
+        }
+    }
+}
+
+async fn difference(cluster: &Cluster, client: &Client, copy: &Shared) -> Result<Vec<String>, Error> {
+    let BucketCopy { bucket, prefix, shares, .. } = copy.borrow().clone();
+    for share in 0..shares.len() {
+        while !read(cluster, client, (copy, share), 1000, Duration::ZERO).await? {}
+    }
+    let mut stored = contents(&client.bucket(bucket)).await?;
+    stored.retain(|key, _| if prefix.len() > 1 { key == prefix } else { key.starts_with(prefix.as_bytes()) });
+    let copied: BTreeMap<_, _> = copy.borrow().shares.iter().flat_map(|share| share.keys.clone()).collect();
+    let different = stored.keys().chain(copied.keys()).filter(|key| stored.get(*key) != copied.get(*key));
+    Ok(different.map(|key| format!("{key:?} is {:?}, not {:?}", copied.get(key), stored.get(key))).collect())
+}
+
+async fn contents(bucket: &Bucket) -> Result<BTreeMap<Bytes, Vec<Bytes>>, Error> {
+    let keys: Vec<Bytes> = bucket.keys().try_collect().await?;
+    let entries = bucket.get_batch(&keys).r(cartwheel_client::QuorumKind::All).entries().await?;
+    Ok(entries.into_iter().map(|(key, object)| (key, values(&object))).collect())
+}

@@ -1,0 +1,48 @@
+//! The entries that one member has for a watch.
+
+use super::block::{self, Entry};
+use super::cursor::{Cursor, stale};
+use super::scope::Scope;
+use crate::message::client::RequestError;
+use crate::message::feed::Changes;
+
+#[derive(Clone, Debug)]
+pub struct Excerpt {
+    /// The member's reply, without its blocks.
+    pub(super) reply: Changes,
+    /// The entries of the watched keys after the cursor, in the order of their positions.
+    pub(super) entries: Vec<Entry>,
+}
+
+impl Excerpt {
+    /// Fails with `StaleCursor` if the member has trimmed entries that the watch has not read.
+    pub fn of(mut reply: Changes, scope: &Scope, cursor: &Cursor) -> Result<Self, RequestError> {
+        let resumed = reply.logs.first().and_then(|log| cursor.read(log.id));
+        let mut entries = Vec::new();
+        for block in std::mem::take(&mut reply.blocks) {
+            let is_wanted = |entry: &Entry| entry.at > (0, resumed.unwrap_or(0)) && scope.contains(&entry.key);
+            let read = block::read(block, |entry| entries.extend(Some(entry).filter(is_wanted)));
+            // A store that is new to the watch has trimmed only entries from before the cursor.
+            if read.is_none() && resumed.is_some() {
+                return Err(stale("is older than the change log of a node"));
+            }
+        }
+        Ok(Self { reply, entries })
+    }
+
+    /// Moves a cursor to the entry with this index, or else to the end of the excerpt.
+    pub(super) fn advance(&self, cursor: &mut Cursor, next: usize, now: u32) {
+        let (until, position) = self.entries.get(next).map_or((u32::MAX, 0), |entry| entry.at);
+        for (index, log) in (0..=until).zip(&self.reply.logs) {
+            cursor.advance(log, if index == until { position - 1 } else { log.last }, now);
+        }
+    }
+
+    /// The time up to which the log is read before the entry with this index; zero if it is unknown.
+    pub(super) fn time_before(&self, next: usize) -> u32 {
+        match self.entries.get(next) {
+            None if self.reply.is_whole => self.reply.time,
+            entry => entry.or(self.entries.last()).map_or(0, |entry| entry.time),
+        }
+    }
+}

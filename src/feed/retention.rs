@@ -1,0 +1,74 @@
+//! The retention of a feed: how long blocks and tombstones stay.
+
+use bytes::Bytes;
+
+use super::block::{self, BlockKey};
+use crate::failpoints::{self, PlantedBug};
+use crate::ring::Ring;
+use crate::store::{Batch, Family, Range, RangeRead, StoredKey, successor};
+use crate::time::WallTime;
+use crate::version::Record;
+
+/// Blocks and tombstones outlive the cursors by this time, since the times of all three are rounded to seconds.
+const MARGIN_MS: u64 = 5000;
+
+/// The milliseconds for which a feed still needs a tombstone, so that a new owner can report the delete.
+pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTime) -> Option<u64> {
+    let written = u64::from(Record::feed_dot(record)?.time.seconds) * 1000;
+    let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_feed())?;
+    let is_kept =
+        Record::decode(record).ok()?.siblings() == 0 && !failpoints::is_planted(PlantedBug::PurgeWithinRetention);
+    // A clock that was years ahead must not keep the tombstone for years.
+    (bucket.feed_retention_ms + MARGIN_MS).checked_sub(now.0.abs_diff(written)).filter(|_| is_kept)
+}
+
+/// One pass over a store's blocks, which removes those that are older than their bucket's retention.
+///
+/// The newest trimmed block of a feed stays with an empty value, so that a watch can't pass the gap in silence.
+#[derive(Debug)]
+pub struct Trim {
+    from: Option<Bytes>,
+    /// Whether the last read had only blocks to trim.
+    is_behind: bool,
+}
+
+impl Default for Trim {
+    fn default() -> Self {
+        Self { from: Some(BlockKey::RANGE.0), is_behind: false }
+    }
+}
+
+impl Trim {
+    /// The next blocks to read; `None` at the end of the pass.
+    pub fn range(&self) -> Option<Range> {
+        let blocks = if self.is_behind { 4096 } else { 2 };
+        let range = Range::of_records(self.from.clone()?, BlockKey::RANGE.1, blocks, crate::limits::RANGE_BYTES_MAX);
+        Some(Range { family: Family::Index, ..range })
+    }
+
+    /// The changes that trim the first bucket of a read. `ring` must be newer than the read.
+    pub fn read(&mut self, read: &RangeRead, ring: &Ring, service_time: u32) -> Batch {
+        let mut batch = Batch::new();
+        let Some(BlockKey { bucket, .. }) = read.entries.first().and_then(|(key, _)| BlockKey::parse(key)) else {
+            self.from = None;
+            return batch;
+        };
+        let end = BlockKey { bucket, generation: u32::MAX, last: u64::MAX }.to_bytes();
+        let unknown = if ring.is_deleted(bucket) { 0 } else { u64::MAX };
+        let retention_ms = ring.bucket_of(bucket).map_or(unknown, |bucket| bucket.feed_retention_ms);
+        let is_old = |written: u32| {
+            u64::from(service_time.saturating_sub(written)) * 1000 > retention_ms.saturating_add(MARGIN_MS)
+        };
+        let is_due = |block: &Bytes| retention_ms == 0 || block::service_time(block).is_none_or(is_old);
+        let due: Vec<_> = read.entries.iter().take_while(|(key, block)| *key < end && is_due(block)).collect();
+        let (gone, marker) = due.split_at(due.len().saturating_sub(usize::from(retention_ms > 0)));
+        gone.iter().for_each(|(key, _)| batch.delete(Family::Index, key.clone()));
+        for (key, _) in marker.iter().filter(|(_, block)| !block.is_empty()) {
+            batch.put(Family::Index, key.clone(), Bytes::new());
+        }
+        self.is_behind = due.len() == read.entries.len() && !read.whole;
+        // The next pass removes the markers between the reads of this pass.
+        self.from = Some(due.last().filter(|_| self.is_behind).map_or(end, |(key, _)| successor(key)));
+        batch
+    }
+}

@@ -1,0 +1,106 @@
+//! The newest entries of one member's log, which all watches of a bucket on a node share.
+
+use std::collections::VecDeque;
+
+use super::block::{self, Entry};
+use super::cursor::Cursor;
+use super::excerpt::Excerpt;
+use super::scope::Scope;
+use crate::failpoints::{self, PlantedBug};
+use crate::message::feed::{Changes, LogEnd, Wanted};
+
+#[derive(Debug)]
+pub struct Tail {
+    /// The member's last reply, with only its newest log.
+    reply: Changes,
+    /// The tail has all entries of that log after this position.
+    from: u64,
+    chunks: VecDeque<Chunk>,
+    bytes: usize,
+    /// The bytes that were added since all watches were last woken.
+    added: usize,
+}
+
+/// The entries of one reply in the order of their keys, so that a watch of other keys costs one binary search.
+#[derive(Debug)]
+struct Chunk {
+    entries: Vec<Entry>,
+    last: u64,
+    bytes: usize,
+}
+
+impl Tail {
+    /// An empty tail at the end of a reply.
+    pub fn after(mut reply: Changes) -> Self {
+        reply.logs = Vec::from_iter(reply.logs.pop());
+        reply.blocks = Vec::new();
+        Self { from: reply.logs.first().map_or(0, |log| log.last), reply, chunks: VecDeque::new(), bytes: 0, added: 0 }
+    }
+
+    fn log(&self) -> Option<&LogEnd> {
+        self.reply.logs.first()
+    }
+
+    /// The long poll for the next entries.
+    pub fn wanted(&self, wait_ms: u32) -> Wanted {
+        Wanted::Entries { after: Vec::from_iter(self.log().map(|log| (log.id, log.last))), bytes: u32::MAX, wait_ms }
+    }
+
+    /// Adds the reply to [`Self::wanted`]. Returns whether every waiting watch must advance its cursor now, before the
+    /// tail drops the entries after that cursor.
+    pub fn extend(&mut self, mut reply: Changes, bytes_max: usize) -> bool {
+        let mut entries = Vec::new();
+        let bytes: usize = reply.blocks.iter().map(|(.., block)| block.len()).sum();
+        let is_read = reply.blocks.drain(..).all(|block| block::read(block, |entry| entries.push(entry)).is_some());
+        if !is_read || reply.is_behind || !reply.logs.iter().map(|log| log.id).eq(self.log().map(|log| log.id)) {
+            *self = Self::after(reply);
+            return true;
+        }
+        // A watch may wait for a log that has ended meanwhile.
+        let has_restarted = self.reply.current != reply.current;
+        self.reply = reply;
+        while let Some(oldest) = self.chunks.pop_front_if(|_| self.bytes > bytes_max) {
+            self.bytes -= oldest.bytes;
+            self.from = oldest.last;
+        }
+        self.chunks.pop_back_if(|chunk| chunk.entries.is_empty());
+        entries.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        let bytes = bytes + entries.capacity() * size_of::<Entry>();
+        self.chunks.push_back(Chunk { entries, last: self.log().map_or(0, |log| log.last), bytes });
+        self.bytes += bytes;
+        self.added += bytes;
+        let wakes_all = has_restarted || self.added > bytes_max / 2;
+        self.added = if wakes_all { 0 } else { self.added };
+        wakes_all
+    }
+
+    /// Whether the last reply has an entry for a watch.
+    pub fn has_news(&self, scope: &Scope) -> bool {
+        self.chunks.back().is_some_and(|chunk| chunk.entries_of(scope).next().is_some())
+    }
+
+    /// The entries after a cursor; `None` if only the member itself can tell.
+    pub fn excerpt(&self, scope: &Scope, cursor: &Cursor) -> Option<Excerpt> {
+        let read = self.log().map_or(Some(0), |log| cursor.read(log.id)).filter(|read| *read >= self.from)?;
+        // A cursor from another node may be a little ahead in the current log. Only the member can tell a rollback.
+        let has_ended = self.log().is_none_or(|log| log.id != self.reply.current);
+        let own = cursor.logs.keys().filter(|log| log.store() == self.reply.current.store());
+        if !self.reply.is_whole || has_ended && (read > self.log().map_or(0, |log| log.last) || own.count() > 1) {
+            return None;
+        }
+        let skips = !scope.keys.prefix.is_empty() && failpoints::is_planted(PlantedBug::SkipPrefixBetweenPolls);
+        let chunks =
+            self.chunks.iter().rev().take_while(|chunk| chunk.last > read).take(if skips { 1 } else { usize::MAX });
+        let entries = chunks.flat_map(|chunk| chunk.entries_of(scope)).filter(|entry| entry.at.1 > read);
+        let mut entries: Vec<_> = entries.cloned().collect();
+        entries.sort_unstable_by_key(|entry| entry.at);
+        Some(Excerpt { reply: self.reply.clone(), entries })
+    }
+}
+
+impl Chunk {
+    fn entries_of(&self, scope: &Scope) -> impl Iterator<Item = &Entry> {
+        let entries = &self.entries[self.entries.partition_point(|entry| entry.key < scope.keys.prefix)..];
+        entries.iter().take_while(|entry| scope.spans(&entry.key)).filter(|entry| scope.contains(&entry.key))
+    }
+}

@@ -1,0 +1,88 @@
+//! One shard's writes to the change log.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::block::{self, Arrival, BlockKey, POSITIONS};
+use super::log::SharedLog;
+use crate::key::BucketId;
+use crate::node::ShardId;
+use crate::store::{Batch, Family, StoredKey, Ticket};
+use crate::version::{FeedDot, FeedTime};
+
+#[derive(Debug, Default)]
+pub struct LogWriter {
+    log: Option<Arc<dyn SharedLog>>,
+    shard: ShardId,
+    /// The buckets with a feed, in order.
+    pub buckets: Arc<[BucketId]>,
+    pub time: FeedTime,
+    /// The blocks of the open batch.
+    open: Vec<OpenBlock>,
+    /// The last position for the checkpoint of the open batch.
+    last: Option<u64>,
+    submitted: VecDeque<(Ticket, u64)>,
+}
+
+#[derive(Debug)]
+struct OpenBlock {
+    key: BlockKey,
+    /// The dot of the last entry.
+    dot: FeedDot,
+    bytes: Vec<u8>,
+}
+
+impl LogWriter {
+    /// Call this once the shard's earlier batches are committed. Its next batch settles the blocks from before a restart:
+    /// each of them is committed, or was never submitted, and so its dots were never sent.
+    pub fn new(log: Arc<dyn SharedLog>, shard: ShardId) -> Self {
+        let mut last = None;
+        log.change(&mut |log| last = log.last_in_flight(shard));
+        Self { log: Some(log), shard, last, ..Self::default() }
+    }
+
+    pub fn needs_a_batch(&self) -> bool {
+        self.last.is_some()
+    }
+
+    #[inline]
+    pub fn logs(&self, key: &StoredKey) -> bool {
+        !self.buckets.is_empty() && self.buckets.binary_search(&key.bucket()).is_ok()
+    }
+
+    /// Adds an entry for the open batch, and returns the entry's dot.
+    pub fn append(&mut self, key: &StoredKey, record: &Bytes, arrival: Arrival, has_expired: bool) -> Option<FeedDot> {
+        let bucket = key.bucket();
+        let has_room = |open: &OpenBlock| open.key.bucket == bucket && open.dot.position < open.key.last;
+        if !self.open.iter().rev().any(has_room) {
+            self.log.as_ref()?.change(&mut |log| {
+                let key = log.reserve(self.shard, bucket);
+                let dot = FeedDot { log: log.id(), position: key.last - POSITIONS, time: self.time };
+                let bytes = block::begin(log.service_time, self.time.verified_seconds());
+                self.open.push(OpenBlock { key, dot, bytes });
+                self.last = Some(key.last);
+            });
+        }
+        let open = self.open.iter_mut().rfind(|open| has_room(open))?;
+        block::append(&mut open.bytes, &key.key(), record, arrival, has_expired);
+        open.dot.position += 1;
+        Some(open.dot)
+    }
+
+    /// Adds the open blocks to the synced batch of their records.
+    pub fn write(&mut self, ticket: Ticket, batch: &mut Batch) {
+        if let Some((last, log)) = self.last.take().zip(self.log.as_ref()) {
+            self.open.drain(..).for_each(|open| batch.put(Family::Index, open.key.to_bytes(), open.bytes.into()));
+            log.change(&mut |log| log.checkpoint(self.shard, last, batch));
+            self.submitted.push_back((ticket, last));
+        }
+    }
+
+    pub fn committed(&mut self, ticket: Ticket) {
+        if let Some(((_, last), log)) = self.submitted.pop_front_if(|(own, _)| *own == ticket).zip(self.log.as_ref()) {
+            log.change(&mut |log| log.committed(self.shard, last));
+        }
+    }
+}

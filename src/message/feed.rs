@@ -1,0 +1,66 @@
+//! The messages by which a node reads the change logs of its peers.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::key::BucketId;
+use crate::layout::View;
+use crate::version::LogId;
+
+/// One life of a bucket's feed. A change of any field ends all cursors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FeedId {
+    pub bucket: BucketId,
+    /// The metadata revision that has last turned the feed off; zero if none has.
+    pub ended: u32,
+    /// A forced commit may lose writes that were reported.
+    pub lineage: u64,
+    pub was_restored: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangesRead {
+    pub feed: FeedId,
+    pub wanted: Wanted,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Wanted {
+    /// The ends of the node's last logs, without entries.
+    Ends,
+    /// About `bytes` of the entries after these positions. The node waits up to `wait_ms` for an entry.
+    Entries { after: Vec<(LogId, u64)>, bytes: u32, wait_ms: u32 },
+    /// An entry for each record of these partitions, from the stored key `from` up to `until`.
+    Records { partitions: Vec<u16>, from: Bytes, until: Bytes },
+}
+
+/// A node's part of a page.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Changes {
+    pub view: View,
+    /// The partitions that the node is rebuilding.
+    pub lacking: Vec<u16>,
+    /// The verified time of the read in seconds since 1970, or zero.
+    pub time: u32,
+    /// The log to which the node writes.
+    pub current: LogId,
+    /// The logs of the read, oldest first.
+    pub logs: Vec<LogEnd>,
+    /// Each block with the index of its log, and with its last position.
+    pub blocks: Vec<(u32, u64, Bytes)>,
+    /// The stored key at which a read of records goes on.
+    pub rest: Bytes,
+    /// Whether the read has reached its end.
+    pub is_whole: bool,
+    /// Whether the reader has seen more of this store's logs than the store has: the store was rolled back.
+    pub is_behind: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogEnd {
+    pub id: LogId,
+    /// The store has every entry up to this position. A crash may have lost later ones.
+    pub complete: u64,
+    /// The last position that can be read.
+    pub last: u64,
+}

@@ -1,0 +1,66 @@
+//! Which changes of a replica enter the change log, and which feed dot a record gets (REPLICATION.md, "Change feed").
+
+use bytes::Bytes;
+
+use super::command::{Action, Command, Effect};
+use super::pipeline::Pipeline;
+use crate::failpoints::{self, PlantedBug};
+use crate::feed::block::Arrival;
+use crate::message::register::AcceptorRequest;
+use crate::store::Durability;
+use crate::version::{FeedDot, Record};
+
+impl<A: Clone> Pipeline<A> {
+    /// Logs a record that is about to replace `before`, and returns the record with its feed dot. The caller must store
+    /// the record next.
+    pub(super) fn log(
+        &mut self,
+        command: &Command<A>,
+        before: Option<&Bytes>,
+        record: Bytes,
+        effects: &mut Vec<Effect<A>>,
+    ) -> Bytes {
+        if !self.feed.logs(&command.key) {
+            return record;
+        }
+        if let Some(before) = before.filter(|before| has_same_state(before, &record)) {
+            return Record::with_feed_dot(record, Record::feed_dot(before));
+        }
+        let arrival = arrival_of(&command.action, &record);
+        if command.stands_in_for.is_some() {
+            // No strict get sees a fallback's record, so the owners log it when they get it.
+            return Record::with_feed_dot(record, arrival.dot().or(Some(FeedDot::UNLOGGED)));
+        }
+        if matches!(command.action, Action::Expire { .. }) && failpoints::is_planted(PlantedBug::ExpireInSilence) {
+            return record;
+        }
+        debug_assert_eq!(command.durability, Durability::Synced, "a bucket with a feed is synced");
+        self.batch_for(command.durability, effects);
+        let now = u64::from(self.feed.time.seconds);
+        let has_expired = before.and_then(Record::first_expiry_of).is_some_and(|expiry| expiry.0 / 1000 <= now);
+        let own = self.feed.append(&command.key, &record, arrival, has_expired);
+        Record::with_feed_dot(record, if arrival == Arrival::Own { own } else { arrival.dot() })
+    }
+}
+
+/// An expiry under last-writer-wins keeps the digest.
+fn has_same_state(one: &Bytes, other: &Bytes) -> bool {
+    Record::digest_unchecked(one) == Record::digest_unchecked(other)
+        && Record::first_expiry_of(one) == Record::first_expiry_of(other)
+}
+
+/// A record keeps the feed dot of an incoming record only if both have the same state.
+fn arrival_of(action: &Action, record: &Bytes) -> Arrival {
+    let (incoming, is_pulled) = match action {
+        Action::Merge(incoming) | Action::Repair(incoming) => (incoming, false),
+        Action::Acceptor(_, AcceptorRequest::Accept(incoming)) => (incoming, false),
+        Action::Exchange(pulled) => (&pulled.record, true),
+        _ => return Arrival::Own,
+    };
+    match Record::feed_dot(incoming) {
+        _ if !has_same_state(incoming, record) => Arrival::Own,
+        Some(FeedDot::UNLOGGED) => Arrival::Own,
+        dot if is_pulled => Arrival::Pulled(dot),
+        dot => dot.map_or(Arrival::Own, Arrival::Pushed),
+    }
+}

@@ -1,0 +1,65 @@
+//! Watches, and reads of change logs.
+
+use bytes::Bytes;
+use cartwheel::key::BucketId;
+use cartwheel::layout::{Phase, View};
+use cartwheel::message::client::{Event, EventKind, Get, Got, Part, Sibling, Watch, Watched, WatchedKeys};
+use cartwheel::message::feed::{Changes, ChangesRead, FeedId, LogEnd, Wanted};
+use cartwheel::version::LogId;
+
+use super::data::get;
+use super::{Example, reply, request};
+
+pub fn examples() -> Vec<Example> {
+    [watches(), logs()].into_iter().flatten().collect()
+}
+
+fn watches() -> Vec<Example> {
+    let all = Watch { bucket: "carts".into(), wait_ms: 5000, ..Watch::default() };
+    let share = WatchedKeys { prefix: "cart:".into(), is_key: false, share: Some((1, 4)) };
+    let key = WatchedKeys { prefix: "cart:1001".into(), is_key: true, share: None };
+    let event = |key: &'static str, kind, values| {
+        let state = Got { values, context: "context".into(), explain: None, from_fallbacks: false, version: None };
+        Event { key: key.into(), kind, state }
+    };
+    let events = vec![
+        event("cart:1001", EventKind::Put, vec![Sibling { value: "milk".into(), attributes: None, expires_ms: None }]),
+        event("cart:1002", EventKind::Delete, Vec::new()),
+        event("cart:1003", EventKind::Expire, Vec::new()),
+    ];
+    vec![
+        request("read all, then follow", all.clone()),
+        request(
+            "resume a share of a prefix",
+            Watch { cursor: "cursor".into(), keys: share, limit: 100, ..all.clone() },
+        ),
+        request("one key, from now", Watch { keys: key, from_now: true, ..all }),
+        reply::<Watch>("three events", Watched { events, cursor: "cursor".into(), is_caught_up: false }),
+        reply::<Watch>("a heartbeat", Watched { events: Vec::new(), cursor: "cursor".into(), is_caught_up: true }),
+        request("as an event has it", Get { part: Some(Part::Settled), ..get() }),
+    ]
+}
+
+fn logs() -> Vec<Example> {
+    let read = |wanted| ChangesRead {
+        feed: FeedId { bucket: BucketId(7), ended: 2, lineage: 0, was_restored: false },
+        wanted,
+    };
+    let changes = Changes {
+        view: View { epoch: 3, phase: Phase::Stable },
+        lacking: vec![5],
+        time: 1_700_000_000,
+        current: LogId(9),
+        logs: vec![LogEnd { id: LogId(8), complete: 256, last: 768 }],
+        blocks: vec![(0, 768, "block".into())],
+        rest: Bytes::new(),
+        is_whole: true,
+        is_behind: false,
+    };
+    vec![
+        request("the ends", read(Wanted::Ends)),
+        request("entries", read(Wanted::Entries { after: vec![(LogId(8), 256)], bytes: 4096, wait_ms: 1000 })),
+        request("records", read(Wanted::Records { partitions: vec![0, 1], from: "a".into(), until: "b".into() })),
+        reply::<ChangesRead>("a log that a crash has ended", changes),
+    ]
+}

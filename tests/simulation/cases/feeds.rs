@@ -1,0 +1,159 @@
+//! Cursors of change feeds across lost disks, layout changes, rollbacks and time.
+
+use std::time::Duration;
+
+use cartwheel_client::{
+    BucketPolicy, BucketUpdate, Client, Error, MemberChange, MemberState, NodeId, RequestError, Watch,
+};
+use cartwheel_simulation::{Cluster, Fault, Simulation, links, secs};
+
+async fn client_of(cluster: &Cluster, nodes: &[u64]) -> Client {
+    cluster.client_of(nodes.iter().copied(), 4).await.unrecorded().clone()
+}
+
+fn retention(seconds: u64) -> BucketUpdate {
+    BucketUpdate { feed_retention_ms: Some(seconds * 1000), ..BucketUpdate::default() }
+}
+
+/// A bucket with 20 keys from before its feed and 20 later ones, and a watch that has read them all.
+async fn watched(cluster: &Cluster, client: &Client, seconds: u64) -> Result<Watch, Error> {
+    cluster.until(secs(1)).await;
+    client.create_bucket(BucketPolicy { name: "news".into(), ..BucketPolicy::default_bucket(3) }).await?;
+    for key in 0..40 {
+        if key == 20 {
+            client.update_bucket("news", retention(seconds)).await?;
+        }
+        client.bucket("news").put(key.to_string(), "old").w(3).await?;
+    }
+    let mut watch = client.bucket("news").watch().heartbeat(Duration::ZERO).outage_max(secs(3));
+    assert_eq!(events(&mut watch).await?.len(), 40);
+    Ok(watch)
+}
+
+async fn events(watch: &mut Watch) -> Result<Vec<String>, Error> {
+    let mut events = Vec::new();
+    loop {
+        let changes = watch.next().await?;
+        events.extend(changes.events.iter().map(|event| format!("{} {}", event.kind, event.key.escape_ascii())));
+        if changes.is_caught_up {
+            events.sort();
+            return Ok(events);
+        }
+    }
+}
+
+async fn expect(cluster: &Cluster, watch: &mut Watch, expected: &[&str]) {
+    match events(watch).await {
+        Ok(events) if events == expected => {}
+        outcome => cluster.fail(format!("expected {expected:?} at {:?}, got {outcome:?}", cluster.now())),
+    }
+}
+
+async fn expect_stale(cluster: &Cluster, watch: &mut Watch, word: &str) {
+    let outcome = events(watch).await;
+    match outcome.as_ref().err().and_then(Error::refusal) {
+        Some(RequestError::StaleCursor { cause }) if cause.contains(word) => {}
+        _ => cluster.fail(format!("expected a stale cursor ({word}), got {outcome:?}")),
+    }
+}
+
+fn with_fast_gc(seed: u64) -> Simulation {
+    Simulation::from_seed(seed).configure(|config| {
+        config.ring.partitions = 8;
+        config.repair.interval_ms = 400;
+        config.repair.max_write_age_ms = 6000;
+        config.gossip.round_ms = 100;
+    })
+}
+
+/// No log that has seen the writes is left, and tombstone GC has had time.
+pub fn every_disk_is_replaced(seed: u64) -> Simulation {
+    let simulation = with_fast_gc(seed).joining(1).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        let mut watch = watched(&cluster, &client, 600).await?;
+        client.bucket("news").delete("1").await?;
+        client.bucket("news").replace("30", "new").await?;
+        cluster.until(secs(45)).await;
+        expect(&cluster, &mut watch, &["delete 1", "put 30"]).await;
+        // The cursor has dropped the lost logs, and its horizon covers their dots.
+        client.change_member(MemberChange { node: NodeId(4), state: MemberState::Active }).await?;
+        client.commit_layout().await?;
+        cluster.until(secs(55)).await;
+        expect(&cluster, &mut watch, &[]).await;
+        Ok(())
+    });
+    (1..=3).fold(simulation, |simulation, node| {
+        simulation.at(secs(25 + 5 * node), Fault::Wipe(node)).at(secs(26 + 5 * node), Fault::Restart(vec![node]))
+    })
+}
+
+/// Node 1 takes a write that its peers miss, and is cut off for longer than the retention.
+pub fn write_of_a_minority(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let minority = client_of(&cluster, &[1]).await.bucket("news");
+        let mut watch = watched(&cluster, &client_of(&cluster, &[2, 3]).await, 10).await?;
+        cluster.until(secs(7)).await;
+        minority.put("lonely", "new").w(1).await?;
+        let mut keys = Vec::new();
+        watch = watch.heartbeat(secs(1));
+        let refused = async { minority.watch().outage_max(Duration::ZERO).next().await.is_err() };
+        let follow = async {
+            while cluster.now() < secs(50) {
+                keys.extend(events(&mut watch).await?);
+            }
+            Ok::<_, Error>(())
+        };
+        let (is_refused, followed) = futures::join!(refused, follow);
+        followed?;
+        keys.dedup();
+        assert!(is_refused && keys == ["put lonely"], "{is_refused} {keys:?}");
+        Ok(())
+    };
+    let simulation = with_fast_gc(seed).client("reader", reader);
+    simulation.at(secs(6), Fault::partition(&[1], &[2, 3])).at(secs(40), Fault::Mend(links(&[1], &[2, 3])))
+}
+
+pub fn stale_cursors(seed: u64) -> Simulation {
+    with_fast_gc(seed).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        let mut watch = watched(&cluster, &client, 10).await?;
+        expect_stale(&cluster, &mut watch.clone().prefix("1"), "prefix").await;
+        expect_stale(&cluster, &mut watch.clone().cursor(vec![7; 80]), "damaged").await;
+        client.bucket("news").delete("1").await?;
+        cluster.until(secs(30)).await;
+        expect_stale(&cluster, &mut watch, "s old").await;
+        // A longer retention brings no trimmed entry back.
+        client.update_bucket("news", retention(600)).await?;
+        expect_stale(&cluster, &mut watch, "change log").await;
+        watch = watch.cursor("");
+        assert_eq!(events(&mut watch).await?.len(), 39);
+        client.update_bucket("news", retention(0)).await?;
+        client.update_bucket("news", retention(600)).await?;
+        expect_stale(&cluster, &mut watch, "without the feed").await;
+        watch = watch.cursor("").from_now();
+        expect(&cluster, &mut watch, &[]).await;
+        client.truncate_bucket("news").await?;
+        expect_stale(&cluster, &mut watch, "truncation").await;
+        Ok(())
+    })
+}
+
+/// All nodes go back to snapshots of their disks.
+pub fn cursor_from_the_future(seed: u64) -> Simulation {
+    let simulation = with_fast_gc(seed).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        let mut watch = watched(&cluster, &client, 600).await?;
+        cluster.until(secs(7)).await;
+        client.bucket("news").put("undone", "new").w(3).await?;
+        expect(&cluster, &mut watch, &["put undone"]).await;
+        cluster.until(secs(14)).await;
+        // With new logs and another watch, the tails could serve the old cursor.
+        client.bucket("news").put("later", "new").w(3).await?;
+        events(&mut client.bucket("news").watch()).await?;
+        expect_stale(&cluster, &mut watch.heartbeat(secs(1)), "future").await;
+        Ok(())
+    });
+    let simulation =
+        (1..=3).fold(simulation, |own, node| own.at(secs(6), Fault::CopyDisk(node)).at(secs(9), Fault::RollBack(node)));
+    simulation.at(secs(10), Fault::Restart(vec![1, 2, 3]))
+}

@@ -1,0 +1,24 @@
+//! Change feeds.
+
+use crate::cases::feeds;
+use crate::seeds::assert_clean;
+
+#[test]
+fn a_cursor_survives_the_rebuild_of_every_node_and_a_join_which_report_nothing_old() {
+    assert_clean(feeds::every_disk_is_replaced);
+}
+
+#[test]
+fn a_minority_refuses_watches_and_its_write_is_reported_after_the_partition() {
+    assert_clean(feeds::write_of_a_minority);
+}
+
+#[test]
+fn a_cursor_that_could_miss_a_change_is_refused() {
+    assert_clean(feeds::stale_cursors);
+}
+
+#[test]
+fn a_cursor_is_refused_after_a_rollback_of_all_nodes() {
+    assert_clean(feeds::cursor_from_the_future);
+}
