@@ -101,6 +101,13 @@ def test_the_linearizable_buckets(reader: Reader) -> None:
     reader.follow((ROOT / "docs" / "LINEARIZABLE.md").read_text())
 
 
+def test_the_change_feed(reader: Reader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    text = (ROOT / "docs" / "WATCH.md").read_text()
+    assert len(section(text, "Keep a copy").split("```")[1].splitlines()) < 30
+    reader.follow(text)
+
+
 def test_the_readme_of_the_project(reader: Reader) -> None:
     text = (ROOT / "README.md").read_text()
     reader.follow(section(text, "Python") + section(text, "HTTP"))

@@ -10,6 +10,7 @@ from support import ROOT
 
 from cartwheel_client import AsyncClient, Error, ProtocolError, Refusal, Sibling
 from cartwheel_client._core import frames, handshake, layout, messages, refusals, scan
+from cartwheel_client._core.feed import Feed
 from cartwheel_client._core.operations import Operations
 from cartwheel_client._core.steps import Call, Failure, Frame, Steps
 from cartwheel_client.codec import BYTES
@@ -146,6 +147,20 @@ def test_scan(bucket: Operations[bytes]) -> None:
     steps = scan.page(bucket, bounds, b"a cursor", 1000, "/")
     with pytest.raises(Error, match="2 partitions"):
         converse(steps, "023_Scan", "with every bound", "a key and a common prefix")
+
+
+def test_watch(bucket: Operations[bytes]) -> None:
+    def watch(request: str, reply: str, **options: object) -> Any:
+        return converse(Feed(bucket, options).next(), "024_Watch", request, reply)
+
+    bucket._name = "carts"
+    batch = watch("read all, then follow", "three events")
+    events = [(event.kind, event.object.value()) for event in batch.events]
+    assert events == [("put", b"milk"), ("delete", None), ("expire", None)]
+    assert not batch.is_caught_up
+    options = {"cursor": batch.cursor, "prefix": "cart:", "share": (1, 4), "limit": 100}
+    assert watch("resume a share of a prefix", "a heartbeat", **options).is_caught_up
+    assert not watch("one key, from now", "a heartbeat", key="cart:1001", from_now=True).events
 
 
 def test_batches(bucket: Operations[bytes]) -> None:

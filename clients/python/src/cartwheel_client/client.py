@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
 from ._core import buckets, update
+from ._core.feed import Feed
 from ._core.operations import Operations
 from ._io.blocking import Transport
 from .codec import BYTES, Codec
@@ -21,9 +22,10 @@ from .options import (
     ReadWriteOptions,
     Ttl,
     UpdateOptions,
+    WatchOptions,
     WriteOptions,
 )
-from .values import Deleted, Key, Object, PutItem, Updated, Written
+from .values import Changes, Deleted, Key, Object, PutItem, Updated, Written
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -183,3 +185,21 @@ class Bucket(DataTypes[T]):
             yield from page.keys
             if not (cursor := page.next):
                 return
+
+    def watch(self, **options: Unpack[WatchOptions]) -> Iterator[Changes[T]]:
+        """Yields batches for ever: all keys, and then the latest state of each key that changes.
+
+        The watch resumes by itself at any node, and reports each change at least once.
+        After `StaleCursor`, discard what the events have built, and watch again without a cursor.
+        """
+        return _Watch(self._transport, Feed(self._operations, options))
+
+
+class _Watch(Iterator[Changes[T]]):
+    """An iterator that goes on after an error, unlike a generator."""
+
+    def __init__(self, transport: Transport, feed: Feed[T]) -> None:
+        self._run, self._feed = transport.run, feed
+
+    def __next__(self) -> Changes[T]:
+        return self._run(self._feed.next())

@@ -97,6 +97,14 @@ class NotLinearizable(InvalidRequest):
     """Locks, `bound`, `if_version` and `if_value` need a linearizable bucket."""
 
 
+class NoFeed(InvalidRequest):
+    """Only a bucket with a change feed can be watched."""
+
+
+class StaleCursor(InvalidRequest):
+    """The watch would miss changes: discard your copy, and watch again without a cursor."""
+
+
 class RequestTooLong(InvalidRequest):
     """The request is over the frame limit of the nodes, and was not sent."""
 

@@ -96,6 +96,29 @@ class ScanOptions(TypedDict, total=False):
     """The time for each page."""
 
 
+class WatchOptions(TypedDict, total=False):
+    """Options of `watch`. A cursor is valid only with the same `prefix`, `key` and `share`."""
+
+    prefix: str | bytes
+    key: str | bytes
+    share: tuple[int, int] | None
+    """`(index, count)` divides the partitions among `count` readers, numbered from 0."""
+    cursor: bytes
+    """Resume after the batch with this cursor. An empty cursor starts over."""
+    from_now: bool
+    """Leave out existing keys: only writes that begin after the first batch are sure to come."""
+    limit: int
+    """The most events of a batch, up to 1000."""
+    heartbeat: Duration
+    """The longest wait for a batch: 5 s by default, and at most 50 s.
+
+    A node that stays silent for `attempt_timeout` longer counts as failed.
+    With zero, a watch that is caught up has reported all acknowledged writes.
+    """
+    outage_max: Duration
+    """How long the watch retries while no node can serve it: a minute by default."""
+
+
 class UpdateOptions(ReadOptions, ExpiringOptions, total=False):
     """Options of `update` and `replace`, which read and write."""
 
@@ -123,3 +146,7 @@ class BucketOptions(TypedDict, total=False):
     """The most siblings of a key (100 by default), or elements of a set (1000)."""
     stamp_on_arrival: bool
     """Take HTTP writes without the header `Cartwheel-Time`."""
+    feed: bool
+    """Keep a change feed, for `watch`."""
+    feed_retention: Duration
+    """How long a cursor stays valid: a day by default. This option turns the feed on."""

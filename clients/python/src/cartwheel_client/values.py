@@ -1,9 +1,10 @@
 """Arguments and results of requests."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any, Generic, TypeAlias, TypeVar
+from functools import cached_property
+from typing import Any, Generic, Literal, TypeAlias, TypeVar
 
 from .errors import Conflict
 
@@ -11,6 +12,9 @@ T = TypeVar("T")
 
 Key: TypeAlias = str | bytes
 """A key is bytes; a `str` stands for its UTF-8 encoding."""
+
+EventKind: TypeAlias = Literal["put", "delete", "expire"]
+"""Whether a key has a value, and if not, why. An expiry may also be reported as a delete."""
 
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -114,6 +118,32 @@ class ScanPage:
     """The common prefixes, if the scan has a delimiter."""
     next: bytes
     """The cursor of the next page; empty on the last page."""
+
+
+@dataclass(frozen=True)
+class Event(Generic[T]):
+    """The latest state of a key."""
+
+    key: bytes
+    kind: EventKind
+    _decode: Callable[[], Object[T]] = field(repr=False)
+
+    @cached_property
+    def object(self) -> Object[T]:
+        """The result of a get. `BadValue` is raised here, so one value can't block a watch."""
+        return self._decode()
+
+
+@dataclass(frozen=True)
+class Changes(Generic[T]):
+    """One batch of a watch. A batch without events is a heartbeat."""
+
+    events: list[Event[T]]
+    """At most one event for each key."""
+    cursor: bytes
+    """Store the cursor once the events are handled, also from a heartbeat: a cursor ages."""
+    is_caught_up: bool
+    """Whether the watch has no backlog."""
 
 
 @dataclass(frozen=True)

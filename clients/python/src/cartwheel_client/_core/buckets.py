@@ -26,6 +26,7 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
         if "conflict" in given:
             raise ValueError("`linearizable` and `conflict` exclude each other")
         given["conflict"] = "linearizable"
+    retention_ms = _retention_ms(given.pop("feed", None), given.pop("feed_retention", None))
     majority = given.get("n", 3) // 2 + 1
     return {
         "id": 0,
@@ -46,4 +47,13 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
         "ordered": False,
         "value_type": value_type,
         "stamp_on_arrival": False,
+        "feed_retention_ms": retention_ms,
     } | given
+
+
+def _retention_ms(feed: bool | None, retention: object) -> int:
+    if retention is None:
+        return 24 * 3600 * 1000 if feed else 0
+    if feed is False:
+        raise ValueError("`feed=False` and `feed_retention` exclude each other")
+    return max(round(durations.seconds("feed_retention", retention) * 1000), 1)

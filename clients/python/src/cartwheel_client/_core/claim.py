@@ -11,6 +11,7 @@ from ..errors import ConditionFailed, Error, LeaseLost, LockHeld, OutcomeUnknown
 from ..options import Duration
 from ..values import Key, PutItem
 from . import durations
+from .feed import Feed
 from .health import jitter
 from .items import WRITE_OPTIONS, quorums
 from .operations import Operations
@@ -20,6 +21,8 @@ from .terms import terms
 # A shorter lease would not survive a failover, and a longer one would block successors for days.
 _LEASE_MIN, _LEASE_MAX = 0.5, 24 * 3600
 _PAUSE_MIN, _PAUSE_MAX = 0.005, 0.2
+# The longest wait for an event. A try finds an expired lease sooner than the feed does.
+_WATCHED_PAUSE = 1.0
 
 
 class Claim:
@@ -33,6 +36,7 @@ class Claim:
             raise ValueError(f"a lease of {lease!r} is outside the limits of 500 ms to one day")
         self._wait = math.inf if wait is None else durations.seconds("wait", wait)
         self._bucket, self._name = bucket.with_codec(BYTES), name
+        self._feed: Feed[bytes] | None = Feed(self._bucket, {"key": name})
         self._holder = secrets.token_hex(16).encode()
         self._turns = itertools.count(secrets.randbits(16))
         self._until = -math.inf
@@ -45,9 +49,11 @@ class Claim:
             try:
                 return (yield from self._try_acquisition())
             except Error as error:
-                if not _is_transient(error) or (left := end - time.monotonic()) <= 0:
+                if not _is_transient(error) or time.monotonic() >= end:
                     raise
-            yield Sleep(min(left, pause * (1 + jitter()) / 2))
+                if isinstance(error, LockHeld) and (yield from self._await_release(end)):
+                    continue
+            yield Sleep(min(max(end - time.monotonic(), 0), pause * (1 + jitter()) / 2))
             pause = min(2 * pause, _PAUSE_MAX)
 
     def is_held(self) -> bool:
@@ -106,6 +112,22 @@ class Claim:
     def _held_until(self) -> float:
         """The end of a lease that is requested now, less a tenth for stopping and clock drift."""
         return time.monotonic() + self._lease * 0.9
+
+    def _await_release(self, end: float) -> Steps[bool]:
+        """Waits for a batch without a holder; false if the waiter has to poll instead."""
+        # A request with less time could time out, which would count against a healthy node.
+        until = min(time.monotonic() + _WATCHED_PAUSE, end - _PAUSE_MAX)
+        if self._feed is None or until <= time.monotonic():
+            return False
+        try:
+            while (wait := until - time.monotonic()) > 0:
+                changes = yield from self._feed.poll(wait, end)
+                if all(event.kind != "put" for event in changes.events):
+                    break
+        except Error as error:
+            self._feed = self._feed if _is_transient(error) else None
+            return False
+        return True
 
     def _try_acquisition(self) -> Steps[int]:
         self._until = self._held_until()

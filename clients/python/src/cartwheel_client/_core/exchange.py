@@ -32,6 +32,8 @@ class Request(Generic[T]):
     """Changes a write as a refusal demands, and says whether it did."""
     turn: int | None = None
     """Chooses the endpoint of the first attempt, in place of health and ownership."""
+    wait: float = 0.0
+    """The seconds for which the node may hold a long poll."""
 
 
 class Exchange:
@@ -88,8 +90,8 @@ class Exchange:
         tried.append(endpoint)
         # The last attempt may use all of the remaining time.
         patience = self.settings.attempt_timeout if attempts.retries else attempts.deadline - now
-        flags, deadline = attempts.flags(), attempts.deadline
-        return Call(endpoint, request.kind, flags, request.encode, deadline, patience, now)
+        flags, deadline, wait = attempts.flags(), attempts.deadline, request.wait
+        return Call(endpoint, request.kind, flags, request.encode, deadline, patience, now, wait)
 
     def _decode(self, request: Request[T], call: Call, frame: Frame) -> T:
         if frame.kind != call.kind:

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 import msgpack
 
 from ..errors import ProtocolError, Refusal
-from ..values import Deleted, Written
+from ..values import Deleted, EventKind, Written
 from .steps import Failure
 
 T = TypeVar("T")
@@ -14,7 +14,7 @@ T = TypeVar("T")
 HELLO = 1
 GET, PUT, DELETE, LIST = 16, 17, 18, 19
 GET_BATCH, PUT_BATCH, DELETE_BATCH = 20, 21, 22
-SCAN = 23
+SCAN, WATCH = 23, 24
 BUCKET_CREATE, BUCKET_LIST, RING = 32, 33, 35
 
 WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH, BUCKET_CREATE})
@@ -24,6 +24,9 @@ Stored: TypeAlias = list[list[Any]]
 
 Got: TypeAlias = tuple[Stored, bytes, bool, int | None]
 """Siblings, their context, whether only fallbacks replied, and a linearizable key's version."""
+
+Watched: TypeAlias = tuple[list[tuple[bytes, EventKind, Got]], bytes, bool]
+"""Events, their cursor, and whether the watch is caught up."""
 
 
 class Page(NamedTuple):
@@ -106,6 +109,11 @@ def page(reply: Any) -> Page:
 def scanned(reply: Any) -> Page:
     keys, prefixes = ([expect(bytes, name) for name in names] for names in reply[:2])
     return Page(keys, expect(bytes, reply[2]), expect(list, reply[3]), tuple(prefixes))
+
+
+def watched(reply: Any) -> Watched:
+    events = [(expect(bytes, event[0]), event[1], got(event[2])) for event in reply[0]]
+    return events, expect(bytes, reply[1]), expect(bool, reply[2])
 
 
 def outcomes(decoder: Callable[[Any], T], count: int, reply: Any) -> list[T | Refusal]:

@@ -1,5 +1,6 @@
 """The requests of one bucket, with values in the type of its codec."""
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
@@ -170,6 +171,12 @@ class Operations(Generic[T]):
             error.partitions = page.incomplete
             raise error
         return page
+
+    def watch(self, fields: Sequence[object], wait: float, end: float) -> Steps[messages.Watched]:
+        """One long poll. The client's timeout counts from the end of `wait`, up to `end`."""
+        body = messages.pack((self._name, *fields, math.ceil(wait * 1000)))
+        request = Request(messages.WATCH, lambda: body, messages.watched, wait=wait)
+        return self._ask(request, None, min(end, self._exchange.deadline(None) + wait))
 
     def _encoded(self, value: T) -> bytes:
         return as_bytes("an encoded value (see `codec`)", self._codec.encode(value))

@@ -65,11 +65,13 @@ class Call:
     """Seconds to wait for the reply, once connected."""
     began: float
     """When the wait for the reply began; the transport moves this past its handshake."""
+    wait: float = 0.0
+    """The seconds for which the node may hold a long poll."""
 
     def begin(self, now: float) -> float:
         """Starts the wait for the reply, and returns its end."""
         self.began = now
-        return min(self.deadline, now + self.patience)
+        return min(self.deadline, now + self.wait + self.patience)
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import math
 import os
 import time
 from collections import deque
@@ -48,7 +49,7 @@ class Pipeline(asyncio.Protocol, ForkAware):
         self._queue: deque[int] = deque()
         self._credits = self._frame_limit = 0
         self._is_paused = self._will_flush = self._is_retired = False
-        self._quiet_since: float | None = None
+        self._quiet_since = math.inf
         self.ended: Failure | None = None
         self.welcome: asyncio.Future[handshake.Welcome | Failure] = self._loop.create_future()
         ForkAware.__init__(self)
@@ -66,7 +67,7 @@ class Pipeline(asyncio.Protocol, ForkAware):
         timer = self._loop.call_later(deadline - call.began, self._expire, self._call_id)
         self._waiting[self._call_id] = _Waiting(call, body, deadline, answer, timer)
         self._queue.append(self._call_id)
-        self._quiet_since = self._quiet_since or call.began
+        self._quiet_since = min(self._quiet_since, call.began + call.wait)
         self._flush_soon()
         return answer
 
@@ -121,7 +122,15 @@ class Pipeline(asyncio.Protocol, ForkAware):
                 self._take(frame)
         except Failure as failure:
             self._end(failure)
-        self._quiet_since = time.monotonic() if self._waiting else None
+        self._quiet_since = self._next_reply_due(time.monotonic())
+
+    def _next_reply_due(self, now: float) -> float:
+        """A node that holds only long polls does not count as silent before a heartbeat is due."""
+        due = math.inf
+        for waiting in self._waiting.values():
+            if (due := min(due, waiting.call.began + waiting.call.wait)) <= now:
+                return now
+        return due
 
     def _take(self, frame: Frame) -> None:
         if self.welcome.done():
@@ -178,7 +187,7 @@ class Pipeline(asyncio.Protocol, ForkAware):
             self._settle(call_id, Lost(sockets.no_time(), Stage.UNSENT))
         # One short timeout is no reason to break the other calls of this connection.
         since = self._quiet_since
-        if since is not None and time.monotonic() - since >= 0.9 * self._settings.attempt_timeout:
+        if time.monotonic() - since >= 0.9 * self._settings.attempt_timeout:
             self._on_silence(since)
             self._end(Failure(Unreachable, "the node has gone silent"))
 

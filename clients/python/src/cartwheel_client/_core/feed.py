@@ -1,0 +1,60 @@
+"""The long polls of a watch, as in `clients/rust/watch.rs`."""
+
+import functools
+import math
+import time
+from typing import Generic, TypeVar
+
+from ..errors import Unavailable
+from ..options import WatchOptions
+from ..values import Changes, Event
+from . import durations
+from .items import as_bytes, key_bytes
+from .operations import Operations, Options
+from .steps import Sleep, Steps
+
+T = TypeVar("T")
+
+_HEARTBEAT, _HEARTBEAT_MAX = 5.0, 50.0
+_OUTAGE_MAX = 60.0
+_RETRY_PAUSE = 0.25
+
+
+class Feed(Generic[T]):
+    """A position in a change feed, which moves only when a batch is returned."""
+
+    def __init__(self, bucket: Operations[T], options: Options) -> None:
+        if unknown := options.keys() - WatchOptions.__optional_keys__:
+            raise TypeError(f"unexpected options {sorted(unknown)}")
+        self._bucket = bucket
+        self._cursor = as_bytes("a cursor", options.get("cursor", b""))
+        self._fields = (_keys(options), bool(options.get("from_now")), options.get("limit", 0))
+        self._heartbeat = durations.seconds("heartbeat", options.get("heartbeat", _HEARTBEAT))
+        self._outage_max = durations.seconds("outage_max", options.get("outage_max", _OUTAGE_MAX))
+
+    def next(self) -> Steps[Changes[T]]:
+        end = math.inf
+        while True:
+            try:
+                return (yield from self.poll(min(self._heartbeat, _HEARTBEAT_MAX)))
+            except Unavailable:
+                end = min(end, time.monotonic() + self._outage_max)
+                if time.monotonic() >= end:
+                    raise
+            yield Sleep(_RETRY_PAUSE)
+
+    def poll(self, wait: float, deadline: float = math.inf) -> Steps[Changes[T]]:
+        steps = self._bucket.watch((self._cursor, *self._fields), wait, deadline)
+        states, self._cursor, is_caught_up = yield from steps
+        decode = self._bucket.decoded
+        events = [Event(key, kind, functools.partial(decode, got)) for key, kind, got in states]
+        return Changes(events, self._cursor, is_caught_up)
+
+
+def _keys(options: Options) -> tuple[bytes, bool, tuple[int, int] | None]:
+    if "key" in options and "prefix" in options:
+        raise ValueError("`key` and `prefix` exclude each other")
+    share = options.get("share")
+    if share is not None and not (len(share) == 2 and 0 <= share[0] < share[1] < 2**16):
+        raise ValueError(f"a share is (index, count), with an index from 0, not {share!r}")
+    return key_bytes(options.get("key", options.get("prefix", b""))), "key" in options, share
