@@ -83,6 +83,12 @@ export async function listKeys(bucket, cursor, limit) {
   return listed;
 }
 
+/** Up to `limit` changes after the cursor, without waiting. An empty cursor starts now. */
+export function readChanges(bucket, cursor, limit) {
+  const query = new URLSearchParams({ cursor, limit, from_now: true, wait_ms: 0 });
+  return get(`/v1/buckets/${encodeURIComponent(bucket)}/changes?${query}`);
+}
+
 /** The key travels in base64url, because a browser would resolve a key such as ".." as a path. */
 export async function readKey(bucket, key) {
   const encoded = toBase64(key).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");

@@ -1,6 +1,6 @@
 // The buckets with their policies.
 
-import { card, count, empty, h, size, table } from "./dom.js";
+import { card, count, duration, empty, h, size, table } from "./dom.js";
 
 const CONFLICT_RULES = { siblings: "siblings", lww: "last writer wins", refuse: "refuse" };
 
@@ -29,6 +29,12 @@ function mostSiblings(bucket) {
   return isLinearizable(bucket) ? "none" : count(bucket.siblings_max);
 }
 
+function feedRetention(me, { name, feed_retention_ms }) {
+  if (!feed_retention_ms) return "off";
+  const link = h("a", { href: `#buckets/${name}`, "aria-label": `watch ${name}` }, "watch");
+  return [duration(feed_retention_ms), mayRead(me, name) && [" · ", link]];
+}
+
 export function bucketsPage({ me, buckets }) {
   if (!buckets) return empty("Loading…");
   const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
@@ -38,6 +44,7 @@ export function bucketsPage({ me, buckets }) {
     { title: "Quorum", cell: quorumKind },
     { title: "Conflicts", cell: conflictRule },
     { title: "Durability", cell: ({ durability }) => durability },
+    { title: "Feed", cell: (bucket) => feedRetention(me, bucket) },
     { title: "Longest key", class: "number", cell: ({ key_len_max }) => size(key_len_max) },
     { title: "Largest value", class: "number", cell: ({ value_len_max }) => size(value_len_max) },
     { title: "Most siblings", class: "number", cell: mostSiblings },

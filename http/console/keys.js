@@ -1,6 +1,7 @@
 // The key explorer: lists keys, and shows a key's siblings with the timeline of the read.
+// The live view of changes shows keys and values in the same way.
 
-import { fromBase64, listKeys, readKey } from "./api.js";
+import { fromBase64, listKeys, readChanges, readKey } from "./api.js";
 import { mayRead } from "./buckets.js";
 import { badge, card, count, empty, facts, h, muted, nodeName, patch, plural, size, svg, table } from "./dom.js";
 
@@ -8,6 +9,7 @@ const PAGE_KEYS = 50;
 // A browser takes seconds to lay out megabytes of text.
 const [TEXT_CHARACTERS_MAX, HEX_BYTES_MAX] = [65536, 4096];
 const HEX_ROW = 16;
+const [CHANGES_MAX, PREVIEW_LENGTH] = [100, 80];
 
 // Bytes as text
 
@@ -50,6 +52,10 @@ function typedKey(text, isHex) {
   if (!isHex) return new TextEncoder().encode(text);
   const digits = text.replace(/\s/g, "");
   return /^([0-9a-f]{2})+$/i.test(digits) ? Uint8Array.from(digits.match(/../g), (pair) => parseInt(pair, 16)) : null;
+}
+
+function listedKey(listed) {
+  return typeof listed === "string" ? new TextEncoder().encode(listed) : fromBase64(listed.base64);
 }
 
 function keyLabel(key) {
@@ -261,7 +267,7 @@ export class KeyExplorer {
 
   #keyPage({ keys, next, incomplete }, cursor) {
     const item = (listed) => {
-      const key = typeof listed === "string" ? new TextEncoder().encode(listed) : fromBase64(listed.base64);
+      const key = listedKey(listed);
       return h("li", {}, h("button", { onclick: () => this.#choose(key) }, keyLabel(key)));
     };
     const warning = `Keys may be missing: too few owners replied for ${plural(incomplete.length, "partition")}.`;
@@ -307,5 +313,78 @@ export class KeyExplorer {
     if (request !== this.#latest.read) return;
     this.#result.replaceChildren();
     patch(this.#result, content);
+  }
+}
+
+// Changes
+
+function preview(values) {
+  if (values.length !== 1) return values.length ? plural(values.length, "value") : null;
+  const bytes = fromBase64(values[0].value);
+  return (bytes.length <= PREVIEW_LENGTH && asText(bytes)) || size(bytes.length);
+}
+
+/** The newest changes of a bucket. The view polls once in each round, so a hidden page costs the nodes nothing. */
+export class ChangeView {
+  #bucket;
+  #onBatch;
+  #cursor = "";
+  #rows = [];
+  #rowsSeen = 0;
+  #error = null;
+  #skippedAt = null;
+  #isBusy = false;
+
+  constructor(bucket, onBatch) {
+    this.#bucket = bucket;
+    this.#onBatch = onBatch;
+    this.poll();
+  }
+
+  async poll() {
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    try {
+      this.#add(await readChanges(this.#bucket, this.#cursor, CHANGES_MAX));
+      this.#error = null;
+    } catch (error) {
+      if (error.status === 410) this.#skip();
+      else this.#error = error.message;
+    }
+    this.#isBusy = false;
+    this.#onBatch();
+  }
+
+  #add({ events, cursor, is_caught_up }) {
+    const at = new Date().toLocaleTimeString();
+    const row = ({ key, kind, values }) => ({ id: this.#rowsSeen++, at, key, kind, value: preview(values) });
+    this.#rows = [...events.map(row).reverse(), ...this.#rows].slice(0, CHANGES_MAX);
+    this.#cursor = cursor;
+    // A view that worked through the backlog of a busy bucket would never be live again.
+    if (events.length > 0 && !is_caught_up) this.#skip();
+  }
+
+  #skip() {
+    this.#cursor = "";
+    this.#skippedAt = new Date().toLocaleTimeString();
+  }
+
+  card() {
+    const columns = [
+      { title: "Seen", cell: ({ at }) => at },
+      { title: "Event", cell: ({ kind }) => badge(kind === "put" ? "good" : "quiet", kind) },
+      { title: "Key", class: "prose", cell: ({ key }) => keyLabel(listedKey(key)) },
+      { title: "Value", class: "prose", cell: ({ value }) => value },
+    ];
+    const gap = `Changes around ${this.#skippedAt} are left out: the view fell behind, or the bucket was truncated.`;
+    return card(
+      "Changes",
+      `the newest ${CHANGES_MAX} in ${this.#bucket}`,
+      this.#error && failure(this.#error),
+      this.#skippedAt && h("p", { class: "notice warn", "data-key": "gap" }, gap),
+      this.#rows.length
+        ? table(columns, this.#rows, ({ id }) => id)
+        : !this.#error && empty(this.#cursor ? "Waiting for changes." : "Loading…"),
+    );
   }
 }

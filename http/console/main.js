@@ -5,7 +5,7 @@ import { bucketsPage } from "./buckets.js";
 import { badge, empty, h, muted, nodeName, patch } from "./dom.js";
 import { History } from "./history.js";
 import { jobsPage } from "./jobs.js";
-import { KeyExplorer } from "./keys.js";
+import { ChangeView, KeyExplorer } from "./keys.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage, verdictOf } from "./overview.js";
 import { ringPage } from "./ring.js";
@@ -20,7 +20,7 @@ const PAGES = [
   { name: "nodes", title: "Nodes", draw: nodesPage, feeds: [] },
   { name: "ring", title: "Ring", draw: ringPage, feeds: ["ring", "layouts"] },
   { name: "jobs", title: "Jobs", draw: jobsPage, feeds: ["jobs", "repair"] },
-  { name: "buckets", title: "Buckets", draw: bucketsPage, feeds: [] },
+  { name: "buckets", title: "Buckets", draw: bucketsWithChanges, feeds: [] },
   { name: "keys", title: "Keys", draw: (state, bucket) => state.explorer.page(state, bucket), feeds: [] },
 ];
 
@@ -38,6 +38,11 @@ let state = null;
 function route() {
   const [name, argument] = location.hash.slice(1).split("/");
   return { page: PAGES.find((page) => page.name === name) ?? PAGES[0], argument };
+}
+
+function bucketsWithChanges(state, bucket) {
+  if (bucket) state.changes ??= new ChangeView(bucket, draw);
+  return [state.changes?.card(), bucketsPage(state)];
 }
 
 function wantedFeeds() {
@@ -113,6 +118,7 @@ function onRound({ at, replies, errors }) {
   Object.assign(state, replies, { errors });
   if (replies.counters) state.history.record(at, replies.counters);
   if (replies.health) state.heardAt = Date.now();
+  if (replies.me) state.changes?.poll();
   draw();
 }
 
@@ -181,6 +187,7 @@ function navigate() {
   // A feed that is no longer polled would be out of date when its page is opened again.
   const unwanted = PAGES.flatMap((page) => page.feeds).filter((name) => !wantedFeeds().includes(name));
   unwanted.forEach((name) => delete state[name]);
+  delete state.changes;
   draw();
   // The link that was followed may be gone, and the keyboard must not start over at the top.
   if (document.activeElement === document.body) main.focus({ preventScroll: true });
