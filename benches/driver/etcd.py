@@ -1,0 +1,38 @@
+"""Three members of etcd with default settings, reached through their JSON gateway."""
+
+import json
+from contextlib import ExitStack, closing, suppress
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+from typing import Any
+
+from .processes import Process, free_ports
+
+
+class EtcdCluster:
+    def __init__(self, server: Path, directory: Path, stack: ExitStack) -> None:
+        self.server, self.directory, self.stack = server, directory, stack
+        self.ports, self.nodes = dict(enumerate(free_ports(3), 1)), {}
+        for node in self.ports:
+            self.start(node)
+
+    def start(self, node: int) -> None:
+        client, peer = (f"http://127.0.0.1:{self.ports[node] + offset}" for offset in (0, 1))
+        members = ",".join(f"{name}=http://127.0.0.1:{port + 1}" for name, port in self.ports.items())
+        flags = [f"--name={node}", f"--data-dir={self.directory}/etcd-{node}", f"--initial-cluster={members}"]
+        flags += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}"]
+        flags += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
+        self.nodes[node] = self.stack.enter_context(Process([self.server, *flags], self.directory / f"etcd-{node}.log"))
+
+    def post(self, node: int, path: str, body: object, limit: float) -> Any:
+        with closing(HTTPConnection("127.0.0.1", self.ports[node], timeout=limit)) as connection:
+            connection.request("POST", f"/v3/{path}", json.dumps(body))
+            reply = connection.getresponse()
+            if reply.status != 200:
+                raise HTTPException(reply.read())
+            return json.load(reply)
+
+    def has_leader(self) -> bool:
+        with suppress(OSError, HTTPException):
+            return all("leader" in self.post(node, "maintenance/status", {}, 1) for node in self.nodes)
+        return False
