@@ -47,7 +47,8 @@ fn frames(criterion: &mut Criterion) {
 }
 
 fn answers(criterion: &mut Criterion) {
-    let done = PutDone { context: vec![7; 40].into(), explain: None, found: 0, total: None, version: None };
+    let done =
+        PutDone { context: vec![7; 40].into(), explain: None, found: 0, total: None, version: None, replies: None };
     let value = Sibling { value: vec![0; put(1).operation.bytes()].into(), attributes: None, expires_ms: None };
     let got =
         Got { values: vec![value], context: vec![7; 40].into(), from_fallbacks: false, explain: None, version: None };

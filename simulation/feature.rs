@@ -31,6 +31,8 @@ pub enum Feature {
     Conditions,
     /// Some operations of the typed workload go over HTTP.
     Http,
+    /// Some operations on registers go over the Redis protocol.
+    Redis,
     /// `cluster upgrade`: simulated nodes speak one more protocol version than real ones.
     Upgrade,
     /// `bucket update`.
@@ -100,7 +102,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 4] = [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50)];
+const LATER_CHANCES: [(Feature, u64); 5] = [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50), (Redis, 70)];
 
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
@@ -173,7 +175,9 @@ impl Features {
         if self.need_buckets() {
             self.0.insert(Values);
         }
-        for (feature, needed) in [(Conditions, Files), (Cancel, LayoutChanges), (Zones, LayoutChanges)] {
+        for (feature, needed) in
+            [(Conditions, Files), (Redis, Registers), (Cancel, LayoutChanges), (Zones, LayoutChanges)]
+        {
             if !self.has(needed) {
                 self.0.remove(&feature);
             }

@@ -24,6 +24,7 @@ pub mod membership;
 pub mod merkle;
 pub mod message;
 pub mod quorum;
+pub mod redis;
 pub mod register;
 pub mod repair;
 pub mod replica;

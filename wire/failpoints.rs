@@ -325,6 +325,8 @@ planted_bugs! {
     KeepCursorAfterTruncate,
     /// An expiry enters no change log.
     ExpireInSilence,
+    /// A repeat of Redis commands runs them again if their replies do not fit a dedup entry.
+    RunRepeatedCommands,
 }
 
 #[cfg(feature = "failpoints")]

@@ -380,3 +380,12 @@ pub const TAIL_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The reads of change logs in flight to one peer: a long poll for each bucket, and pages that may have timed out.
 pub const FEED_CREDITS: u32 = (BUCKETS_MAX + 4 * WATCH_READS_MAX) as u32;
+
+/// The most words of a Redis command or transaction.
+pub const REDIS_ARGUMENTS_MAX: usize = 128 * 1024;
+
+/// The largest Redis hash or set, with ten bytes for each item. Each change writes the whole record.
+pub const REDIS_COLLECTION_LEN_MAX: usize = 1024 * 1024;
+
+/// The replies to the Redis commands on one key in one batch, after which no further command runs.
+pub const REDIS_REPLY_LEN_MAX: usize = 32 * 1024 * 1024;

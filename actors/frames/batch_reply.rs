@@ -173,8 +173,14 @@ mod tests {
 
     #[test]
     fn joined_bodies_decode_as_the_outcomes_of_the_batch() {
-        let done =
-            PutDone { context: Bytes::from_static(b"seen"), explain: None, found: 0, total: None, version: None };
+        let done = PutDone {
+            context: Bytes::from_static(b"seen"),
+            explain: None,
+            found: 0,
+            total: None,
+            version: None,
+            replies: None,
+        };
         for len in [1, 15, 16, 300] {
             let mut outcomes = vec![Ok(encode(&done)); len];
             outcomes[0] = Err(RequestError::ContextRequired);

@@ -140,6 +140,7 @@ impl NodeParts {
             peer_connections: Arc::new(PeerConnections::default()),
             connections_max: config.clients.connections_max,
             unread: Arc::default(),
+            refused_commands: Default::default(),
             unfinished: Arc::new(unfinished(config)),
         };
         Ok(Self {

@@ -1,6 +1,7 @@
 //! A node's requests for extensions, and for servers of other protocols such as HTTP: the same messages, limits and
 //! permissions as on the client port, without frames.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -11,8 +12,10 @@ use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::health::BLOCKED_MS;
+use cartwheel::key::KeyHash;
 use cartwheel::layout::View;
-use cartwheel::message::client::{ALL_BUCKETS, ClientReply, Grant, Login, RequestError, Role};
+use cartwheel::listing::{cursor_at, hash_after};
+use cartwheel::message::client::{ALL_BUCKETS, BucketCreate, ClientReply, Grant, List, Login, RequestError, Role};
 use cartwheel::message::{Kind, Message, decode, encode, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -38,6 +41,9 @@ pub struct Gateway {
     ids: Arc<RequestIds>,
 }
 
+/// Each name is a series of a metric.
+const REFUSED_NAMES_MAX: usize = 64;
+
 /// Request ids that count up from a random number: the system's entropy is too slow for every write.
 struct RequestIds {
     entropy: Arc<dyn EntropySource>,
@@ -56,12 +62,115 @@ impl Gateway {
         Self { services, sources, credits: Arc::new(Semaphore::new(credits)), ids }
     }
 
+    /// A gateway with its own credits for requests in flight.
+    #[must_use]
+    pub fn with_credits(&self, credits: usize) -> Self {
+        Self { credits: Arc::new(Semaphore::new(credits)), ..self.clone() }
+    }
+
+    pub fn shards(&self) -> u16 {
+        self.services.shards.shards()
+    }
+
+    /// Sends first attempts with one message to each shard, once there are credits for all. The caller stamps the writes.
+    pub async fn send_all(
+        &self,
+        caller: &Caller,
+        all: Vec<KeyRequest>,
+        timeout_ms: u32,
+    ) -> Vec<Result<ClientReply, RequestError>> {
+        let (shards, node, count) = (&self.services.shards, self.node(), all.len() as u32);
+        let deadline = shards.deadline(timeout_ms);
+        let credits = match Arc::clone(&self.credits).try_acquire_many_owned(count) {
+            Ok(credits) => Some(credits),
+            Err(_) => tokio::time::timeout(
+                shards.time_limit(timeout_ms) / 2,
+                Arc::clone(&self.credits).acquire_many_owned(count),
+            )
+            .await
+            .ok()
+            .and_then(Result::ok),
+        };
+        let (mut credits, mut requests) = (credits, shards.requests());
+        let send = |key_request: KeyRequest| {
+            let (kind, bucket) = key_request.needed_role();
+            self.authorize(caller, kind, bucket)?;
+            let credit = credits.as_mut().and_then(|credits| credits.split(1)).ok_or_else(RequestError::overloaded)?;
+            let (sender, reply) = oneshot::channel();
+            requests.push(ClientRequest {
+                client: ReplyTo::local(node, sender, credit),
+                key_request,
+                deadline,
+                repeated: false,
+                forwarded_by: None,
+            });
+            Ok(reply)
+        };
+        let replies: Vec<_> = all.into_iter().map(send).collect();
+        requests.send();
+        let mut outcomes = Vec::with_capacity(replies.len());
+        for reply in replies {
+            outcomes.push(match reply {
+                Ok(reply) => reply.await.unwrap_or(Err(RequestError::Restarted { node })),
+                Err(error) => Err(error),
+            });
+        }
+        outcomes
+    }
+
+    /// Lists up to `limit` keys from a key hash on, and returns the hash at which to go on; zero at the end.
+    pub async fn list_from(
+        &self,
+        caller: &Caller,
+        bucket: &Bucket,
+        (hash, limit): (u64, u32),
+        timeout_ms: u32,
+    ) -> Result<(Vec<Bytes>, u64), RequestError> {
+        let bits = self.services.shards.ring.read().layout().partition_bits();
+        let cursor = self.secret().seal_cursor(&cursor_at(bucket, KeyHash(hash), bits));
+        let listed = self.ask(caller, &List { bucket: bucket.name.clone(), cursor, limit }, timeout_ms).await?;
+        let next = hash_after(&self.secret().open_cursor(&listed.next)?, bits);
+        if !listed.incomplete.is_empty() || next == Some(0) {
+            let cause = "too few owners have listed their keys".to_owned();
+            return Err(RequestError::NotServing { node: self.node(), cause });
+        }
+        Ok((listed.keys, next.unwrap_or(0)))
+    }
+
+    /// Creates a bucket that the node itself needs, unless a bucket with its name exists.
+    pub async fn provide(&self, bucket: Bucket, timeout_ms: u32) -> Result<Arc<Bucket>, RequestError> {
+        let create = BucketCreate { bucket, request: 0 };
+        let created = self.ask(&Caller::of_extension(), &create, timeout_ms).await;
+        // Another node may have been faster.
+        self.services.shards.ring.read().bucket(&create.bucket.name).cloned().or_else(|_| Ok(Arc::new(created?.bucket)))
+    }
+
+    /// Counts a Redis command that this node does not run, and logs each name once.
+    pub fn count_refused_command(&self, name: &str) {
+        let (mut counts, name) = (self.services.refused_commands.lock(), name.to_ascii_lowercase());
+        let is_plain =
+            name.len() <= 32 && name.bytes().all(|byte| byte.is_ascii_lowercase() || b"._:-".contains(&byte));
+        let command = if is_plain && (counts.len() < REFUSED_NAMES_MAX || counts.contains_key(&name)) {
+            name
+        } else {
+            "other".to_owned()
+        };
+        if !counts.contains_key(&command) {
+            tracing::warn!(
+                command,
+                "a Redis client has sent a command that is not supported; later ones are only counted"
+            );
+        }
+        *counts.entry(command).or_default() += 1;
+    }
+
     /// Begins an operation on a key. A timeout of zero is the node's default.
     pub fn key<'a>(&'a self, caller: &'a Caller, bucket: &str, key: Bytes, timeout_ms: u32) -> KeyCall<'a> {
         KeyCall::new(self, caller, bucket.to_owned(), key, self.services.shards.time_limit(timeout_ms))
     }
 
-    pub(super) fn request_id(&self) -> RequestId {
+    /// An id that no other request has.
+    pub fn request_id(&self) -> RequestId {
         let first = self.ids.first.get_or_init(|| self.ids.entropy.fork().next_u128());
         RequestId::new(first.wrapping_add(self.ids.drawn.fetch_add(1, Ordering::Relaxed).into()))
     }
@@ -241,6 +350,7 @@ pub struct Vitals {
     pub unread_bytes: u64,
     pub unfinished_bytes: u64,
     pub auth: AuthStats,
+    pub refused_commands: BTreeMap<String, u64>,
     pub tls: Option<TlsStats>,
 }
 
@@ -264,6 +374,7 @@ impl Vitals {
             unread_bytes: services.unread.bytes() as u64,
             unfinished_bytes: services.unfinished.bytes() as u64,
             auth: *services.auth.stats.lock(),
+            refused_commands: services.refused_commands.lock().clone(),
             tls: services.tls.as_ref().map(|tls| tls.stats()),
         }
     }

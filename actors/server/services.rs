@@ -61,6 +61,8 @@ pub struct Services {
     pub unread: Arc<ByteBudget>,
     /// Bytes of requests that clients have not finished sending.
     pub unfinished: Arc<ByteBudget>,
+    /// The refused Redis commands, by name.
+    pub refused_commands: crate::runtime::SharedStats<std::collections::BTreeMap<String, u64>>,
 }
 
 impl Services {

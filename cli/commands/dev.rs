@@ -78,6 +78,7 @@ struct Running {
     client: String,
     bridge: String,
     http: String,
+    redis: String,
     process_id: u32,
     config: PathBuf,
 }
@@ -260,6 +261,7 @@ fn announce(nodes: &[NodeProcess], format: Option<Format>) -> Result<(), Failure
         client: process.node.client.clone(),
         bridge: process.node.bridge.clone(),
         http: format!("http://{}", process.node.http),
+        redis: process.node.redis.clone(),
         process_id: process.process_id,
         config: process.node.config_file(),
     });
@@ -282,8 +284,9 @@ fn as_text(running: &[Running]) -> String {
     let endpoints = endpoints.join(",");
     let consoles: Vec<&str> = running.iter().map(|node| node.http.as_str()).collect();
     let consoles = consoles.join(" ");
+    let redis = Vec::from_iter(running.iter().map(|node| format!("redis://{}", node.redis))).join(" ");
     format!(
-        "{table}\n\nConsole, metrics and HTTP API: {consoles}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  \
+        "{table}\n\nConsole, metrics and HTTP API: {consoles}\nRedis protocol: {redis}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  \
          cartwheel put default hello world\n  cartwheel get default hello\nCtrl-C stops all nodes."
     )
 }

@@ -13,6 +13,7 @@ use cartwheel_actors::node::{self, Node, NodeOptions};
 use cartwheel_actors::runtime::tls::Tls;
 use cartwheel_actors::runtime::{ArbiterShards, MonotonicClock, OsEntropy, Runtime, TcpNetwork};
 use cartwheel_http::HttpServer;
+use cartwheel_resp::RespServer;
 use cartwheel_storage::is_disk_full;
 use clap::{Args, ValueHint};
 use sd_notify::NotifyState;
@@ -75,6 +76,7 @@ struct Serving {
     bridge: String,
     /// The URL of the console; `None` if HTTP is off.
     http: Option<String>,
+    redis: Option<String>,
     process_id: u32,
 }
 
@@ -87,13 +89,14 @@ impl Serve {
         tls_files.into_iter().try_for_each(TlsFiles::watch).map_err(ServeError::from)?;
         let clients = config.clients.connections_max;
         let http = HttpServer::connections_max(clients);
+        let ports = 1 + u32::from(config.redis_address().is_some());
         let files = divide_open_files(&FileNeeds {
-            connections_max: clients.saturating_add(http),
+            connections_max: (ports * clients).saturating_add(http),
             members: config.cluster.members.len(),
             shards: shards(&config),
         })?;
         let http = http.min(HttpServer::connections_max(files.connections));
-        config.clients.connections_max = files.connections.saturating_sub(http).max(1);
+        config.clients.connections_max = (files.connections.saturating_sub(http) / ports).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
         let store = NodeStore::open(&config, memory, &extensions, open_files_max, accept_lost_writes)?;
@@ -179,13 +182,15 @@ async fn until_stopped(
     let (id, grace) = (options.config.node.id, Duration::from_millis(options.config.listen.drain_ms.into()));
     // Probes are answered while the node starts, which can take as long as its seeds are down.
     let http = HttpServer::start(&options, memory).await.map_err(ServeError::from)?;
+    let (config, runtime) = (options.config.clone(), options.runtime.clone());
     let node = tokio::select! {
         biased;
         started = node::start(options) => started.map_err(ServeError::from)?,
         reason = stopping.reason() => return Ok(reason),
     };
     http.iter().for_each(|http| http.serve(node.gateway.clone()));
-    announce(id.0, &node, http.as_ref().map(HttpServer::url), format)?;
+    let redis = RespServer::start(&config, runtime, memory, &node.gateway).await.map_err(ServeError::from)?;
+    announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), format)?;
     notify_systemd(NotifyState::Ready);
     let reason = tokio::select! {
         biased;
@@ -198,15 +203,15 @@ async fn until_stopped(
         let is_planned = matches!(reason, StopReason::Asked("SIGTERM") | StopReason::Left);
         tokio::select! {
             biased;
-            () = drain(&node, http, if is_planned { grace } else { Duration::ZERO }) => {}
+            () = drain(&node, http, redis, if is_planned { grace } else { Duration::ZERO }) => {}
             _ = stopping.reason() => {}
         }
     }
     Ok(reason)
 }
 
-/// Turns unready, serves while proxies notice, and finishes the open requests: those of HTTP, of clients, and of peers.
-async fn drain(node: &Node, http: Option<HttpServer>, grace: Duration) {
+/// Turns unready, serves while proxies notice, and finishes the open requests: of HTTP, of Redis, of clients, of peers.
+async fn drain(node: &Node, http: Option<HttpServer>, redis: Option<RespServer>, grace: Duration) {
     node.turn_unready();
     if let Some(http) = http {
         if http.is_in_use() && !grace.is_zero() {
@@ -217,6 +222,9 @@ async fn drain(node: &Node, http: Option<HttpServer>, grace: Duration) {
             tokio::time::sleep(grace).await;
         }
         http.close().await;
+    }
+    if let Some(redis) = redis {
+        redis.close().await;
     }
     node.drain().await;
 }
@@ -265,18 +273,26 @@ fn shards(config: &Config) -> u16 {
     }
 }
 
-fn announce(id: u64, node: &Node, http: Option<String>, format: Option<Format>) -> Result<(), Failure> {
+fn announce(
+    id: u64,
+    node: &Node,
+    http: Option<String>,
+    redis: Option<&RespServer>,
+    format: Option<Format>,
+) -> Result<(), Failure> {
     let serving = Serving {
         node: id,
         client: node.client_address.clone(),
         bridge: node.bridge_address.clone(),
         http,
+        redis: redis.map(|redis| redis.address.clone()),
         process_id: std::process::id(),
     };
     Ok(output::show(format, &serving, |serving| {
         let Serving { node, client, bridge, .. } = serving;
         let console = serving.http.as_ref().map(|url| format!("; console and metrics at {url}")).unwrap_or_default();
-        format!("node-{node} serves clients on {client} and nodes on {bridge}{console}")
+        let redis = serving.redis.as_ref().map(|address| format!("; Redis protocol on {address}")).unwrap_or_default();
+        format!("node-{node} serves clients on {client} and nodes on {bridge}{console}{redis}")
     })?)
 }
 

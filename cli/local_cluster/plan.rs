@@ -53,6 +53,7 @@ pub struct PlannedNode {
     pub client: String,
     pub bridge: String,
     pub http: String,
+    pub redis: String,
     pub folder: PathBuf,
 }
 
@@ -130,7 +131,7 @@ impl Plan {
     /// The highest port that these nodes need; `None` if that port would exceed 65535.
     pub fn last_port(nodes: u8, port: u16) -> Option<u16> {
         let steps = PORT_STEP.checked_mul(u16::from(nodes.checked_sub(1)?))?;
-        port.checked_add(steps)?.checked_add(2)
+        port.checked_add(steps)?.checked_add(3)
     }
 
     /// Shards per node, so that all nodes together have one thread per core. With three nodes on two cores, two shards
@@ -152,6 +153,7 @@ impl Plan {
             "# Written by `cartwheel dev` at every start.\n\n\
              [node]\nid = {}\ndata_dir = {data}\n{}\
              # The nodes share the cores and the memory of this machine.\nshards = {}\n\n\
+             [listen]\nredis = \"\"\n\n\
              [memory]\nbudget = \"{budget}\"\n\n\
              [cluster]\nid = \"{id}\"\nsecret = \"{secret}\"\nmembers = [\n{members}]\n",
             node.id,
@@ -202,6 +204,7 @@ impl PlannedNode {
             client: format!("127.0.0.1:{client}"),
             bridge: format!("127.0.0.1:{}", client + 1),
             http: format!("127.0.0.1:{}", client + 2),
+            redis: format!("127.0.0.1:{}", client + 3),
             folder: data.join(name(id)),
         }
     }
@@ -246,8 +249,8 @@ mod tests {
 
     #[test]
     fn a_plan_with_a_port_over_65535_is_invalid() {
-        assert_eq!(Plan::last_port(3, 7400), Some(7422));
-        assert_eq!(Plan::last_port(1, 65_533), Some(65_535));
+        assert_eq!(Plan::last_port(3, 7400), Some(7423));
+        assert_eq!(Plan::last_port(1, 65_532), Some(65_535));
         assert_eq!(Plan::last_port(2, 65_530), None);
         assert_eq!(Plan::last_port(0, 7400), None);
     }

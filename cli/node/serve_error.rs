@@ -29,6 +29,8 @@ pub enum ServeError {
     Start(#[from] StartError),
     #[error("can't start: {0}")]
     Http(#[from] cartwheel_http::ListenError),
+    #[error(transparent)]
+    Redis(#[from] cartwheel_resp::ListenError),
     /// The seed did not return the settings of its cluster.
     #[error("can't get the settings of the cluster from the seed {seed}: {cause}")]
     Seed { seed: String, cause: Box<cartwheel_client::Error> },
@@ -81,6 +83,9 @@ impl ServeError {
             _ if self.is_damage() => {
                 "The disk, or a copy of its files, is damaged: check it. If the other nodes are intact, start with an \
                  empty directory: the node rebuilds from them before it serves reads."
+            }
+            Self::Redis(_) => {
+                "Stop the process that uses this port, or set listen.redis to another address, or to off."
             }
             Self::Http(_) => "Stop the process that uses this port, or set listen.http to another address, or to off.",
             Self::Seed { .. } => "Give the client address of a running node: node.seed, or --seed.",

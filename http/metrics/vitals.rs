@@ -4,7 +4,7 @@ use cartwheel::layout::Phase;
 use cartwheel::message::client::{JobDescription, JobState, StatusDescription};
 use cartwheel::store::{CommitStats, StoreStats};
 use cartwheel_actors::Vitals;
-use prometheus_client::metrics::MetricType::{Gauge, Histogram};
+use prometheus_client::metrics::MetricType::{Counter, Gauge, Histogram};
 
 use super::page::{NodePage, Value};
 
@@ -72,6 +72,14 @@ impl NodePage<'_> {
             ("unfinished_requests", vitals.unfinished_bytes),
         ];
         self.gauges("memory_bytes", "Memory in use, by part.", "part", parts.map(|(part, bytes)| (part, bytes as f64)));
+        let refused =
+            vitals.refused_commands.iter().map(|(name, count)| (vec![("command", name.clone())], Value::Whole(*count)));
+        self.add(
+            "redis_refused_commands",
+            "Redis commands that are unknown or not supported as sent, by name.",
+            Counter,
+            refused,
+        );
         self.store(store);
         self.security(vitals);
     }

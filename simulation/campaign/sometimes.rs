@@ -118,6 +118,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "an event of a write",
     "an event of an expiry",
     "a watch that had to read all again",
+    "a Redis command",
     "a linearizable get",
     "a linearizable write",
     "a linearizable write of unknown outcome",

@@ -9,7 +9,7 @@ use cartwheel::version::ConflictRule;
 use futures::future::try_join;
 
 use crate::clients::{
-    ClientResult, Cluster, HTTP_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies, operate, work,
+    ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies, operate, work,
 };
 use crate::convergence::Alone;
 use crate::dice::Dice;
@@ -84,6 +84,7 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
     // With few partitions, some hold several keys, and a listing takes no more than its share of a run.
     let partitions = if features.has(Feature::ManyPartitions) { 256 } else { 1 << dice.between(1, 6) };
     let (has_gc, gossips_fast) = (features.has(Feature::TombstoneGc), needs_a_spare || dice.one_in(2));
+    let has_redis = features.has(Feature::Redis);
     let has_http = features.has(Feature::Http);
     let mut simulation = Simulation::from_seed(seed)
         .nodes(nodes)
@@ -95,6 +96,10 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
             config.ring.partitions = partitions;
             if has_http {
                 config.listen.http = format!("0.0.0.0:{HTTP_PORT}");
+            }
+            if has_redis {
+                config.listen.redis = format!("0.0.0.0:{REDIS_PORT}");
+                config.redis.databases = "registers".to_owned();
             }
             if gossips_fast {
                 config.gossip.round_ms = GOSSIP_MS;

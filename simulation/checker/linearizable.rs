@@ -61,8 +61,13 @@ impl Register {
             Expects::Version(version) => self.value.is_some() && !self.is_newer && self.version == *version,
             Expects::Value(value) => self.value.as_ref() == Some(value),
         };
-        if let Told::Found(version, value) = &call.told {
-            return (call.does == Does::Get || !holds).then_some(self)?.shown(*version, value.as_ref());
+        match &call.told {
+            Told::Found(version, value) => {
+                return (call.does == Does::Get || !holds).then_some(self)?.shown(*version, value.as_ref());
+            }
+            Told::Value(value) => return (self.value == *value).then_some(self),
+            Told::Unchanged => return (!holds || call.does == Does::Delete && self.value.is_none()).then_some(self),
+            _ => {}
         }
         let (value, lease) = match holds.then_some(&call.does)? {
             Does::Get | Does::Backup => return None,
@@ -87,7 +92,8 @@ impl Register {
             }
         };
         match call.told {
-            Told::Unknown => Some(Self { value, lease, version: self.version, is_newer: true }),
+            Told::Applied(Some(total)) if value != Some(total.to_string()) => None,
+            Told::Applied(_) | Told::Unknown => Some(Self { value, lease, version: self.version, is_newer: true }),
             Told::Written(version, total)
                 if version > self.version && total.is_none_or(|total| value == Some(total.to_string())) =>
             {

@@ -21,7 +21,8 @@ pub(super) async fn final_reads(cluster: &Cluster, node: u64) {
     for key in &keys {
         let timeout = Duration::from_secs(5);
         if TypedBucket::of(key) == Some(TypedBucket::Registers) {
-            let registers = Registers { cluster, bucket: client.bucket(key), timeout, ttl: None, http: None };
+            let registers =
+                Registers { cluster, bucket: client.bucket(key), timeout, ttl: None, http: None, redis: None };
             persist(cluster, key, async || registers.call(&key.key, Does::Get, Expects::Anything).await).await;
         } else {
             persist(cluster, key, async || client.get(key, Sees::Everything, timeout).await.is_some()).await;

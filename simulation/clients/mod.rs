@@ -15,6 +15,7 @@ mod metadata_commands;
 mod operator;
 mod recorded;
 mod recovery;
+mod redis_client;
 mod registers;
 mod typed_client;
 mod typed_worker;
@@ -37,3 +38,5 @@ pub(crate) use typed_worker::TypedLoad;
 pub use work::{RetryPolicy, work};
 
 pub(crate) use copies::keep_copies;
+
+pub(crate) use redis_client::REDIS_PORT;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use cartwheel_client::{Bucket, Context, Error, Written};
 
 use super::cluster::Cluster;
-use super::http_client;
 use super::typed_client::Plain;
+use super::{http_client, redis_client};
 use crate::dice::Dice;
 use crate::history::{BucketKey, Does, Expects, NEVER, RegisterCall, Told, TypedBucket, TypedWrite};
 
@@ -22,6 +22,8 @@ pub(super) struct Registers<'a> {
     pub(super) ttl: Option<Duration>,
     /// The node that gets a plain write over HTTP.
     pub(super) http: Option<u64>,
+    /// The node that gets the operation as a Redis command.
+    pub(super) redis: Option<u64>,
 }
 
 impl Registers<'_> {
@@ -86,6 +88,7 @@ impl Registers<'_> {
         self.cluster.happened(match (&call.does, &call.told) {
             (_, Told::Unknown) => "a linearizable write of unknown outcome",
             (_, Told::Refused) => "a linearizable request that was refused",
+            (_, Told::Value(_) | Told::Applied(_) | Told::Unchanged) => "a Redis command",
             (_, Told::AtBound(_)) => "an increment that met its bound",
             (Does::Get, _) => "a linearizable get",
             (_, Told::Found(..)) => "a compare-and-set that failed",
@@ -98,7 +101,22 @@ impl Registers<'_> {
         result.is_ok()
     }
 
+    /// A Redis reply has no context, so the checker can place it only in the first life of the bucket.
+    async fn send_as_redis(&self, call: &RegisterCall) -> Option<Told> {
+        let history = || self.cluster.history.borrow();
+        let is_first_life = || history().commands.iter().all(|command| command.empties != Some(TypedBucket::Registers));
+        let is_placed = history().register_calls.iter().any(|own| own.key == call.key && !own.context.is_empty());
+        let may_take_bucket_ttl = self.ttl.is_some() && matches!(call.does, Does::Put(_, None) | Does::Add(..));
+        let node = self.redis.filter(|_| is_first_life() && is_placed && !may_take_bucket_ttl)?;
+        let told =
+            redis_client::send(self.cluster, node, &call.does, &redis_client::command_of(call)?, self.timeout).await;
+        Some(if is_first_life() { told } else { call.told.clone() })
+    }
+
     async fn send(&self, call: &RegisterCall) -> Result<(Told, Context), Error> {
+        if let Some(told) = self.send_as_redis(call).await {
+            return Ok((told, Context::default()));
+        }
         if call.does == Does::Get {
             let object = self.bucket.get(&call.key).timeout(self.timeout).await?;
             return Ok((Told::found(object.version.unwrap_or(u64::MAX), object.value()?), object.context));

@@ -39,6 +39,7 @@ pub(super) struct Workload {
     pub(super) has_updates: bool,
     pub(super) has_conditions: bool,
     pub(super) has_http: bool,
+    pub(super) has_redis: bool,
     pub(super) rest_ms_max: u64,
     pub(super) until: Duration,
 }
@@ -154,7 +155,10 @@ impl TypedWorker<'_> {
             let bucket = self.client.bucket(&BucketKey::new(TypedBucket::Registers.name(), ""));
             let ttl = self.load.short_ttl.map(|ttl| ttl / *self.dice.pick(&[1, 4, 40]));
             let http = (self.load.has_http && self.dice.one_in(3)).then(|| *self.dice.pick(&self.cluster.serving()));
-            Registers { cluster: self.cluster, bucket, timeout: self.timeout(), ttl, http }.step(self.dice).await;
+            let redis = (self.load.has_redis && self.dice.one_in(2)).then(|| *self.dice.pick(&self.cluster.serving()));
+            Registers { cluster: self.cluster, bucket, timeout: self.timeout(), ttl, http, redis }
+                .step(self.dice)
+                .await;
             if self.cluster.now() >= self.load.until {
                 return;
             }
@@ -390,6 +394,7 @@ impl TypedLoad {
             bucket_ttl: short_ttl.filter(|_| dice.one_in(2)),
             has_updates: features.has(Feature::BucketUpdates),
             has_http: features.has(Feature::Http),
+            has_redis: features.has(Feature::Redis),
             has_conditions: features.has(Feature::Conditions),
             rest_ms_max: *dice.pick(&[30, 100, 300]),
             until,

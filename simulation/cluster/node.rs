@@ -15,6 +15,7 @@ use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{NodeOptions, StartError, start};
 use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy};
 use cartwheel_http::HttpServer;
+use cartwheel_resp::RespServer;
 use toml::Table;
 
 use super::addresses::{Addresses, CLIENT_PORT};
@@ -146,6 +147,7 @@ async fn run(around: NodeEnvironment) -> turmoil::Result {
     let options = options(&around, seed_of(around.seed, &life), cache)?;
     let memory = MemoryParts { record_cache: 0, block_cache: 0, memtable: 0 };
     let http = HttpServer::start(&options, memory).await?;
+    let (config, runtime) = (options.config.clone(), options.runtime.clone());
     let started = match start(options).await {
         Err(StartError::ForceRemoved(reason)) => {
             around.exited_nodes.add(around.node, &reason);
@@ -154,18 +156,21 @@ async fn run(around: NodeEnvironment) -> turmoil::Result {
         started => started?,
     };
     http.iter().for_each(|http| http.serve(started.gateway.clone()));
+    let redis = RespServer::start(&config, runtime, memory, &started.gateway).await?;
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));
     tokio::select! {
-            biased;
-            () = around.machine.stop.notified() => {
+        biased;
+        () = around.machine.stop.notified() => {}
+        ended = inject_panics(&started, &life, &around) => return ended,
+    }
     if let Some(http) = http {
-    http.close().await;
+        http.close().await;
+    }
+    if let Some(redis) = redis {
+        redis.close().await;
     }
     started.drain().await;
-    }
-            ended = inject_panics(&started, &life, &around) => return ended,
-        }
     around.exited_nodes.add(around.node, DRAINED);
     std::future::pending().await
 }

@@ -65,6 +65,12 @@ pub enum Told {
     Written(u64, Option<i64>),
     /// An increment has found this total, and would have passed its bound.
     AtBound(i64),
+    /// A Redis command, which tells no version, has found this value.
+    Value(Option<String>),
+    /// A Redis command has written, and an increment has got this total.
+    Applied(Option<i64>),
+    /// The condition of a Redis command has failed, or its delete has found nothing.
+    Unchanged,
 }
 
 impl Told {

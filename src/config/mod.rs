@@ -29,7 +29,7 @@ pub use overlay::setting_from_text;
 pub use rules::Rule;
 pub use sections::{
     ClusterSection, Config, CoordinationSection, FoundingMember, LinksSection, ListenSection, LwwSection,
-    MemorySection, NodeSection, ReadFanout, RepairSection, RingSection, StorageKind, StorageSection,
+    MemorySection, NodeSection, ReadFanout, RedisSection, RepairSection, RingSection, StorageKind, StorageSection,
     SupervisionSection, TlsSection,
 };
 pub use text_settings::settings_of_extension;
@@ -112,14 +112,23 @@ impl Config {
 
     /// The address to listen on for HTTP; `None` if HTTP is off, or if no port is two above the port for clients.
     pub fn http_address(&self) -> Option<String> {
-        match &*self.listen.http {
+        self.further_address(&self.listen.http, 2)
+    }
+
+    /// The address to listen on for the Redis protocol, like [`Self::http_address`] with three ports above.
+    pub fn redis_address(&self) -> Option<String> {
+        self.further_address(&self.listen.redis, 3)
+    }
+
+    fn further_address(&self, setting: &str, ports_above: u16) -> Option<String> {
+        match setting {
             "off" => None,
             "" => {
                 let client = self.client_address();
                 let (host, port) = client.rsplit_once(':')?;
                 // Nodes of one machine may differ only in their loopback addresses.
                 let host = if address::is_loopback(client) { host } else { "127.0.0.1" };
-                Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(2)?))
+                Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(ports_above)?))
             }
             address => Some(address.to_owned()),
         }

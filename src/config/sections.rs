@@ -17,6 +17,7 @@ pub struct Config {
     pub cluster: ClusterSection,
     pub ring: RingSection,
     pub listen: ListenSection,
+    pub redis: RedisSection,
     pub tls: TlsSection,
     pub clients: ClientsSection,
     pub coordination: CoordinationSection,
@@ -102,10 +103,27 @@ pub struct ListenSection {
     pub http: String,
     /// Further names under which the HTTP API is served without TLS, comma-separated.
     pub http_hosts: String,
+    /// The listen address for the Redis protocol; see [`Config::redis_address`].
+    pub redis: String,
     /// Whether addresses other than loopback are allowed without TLS.
     pub insecure: bool,
     /// How long a stopping node is unready and still serves.
     pub drain_ms: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RedisSection {
+    /// The buckets of the databases from 0 on, comma-separated.
+    pub databases: String,
+    /// Whether a command or transaction may write to several keys, which is not atomic.
+    pub multi_key_writes: bool,
+}
+
+impl RedisSection {
+    pub fn buckets(&self) -> impl Iterator<Item = &str> {
+        self.databases.split(',').map(str::trim)
+    }
 }
 
 /// The paths of a node's PEM files: all three, or all empty.

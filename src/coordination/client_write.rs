@@ -94,7 +94,7 @@ impl Change {
                 check_type(bucket, ValueType::Counter, "increment")?;
                 change.update = Some(Update::Increment(*delta));
             }
-            Operation::IncrementWithin { .. } => {
+            Operation::IncrementWithin { .. } | Operation::Commands { .. } => {
                 return Err(RequestError::NotLinearizable { name: bucket.name.clone() });
             }
             Operation::MergeIncrements(increments) => {

@@ -197,7 +197,7 @@ impl Write {
         step.reply(Ok(if self.delete {
             ClientReply::Deleted(Deleted { context, explain, found, version: None })
         } else {
-            ClientReply::Put(PutDone { context, explain, found, total, version: None })
+            ClientReply::Put(PutDone { context, explain, found, total, version: None, replies: None })
         }));
     }
 

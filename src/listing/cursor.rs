@@ -11,7 +11,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::CursorError;
-use crate::key::{BucketId, PartitionId};
+use crate::bucket::Bucket;
+use crate::key::{BucketId, KeyHash, PartitionId};
 use crate::store::{SliceId, StoredKey};
 
 /// The bytes of the bucket id and the partition at the start of a cursor.
@@ -33,6 +34,26 @@ pub fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
     let Cursor { partition, after, .. } = Cursor::decode(cursor)?;
     let start = Bytes::copy_from_slice(&partition.to_be_bytes());
     Ok(if after.is_empty() { start } else { after })
+}
+
+/// The cursor before the keys with this hash.
+pub fn cursor_at(bucket: &Bucket, hash: KeyHash, partition_bits: u8) -> Bytes {
+    let slice = SliceId { partition: hash.partition(partition_bits), n: bucket.n };
+    Cursor {
+        bucket: bucket.id,
+        partition: slice.partition.0,
+        after: StoredKey::new(slice, hash, BucketId(0), &[]).as_bytes().clone(),
+    }
+    .encode()
+}
+
+/// The least hash after a cursor; `None` at the end. Of two keys with one hash at the end of a page, the second is missed.
+pub fn hash_after(cursor: &Bytes, partition_bits: u8) -> Option<u64> {
+    let Cursor { partition, after, .. } = Cursor::decode(cursor).ok()?;
+    match StoredKey::parse(after) {
+        Ok(key) => key.hash().0.checked_add((!key.key().is_empty() || key.bucket().0 > 0).into()),
+        Err(_) => u64::from(partition).checked_shl(64 - u32::from(partition_bits)),
+    }
 }
 
 impl Cursor {

@@ -23,3 +23,5 @@ pub use index_walk::IndexWalk;
 pub use leaves::{SizeSample, runs_of};
 pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};
+
+pub use cursor::{cursor_at, hash_after};

@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 
 use super::ballot::{Ballot, Round};
 use super::dedup::DedupEntries;
-use super::operation::{Operation, Outcome, Verdict};
+use super::operation::{Applied, Operation, Outcome, Verdict};
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{RequestError, Sibling};
 use crate::time::WallTime;
@@ -74,7 +74,12 @@ impl Register {
         if is_due && failpoints::is_planted(PlantedBug::ExpireAtTheReader) {
             return Self::default().read(now);
         }
-        (!is_due).then_some(Outcome { verdict: Verdict::Unchanged, version: self.version, value: self.value })
+        (!is_due).then_some(Outcome {
+            verdict: Verdict::Unchanged,
+            version: self.version,
+            value: self.value,
+            replies: None,
+        })
     }
 
     pub(crate) fn into_version(self, ballot: Ballot, dot: Dot) -> Version {
@@ -108,7 +113,7 @@ impl Register {
 
     fn attempt(&mut self, operation: &Operation, ballot: Ballot, now: WallTime) -> Result<Outcome, RequestError> {
         let earlier = operation.is_write().then(|| self.entries.find(operation)).flatten();
-        let (verdict, version) = match earlier {
+        let (verdict, version, replies) = match earlier {
             Some(earlier) => earlier,
             None => self.check(operation, now).map(|()| self.execute(operation, ballot, now))?,
         };
@@ -118,7 +123,7 @@ impl Register {
             self.is_changed |= !failpoints::is_planted(PlantedBug::AnswerRepeatsByARead);
         }
         let shows_value = matches!(verdict, Verdict::Unchanged | Verdict::ConditionFailed) && version == self.version;
-        Ok(Outcome { verdict, version, value: self.value.as_ref().filter(|_| shows_value).cloned() })
+        Ok(Outcome { verdict, version, value: self.value.as_ref().filter(|_| shows_value).cloned(), replies })
     }
 
     fn check(&self, operation: &Operation, now: WallTime) -> Result<(), RequestError> {
@@ -131,20 +136,20 @@ impl Register {
         Ok(())
     }
 
-    fn execute(&mut self, operation: &Operation, ballot: Ballot, now: WallTime) -> (Verdict, u64) {
-        let verdict = operation.apply(&mut self.value, self.version, now);
-        if !matches!(verdict, Verdict::Changed(_)) {
+    fn execute(&mut self, operation: &Operation, ballot: Ballot, now: WallTime) -> (Verdict, u64, Option<Bytes>) {
+        let Applied { verdict, has_changed, replies } = operation.apply(&mut self.value, self.version, now);
+        if !has_changed {
             // Without an entry, the delayed first attempt could succeed after its repeat has failed.
             if operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
-                self.entries.add(operation, verdict, self.version);
+                self.entries.add(operation, verdict, self.version, replies.as_ref());
             }
-            return (verdict, self.version);
+            return (verdict, self.version, replies);
         }
         let version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
         self.version = if self.value.is_some() { version } else { 0 };
-        self.entries.add(operation, verdict, version);
+        self.entries.add(operation, verdict, version, replies.as_ref());
         self.is_changed = true;
-        (verdict, version)
+        (verdict, version, replies)
     }
 }
 

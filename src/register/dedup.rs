@@ -1,10 +1,11 @@
 //! Dedup entries: the outcomes of a register's last writes, for their retries (CONSENSUS.md, "Retries").
 //!
 //! ```text
-//!   evicted stamp u64 | repeat stamp u64 | (request id u64 | stamp u64 | version u64 | verdict u8 | number i64) …
+//!   evicted stamp u64 | repeat stamp u64 | length u16 | Redis replies of the last entry
+//!     | (request id u64 | stamp u64 | version u64 | verdict u8 | number i64) …
 //! ```
 
-use bytes::{Buf, BufMut};
+use bytes::{Buf, BufMut, Bytes};
 
 use super::operation::{Operation, Verdict};
 use crate::failpoints::{self, PlantedBug};
@@ -23,6 +24,9 @@ const BATCHES_KEPT: usize = 4;
 /// One repeat is a sign of a failover, whose other repeats arrive within the attempt timeout of their clients.
 const FAILOVER_MS: u64 = 3_000;
 
+/// The longest Redis replies that are kept, and only for the last entry. They may hold the old value.
+const REPLIES_LEN_MAX: usize = 4096;
+
 const ENTRY_LEN: usize = 33;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,29 +37,33 @@ pub(super) struct DedupEntries {
     repeated: Stamp,
     /// Oldest first. Entries stay encoded, since a write only looks for one id and appends one entry.
     entries: Vec<[u8; ENTRY_LEN]>,
+    replies: Vec<u8>,
 }
 
 impl DedupEntries {
     pub(super) fn parse(mut bytes: &[u8]) -> Option<Self> {
         let evicted = Stamp(bytes.try_get_u64().ok()?);
         let repeated = Stamp(bytes.try_get_u64().ok()?);
+        let len = bytes.try_get_u16().ok()?;
+        let replies = bytes.split_off(..usize::from(len))?.to_vec();
         let mut entries = Vec::with_capacity(bytes.len() / ENTRY_LEN + 1);
         entries.extend_from_slice(bytes.as_chunks().0);
-        bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries })
+        bytes.len().is_multiple_of(ENTRY_LEN).then_some(Self { evicted, repeated, entries, replies })
     }
 
     /// The encoded entries, after the version of their register.
     pub(super) fn encode_after(&self, version: u64) -> Vec<u8> {
         let head = [version, self.evicted.0, self.repeated.0].map(u64::to_be_bytes);
-        [head.as_flattened(), self.entries.as_flattened()].concat()
+        [head.as_flattened(), &(self.replies.len() as u16).to_be_bytes(), &self.replies, self.entries.as_flattened()]
+            .concat()
     }
 
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// The verdict and the version of an earlier attempt.
-    pub(super) fn find(&self, operation: &Operation) -> Option<(Verdict, u64)> {
+    /// The verdict, the version and the kept replies of an earlier attempt.
+    pub(super) fn find(&self, operation: &Operation) -> Option<(Verdict, u64, Option<Bytes>)> {
         let id = short_id(operation);
         let mut rest = &self.entries.iter().find(|entry| entry[..8] == id)?[16..];
         let version = rest.get_u64();
@@ -64,9 +72,18 @@ impl DedupEntries {
             (1, _) => Verdict::Unchanged,
             (2, _) => Verdict::ConditionFailed,
             (3, total) => Verdict::OutOfRange(total),
-            _ => Verdict::NotAnInteger,
+            (4, _) => Verdict::NotAnInteger,
+            (5, number) => Verdict::Integer(number),
+            (6, _) => Verdict::Ok,
+            (7, _) => Verdict::Nil,
+            _ => Verdict::Replies,
         };
-        Some((verdict, version)).filter(|_| !failpoints::is_planted(PlantedBug::IgnoreDedupEntries))
+        if verdict == Verdict::Replies && failpoints::is_planted(PlantedBug::RunRepeatedCommands) {
+            return None;
+        }
+        let has_replies = !self.replies.is_empty() && self.entries.last()?[..8] == id;
+        Some((verdict, version, has_replies.then(|| self.replies.clone().into())))
+            .filter(|_| !failpoints::is_planted(PlantedBug::IgnoreDedupEntries))
     }
 
     /// Whether another attempt of an operation without an entry may have had an entry that is evicted.
@@ -95,13 +112,19 @@ impl DedupEntries {
         self.repeated = self.repeated.max(operation.stamp);
     }
 
-    pub(super) fn add(&mut self, operation: &Operation, verdict: Verdict, version: u64) {
+    pub(super) fn add(&mut self, operation: &Operation, verdict: Verdict, version: u64, replies: Option<&Bytes>) {
+        self.replies =
+            replies.filter(|replies| replies.len() <= REPLIES_LEN_MAX).map(|own| own.to_vec()).unwrap_or_default();
         let (tag, number) = match verdict {
             Verdict::Changed(total) => (0, total),
             Verdict::Unchanged => (1, 0),
             Verdict::ConditionFailed => (2, 0),
             Verdict::OutOfRange(total) => (3, total),
             Verdict::NotAnInteger => (4, 0),
+            Verdict::Integer(number) => (5, number),
+            Verdict::Ok => (6, 0),
+            Verdict::Nil => (7, 0),
+            Verdict::Replies => (8, 0),
         };
         let mut entry = [0; ENTRY_LEN];
         let mut rest = &mut entry[..];

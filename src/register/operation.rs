@@ -1,8 +1,10 @@
 //! The operations on a register, each a pure function from a value to a value and a verdict.
 
 use bytes::Bytes;
+use std::sync::Arc;
 
 use crate::message::client::{Expiry, Sibling};
+use crate::redis::{Call, Environment, Key, Reply};
 use crate::time::WallTime;
 use crate::version::{Attributes, RequestId, Stamp};
 
@@ -35,6 +37,8 @@ pub enum Change {
         bound: Option<i64>,
         expiry: Expiry,
     },
+    /// Redis commands, whose environment gets its time from the proposer.
+    Commands(Arc<(Vec<Call>, Environment)>),
 }
 
 /// The condition of a change.
@@ -58,6 +62,12 @@ pub enum Verdict {
     /// An increment of this total would pass its bound, or the range of 64 bits.
     OutOfRange(i64),
     NotAnInteger,
+    /// The reply to one Redis command, which has changed the value or not.
+    Integer(i64),
+    Ok,
+    Nil,
+    /// Redis commands have other replies.
+    Replies,
 }
 
 /// What the client of an operation is told.
@@ -68,6 +78,8 @@ pub struct Outcome {
     pub version: u64,
     /// The value that a get or a failed condition has found, if the register still has that version.
     pub value: Option<Sibling>,
+    /// The encoded replies of [`Verdict::Replies`]; `None` for a retry whose replies were not kept.
+    pub replies: Option<Bytes>,
 }
 
 impl Operation {
@@ -86,27 +98,31 @@ impl Operation {
     }
 
     pub fn adds_a_value(&self) -> bool {
-        self.expiry().is_some()
+        match &self.change {
+            Change::Commands(commands) => commands.0.iter().any(Call::may_grow),
+            _ => self.expiry().is_some(),
+        }
     }
 
     fn expiry(&self) -> Option<Expiry> {
         match self.change {
             Change::Store { expiry, .. } | Change::Increment { expiry, .. } => Some(expiry),
-            Change::Nothing | Change::Delete => None,
+            Change::Nothing | Change::Delete | Change::Commands(_) => None,
         }
     }
 
     /// Whether the operation sets an expiry, or depends on the expiry of `value`.
     pub(super) fn needs_time(&self, value: Option<&Sibling>) -> bool {
-        self.expiry().is_some_and(|expiry| expiry != Expiry::Never) || value.is_some_and(|old| old.expires_ms.is_some())
+        matches!(self.change, Change::Commands(_))
+            || self.expiry().is_some_and(|expiry| expiry != Expiry::Never)
+            || value.is_some_and(|old| old.expires_ms.is_some())
     }
 
     /// Applies the operation to a value that has this version, and has not expired at `now`.
-    pub(super) fn apply(&self, current: &mut Option<Sibling>, version: u64, now: WallTime) -> Verdict {
-        if !self.guard.holds(current.as_ref(), version) {
-            return Verdict::ConditionFailed;
-        }
-        match &self.change {
+    pub(super) fn apply(&self, current: &mut Option<Sibling>, version: u64, now: WallTime) -> Applied {
+        let verdict = match &self.change {
+            _ if !self.guard.holds(current.as_ref(), version) => Verdict::ConditionFailed,
+            Change::Commands(commands) => return run(current, &commands.0, Environment { now, ..commands.1 }),
             Change::Nothing => Verdict::Unchanged,
             Change::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
             Change::Store { value, attributes, expiry } => {
@@ -115,8 +131,29 @@ impl Operation {
                 Verdict::Changed(0)
             }
             Change::Increment { delta, bound, expiry } => increment(current, *delta, *bound, expiry.time_from(now)),
-        }
+        };
+        Applied { verdict, has_changed: matches!(verdict, Verdict::Changed(_)), replies: None }
     }
+}
+
+pub(super) struct Applied {
+    pub verdict: Verdict,
+    pub has_changed: bool,
+    pub replies: Option<Bytes>,
+}
+
+fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) -> Applied {
+    let mut key = Key::new(current.take(), environment);
+    let replies: Vec<_> = calls.iter().map(|call| call.run(&mut key)).collect();
+    let verdict = match replies[..] {
+        [Reply::Integer(number)] => Verdict::Integer(number),
+        [Reply::Ok] => Verdict::Ok,
+        [Reply::Nil] => Verdict::Nil,
+        _ => Verdict::Replies,
+    };
+    let has_changed = key.is_changed;
+    *current = key.into_value();
+    Applied { verdict, has_changed, replies: (verdict == Verdict::Replies).then(|| crate::message::encode(&replies)) }
 }
 
 impl Guard {

@@ -21,6 +21,7 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("SliceWrite", "as RestoreBegin"),
     ("RecordMerge", "as RestoreBegin"),
     ("Operation::MergeIncrements", "the command line drives a salvage: tests/process/salvage.rs"),
+    ("Operation::Commands", "nodes send it for the clients of their Redis port"),
     ("LayoutCommit.without", "it gives up acknowledged writes: lost_majorities.rs"),
     ("StagedChange::RemoveWithData", "it gives up acknowledged writes: operator_faults.rs"),
     ("MemberState::Joining", "the state of a new node, which no command sets"),

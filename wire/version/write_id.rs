@@ -21,6 +21,10 @@ pub fn of_put(mut given: RequestId, put: &Put) -> RequestId {
         }
         Operation::Add(elements) => parts.extend(elements.iter().map(|element| &element[..])),
         Operation::MergeIncrements(increments) => parts.push(increments),
+        Operation::Commands { calls, version } => {
+            given = with_condition(given, version.map(Condition::Version).as_ref());
+            parts.push(calls);
+        }
         Operation::Increment(delta) => given = hashed(given, &[&delta.to_be_bytes()]),
         Operation::IncrementWithin { delta, bound } => {
             given = hashed(given, &[&delta.to_be_bytes(), &bound.to_be_bytes()])

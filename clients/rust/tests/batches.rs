@@ -8,7 +8,7 @@ use futures::future::join;
 use crate::script::{Node, body, found};
 
 fn done(key: &Bytes) -> Result<PutDone, RequestError> {
-    Ok(PutDone { context: key.clone(), explain: None, found: 0, total: None, version: None })
+    Ok(PutDone { context: key.clone(), explain: None, found: 0, total: None, version: None, replies: None })
 }
 
 #[tokio::test]

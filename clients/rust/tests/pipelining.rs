@@ -80,8 +80,14 @@ async fn large_values_are_sent_intact_even_beyond_the_size_of_the_outbox() {
             );
             let context = put.key;
             let explain = None;
-            let done =
-                cartwheel_wire::message::client::PutDone { context, explain, found: 0, total: None, version: None };
+            let done = cartwheel_wire::message::client::PutDone {
+                context,
+                explain,
+                found: 0,
+                total: None,
+                version: None,
+                replies: None,
+            };
             session.answer(&question, &done).await;
         }
     };

@@ -11,7 +11,7 @@ const GIVEN: RequestId = RequestId([7; 16]);
 
 fn done() -> PutDone {
     let (context, explain) = (b"done"[..].into(), None);
-    PutDone { context, explain, found: 0, total: None, version: None }
+    PutDone { context, explain, found: 0, total: None, version: None, replies: None }
 }
 
 fn deleted() -> Deleted {

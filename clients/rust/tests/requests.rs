@@ -95,8 +95,14 @@ async fn a_key_without_values_is_absent_and_one_with_two_has_no_single_value() {
 
 #[tokio::test]
 async fn a_put_with_all_options() {
-    let answer =
-        PutDone { context: Bytes::from_static(b"new"), explain: Some(explain()), found: 0, total: None, version: None };
+    let answer = PutDone {
+        context: Bytes::from_static(b"new"),
+        explain: Some(explain()),
+        found: 0,
+        total: None,
+        version: None,
+        replies: None,
+    };
     let ask = async |client: Client| {
         let put = client.bucket("carts").put("key", "value");
         let put = put.context(Context::from_bytes("old")).content_type("text/plain");
@@ -187,7 +193,8 @@ async fn an_update_has_the_time_to_live_of_its_typed_bucket() {
         session.answer(&get, &found("1")).await;
         let put = session.next().await;
         assert_eq!(body::<Put>(&put).expiry, Some(Expiry::After(2000)));
-        let done = PutDone { context: b"done"[..].into(), explain: None, found: 0, total: None, version: None };
+        let done =
+            PutDone { context: b"done"[..].into(), explain: None, found: 0, total: None, version: None, replies: None };
         session.answer(&put, &done).await;
     };
     assert_eq!(join(update, script).await.0.unwrap().value, 2);

@@ -21,7 +21,8 @@ async fn a_write_with_a_stale_stamp_gets_a_later_stamp() {
         let second = session.next().await;
         let time = body::<Put>(&second).issued.unwrap().stamp.time();
         assert!(time.0 >= TIME_MS + 90_000, "{time:?}");
-        let done = PutDone { context: b"done"[..].into(), explain: None, found: 0, total: None, version: None };
+        let done =
+            PutDone { context: b"done"[..].into(), explain: None, found: 0, total: None, version: None, replies: None };
         session.answer(&second, &done).await;
     };
     join(write, script).await.0.unwrap();

@@ -13,7 +13,7 @@ use tracing::Level;
 use crate::script::{LONG, Node, SHORT, body, found};
 
 fn done() -> PutDone {
-    PutDone { context: b"done"[..].into(), explain: None, found: 0, total: None, version: None }
+    PutDone { context: b"done"[..].into(), explain: None, found: 0, total: None, version: None, replies: None }
 }
 
 const UNREACHABLE: RequestError = RequestError::QuorumUnreachable { required: 2, acknowledged: 1, failed: 2 };

@@ -1,15 +1,17 @@
 //! A client's request for a key of a linearizable bucket: its operation, and the reply to its outcome.
 
 use bytes::Bytes;
+use std::sync::Arc;
 
 use crate::bucket::Bucket;
 use crate::coordination::client_write::{check_store, check_value, wrong_type};
 use crate::coordination::request::KeyRequest;
-use crate::message::Kind;
 use crate::message::client::{
     self, ClientReply, Condition, Deleted, Expiry, Explain, Get, Got, Part, Put, PutDone, RequestError, Sibling,
 };
+use crate::message::{Kind, Message, encode};
 use crate::node::NodeId;
+use crate::redis::{Call, Environment, Reply};
 use crate::register::{Change, Guard, Operation, Outcome, Verdict};
 use crate::ring::Target;
 use crate::time::Moment;
@@ -47,10 +49,24 @@ impl<C> Request<C> {
     }
 
     pub(super) fn reply_to(&mut self, outcome: Outcome, secret: &ContextSecret) -> Result<ClientReply, RequestError> {
-        let Outcome { verdict, version, value } = outcome;
+        let Outcome { verdict, version, value, replies } = outcome;
+        let replied = |replies| {
+            Ok(ClientReply::Put(PutDone {
+                context: Bytes::new(),
+                explain: None,
+                found: 0,
+                total: None,
+                version: Some(version),
+                replies: Some(replies),
+            }))
+        };
         let number = match verdict {
             Verdict::Changed(number) => Some(number),
             Verdict::Unchanged => None,
+            Verdict::Integer(number) => return replied(encode(&[Reply::Integer(number)])),
+            Verdict::Ok => return replied(encode(&[Reply::Ok])),
+            Verdict::Nil => return replied(encode(&[Reply::Nil])),
+            Verdict::Replies => return replied(replies.ok_or(RequestError::RetryTooLate)?),
             Verdict::ConditionFailed => {
                 let value = value.map(|found| found.value);
                 return Err(RequestError::ConditionFailed { exists: version > 0, version: Some(version), value });
@@ -77,7 +93,14 @@ impl<C> Request<C> {
             }
             KeyRequest::Put(_) => {
                 let total = number.filter(|_| matches!(self.operation.change, Change::Increment { .. }));
-                ClientReply::Put(PutDone { context: seal(version), explain, found: 0, total, version: Some(version) })
+                ClientReply::Put(PutDone {
+                    context: seal(version),
+                    explain,
+                    found: 0,
+                    total,
+                    version: Some(version),
+                    replies: None,
+                })
             }
             KeyRequest::Delete(_) => {
                 let found = number.is_some().into();
@@ -110,6 +133,14 @@ pub(super) fn operation_of(
         KeyRequest::Put(put @ Put { operation: client::Operation::Store(store), .. }) => {
             (put.request, change_of(put, bucket)?, &store.context[..])
         }
+        KeyRequest::Put(put @ Put { operation: client::Operation::Commands { version: Some(version), .. }, .. }) => {
+            return Ok(Operation {
+                change: change_of(put, bucket)?,
+                guard: Guard::Version(*version),
+                request: put.request,
+                ..Operation::get()
+            });
+        }
         KeyRequest::Put(put) => (put.request, change_of(put, bucket)?, &[][..]),
     };
     let context = Context::open(sealed, secret, bucket.id, &target.key)?;
@@ -136,6 +167,20 @@ fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
         client::Operation::Increment(delta) => Ok(Change::Increment { delta, bound: None, expiry }),
         client::Operation::IncrementWithin { delta, bound } => {
             Ok(Change::Increment { delta, bound: Some(bound), expiry })
+        }
+        client::Operation::Commands { ref calls, .. } => {
+            let malformed = || RequestError::Malformed {
+                kind: Put::KIND.0,
+                cause: "unknown or malformed Redis commands".to_owned(),
+            };
+            let Bucket { ttl_ms, value_len_max, .. } = *bucket;
+            let environment = Environment {
+                ttl_ms,
+                value_len_max,
+                seed: u128::from_be_bytes(put.request.0) as u64,
+                ..Environment::default()
+            };
+            Ok(Change::Commands(Arc::new((Call::decode_all(calls).ok_or_else(malformed)?, environment))))
         }
         client::Operation::Add(_) => Err(wrong_type(bucket, "add")),
         client::Operation::MergeIncrements(_) => Err(wrong_type(bucket, "merge increments")),

@@ -134,7 +134,7 @@ fn put_with_attributes() -> Put {
 }
 
 fn put_done() -> PutDone {
-    PutDone { context: context(), explain: None, found: 0, total: None, version: None }
+    PutDone { context: context(), explain: None, found: 0, total: None, version: None, replies: None }
 }
 
 pub fn delete() -> Delete {

@@ -34,12 +34,17 @@ fn conditions() -> Vec<Example> {
 fn updates() -> Vec<Example> {
     let of = |operation| Put { operation, ..put() };
     let elements = || vec![Bytes::from("milk"), Bytes::from("tea")];
-    let done = PutDone { context: "context".into(), explain: None, found: 0, total: None, version: None };
+    let done =
+        PutDone { context: "context".into(), explain: None, found: 0, total: None, version: None, replies: None };
     vec![
         request("add to a set", of(Operation::Add(elements()))),
         reply::<Put>("one element was there", PutDone { found: 1, ..done.clone() }),
         request("merge the increments of a lost node", of(Operation::MergeIncrements("milk".into()))),
         request("expire at a time", Put { expiry: Some(Expiry::At(1_700_000_000_000)), ..put() }),
+        request(
+            "run Redis commands",
+            of(Operation::Commands { calls: Bytes::from_static(b"\x91\x91\xc4\x04incr"), version: Some(7) }),
+        ),
         request("never expire", Put { expiry: Some(Expiry::Never), ..put() }),
         request("subtract from a counter", of(Operation::Increment(-3))),
         reply::<Put>("the total", PutDone { total: Some(-3), ..done }),

@@ -21,7 +21,14 @@ pub fn examples() -> Vec<Example> {
     let address = Address { bucket: BucketId(7), key: "lock".into() };
     let item = |request| AcceptorItem { operation, address: address.clone(), stage: Stage(3), request };
     let rounds = vec![(SliceId { partition: PartitionId(5), n: 3 }, Round(9))];
-    let counted = PutDone { context: "context".into(), explain: None, found: 0, total: Some(10), version: Some(7) };
+    let counted = PutDone {
+        context: "context".into(),
+        explain: None,
+        found: 0,
+        total: Some(10),
+        version: Some(7),
+        replies: None,
+    };
     vec![
         request("if the version is 7", Delete { condition: Some(Condition::Version(7)), ..delete() }),
         request("if the value is milk", Delete { condition: Some(Condition::Value("milk".into())), ..delete() }),

@@ -105,7 +105,7 @@ fn context() -> Bytes {
 }
 
 fn put_done() -> PutDone {
-    PutDone { context: context(), explain: None, found: 0, total: None, version: None }
+    PutDone { context: context(), explain: None, found: 0, total: None, version: None, replies: None }
 }
 
 fn get(bucket: &str) -> Get {

@@ -35,6 +35,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::SkipPrefixBetweenPolls, Only(&[Feeds])),
     (PlantedBug::KeepCursorAfterTruncate, In(cases::feeds::stale_cursors)),
     (PlantedBug::ExpireInSilence, Only(&[Feeds, Cache, Expiry])),
+    (PlantedBug::RunRepeatedCommands, Showing("NotLinearizable", &[Registers, Redis, Fault(Hold), Fault(Break)])),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
     (PlantedBug::ReportLocalTotal, Only(&[Counters, Fault(Hold)])),
     (PlantedBug::ReplaceWithoutContext, Only(&[Files, Http])),

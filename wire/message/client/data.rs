@@ -137,6 +137,8 @@ pub enum Operation {
     /// Adds a number in a linearizable bucket, unless the total would pass the bound: a maximum, or a minimum for a
     /// negative `delta`.
     IncrementWithin { delta: i64, bound: i64 },
+    /// Runs encoded Redis commands on a key of a linearizable bucket as one operation; with a version, only if the key has it.
+    Commands { calls: Bytes, version: Option<u64> },
 }
 
 /// A value, and the values that it replaces.
@@ -166,7 +168,7 @@ impl Operation {
             }
             Self::Add(elements) => elements.iter().map(Bytes::len).sum(),
             Self::Increment(_) | Self::IncrementWithin { .. } => 0,
-            Self::MergeIncrements(increments) => increments.len(),
+            Self::MergeIncrements(bytes) | Self::Commands { calls: bytes, .. } => bytes.len(),
         }
     }
 }
@@ -234,6 +236,9 @@ pub struct PutDone {
     /// In a linearizable bucket, the new version, which is above all earlier versions of the key.
     #[serde(default)]
     pub version: Option<u64>,
+    /// The encoded replies to [`Operation::Commands`].
+    #[serde(default)]
+    pub replies: Option<Bytes>,
 }
 
 /// Deletes exactly the values that a context covers. Under last-writer-wins, values newer than the context survive.

@@ -1,0 +1,191 @@
+//! One connection, from its TLS handshake to its end. It executes all commands that have arrived as one batch.
+//!
+//! The connection goes on reading while replies wait, since a client may send a whole pipeline before it reads.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use cartwheel::limits::{HALF_FRAME_TIMEOUT, SESSION_ANSWER_BYTES_MAX};
+use cartwheel_actors::runtime::tls::Accepted;
+use cartwheel_actors::runtime::{Arriving, Stream};
+use cartwheel_actors::{ConnectionState, Slot};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::{sleep, timeout};
+
+use crate::parser::Parser;
+use crate::session::Session;
+use crate::shared::{Memory, Shared};
+
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a closing connection waits for the client to close, whose last replies a reset could take.
+const LINGER: Duration = Duration::from_millis(200);
+
+const READ_LEN: usize = 16 * 1024;
+
+/// The most commands of a batch.
+const BATCH_MAX: usize = 256;
+
+/// The most bytes of unfinished commands and unread replies before a login.
+const ANONYMOUS_BYTES_MAX: usize = 16 * 1024;
+
+pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot) {
+    let address = arriving.address();
+    let opened = async {
+        let stream = arriving.attach().await.ok()?;
+        let Accepted { stream, security } = match &shared.tls {
+            Some(tls) => {
+                tls.accept(stream).await.inspect_err(|error| shared.gateway.audit_handshake(address, error)).ok()?
+            }
+            None => Accepted::plaintext(stream),
+        };
+        Some((stream, Session::open(&shared, address, security).await))
+    };
+    let opened = tokio::select! {
+        biased;
+        opened = timeout(if slot.is_admitted() { HANDSHAKE_TIMEOUT } else { LINGER }, opened) => opened.ok().flatten(),
+        () = slot.state.replaced() => None,
+    };
+    let Some((stream, mut session)) = opened else {
+        return;
+    };
+    if !slot.is_admitted() {
+        session.close_with("ERR max number of clients reached".into()).await;
+    }
+    let memory = Memory::new(&shared);
+    let mut connection =
+        Connection { shared: &shared, stream, session, input: BytesMut::new(), parser: Parser::default(), memory };
+    if connection.run(&slot.state).await.is_ok() {
+        let _ = timeout(HANDSHAKE_TIMEOUT, connection.close()).await;
+    }
+}
+
+struct Connection<'a> {
+    shared: &'a Shared,
+    stream: Box<dyn Stream>,
+    session: Session<'a>,
+    input: BytesMut,
+    parser: Parser,
+    memory: Memory<'a>,
+}
+
+impl Connection<'_> {
+    async fn run(&mut self, state: &ConnectionState) -> io::Result<()> {
+        let shared = self.shared;
+        let mut ending = pin!(async {
+            tokio::select! {
+                biased;
+                _ = shared.closed.wait() => {}
+                () = state.replaced() => {}
+            }
+        });
+        let mut has_backlog = false;
+        while !self.session.is_closing {
+            let may_go_on = self.check_memory().await;
+            // Only a connection that holds memory has to make progress.
+            let stuck =
+                async { if may_go_on { std::future::pending().await } else { sleep(HALF_FRAME_TIMEOUT).await } };
+            tokio::select! {
+                biased;
+                () = &mut ending => break,
+                is_open = poll_fn(|task| self.poll_io(task, may_go_on, has_backlog)) => if !is_open? { break },
+                () = stuck => return Err(io::ErrorKind::TimedOut.into()),
+            }
+            if may_go_on {
+                state.set_busy(self.session.is_logged_in(), shared.clock.now());
+                has_backlog = self.execute().await;
+                state
+                    .set_busy(self.session.is_subscribed() || self.session.output.len() > READ_LEN, shared.clock.now());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns false while the client has to read its replies first.
+    async fn check_memory(&mut self) -> bool {
+        let (unfinished, unread) = (self.input.len() + self.parser.held(), self.session.output.len());
+        let is_over = self.memory.is_exceeded_by(unfinished + unread + self.session.held());
+        if !self.session.is_logged_in() && unfinished + unread > ANONYMOUS_BYTES_MAX {
+            self.session.close_with("ERR Protocol error: unauthenticated bulk length".into()).await;
+        } else if is_over && unread == 0 {
+            let limit = self.shared.bytes_max;
+            self.session
+                .close_with(
+                    format!("OOM not executed: Redis clients hold all {limit} bytes of this node's memory for them")
+                        .into(),
+                )
+                .await;
+        }
+        !is_over && unread < SESSION_ANSWER_BYTES_MAX
+    }
+
+    /// Writes, and is ready once there may be more to do. Returns false at the end of the input.
+    fn poll_io(&mut self, task: &mut Context<'_>, may_go_on: bool, has_backlog: bool) -> Poll<io::Result<bool>> {
+        let unread = self.session.output.len();
+        let _ = self.poll_write(task)?;
+        let has_freed_memory = self.session.output.len() < unread && (unread > READ_LEN || !may_go_on);
+        if has_freed_memory || self.session.is_closing || may_go_on && has_backlog {
+            return Poll::Ready(Ok(true));
+        }
+        if !may_go_on {
+            return Poll::Pending;
+        }
+        if self.input.capacity() - self.input.len() < READ_LEN / 4 {
+            self.input.reserve(READ_LEN);
+        }
+        if let Poll::Ready(len) = pin!(self.stream.read_buf(&mut self.input)).poll(task)? {
+            return Poll::Ready(Ok(len > 0));
+        }
+        // A slow subscriber holds one batch of notifications.
+        if self.session.output.len() > 0 {
+            Poll::Pending
+        } else {
+            self.session.poll_notifications(task).map(|()| Ok(true))
+        }
+    }
+
+    fn poll_write(&mut self, task: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let output = &mut self.session.output;
+        while output.len() > 0 {
+            match ready!(Pin::new(&mut self.stream).poll_write(task, output.front()))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                len => output.written(len),
+            }
+        }
+        Pin::new(&mut self.stream).poll_flush(task)
+    }
+
+    /// Executes one batch, and returns whether more commands may have arrived.
+    async fn execute(&mut self) -> bool {
+        let (arrived, unread) = (self.input.len(), self.session.output.len());
+        let mut room = if self.memory.is_short() { 1 } else { BATCH_MAX };
+        self.session.begin_batch();
+        while room > 0 && !self.session.is_closing {
+            match self.parser.next(&mut self.input) {
+                Ok(Some(words)) => self.session.accept(words).await,
+                Ok(None) => break,
+                Err(failure) => self.session.close_with(failure).await,
+            }
+            // A command that has replied at once may have taken its time, or much memory.
+            room = if self.session.output.len() > unread || self.session.is_batch_full() { 0 } else { room - 1 };
+        }
+        self.session.flush().await;
+        if arrived > 4 * READ_LEN && self.input.len() < READ_LEN {
+            // The rest would keep the buffer of a long command.
+            self.input = BytesMut::from(&self.input[..]);
+        }
+        tokio::task::coop::consume_budget().await;
+        room == 0
+    }
+
+    async fn close(&mut self) -> io::Result<()> {
+        poll_fn(|task| self.poll_write(task)).await?;
+        self.stream.shutdown().await?;
+        timeout(LINGER, tokio::io::copy(&mut self.stream, &mut tokio::io::sink())).await?.map(drop)
+    }
+}

@@ -1,0 +1,213 @@
+//! Runs the calls of a batch on a bucket: one request for each key, all at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::bucket::Bucket;
+use cartwheel::coordination::KeyRequest;
+use cartwheel::limits::{KEY_LEN_CEILING, N_DEFAULT, SESSION_ANSWER_BYTES_MAX, VALUE_LEN_CEILING};
+use cartwheel::message::client::{ClientReply, Expiry, Get, Got, Operation, Put, QuorumOptions, RequestError};
+use cartwheel::message::{Message, decode};
+use cartwheel::redis::{Call, Effect, Environment, Failure, Key, Reply};
+use cartwheel::version::{ConflictRule, Issued, Stamp};
+use cartwheel_actors::{Caller, Gateway};
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use crate::batch::Group;
+use crate::errors;
+
+/// The bucket that is created at its first use.
+const DEFAULT_BUCKET: &str = "redis";
+
+/// The keys of one connection in flight.
+const KEYS_AT_ONCE: usize = 256;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+pub struct Database<'a> {
+    pub gateway: &'a Gateway,
+    pub caller: &'a Caller,
+    pub bucket: Arc<Bucket>,
+    pub deadline: Instant,
+}
+
+/// The key of a `WATCH`.
+#[derive(Debug)]
+pub struct Watched {
+    pub key: Bytes,
+    /// `None` before the first read.
+    pub version: Option<u64>,
+    /// A missing key has no version, so a value that came and went counts only if this connection has seen it.
+    pub is_touched: bool,
+    /// Whether the calls run only if the key still has the version.
+    pub guards: bool,
+}
+
+/// The replies to the calls of a group, and the version of its key afterwards.
+type Ran = Result<(Vec<Reply>, Option<u64>), RequestError>;
+
+impl<'a> Database<'a> {
+    pub async fn open(
+        gateway: &'a Gateway,
+        caller: &'a Caller,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<Self, Failure> {
+        gateway.authorize(caller, Get::KIND, Some(name)).map_err(errors::of_read)?;
+        let bucket = match gateway.bucket(name, 1000).await {
+            Err(RequestError::UnknownBucket { .. }) if name == DEFAULT_BUCKET => {
+                Box::pin(gateway.provide(default_bucket(), 2500)).await
+            }
+            found => found,
+        };
+        let bucket = bucket.map_err(errors::of_read)?;
+        if !bucket.conflict.keeps_greatest_stamp() {
+            return Err(format!("ERR the bucket {name:?} keeps siblings: a database needs a bucket with --linearizable or --conflict lww").into());
+        }
+        Ok(Self { gateway, caller, bucket, deadline })
+    }
+
+    /// The time for a request, which is never zero.
+    pub fn remaining_ms(&self) -> u32 {
+        (self.deadline.saturating_duration_since(Instant::now()).as_millis() as u32).max(1)
+    }
+
+    /// One reply for each call.
+    pub async fn run(&self, calls: Vec<(Bytes, Call)>, mut watched: Option<&mut Watched>) -> Vec<Reply> {
+        let mut replies = vec![Reply::Nil; calls.len()];
+        let guard = watched.as_ref().filter(|watched| watched.guards).and_then(|watched| watched.version);
+        let mut bytes = 0;
+        for groups in Group::of(calls).chunks(KEYS_AT_ONCE) {
+            let outcomes = if bytes > SESSION_ANSWER_BYTES_MAX {
+                vec![
+                    Err(RequestError::AnswerTooLarge { len: bytes as u64, limit: SESSION_ANSWER_BYTES_MAX as u64 });
+                    groups.len()
+                ]
+            } else {
+                self.run_groups(groups, guard).await
+            };
+            for (group, outcome) in groups.iter().zip(outcomes) {
+                watched
+                    .iter_mut()
+                    .filter(|watched| watched.key == group.key)
+                    .for_each(|watched| watched.observe(group, &outcome));
+                let failure = |error| if group.writes() { errors::of_write(error) } else { errors::of_read(error) };
+                let own =
+                    outcome.map_or_else(|error| vec![Reply::Error(failure(error)); group.calls.len()], |(own, _)| own);
+                for ((index, _), reply) in group.calls.iter().zip(own) {
+                    bytes += reply.size();
+                    replies[*index] = reply;
+                }
+            }
+        }
+        replies
+    }
+
+    /// Repeats the requests that were refused for a passing reason.
+    async fn run_groups(&self, groups: &[Group], guard: Option<u64>) -> Vec<Ran> {
+        let mut outcomes = self.attempt(groups.iter(), guard).await;
+        loop {
+            let is_passing =
+                |at: &usize| outcomes[*at].as_ref().is_err_and(|error| errors::is_passing(error, groups[*at].writes()));
+            let again: Vec<_> = (0..groups.len()).filter(is_passing).collect();
+            // A write with little time would end in doubt.
+            if again.is_empty() || self.remaining_ms() < 1000 {
+                return outcomes;
+            }
+            sleep(RETRY_PAUSE).await;
+            let repeated = Box::pin(self.attempt(again.iter().map(|at| &groups[*at]), guard)).await;
+            again.into_iter().zip(repeated).for_each(|(at, outcome)| outcomes[at] = outcome);
+        }
+    }
+
+    async fn attempt(&self, groups: impl Iterator<Item = &Group> + Clone, guard: Option<u64>) -> Vec<Ran> {
+        let Bucket { ttl_ms, value_len_max, .. } = *self.bucket;
+        let seed = u128::from_be_bytes(self.gateway.request_id().0) as u64;
+        let environment = Environment { now: self.gateway.time(), ttl_ms, value_len_max, seed };
+        if !self.bucket.is_linearizable() {
+            return join_all(groups.map(|group| Box::pin(self.run_on_last_writer(group, environment)))).await;
+        }
+        let requests = groups.clone().map(|group| self.request(group, guard, environment)).collect();
+        let outcomes = self.gateway.send_all(self.caller, requests, self.remaining_ms()).await;
+        groups.zip(outcomes).map(|(group, outcome)| finish(group, outcome?, environment)).collect()
+    }
+
+    fn request(&self, group: &Group, version: Option<u64>, environment: Environment) -> KeyRequest {
+        let (bucket, key, options) = (self.bucket.name.clone(), group.key.clone(), QuorumOptions::default());
+        if !group.writes() {
+            return KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: None });
+        }
+        let operation = match group.calls[0].1.plain_value().filter(|_| group.calls.len() == 1 && version.is_none()) {
+            Some(value) => Operation::store(value.clone(), Bytes::new()),
+            None => Operation::Commands { calls: Call::encode_all(group.calls.iter().map(|(_, call)| call)), version },
+        };
+        let issued = Some(Issued { stamp: Stamp::next(environment.now, Stamp::ZERO), is_final: false });
+        KeyRequest::Put(Put {
+            bucket,
+            key,
+            operation,
+            request: self.gateway.request_id(),
+            options,
+            issued,
+            expiry: None,
+        })
+    }
+
+    /// Runs the calls here, and writes their result. The result of the allowed calls does not depend on what they read.
+    async fn run_on_last_writer(&self, group: &Group, environment: Environment) -> Ran {
+        let mut request = self.gateway.key(self.caller, &self.bucket.name, group.key.clone(), self.remaining_ms());
+        let has = |effect| group.calls.iter().any(|(_, call)| call.effect() == effect);
+        let reads = has(Effect::Read) || has(Effect::Delete);
+        let mut key =
+            Key::new(if reads { request.get(Bytes::new(), None).await?.values.pop() } else { None }, environment);
+        let run = |(_, call): &(usize, Call)| {
+            if call.effect() != Effect::Update {
+                return call.run(&mut key);
+            }
+            self.gateway.count_refused_command(call.name());
+            let (command, bucket) = (call.name(), &self.bucket.name);
+            Reply::Error(format!("ERR this '{command}' reads and then writes, which the last-writer-wins bucket {bucket:?} can't do atomically: use a database with a linearizable bucket").into())
+        };
+        let replies = group.calls.iter().map(run).collect();
+        // The read may have missed a value, so a delete is always written.
+        match (key.is_changed || has(Effect::Delete)).then(|| key.into_value()) {
+            Some(Some(value)) => _ = request.replace(value.value.clone(), None, Expiry::kept([&value])).await?,
+            Some(None) => _ = request.delete(Bytes::new(), None).await?,
+            None => {}
+        }
+        Ok((replies, None))
+    }
+}
+
+fn finish(group: &Group, reply: ClientReply, environment: Environment) -> Ran {
+    if !group.writes() {
+        let Got { mut values, version, .. } = reply.into_got().map_err(RequestError::bad_reply)?;
+        let mut key = Key::new(values.pop(), environment);
+        return Ok((group.calls.iter().map(|(_, call)| call.run(&mut key)).collect(), version));
+    }
+    let done = reply.into_put().map_err(RequestError::bad_reply)?;
+    let replies = done.replies.map_or_else(|| Ok(vec![Reply::Ok]), |replies| decode(Put::KIND, &replies));
+    Ok((replies.map_err(RequestError::bad_reply)?, done.version))
+}
+
+impl Watched {
+    fn observe(&mut self, group: &Group, outcome: &Ran) {
+        self.is_touched |= match outcome {
+            Ok(_) if self.guards && group.writes() => false,
+            Ok((_, version)) => *self.version.get_or_insert(version.unwrap_or(0)) != version.unwrap_or(0),
+            Err(error) => self.version.is_none() || matches!(error, RequestError::ConditionFailed { .. }),
+        };
+    }
+}
+
+fn default_bucket() -> Bucket {
+    Bucket {
+        name: DEFAULT_BUCKET.to_owned(),
+        conflict: ConflictRule::Linearizable,
+        key_len_max: KEY_LEN_CEILING,
+        value_len_max: VALUE_LEN_CEILING,
+        ..Bucket::default_bucket(N_DEFAULT)
+    }
+}

@@ -1,0 +1,32 @@
+//! The errors of the cluster as Redis errors. No code here makes a client library repeat a write by itself.
+
+use cartwheel::message::client::{ErrorKind, RequestError};
+use cartwheel::redis::Failure;
+
+pub fn of_read(error: RequestError) -> Failure {
+    let code = match (&error, error.kind()) {
+        (RequestError::Unauthenticated { .. }, _) => "NOAUTH",
+        (RequestError::Forbidden { .. }, _) => "NOPERM",
+        (RequestError::DiskFull { .. }, _) => "OOM",
+        (RequestError::WrongStamp { .. }, _)
+        | (_, ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown) => "TRYAGAIN",
+        _ => "ERR",
+    };
+    format!("{code} {error}").into()
+}
+
+pub fn of_write(error: RequestError) -> Failure {
+    if error.leaves_the_outcome_open() {
+        return format!("INDOUBT the command may or may not have been applied: {error}").into();
+    }
+    of_read(error)
+}
+
+/// Whether a request has had no effect, and may succeed a moment later, as during a start or a failover.
+pub fn is_passing(error: &RequestError, is_write: bool) -> bool {
+    match error {
+        RequestError::WrongStamp { .. } => true,
+        RequestError::DiskFull { .. } | RequestError::Restoring { .. } | RequestError::OwnersDown { .. } => false,
+        _ => error.is_worth_a_retry() && !(is_write && error.leaves_the_outcome_open()),
+    }
+}

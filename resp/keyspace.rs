@@ -1,0 +1,86 @@
+//! The commands on a whole database. Keys are listed in the order of their 64-bit hashes, so the cursor of `SCAN` is a
+//! hash: it needs no table, never expires, and is good at any node.
+
+use bytes::Bytes;
+use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
+use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes};
+use cartwheel::redis::{Failure, Glob, KeyCommand, Reply, ScanOptions, is, printable};
+
+use crate::database::Database;
+use crate::errors;
+
+/// `DBSIZE` counts up to this many keys, and estimates larger numbers.
+const COUNTED_MAX: usize = 10_000;
+
+/// The time that a further page of `KEYS` needs.
+const PAGE_MS: u32 = 500;
+
+impl Database<'_> {
+    /// The keys from a hash on that pass the options, and the hash at which to go on; zero at the end.
+    async fn page(&self, from: u64, options: &ScanOptions) -> Result<(Vec<Bytes>, u64), Failure> {
+        let listed = self.gateway.list_from(self.caller, &self.bucket, (from, options.count), self.remaining_ms());
+        let (mut keys, next) = listed.await.map_err(errors::of_read)?;
+        keys.retain(|key| options.matches(key));
+        // A listing has a key as long as one owner has missed its delete.
+        let call = KeyCommand::named(b"type").and_then(|command| command.call(Vec::new()));
+        let types = self.run(keys.iter().cloned().zip(call.into_iter().cycle()).collect(), None).await;
+        let wanted = keys.into_iter().zip(types).filter_map(|(key, reply)| match reply {
+            Reply::Error(failure) => Some(Err(failure)),
+            Reply::Status(name) if name != "none" && options.of_type.as_ref().is_none_or(|own| is(own, &name)) => {
+                Some(Ok(key))
+            }
+            _ => None,
+        });
+        Ok((wanted.collect::<Result<_, _>>()?, next))
+    }
+
+    pub async fn scan(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {
+        let (from, options) = (ScanOptions::cursor(&arguments[0])?, ScanOptions::parse("scan", &arguments[1..])?);
+        let is_known =
+            |name: &Bytes| ["string", "hash", "set", "list", "zset", "stream"].iter().any(|known| is(name, known));
+        if let Some(name) = options.of_type.as_ref().filter(|name| !is_known(name)) {
+            return Err(format!("ERR unknown type name '{}'", printable(name)).into());
+        }
+        let (keys, next) = self.page(from, &options).await?;
+        Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys.into_iter().map(Reply::Bulk).collect())]))
+    }
+
+    /// `None` if the keys are over `count_max`, or take too long.
+    async fn all(&self, pattern: Option<Glob>, count_max: usize) -> Result<Option<Vec<Reply>>, Failure> {
+        let options = ScanOptions { pattern, count: LIST_LIMIT_MAX, of_type: None, without_values: false };
+        let (mut all, mut bytes, mut from) = (Vec::new(), 0, 0);
+        while all.len() <= count_max && bytes <= REDIS_REPLY_LEN_MAX && self.remaining_ms() > PAGE_MS {
+            let (keys, next) = self.page(from, &options).await?;
+            all.extend(keys.into_iter().map(Reply::Bulk).inspect(|key| bytes += key.size()));
+            from = next;
+            if next == 0 {
+                return Ok(Some(all));
+            }
+        }
+        Ok(None)
+    }
+
+    pub async fn keys(&self, pattern: &[u8]) -> Result<Reply, Failure> {
+        let all = self.all(Some(Glob::new(pattern)?), usize::MAX).await?;
+        all.map(Reply::Array)
+            .ok_or_else(|| "ERR the database is too large for KEYS within 4 seconds and 32 MiB: use SCAN".into())
+    }
+
+    pub async fn size(&self) -> Result<Reply, Failure> {
+        if let Some(all) = self.all(None, COUNTED_MAX).await? {
+            return Ok(Reply::count(all.len()));
+        }
+        let sizes =
+            self.gateway.ask(self.caller, &BucketSizes {}, self.remaining_ms()).await.map_err(errors::of_read)?;
+        Ok(Reply::count(sizes.iter().find(|size| size.name == self.bucket.name).map_or(0, |size| size.keys as usize)))
+    }
+
+    pub async fn flush(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {
+        if arguments.len() > 1 || !arguments.iter().all(|option| is(option, "sync") || is(option, "async")) {
+            return Err(Failure::SYNTAX);
+        }
+        let truncate =
+            BucketChange { name: self.bucket.name.clone(), id: None, change: BucketEdit::Truncate, request: 0 };
+        self.gateway.ask(self.caller, &truncate, self.remaining_ms()).await.map(|_| Reply::Ok).map_err(errors::of_write)
+    }
+}

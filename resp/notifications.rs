@@ -1,0 +1,174 @@
+//! Keyspace notifications, from the change feeds of the databases. No other channel exists.
+
+use std::collections::BTreeMap;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel::message::client::{Event, EventKind, RequestError, Watch};
+use cartwheel::redis::{Failure, Glob, Reply, printable};
+use cartwheel_actors::{Caller, Gateway};
+use futures::stream::{self, LocalBoxStream, StreamExt};
+use tokio::time::{Instant, sleep};
+
+use crate::errors;
+use crate::shared::Shared;
+
+/// Each event is compared with each subscription of its connection.
+const SUBSCRIPTIONS_MAX: usize = 128;
+
+/// After this time without a batch, the connection ends with an error.
+const OUTAGE_MAX: Duration = Duration::from_secs(30);
+
+const WAIT_MS: u32 = 5000;
+const EVENTS: [&str; 3] = ["set", "del", "expired"];
+
+#[derive(Default)]
+pub struct Subscriptions<'a> {
+    /// By whether it is a pattern, and its text.
+    all: BTreeMap<(bool, Bytes), Subscription>,
+    feeds: BTreeMap<usize, LocalBoxStream<'a, Result<Vec<Event>, RequestError>>>,
+}
+
+struct Subscription {
+    pattern: Option<Glob>,
+    databases: Vec<usize>,
+}
+
+impl<'a> Subscriptions<'a> {
+    pub fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Returns once every later write will be notified.
+    pub async fn add(
+        &mut self,
+        shared: &'a Shared,
+        caller: &Caller,
+        name: &Bytes,
+        is_pattern: bool,
+    ) -> Result<Reply, Failure> {
+        if self.len() >= SUBSCRIPTIONS_MAX {
+            return Err(format!("ERR a connection has at most {SUBSCRIPTIONS_MAX} subscriptions: use a pattern").into());
+        }
+        let pattern = Some(Glob::new(name)?).filter(|_| is_pattern);
+        let reaches = |(database, _): &(usize, &str)| {
+            let space = format!("__keyspace@{database}__:");
+            let mut events = EVENTS.iter().map(|event| format!("__keyevent@{database}__:{event}"));
+            match &pattern {
+                Some(pattern) => {
+                    pattern.allows_prefix(space.as_bytes()) || events.any(|own| pattern.matches(own.as_bytes()))
+                }
+                None => name.starts_with(space.as_bytes()) || events.any(|own| own == *name),
+            }
+        };
+        let databases: Vec<_> = shared.config.buckets().enumerate().filter(reaches).collect();
+        if databases.is_empty() {
+            return Err(format!("ERR no message would come on '{}': the only channels are __keyspace@DB__:KEY, and __keyevent@DB__: with set, del or expired", printable(name)).into());
+        }
+        let mut feeds = BTreeMap::new();
+        for (database, bucket) in databases.iter().filter(|(database, _)| !self.feeds.contains_key(database)) {
+            feeds.insert(*database, follow(&shared.gateway, caller.clone(), bucket).await.map_err(errors::of_read)?);
+        }
+        self.feeds.append(&mut feeds);
+        let databases = databases.into_iter().map(|(database, _)| database).collect();
+        self.all.insert((is_pattern, Bytes::copy_from_slice(name)), Subscription { pattern, databases });
+        Ok(self.confirmation(if is_pattern { "psubscribe" } else { "subscribe" }, Some(name.clone())))
+    }
+
+    /// Without names, removes all channels or all patterns.
+    pub fn remove(&mut self, mut names: Vec<Bytes>, is_pattern: bool) -> Vec<Reply> {
+        let command = if is_pattern { "punsubscribe" } else { "unsubscribe" };
+        if names.is_empty() {
+            names.extend(self.all.keys().filter(|(own, _)| *own == is_pattern).map(|(_, name)| name.clone()));
+        }
+        let mut replies = Vec::from_iter(names.is_empty().then(|| self.confirmation(command, None)));
+        for name in names {
+            self.all.remove(&(is_pattern, name.clone()));
+            replies.push(self.confirmation(command, Some(name)));
+        }
+        self.feeds.retain(|database, _| self.all.values().any(|own| own.databases.contains(database)));
+        replies
+    }
+
+    fn confirmation(&self, command: &str, name: Option<Bytes>) -> Reply {
+        Reply::Push(vec![Reply::text(command), name.into(), Reply::count(self.len())])
+    }
+
+    /// The messages for the next batches of the feeds.
+    pub fn poll(&mut self, task: &mut Context<'_>) -> Poll<Result<Vec<Reply>, Failure>> {
+        let mut messages = None;
+        for (database, feed) in &mut self.feeds {
+            let Poll::Ready(Some(events)) = feed.poll_next_unpin(task) else {
+                continue;
+            };
+            let messages: &mut Vec<_> = messages.get_or_insert_default();
+            for (channel, message) in
+                events.map_err(errors::of_read)?.iter().flat_map(|event| published(*database, event))
+            {
+                messages.extend(self.all.iter().filter_map(|((_, name), own)| own.message(name, &channel, &message)));
+            }
+        }
+        messages.map_or(Poll::Pending, |messages| Poll::Ready(Ok(messages)))
+    }
+}
+
+impl Subscription {
+    fn message(&self, name: &Bytes, channel: &Bytes, message: &Bytes) -> Option<Reply> {
+        let head = match &self.pattern {
+            Some(pattern) => pattern.matches(channel).then(|| vec!["pmessage".into(), name.clone()])?,
+            None => (name == channel).then(|| vec!["message".into()])?,
+        };
+        Some(Reply::Push(head.into_iter().chain([channel.clone(), message.clone()]).map(Reply::Bulk).collect()))
+    }
+}
+
+/// The channels of an event, each with its message.
+fn published(database: usize, Event { key, kind, .. }: &Event) -> [(Bytes, Bytes); 2] {
+    let event = match kind {
+        EventKind::Put => "set",
+        EventKind::Delete => "del",
+        EventKind::Expire => "expired",
+    };
+    let space = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
+    [(space.into(), event.into()), (format!("__keyevent@{database}__:{event}").into(), key.clone())]
+}
+
+async fn follow<'a>(
+    gateway: &'a Gateway,
+    caller: Caller,
+    bucket: &str,
+) -> Result<LocalBoxStream<'a, Result<Vec<Event>, RequestError>>, RequestError> {
+    let first = Watch { bucket: bucket.to_owned(), from_now: true, limit: 100, ..Watch::default() };
+    let id = gateway.bucket(bucket, 1000).await?.id;
+    let cursor = gateway.ask(&caller, &first, 3000).await?.cursor;
+    let state = (gateway.clone(), caller, id, Watch { cursor, from_now: false, wait_ms: WAIT_MS, ..first });
+    let batches = stream::try_unfold(state, |(gateway, caller, mut id, mut watch)| async move {
+        // A task of its own ends the request even while the connection does not poll, so no credit waits for a slow client.
+        let node = gateway.node();
+        let batch = actix_rt::spawn(async move {
+            let began = Instant::now();
+            loop {
+                match gateway.ask(&caller, &watch, 2 * WAIT_MS).await {
+                    Ok(batch) => {
+                        return Ok(Some((
+                            batch.events,
+                            (gateway, caller, id, Watch { cursor: batch.cursor, ..watch }),
+                        )));
+                    }
+                    // After FLUSHDB, all keys are new.
+                    Err(error @ RequestError::StaleCursor { .. }) => {
+                        id = Some(gateway.bucket(&watch.bucket, 0).await?.id).filter(|new| *new != id).ok_or(error)?;
+                        watch.cursor.clear();
+                    }
+                    Err(error) if error.is_worth_a_retry() && began.elapsed() < OUTAGE_MAX => {
+                        sleep(Duration::from_millis(250)).await
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        });
+        batch.await.unwrap_or(Err(RequestError::Restarted { node }))
+    });
+    Ok(batches.boxed_local())
+}

@@ -1,0 +1,93 @@
+//! The replies that a connection has not written yet.
+
+use std::collections::VecDeque;
+use std::fmt::Write;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use cartwheel::redis::{Failure, Reply};
+
+/// A value of this length is queued by reference, and not copied.
+const SHARED_LEN: usize = 16 * 1024;
+
+#[derive(Default)]
+pub struct Output {
+    pub is_resp3: bool,
+    queued: VecDeque<Bytes>,
+    queued_len: usize,
+    last: BytesMut,
+}
+
+impl Output {
+    pub fn len(&self) -> usize {
+        self.queued_len + self.last.len()
+    }
+
+    /// The next bytes to write.
+    pub fn front(&self) -> &[u8] {
+        self.queued.front().map_or(&self.last, |bytes| bytes)
+    }
+
+    pub fn written(&mut self, len: usize) {
+        match self.queued.front_mut() {
+            Some(front) => {
+                front.advance(len);
+                self.queued_len -= len;
+                self.queued.pop_front_if(|front| front.is_empty());
+            }
+            None => self.last.advance(len),
+        }
+    }
+
+    pub fn push(&mut self, reply: Reply) {
+        match (reply, self.is_resp3) {
+            (Reply::Ok, _) => self.last.put_slice(b"+OK\r\n"),
+            (Reply::Status(text), _) => self.line('+', text),
+            (Reply::Error(Failure(text)), _) => self.line('-', text.replace(['\r', '\n'], " ")),
+            (Reply::Integer(number), _) => self.line(':', number),
+            (Reply::Bulk(bytes), _) => self.bulk(bytes),
+            (Reply::Nil | Reply::NilArray, true) => self.last.put_slice(b"_\r\n"),
+            (Reply::Nil, false) => self.last.put_slice(b"$-1\r\n"),
+            (Reply::NilArray, false) => self.last.put_slice(b"*-1\r\n"),
+            (Reply::Set(all), true) => self.list('~', all.len(), all),
+            (Reply::Map(all), true) => self.list('%', all.len() / 2, all),
+            (Reply::Push(all), true) => self.list('>', all.len(), all),
+            (Reply::Pairs(all), true) => {
+                self.push(Reply::Array(all.chunks(2).map(|pair| Reply::Array(pair.to_vec())).collect()))
+            }
+            (Reply::Array(all) | Reply::Set(all) | Reply::Map(all) | Reply::Push(all) | Reply::Pairs(all), _) => {
+                self.list('*', all.len(), all)
+            }
+        }
+        // An idle connection must not keep the buffer of a long reply.
+        if self.last.len() >= 2 * SHARED_LEN {
+            self.queue_last();
+        }
+    }
+
+    fn line(&mut self, mark: char, text: impl std::fmt::Display) {
+        // Writing to memory can't fail.
+        let _ = write!(self.last, "{mark}{text}\r\n");
+    }
+
+    fn list(&mut self, mark: char, len: usize, all: Vec<Reply>) {
+        self.line(mark, len);
+        all.into_iter().for_each(|reply| self.push(reply));
+    }
+
+    fn bulk(&mut self, bytes: Bytes) {
+        self.line('$', bytes.len());
+        if bytes.len() < SHARED_LEN {
+            self.last.put_slice(&bytes);
+        } else {
+            self.queue_last();
+            self.queued_len += bytes.len();
+            self.queued.push_back(bytes);
+        }
+        self.last.put_slice(b"\r\n");
+    }
+
+    fn queue_last(&mut self) {
+        self.queued_len += self.last.len();
+        self.queued.push_back(std::mem::take(&mut self.last).freeze());
+    }
+}

@@ -1,0 +1,72 @@
+//! The known Lua scripts of lock and cache libraries, each of which stands for a command on one key. No Lua runs.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use cartwheel::redis::{Failure, printable};
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+
+/// The [`fingerprint`] of each script, and its command.
+const KNOWN: &[(&str, &str)] = &[
+    // The `Lock` of redis-py and valkey-py: release, extend and reacquire, the last two in two versions.
+    ("3ad9a162dace07271ecd3d4fb06ce2c770f0a4f0", "delifeq"),
+    ("3249a0891fa9c61c5c1ce00c19ec17571b1ae5de", "script:extend"),
+    ("568f251ae144c32659f1faa8c727866b755df9e0", "script:extend"),
+    ("7654ce0abdcac51944dcd47b3792592d92a89c44", "script:renew"),
+    ("7bac02815679914e98a2d3abfc299e10f958a8cd", "script:compare-and-expire"),
+    // The usual compare-and-delete and compare-and-expire, as in pottery and aiocache; with and without `else`.
+    ("68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", "delifeq"),
+    ("9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", "script:compare-and-expire"),
+    ("3282598eeef4f5ca8a72be45b5abf53cb8a8d738", "delifeq"),
+    ("32f422988fa05890e7a585ffaa4b1d2a68afd30e", "script:compare-and-expire"),
+    ("ba8cbf0ef0d6ff0f14425c1ef69027c818650568", "script:time-left"),
+    // The increments of django-redis.
+    ("33d439506fbd7eb780ee8aeafcfbd7329fa4af9a", "script:increment-existing"),
+    ("4f6acf9158ab088369a532180d522a27cd382083", "incrby"),
+];
+
+/// The most spellings of known scripts that a node remembers. A client loads a forgotten script again.
+const LOADED_MAX: usize = 1024;
+
+/// The commands of the loaded scripts, by the SHA-1 of their texts.
+#[derive(Default)]
+pub struct Scripts(Mutex<BTreeMap<String, &'static str>>);
+
+impl Scripts {
+    /// Returns the SHA-1 and the command of a known script.
+    pub fn load(&self, text: &[u8]) -> Result<(String, &'static str), Failure> {
+        let fingerprint = fingerprint(text);
+        let unknown = || {
+            format!(
+                "ERR Cartwheel runs no Lua, and this script ({fingerprint}) is none of the lock and cache scripts that it knows"
+            )
+        };
+        let (_, command) = KNOWN.iter().find(|(known, _)| *known == fingerprint).ok_or_else(unknown)?;
+        let sha = sha1(text);
+        let mut loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if loaded.len() >= LOADED_MAX {
+            loaded.clear();
+        }
+        loaded.insert(sha.clone(), command);
+        Ok((sha, command))
+    }
+
+    pub fn find(&self, sha: &[u8]) -> Result<&'static str, Failure> {
+        let loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        loaded.get(&printable(sha).to_lowercase()).copied().ok_or_else(|| "NOSCRIPT No matching script.".into())
+    }
+}
+
+/// The SHA-1 of a script in lower case, with single quotes, and without comments, spaces and semicolons.
+fn fingerprint(text: &[u8]) -> String {
+    let text = String::from_utf8_lossy(text).to_ascii_lowercase().replace('"', "'");
+    // Code may follow a block comment on its line, so such a line stays whole.
+    let code = text
+        .split(['\n', '\r'])
+        .map(|line| line.split_once("--").filter(|(_, rest)| !rest.starts_with('[')).map_or(line, |(code, _)| code));
+    sha1(&Vec::from_iter(code.flat_map(str::bytes).filter(|byte| !byte.is_ascii_whitespace() && *byte != b';')))
+}
+
+fn sha1(bytes: &[u8]) -> String {
+    digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}

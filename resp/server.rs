@@ -1,0 +1,90 @@
+//! The listener of the Redis port. Its connections run on the threads of the shards, like those of native clients.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::admission::ConnectionLimits;
+use cartwheel::config::{Config, MemoryParts};
+use cartwheel::node::ShardId;
+use cartwheel_actors::runtime::Runtime;
+use cartwheel_actors::{Acceptor, Gateway};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use crate::connection;
+use crate::shared::Shared;
+
+/// How long the commands in flight may take once the listener is closed.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The requests of all connections in flight, for each shard. Further commands wait.
+const REQUESTS_PER_SHARD: usize = 1024;
+
+/// A running Redis port. It stops when this value is dropped.
+pub struct RespServer {
+    pub address: String,
+    stop: oneshot::Sender<()>,
+    ended: JoinHandle<()>,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("can't listen on {address} for the Redis protocol: {cause}")]
+pub struct ListenError {
+    address: String,
+    cause: io::Error,
+}
+
+impl RespServer {
+    /// Listens on `listen.redis`; `None` if the port is off. Call this once the node serves: some caches never write
+    /// again after their first write has failed.
+    pub async fn start(
+        config: &Config,
+        runtime: Runtime,
+        memory: MemoryParts,
+        gateway: &Gateway,
+    ) -> Result<Option<Self>, ListenError> {
+        let Some(address) = config.redis_address() else {
+            return Ok(None);
+        };
+        let Runtime { network, clock, tls, shards, .. } = runtime;
+        let listener = network.listen(address.clone()).await.map_err(|cause| ListenError { address, cause })?;
+        let idle_timeout = Duration::from_millis(config.clients.idle_timeout_ms.into());
+        let limits = ConnectionLimits { connections_max: config.clients.connections_max as usize, idle_timeout };
+        let acceptor = Acceptor::new("redis", Arc::clone(&clock), limits);
+        let shared = Arc::new(Shared {
+            gateway: gateway.with_credits(REQUESTS_PER_SHARD * usize::from(gateway.shards())),
+            config: config.redis.clone(),
+            tls,
+            clock,
+            scripts: Default::default(),
+            next_id: 1.into(),
+            bytes: 0.into(),
+            bytes_max: 2 * memory.http_bodies() as usize,
+            closed: Default::default(),
+        });
+        let mut turns = (0..gateway.shards()).cycle();
+        let (address, (stop, stopped)) = (listener.address(), oneshot::channel());
+        let ended = actix_rt::spawn(async move {
+            let serve = |arriving, slot| {
+                let shared = Arc::clone(&shared);
+                let serve = move || drop(actix_rt::spawn(connection::serve(shared, arriving, slot)));
+                shards.run(ShardId(turns.next().unwrap_or(0)), Box::new(serve));
+            };
+            let _stopped = acceptor.run(listener, stopped, serve).await;
+            let _ = shared.closed.set(());
+            while Arc::strong_count(&shared) > 1 {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        });
+        Ok(Some(Self { address, stop, ended }))
+    }
+
+    /// Closes the listener, and each connection after the replies to the commands that it has begun.
+    pub async fn close(self) {
+        drop(self.stop);
+        if tokio::time::timeout(CLOSE_TIMEOUT, self.ended).await.is_err() {
+            tracing::warn!("the node stops although Redis commands are in flight");
+        }
+    }
+}

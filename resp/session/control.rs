@@ -1,0 +1,128 @@
+//! The commands that wait for all earlier commands of their connection.
+
+use bytes::Bytes;
+use cartwheel::message::client::{Login, Password, RequestError};
+use cartwheel::redis::{Failure, Reply, integer, is, printable};
+
+use super::local::REDIS_VERSION;
+use super::{NO_LOGIN, Session};
+use crate::database::Watched;
+use crate::{errors, table};
+
+impl Session<'_> {
+    pub(super) async fn control(&mut self, name: &str, arguments: &[Bytes]) {
+        self.flush().await;
+        let is_pattern = name.starts_with('p');
+        let replies = match name {
+            "subscribe" | "psubscribe" => self.subscribe(arguments, is_pattern).await,
+            "unsubscribe" | "punsubscribe" => self.subscriptions.remove(arguments.to_vec(), is_pattern),
+            _ => vec![self.reply_to(name, arguments).await.unwrap_or_else(Reply::Error)],
+        };
+        replies.into_iter().for_each(|reply| self.output.push(reply));
+    }
+
+    async fn reply_to(&mut self, name: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
+        match (name, arguments) {
+            ("scan", _) => return self.database().await?.scan(arguments).await,
+            ("keys", [pattern]) => return self.database().await?.keys(pattern).await,
+            ("dbsize", _) => return self.database().await?.size().await,
+            ("flushdb", _) => return self.database().await?.flush(arguments).await,
+            ("hello", _) => return self.hello(arguments).await,
+            ("auth", [password]) => self.log_in(b"default", password).await?,
+            ("auth", [user, password]) => self.log_in(user, password).await?,
+            ("select", [number]) => self.select(number)?,
+            ("watch", _) => self.watch(arguments).await.inspect_err(|_| self.lacks_a_watch = true)?,
+            _ => self.is_closing = true,
+        }
+        Ok(Reply::Ok)
+    }
+
+    async fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<(), Failure> {
+        const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().filter(|text| text.len() <= 4096).ok_or(WRONG);
+        let login = Login { user: text(user)?, password: Password(text(password)?) };
+        match self.shared.gateway.login(self.address, &self.security, Some(login)).await {
+            Err(RequestError::Unauthenticated { .. }) => return Err(WRONG.into()),
+            caller => self.caller = Some(caller.map_err(errors::of_read)?),
+        }
+        Ok(())
+    }
+
+    async fn hello(&mut self, arguments: &[Bytes]) -> Result<Reply, Failure> {
+        let version = arguments.first().map_or(Ok(2 + i64::from(self.output.is_resp3)), |version| integer(version));
+        let version = version.map_err(|_| "ERR Protocol version is not an integer or out of range")?;
+        if !matches!(version, 2 | 3) {
+            return Err("NOPROTO unsupported protocol version".into());
+        }
+        let (mut options, mut login, mut name) = (arguments.get(1..).unwrap_or_default(), None, None);
+        loop {
+            match options {
+                [option, user, password, rest @ ..] if is(option, "auth") => {
+                    (login, options) = (Some((user, password)), rest)
+                }
+                [option, own, rest @ ..] if is(option, "setname") => (name, options) = (Some(own), rest),
+                [option, ..] => return Err(format!("ERR Syntax error in HELLO option '{}'", printable(option)).into()),
+                [] => break,
+            }
+        }
+        if let Some((user, password)) = login {
+            self.log_in(user, password).await?;
+        }
+        self.caller.as_ref().ok_or(NO_LOGIN)?;
+        name.map(|name| self.set_name(name)).transpose()?;
+        self.output.is_resp3 = version == 3;
+        let fields = [
+            ("server", Reply::text("cartwheel")),
+            ("version", Reply::text(REDIS_VERSION)),
+            ("proto", Reply::Integer(version)),
+            ("id", Reply::Integer(self.id.cast_signed())),
+            ("mode", Reply::text("standalone")),
+            ("role", Reply::text("master")),
+            ("modules", Reply::Array(Vec::new())),
+        ];
+        Ok(Reply::Map(fields.into_iter().flat_map(|(name, value)| [Reply::text(name), value]).collect()))
+    }
+
+    fn select(&mut self, number: &[u8]) -> Result<(), Failure> {
+        let number = integer(number).map(usize::try_from);
+        let bucket = number.clone().ok().and_then(|number| self.shared.config.buckets().nth(number.ok()?));
+        self.lacks_a_watch |= self.watched.take_if(|_| bucket != self.bucket).is_some();
+        self.bucket = bucket;
+        let unknown = || "ERR DB index is out of range: the setting redis.databases names the buckets".into();
+        number.and(bucket.map(drop).ok_or_else(unknown)).inspect_err(|_| self.count_refusal("select"))
+    }
+
+    async fn watch(&mut self, keys: &[Bytes]) -> Result<(), Failure> {
+        let key = Bytes::copy_from_slice(&keys[0]);
+        if keys.iter().chain(self.watched.as_ref().map(|watched| &watched.key)).any(|other| *other != key) {
+            self.count_refusal("watch");
+            return Err("CROSSSLOT WATCH takes only one key: atomicity is for one key".into());
+        }
+        if !self.database().await?.bucket.is_linearizable() {
+            self.count_refusal("watch");
+            return Err("ERR WATCH needs a database with a linearizable bucket".into());
+        }
+        self.watched.get_or_insert(Watched { key: key.clone(), version: None, is_touched: false, guards: false });
+        match self.run(vec![(key, table::call("exists", Vec::new())?)]).await.pop() {
+            Some(Reply::Error(failure)) => {
+                self.watched = None;
+                Err(failure)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// An error ends the command.
+    async fn subscribe(&mut self, names: &[Bytes], is_pattern: bool) -> Vec<Reply> {
+        let mut replies = Vec::new();
+        for (name, caller) in names.iter().zip(self.caller.iter().cycle()) {
+            replies
+                .push(self.subscriptions.add(self.shared, caller, name, is_pattern).await.unwrap_or_else(Reply::Error));
+            if let Some(Reply::Error(_)) = replies.last() {
+                self.count_refusal("subscribe");
+                break;
+            }
+        }
+        replies
+    }
+}

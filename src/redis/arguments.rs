@@ -1,0 +1,65 @@
+//! The arguments that several commands share.
+
+use bytes::Bytes;
+
+use super::glob::Glob;
+use super::reply::Failure;
+
+/// Whether an argument is this option, in any case.
+pub fn is(argument: &[u8], option: &str) -> bool {
+    argument.eq_ignore_ascii_case(option.as_bytes())
+}
+
+/// Takes only canonical text: no plus sign, no leading zero, and no `-0`.
+pub fn integer(text: &[u8]) -> Result<i64, Failure> {
+    let is_canonical = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]) && text.len() <= 20;
+    is_canonical.then(|| std::str::from_utf8(text).ok()?.parse().ok()).flatten().ok_or(Failure::NO_INTEGER)
+}
+
+pub(super) fn sum(total: i64, delta: i64) -> Result<i64, Failure> {
+    total.checked_add(delta).ok_or_else(|| "ERR increment or decrement would overflow".into())
+}
+
+/// The start of an argument, for an error.
+pub fn printable(argument: &[u8]) -> String {
+    String::from_utf8_lossy(&argument[..argument.len().min(128)]).replace(char::is_control, " ")
+}
+
+/// The options of `SCAN`, `HSCAN` and `SSCAN`.
+#[derive(Debug)]
+pub struct ScanOptions {
+    pub pattern: Option<Glob>,
+    pub count: u32,
+    pub of_type: Option<Bytes>,
+    pub without_values: bool,
+}
+
+impl ScanOptions {
+    pub fn cursor(text: &[u8]) -> Result<u64, Failure> {
+        std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()).ok_or_else(|| "ERR invalid cursor".into())
+    }
+
+    pub fn parse(command: &str, options: &[Bytes]) -> Result<Self, Failure> {
+        let mut parsed = Self { pattern: None, count: 10, of_type: None, without_values: false };
+        let mut options = options.iter();
+        while let Some(option) = options.next() {
+            let mut value = || options.next().ok_or(Failure::SYNTAX);
+            match &option.to_ascii_lowercase()[..] {
+                b"match" => parsed.pattern = Some(Glob::new(value()?)?),
+                b"count" => match integer(value()?)? {
+                    count @ 1.. => parsed.count = u32::try_from(count).unwrap_or(u32::MAX),
+                    _ => return Err(Failure::SYNTAX),
+                },
+                b"type" if command == "scan" => parsed.of_type = Some(value()?.clone()),
+                b"novalues" if command == "hscan" => parsed.without_values = true,
+                b"novalues" => return Err("ERR NOVALUES option can only be used in HSCAN".into()),
+                _ => return Err(Failure::SYNTAX),
+            }
+        }
+        Ok(parsed)
+    }
+
+    pub fn matches(&self, name: &[u8]) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| pattern.matches(name))
+    }
+}

@@ -1,0 +1,89 @@
+//! The reply to a command, in either version of the protocol.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    Ok,
+    Status(Cow<'static, str>),
+    Error(Failure),
+    Integer(i64),
+    Bulk(Bytes),
+    #[default]
+    Nil,
+    NilArray,
+    Array(Vec<Reply>),
+    Set(Vec<Reply>),
+    /// Names and values in turn.
+    Map(Vec<Reply>),
+    /// Names and values in turn, which RESP3 sends as an array of pairs.
+    Pairs(Vec<Reply>),
+    Push(Vec<Reply>),
+}
+
+/// An error reply: a code in upper case, a space, and a text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure(pub Cow<'static, str>);
+
+pub(super) type Outcome = Result<Reply, Failure>;
+
+impl Failure {
+    pub const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
+    pub const NO_INTEGER: Self = Self(Cow::Borrowed("ERR value is not an integer or out of range"));
+    pub const WRONG_TYPE: Self =
+        Self(Cow::Borrowed("WRONGTYPE Operation against a key holding the wrong kind of value"));
+
+    pub fn arity(command: &str) -> Self {
+        format!("ERR wrong number of arguments for '{command}' command").into()
+    }
+}
+
+impl From<&'static str> for Failure {
+    fn from(text: &'static str) -> Self {
+        Self(text.into())
+    }
+}
+
+impl From<String> for Failure {
+    fn from(text: String) -> Self {
+        Self(text.into())
+    }
+}
+
+impl Reply {
+    pub fn text(text: impl Into<String>) -> Self {
+        Self::Bulk(text.into().into())
+    }
+
+    pub fn count(count: usize) -> Self {
+        Self::Integer(count as i64)
+    }
+
+    /// About the bytes that the reply takes in memory.
+    pub fn size(&self) -> usize {
+        size_of::<Self>()
+            + match self {
+                Self::Bulk(bytes) => bytes.len(),
+                Self::Status(text) | Self::Error(Failure(text)) => text.len(),
+                Self::Array(all) | Self::Set(all) | Self::Map(all) | Self::Pairs(all) | Self::Push(all) => {
+                    all.iter().map(Self::size).sum()
+                }
+                Self::Ok | Self::Integer(_) | Self::Nil | Self::NilArray => 0,
+            }
+    }
+}
+
+impl From<bool> for Reply {
+    fn from(is_true: bool) -> Self {
+        Self::Integer(is_true.into())
+    }
+}
+
+impl From<Option<Bytes>> for Reply {
+    fn from(value: Option<Bytes>) -> Self {
+        value.map_or(Self::Nil, Self::Bulk)
+    }
+}

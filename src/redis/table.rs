@@ -1,0 +1,210 @@
+//! The table of the commands on one key, and a list of calls as it travels to a proposer.
+//!
+//! ```text
+//!   [ [name, argument, …], … ]          MessagePack, all as byte strings, and without the key
+//! ```
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+
+use super::arguments::integer;
+use super::expiry::Unit::{Ex, ExAt, Px, PxAt};
+use super::key::Key;
+use super::key::Type::{Hash, Set};
+use super::reply::{Outcome, Reply};
+use super::{expiry, hashes, scripts, sets, strings};
+use crate::limits::{REDIS_ARGUMENTS_MAX, REDIS_REPLY_LEN_MAX};
+use Effect::{Delete, Overwrite, Read, Update};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Read,
+    /// Neither the new value nor the reply depends on the old value.
+    Overwrite,
+    /// Only the reply depends on the old value.
+    Delete,
+    /// The command reads and then writes, which needs a linearizable bucket.
+    Update,
+}
+
+#[derive(Debug)]
+pub struct KeyCommand {
+    /// In lower case. A name with a colon stands for a known script.
+    pub name: &'static str,
+    /// The number of arguments after the key.
+    pub arguments: RangeInclusive<usize>,
+    pub effect: Effect,
+    run: fn(&mut Key, &[Bytes]) -> Outcome,
+}
+
+const MANY: usize = usize::MAX;
+
+const fn row(
+    name: &'static str,
+    arguments: RangeInclusive<usize>,
+    effect: Effect,
+    run: fn(&mut Key, &[Bytes]) -> Outcome,
+) -> KeyCommand {
+    KeyCommand { name, arguments, effect, run }
+}
+
+/// The most frequent commands come first.
+pub static KEY_COMMANDS: &[KeyCommand] = &[
+    row("get", 0..=0, Read, |key, _| key.string().map(Reply::from)),
+    row("set", 1..=MANY, Overwrite, strings::set),
+    row("del", 0..=0, Delete, |key, _| Ok(key.delete().into())),
+    row("exists", 0..=0, Read, |key, _| Ok(key.exists().into())),
+    row("mget", 0..=0, Read, |key, _| Ok(key.string().ok().flatten().into())),
+    row("incr", 0..=0, Update, |key, _| strings::increment(key, 1)),
+    row("incrby", 1..=1, Update, |key, with| strings::increment(key, integer(&with[0])?)),
+    row("decr", 0..=0, Update, |key, _| strings::increment(key, -1)),
+    row("decrby", 1..=1, Update, strings::decrby),
+    row("incrbyfloat", 1..=1, Update, strings::incrbyfloat),
+    row("setex", 2..=2, Overwrite, |key, with| strings::setex(key, with, Ex, "setex")),
+    row("psetex", 2..=2, Overwrite, |key, with| strings::setex(key, with, Px, "psetex")),
+    row("setnx", 1..=1, Update, strings::setnx),
+    row("getset", 1..=1, Update, strings::getset),
+    row("getdel", 0..=0, Update, strings::getdel),
+    row("getex", 0..=MANY, Update, strings::getex),
+    row("delifeq", 1..=1, Update, strings::delifeq),
+    row("delex", 0..=MANY, Update, strings::delex),
+    row("digest", 0..=0, Read, |key, _| strings::digest(key).map(Reply::from)),
+    row("strlen", 0..=0, Read, |key, _| strings::len(key).map(Reply::count)),
+    row("append", 1..=1, Update, strings::append),
+    row("getrange", 2..=2, Read, strings::getrange),
+    row("substr", 2..=2, Read, strings::getrange),
+    row("setrange", 2..=2, Update, strings::setrange),
+    row("type", 0..=0, Read, |key, _| Ok(Reply::Status(key.type_name().into()))),
+    row("expire", 1..=MANY, Update, |key, with| expiry::expire(key, with, Ex, "expire")),
+    row("pexpire", 1..=MANY, Update, |key, with| expiry::expire(key, with, Px, "pexpire")),
+    row("expireat", 1..=MANY, Update, |key, with| expiry::expire(key, with, ExAt, "expireat")),
+    row("pexpireat", 1..=MANY, Update, |key, with| expiry::expire(key, with, PxAt, "pexpireat")),
+    row("persist", 0..=0, Update, expiry::persist),
+    row("ttl", 0..=0, Read, |key, _| expiry::ttl(key, Ex)),
+    row("pttl", 0..=0, Read, |key, _| expiry::ttl(key, Px)),
+    row("expiretime", 0..=0, Read, |key, _| expiry::ttl(key, ExAt)),
+    row("pexpiretime", 0..=0, Read, |key, _| expiry::ttl(key, PxAt)),
+    row("hget", 1..=1, Read, |key, with| hashes::field(key, &with[0]).map(Reply::from)),
+    row("hset", 2..=MANY, Update, |key, with| hashes::hset(key, with, "hset")),
+    row("hmset", 2..=MANY, Update, |key, with| hashes::hset(key, with, "hmset").map(|_| Reply::Ok)),
+    row("hsetnx", 2..=2, Update, hashes::hsetnx),
+    row("hmget", 1..=MANY, Read, hashes::hmget),
+    row("hgetall", 0..=0, Read, hashes::hgetall),
+    row("hdel", 1..=MANY, Update, |key, with| key.remove(Hash, with).map(Reply::count)),
+    row("hgetdel", 3..=MANY, Update, hashes::hgetdel),
+    row("hexists", 1..=1, Read, |key, with| Ok(hashes::field(key, &with[0])?.is_some().into())),
+    row("hstrlen", 1..=1, Read, |key, with| Ok(Reply::count(hashes::field(key, &with[0])?.unwrap_or_default().len()))),
+    row("hlen", 0..=0, Read, |key, _| Ok(Reply::count(key.items(Hash)?.len()))),
+    row("hkeys", 0..=0, Read, |key, _| sets::names(key, Hash).map(Reply::Array)),
+    row("hvals", 0..=0, Read, hashes::hvals),
+    row("hincrby", 2..=2, Update, hashes::hincrby),
+    row("hincrbyfloat", 2..=2, Update, hashes::hincrbyfloat),
+    row("hrandfield", 0..=MANY, Read, hashes::hrandfield),
+    row("hscan", 1..=MANY, Read, |key, with| sets::scan(key, with, Hash)),
+    row("sadd", 1..=MANY, Update, sets::sadd),
+    row("srem", 1..=MANY, Update, |key, with| key.remove(Set, with).map(Reply::count)),
+    row("smembers", 0..=0, Read, |key, _| sets::names(key, Set).map(Reply::Set)),
+    row("sismember", 1..=1, Read, |key, with| Ok(key.items(Set)?.get(&with[0]).is_some().into())),
+    row("smismember", 1..=MANY, Read, sets::smismember),
+    row("scard", 0..=0, Read, |key, _| Ok(Reply::count(key.items(Set)?.len()))),
+    row("spop", 0..=MANY, Update, sets::spop),
+    row("srandmember", 0..=MANY, Read, sets::srandmember),
+    row("sscan", 1..=MANY, Read, |key, with| sets::scan(key, with, Set)),
+    row("script:compare-and-expire", 2..=2, Update, scripts::compare_and_expire),
+    row("script:renew", 2..=2, Update, scripts::renew),
+    row("script:extend", 3..=3, Update, scripts::extend),
+    row("script:time-left", 1..=1, Read, scripts::time_left),
+    row("script:increment-existing", 1..=1, Update, scripts::increment_existing),
+];
+
+impl KeyCommand {
+    pub fn named(name: &[u8]) -> Option<&'static Self> {
+        KEY_COMMANDS.iter().find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()))
+    }
+
+    /// `None` for a wrong number of arguments.
+    pub fn call(&'static self, arguments: Vec<Bytes>) -> Option<Call> {
+        self.arguments.contains(&arguments.len()).then_some(Call { command: self, arguments })
+    }
+}
+
+impl PartialEq for KeyCommand {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for KeyCommand {}
+
+/// A command with a valid number of arguments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Call {
+    command: &'static KeyCommand,
+    arguments: Vec<Bytes>,
+}
+
+impl Call {
+    pub fn name(&self) -> &'static str {
+        self.command.name
+    }
+
+    pub fn effect(&self) -> Effect {
+        if self.name() == "set" && strings::set_reads(&self.arguments) { Update } else { self.command.effect }
+    }
+
+    /// The value of a `SET` without options, which is an ordinary put.
+    pub fn plain_value(&self) -> Option<&Bytes> {
+        self.arguments.first().filter(|_| self.arguments.len() == 1 && self.name() == "set")
+    }
+
+    /// Whether the call may take more disk space. A full disk refuses no other call.
+    pub fn may_grow(&self) -> bool {
+        let frees = ["del", "expire", "srem", "spop"].iter().any(|word| self.name().contains(word));
+        self.command.effect != Read && !frees
+    }
+
+    /// A failed command changes nothing.
+    pub fn run(&self, key: &mut Key) -> Reply {
+        let over = || {
+            Reply::Error(format!("ERR not executed: the commands on this key in one pipeline or transaction are over the limit of {REDIS_REPLY_LEN_MAX} bytes").into())
+        };
+        if key.work > REDIS_REPLY_LEN_MAX {
+            return over();
+        }
+        let reply = (self.command.run)(key, &self.arguments).unwrap_or_else(Reply::Error);
+        key.settle();
+        let size = reply.size();
+        key.work += size;
+        // Only a read can repeat a value, and so have a longer reply than any value.
+        if size > REDIS_REPLY_LEN_MAX { over() } else { reply }
+    }
+
+    pub fn encode_all<'a>(calls: impl ExactSizeIterator<Item = &'a Self>) -> Bytes {
+        let mut out = Vec::with_capacity(64);
+        // Writing to memory can't fail.
+        let _ = rmp::encode::write_array_len(&mut out, calls.len() as u32);
+        for call in calls {
+            let _ = rmp::encode::write_array_len(&mut out, call.arguments.len() as u32 + 1);
+            let _ = rmp::encode::write_bin(&mut out, call.name().as_bytes());
+            call.arguments.iter().for_each(|argument| _ = rmp::encode::write_bin(&mut out, argument));
+        }
+        out.into()
+    }
+
+    /// `None` for malformed bytes, an unknown command, or too many arguments.
+    pub fn decode_all(encoded: &Bytes) -> Option<Vec<Self>> {
+        let mut rest = &encoded[..];
+        let mut room = 4 * REDIS_ARGUMENTS_MAX;
+        let calls = (0..rmp::decode::read_array_len(&mut rest).ok()?).map(|_| {
+            let words = rmp::decode::read_array_len(&mut rest).ok()?;
+            room = room.checked_sub(words as usize)?;
+            let mut words = (0..words).map(|_| {
+                let len = rmp::decode::read_bin_len(&mut rest).ok()?;
+                Some(encoded.slice_ref(rest.split_off(..len as usize)?))
+            });
+            KeyCommand::named(&words.next()??)?.call(words.collect::<Option<_>>()?)
+        });
+        calls.collect()
+    }
+}
