@@ -11,7 +11,7 @@ use cartwheel::key::PartitionId;
 use cartwheel::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
 use cartwheel::listing::Excerpt;
 use cartwheel::message::client::RequestError;
-use cartwheel::message::feed::{Changes, ChangesRead, Wanted};
+use cartwheel::message::feed::{Changes, ChangesRead, FeedId, Wanted};
 use cartwheel::message::replica::ReplicaList;
 use cartwheel::store::{Range, RangeRead, SliceId, StoredKey, successor};
 use cartwheel::version::Record;
@@ -31,7 +31,7 @@ pub async fn changes(
     let unknown = || RequestError::NotServing { node: node.node, cause: "it does not know the feed".to_owned() };
     let bucket = ring.bucket_of(feed.bucket).filter(|_| ring.feed_of(feed.bucket) == Some(feed)).ok_or_else(unknown)?;
     let source = Source { node: &node, bucket };
-    source.wait_for(&wanted).await?;
+    source.wait_for(feed, &wanted).await?;
     let mut reply = source.reply();
     match wanted {
         Wanted::Ends => reply.logs = node.log.read(ChangeLog::ends),
@@ -40,7 +40,9 @@ pub async fn changes(
             let blocks = source.read(read.range.take()).await?;
             read.reply(blocks, &mut reply);
         }
-        Wanted::Records { partitions, from, until } => source.records(&partitions, from..until, &mut reply).await?,
+        Wanted::Records { partitions, from, until, limit } => {
+            source.records(&partitions, from..until, limit, &mut reply).await?
+        }
     }
     // Take the view after the read: cleanup may have dropped a slice meanwhile.
     Ok(Changes { view: node.ring().layout().view(), ..reply })
@@ -52,18 +54,23 @@ struct Source<'a> {
 }
 
 impl Source<'_> {
-    async fn wait_for(&self, wanted: &Wanted) -> Result<(), RequestError> {
+    async fn wait_for(&self, feed: FeedId, wanted: &Wanted) -> Result<(), RequestError> {
         let log = &self.node.log;
         match wanted {
             // A write from before the feed may still be queued, and is in no log.
-            Wanted::Ends => self.node.barrier().await?,
+            Wanted::Ends if !log.settled.lock().contains(&feed) => {
+                self.node.barrier().await?;
+                let mut settled = log.settled.lock();
+                settled.retain(|own| self.node.ring().feed_of(own.bucket) == Some(*own));
+                settled.insert(feed);
+            }
             Wanted::Entries { after, wait_ms: wait_ms @ 1.., .. } => {
                 let news = log.until(|log| log.read(self.bucket.id, after, 0).range.is_some());
                 if tokio::time::timeout(Duration::from_millis((*wait_ms).into()), news).await.is_ok() {
                     return Ok(());
                 }
             }
-            Wanted::Entries { .. } | Wanted::Records { .. } => {}
+            Wanted::Ends | Wanted::Entries { .. } | Wanted::Records { .. } => {}
         }
         // With a stalled disk the call times out here, and the other owners report this node's writes.
         let reserved = log.read(ChangeLog::reserved);
@@ -102,11 +109,12 @@ impl Source<'_> {
         &self,
         partitions: &[u16],
         keys: std::ops::Range<Bytes>,
+        limit: u32,
         reply: &mut Changes,
     ) -> Result<(), RequestError> {
         let Bucket { id: bucket, n, .. } = *self.bucket;
         let mut entries = block::begin(0, 0);
-        let (mut limit, mut bytes) = (LIST_LIMIT_MAX, 0);
+        let (mut limit, mut bytes) = (limit.clamp(1, LIST_LIMIT_MAX), 0);
         for &partition in partitions {
             let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), n }).await;
             let list = ReplicaList { bucket, partition, after: Bytes::new(), limit };

@@ -79,7 +79,9 @@ impl Request<'_> {
         let Watches { node, tails, drain, secret, .. } = self.watches;
         // The rest of the timeout is for the last page.
         let last_page = self.deadline - STEP_TIMEOUT.min(timeout * 3 / 4);
-        let heartbeat = last_page.min(Instant::now() + Duration::from_millis(self.watch.wait_ms.into()));
+        // If the reply is lost, the client's cursor must still be valid.
+        let wait_ms = node.ring().bucket(&self.watch.bucket).map_or(0, |bucket| bucket.feed_retention_ms / 3);
+        let heartbeat = last_page.min(Instant::now() + Duration::from_millis(wait_ms.min(self.watch.wait_ms.into())));
         let mut cursor = self.cursor().await?;
         let was_caught_up = cursor.is_caught_up;
         loop {

@@ -181,7 +181,16 @@ impl Action {
     async fn perform(self, client: &Client) -> Result<Vec<Row>, Failure> {
         let policy = match self {
             Self::Create(create) => create_bucket(client, create.policy()).await?,
-            Self::Update(update) => client.update_bucket(&update.name, update.changes()).await?,
+            Self::Update(update) => {
+                let mut changes = update.changes();
+                if update.feed == Some(true)
+                    && update.feed_retention.is_none()
+                    && crate::policy::policy(client, &update.name).await?.has_feed()
+                {
+                    changes.feed_retention_ms = None;
+                }
+                client.update_bucket(&update.name, changes).await?
+            }
             Self::Truncate(Doomed { name, .. }) => client.truncate_bucket(&name).await?,
             Self::Delete(Doomed { name, .. }) => {
                 client.delete_bucket(&name).await?;
@@ -313,7 +322,7 @@ pub struct Update {
     /// Under last-writer-wins, take HTTP writes without the header Cartwheel-Time; a delayed write may replace a later one
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     stamp_on_arrival: Option<bool>,
-    /// Keep a change feed, with a retention of one day unless --feed-retention is given; false ends all its cursors
+    /// Keep a change feed; false ends all its cursors
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     feed: Option<bool>,
     /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]

@@ -107,7 +107,8 @@ impl Acquire {
         }
         let started = Instant::now();
         let mut pause = PAUSE_MIN;
-        let mut watch = Some(claim.bucket.watch().key(&claim.name).heartbeat(WATCHED_PAUSE).outage_max(Duration::ZERO));
+        let mut watch =
+            Some(claim.bucket.watch().key(&claim.name).heartbeat(WATCHED_PAUSE / 2).outage_max(Duration::ZERO));
         loop {
             let until = claim.held_until();
             let error = match claim.take().await {
@@ -120,7 +121,8 @@ impl Acquire {
             };
             let is_held = matches!(error, Error::LockHeld { .. });
             let left = wait.checked_sub(started.elapsed()).filter(|left| !left.is_zero()).ok_or(error)?;
-            if let Some(changes) = watch.as_mut().filter(|_| is_held) {
+            // A new watch asks all nodes, which a short wait is not worth.
+            if let Some(changes) = watch.as_mut().filter(|_| is_held && pause > 4 * PAUSE_MIN) {
                 match tokio::time::timeout(left.min(WATCHED_PAUSE), released(changes)).await {
                     Ok(Err(error)) => watch = watch.filter(|_| error.is_transient()),
                     _ => continue,
@@ -176,7 +178,8 @@ impl Claim {
         loop {
             tokio::select! {
                 biased;
-                Some(outcome) = tries.next() => match outcome { Err(error) if Error::is_transient(&error) => {}
+                Some(outcome) = tries.next() => match outcome {
+                    Err(error) if Error::is_transient(&error) => {}
                     outcome => return outcome.ok(),
                 },
                 _ = ticks.tick() => tries.push(self.try_renewal()),

@@ -55,8 +55,8 @@ groups:
 
       - alert: CartwheelRequestsFailing
         expr: |
-          sum by (job) (rate(cartwheel_requests_total{kind!="forwarded",outcome=~"timed_out|unavailable"}[5m]))
-            / sum by (job) (rate(cartwheel_requests_total{kind!="forwarded"}[5m])) > 0.01
+          sum by (job) (rate(cartwheel_requests_total{kind!~"forwarded|watch",outcome=~"timed_out|unavailable"}[5m]))
+            / sum by (job) (rate(cartwheel_requests_total{kind!~"forwarded|watch"}[5m])) > 0.01
         for: 5m
         labels: { severity: critical }
         annotations:

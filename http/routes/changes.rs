@@ -120,8 +120,12 @@ async fn poll(call: Call<'_>) -> Result<Response, Problem> {
 /// The next batch is read only when the connection has taken the last one, so a slow reader holds one batch.
 async fn events(call: Call<'_>) -> Result<Response, Problem> {
     let watch = watch_of(&call)?;
-    // The first batch does not wait, and its error is the status of the response.
-    let first = call.gateway.ask(&call.caller, &Watch { wait_ms: 0, ..watch.clone() }, PAGE_MS).await?;
+    // The first batch does not wait, and a lasting error is the status of the response.
+    let first = match call.gateway.ask(&call.caller, &Watch { wait_ms: 0, ..watch.clone() }, PAGE_MS).await {
+        // After any other status, a browser would never connect again.
+        Err(error) if error.is_worth_a_retry() => return Ok(response(StatusCode::OK, EVENT_STREAM, problem(error))),
+        first => first?,
+    };
     let watch = Watch { cursor: first.cursor.clone(), wait_ms: watch.wait_ms.max(100), ..watch };
     let first = call.shared.bodies.hold(message(first))?;
     let state = (call.gateway.clone(), call.caller, call.shared.bodies.clone(), watch);

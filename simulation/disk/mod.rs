@@ -186,8 +186,9 @@ impl Disk {
     /// The record that the disk holds, in whatever state.
     pub fn found(&self, key: &StoredKey) -> Option<Bytes> {
         let memory = self.store.memory();
-        // Equal records may differ in the local mark of a vote.
-        memory.written(Family::Objects, key.as_bytes()).map(|record| Record::with_vote(record, false))
+        // Equal records may differ in the local mark of a vote, and in their feed dots if each owner has made the state.
+        let record = Record::with_vote(memory.written(Family::Objects, key.as_bytes())?, false);
+        Some(if Record::check(&record).is_ok() { Record::with_feed_dot(record, None) } else { record })
     }
 }
 

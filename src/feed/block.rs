@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   key     3 u8 | bucket u32 | generation of the log u32 | last position u64                    big-endian
-//!   value   service time u32 | verified time u32 | entries …                empty once the block is trimmed
+//!   value   service time u32 | verified time u32 | entries …                only the verified time once it is trimmed
 //!   entry   flags u8 | feed dot, if flagged | length u32 | key | length u32 | history and ballot
 //! ```
 
@@ -108,7 +108,17 @@ pub fn append(block: &mut Vec<u8>, key: &[u8], record: &Bytes, arrival: Arrival,
 
 /// The seconds that the store had served when it wrote the block; `None` for a trimmed block.
 pub fn service_time(mut block: &[u8]) -> Option<u32> {
-    block.try_get_u32().ok()
+    block.try_get_u32().ok().filter(|_| !block.is_empty())
+}
+
+/// What stays of a block that is trimmed.
+pub fn trimmed(block: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(block.get(4..8).unwrap_or(block))
+}
+
+/// Whether a block is trimmed, and was written before a time.
+pub fn is_trimmed_before(block: &[u8], time: u32) -> bool {
+    block.try_into().is_ok_and(|written| (1..time).contains(&u32::from_be_bytes(written)))
 }
 
 /// Passes on the entries of a block; `None` if the block is trimmed or malformed.

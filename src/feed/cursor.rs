@@ -29,6 +29,8 @@ pub struct Cursor {
     keys: u64,
     /// The time in seconds since 1970 up to which the logs were read. The retention counts from this time.
     pub(super) time: u32,
+    /// When the watch has begun.
+    pub(super) began: u32,
     /// Every state that an owner had logged before this time was reported.
     pub(super) horizon: u32,
     /// Whether every member has taken part in the start of the watch, so that no state from before the feed is missing.
@@ -56,6 +58,7 @@ impl Cursor {
             cluster,
             keys: xxh3_64(&encode(&scope.keys)),
             time: now,
+            began: now,
             horizon: 0,
             has_all_unlogged: false,
             is_caught_up: false,
@@ -105,7 +108,7 @@ impl Cursor {
     /// What a page of up to `limit` keys needs from each member.
     pub fn wanted(&self, scope: &Scope, limit: usize) -> Wanted {
         if let Some(from) = &self.unread {
-            return scope.records_from(from).0;
+            return scope.records_from(from, limit).0;
         }
         let shares = scope.keys.share.map_or(1, |(_, count)| usize::from(count));
         let entries = limit * shares * usize::from(scope.bucket.n) / scope.ring.layout().members().len().max(1);
@@ -175,6 +178,7 @@ mod tests {
             cluster: u64::MAX,
             keys: u64::MAX,
             time,
+            began: time,
             horizon: time,
             has_all_unlogged: true,
             is_caught_up: true,

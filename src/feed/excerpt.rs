@@ -19,6 +19,8 @@ impl Excerpt {
     pub fn of(mut reply: Changes, scope: &Scope, cursor: &Cursor) -> Result<Self, RequestError> {
         let resumed = reply.logs.first().and_then(|log| cursor.read(log.id));
         let mut entries = Vec::new();
+        // The log of a member that has missed the start of the watch is read from its oldest entry, which may be trimmed next.
+        reply.blocks.retain(|(.., block)| !block::is_trimmed_before(block, cursor.began));
         for block in std::mem::take(&mut reply.blocks) {
             let is_wanted = |entry: &Entry| entry.at > (0, resumed.unwrap_or(0)) && scope.contains(&entry.key);
             let read = block::read(block, |entry| entries.extend(Some(entry).filter(is_wanted)));

@@ -139,7 +139,8 @@ impl Excerpts<'_> {
     fn page_of_records(&self, cursor: &Cursor, from: &Bytes, limit: usize) -> Page {
         let mut page = Page::after(cursor);
         let partial = self.of.values().filter(|excerpt| !excerpt.reply.is_whole);
-        let mut rest = partial.map(|excerpt| excerpt.reply.rest.clone()).min().or(self.scope.records_from(from).1);
+        let mut rest =
+            partial.map(|excerpt| excerpt.reply.rest.clone()).min().or(self.scope.records_from(from, limit).1);
         let entries = self.of.iter().flat_map(|(node, excerpt)| excerpt.entries.iter().map(|entry| (*node, entry)));
         let mut entries: Vec<_> = entries.map(|(node, entry)| (self.scope.stored(&entry.key), node, entry)).collect();
         entries.sort_by(|one, other| one.0.cmp(&other.0));
@@ -164,34 +165,28 @@ impl Excerpts<'_> {
         let are_whole = self.of.values().all(|excerpt| excerpt.reply.is_whole);
         let mut next = vec![0; self.of.len()];
         self.of.values().for_each(|excerpt| excerpt.advance(&mut page.cursor, 0, self.now));
+        let logs: Vec<_> = self.of.iter().collect();
         let mut is_full = false;
         let mut index = 0;
         while !is_full {
+            let head = |log: usize| logs[log].1.entries.get(next[log]);
+            let waits_for =
+                |log: &usize| self.first_log_of(head(*log).filter(|entry| !page.cursor.covers(entry.arrival))?);
             // Logs take turns, so that a busy log delays no other.
-            let turns = (1..=next.len()).map(|turn| (index + turn) % next.len());
-            let mut heads = turns.filter_map(|index| {
-                let (node, excerpt) = self.of.iter().nth(index)?;
-                let entry = excerpt.entries.get(next[index])?;
-                let is_covered = page.cursor.covers(entry.arrival);
-                Some((
-                    index,
-                    *node,
-                    excerpt,
-                    entry,
-                    is_covered,
-                    (!is_covered).then(|| self.first_log_of(entry)).flatten(),
-                ))
-            });
-            // Shards fill their blocks at the same time, so two logs may wait for each other.
-            let is_stuck = |first: &Excerpt| !first.entries.is_empty() && next.iter().all(|next| *next == 0);
-            let ready = heads.clone().find(|(.., first)| first.is_none());
-            let head =
-                ready.or_else(|| heads.find(|(.., first)| are_whole && !may_wait || first.is_some_and(is_stuck)));
-            let Some((at, node, excerpt, entry, is_covered, _)) = head else {
+            let mut turns = (1..=logs.len()).map(|turn| (index + turn) % logs.len()).filter(|log| head(*log).is_some());
+            let ready = turns.clone().find(|log| waits_for(log).is_none());
+            // Shards fill their blocks at the same time, so logs may wait for each other.
+            let in_a_cycle = |log| std::iter::successors(Some(log), waits_for).nth(logs.len());
+            let Some(at) = ready
+                .or_else(|| turns.clone().find_map(in_a_cycle))
+                .or_else(|| turns.next().filter(|_| are_whole && !may_wait))
+            else {
                 break;
             };
+            let (node, excerpt) = logs[at];
+            let entry = &excerpt.entries[next[at]];
             index = at;
-            is_full = !is_covered && !page.add(node, entry, limit);
+            is_full = !page.cursor.covers(entry.arrival) && !page.add(*node, entry, limit);
             next[index] += usize::from(!is_full);
             excerpt.advance(&mut page.cursor, next[index], self.now);
         }
@@ -200,10 +195,10 @@ impl Excerpts<'_> {
         page
     }
 
-    /// The excerpt of the member that has logged an entry's state first, if that member is certain to report it.
-    fn first_log_of(&self, entry: &Entry) -> Option<&Excerpt> {
+    /// The index of the member that has logged an entry's state first, if that member is certain to report it.
+    fn first_log_of(&self, entry: &Entry) -> Option<usize> {
         let dot = entry.arrival.dot()?;
-        self.of.values().find(|Excerpt { reply, .. }| {
+        self.of.values().position(|Excerpt { reply, .. }| {
             let is_ahead = !reply.is_whole && reply.current.store() == dot.log.store();
             let ended = reply.logs.iter().find(|log| log.id == dot.log);
             reply.current == dot.log || ended.map_or(is_ahead, |log| dot.position <= log.complete)

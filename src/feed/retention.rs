@@ -24,7 +24,7 @@ pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTim
 
 /// One pass over a store's blocks, which removes those that are older than their bucket's retention.
 ///
-/// The newest trimmed block of a feed stays with an empty value, so that a watch can't pass the gap in silence.
+/// The newest trimmed block of a feed stays without its entries, so that a watch can't pass the gap in silence.
 #[derive(Debug)]
 pub struct Trim {
     from: Option<Bytes>,
@@ -63,8 +63,8 @@ impl Trim {
         let due: Vec<_> = read.entries.iter().take_while(|(key, block)| *key < end && is_due(block)).collect();
         let (gone, marker) = due.split_at(due.len().saturating_sub(usize::from(retention_ms > 0)));
         gone.iter().for_each(|(key, _)| batch.delete(Family::Index, key.clone()));
-        for (key, _) in marker.iter().filter(|(_, block)| !block.is_empty()) {
-            batch.put(Family::Index, key.clone(), Bytes::new());
+        for (key, block) in marker.iter().filter(|(_, block)| block::service_time(block).is_some()) {
+            batch.put(Family::Index, key.clone(), block::trimmed(block));
         }
         self.is_behind = due.len() == read.entries.len() && !read.whole;
         // The next pass removes the markers between the reads of this pass.

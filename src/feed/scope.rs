@@ -78,7 +78,7 @@ impl Scope {
     }
 
     /// The records to read from a stored key on, and the stored key after them; `None` after the last records.
-    pub(super) fn records_from(&self, from: &Bytes) -> (Wanted, Option<Bytes>) {
+    pub(super) fn records_from(&self, from: &Bytes, limit: usize) -> (Wanted, Option<Bytes>) {
         let mut slices = self.slices().skip_while(|slice| StoredKey::range_of(*slice).1 <= from).peekable();
         // A page ends where the first owner has stopped, so with large slices the owners of later slices would read in vain.
         let is_within = slices.peek().is_some_and(|slice| StoredKey::range_of(*slice).0 < from);
@@ -89,6 +89,7 @@ impl Scope {
             Some(key) => (key.clone(), successor(&key)),
             None => (from.clone(), Bytes::from_static(&[u8::MAX; 4])),
         };
-        (Wanted::Records { partitions, from, until }, slices.next().map(|slice| StoredKey::range_of(slice).0))
+        let limit = if self.keys.prefix.is_empty() { limit as u32 + 1 } else { u32::MAX };
+        (Wanted::Records { partitions, from, until, limit }, slices.next().map(|slice| StoredKey::range_of(slice).0))
     }
 }

@@ -30,8 +30,8 @@ pub enum Wanted {
     Ends,
     /// About `bytes` of the entries after these positions. The node waits up to `wait_ms` for an entry.
     Entries { after: Vec<(LogId, u64)>, bytes: u32, wait_ms: u32 },
-    /// An entry for each record of these partitions, from the stored key `from` up to `until`.
-    Records { partitions: Vec<u16>, from: Bytes, until: Bytes },
+    /// An entry for each of the first `limit` records of these partitions, from the stored key `from` up to `until`.
+    Records { partitions: Vec<u16>, from: Bytes, until: Bytes, limit: u32 },
 }
 
 /// A node's part of a page.

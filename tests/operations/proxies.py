@@ -18,6 +18,7 @@ from machines import PATIENCE, PROXY, eventually
 
 FILES = {"nginx": "deploy/proxies/nginx.conf", "haproxy": "deploy/proxies/haproxy.cfg"}
 USER, PASSWORD = "shop", "a password for tests"
+LOGIN = {"Authorization": "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()}
 # What the distribution's nginx.conf has around conf.d, but in one process that needs no root.
 NGINX_MAIN = """
 daemon off; master_process off; pid nginx.pid; events {}
@@ -93,9 +94,8 @@ class Connection(http.client.HTTPSConnection):
     """A client that never repeats a request."""
 
     def ask(self, method, bucket, key, body=None, headers=None):
-        login = {"Authorization": "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()}
         # The default timeout of a node is too short for a busy machine.
-        self.request(method, f"/v1/buckets/{bucket}/keys/{key}?timeout_ms=60000", body, login | (headers or {}))
+        self.request(method, f"/v1/buckets/{bucket}/keys/{key}?timeout_ms=60000", body, LOGIN | (headers or {}))
         response = self.getresponse()
         return Response(response.status, response.headers, response.read())
 

@@ -4,6 +4,7 @@ import contextlib
 import gzip
 import http.client
 import http.server
+import json
 import ssl
 import threading
 from collections import Counter
@@ -13,7 +14,7 @@ import pytest
 
 from documents import OPERATIONS
 from machines import HTTP, eventually
-from proxies import PASSWORD, PROXIES, USER, Proxy
+from proxies import LOGIN, PASSWORD, PROXIES, USER, Proxy
 
 NODES = (1, 2, 3)
 JSON = {"Content-Type": "application/json"}
@@ -26,6 +27,7 @@ def proxy(request, new_site):
         site.create_cluster()
         site.run(f"echo '{PASSWORD}' | cartwheel user add {USER} --role write")
         site.run("cartwheel bucket create hits --type counter")
+        site.run("cartwheel bucket create news --feed")
         site.run("cartwheel bucket create large --value-len-max 8388608")
         for node in NODES:
             curl = f"curl -fsS --cacert ca/ca.crt -u '{USER}:{PASSWORD}' https://db-{node}:7402/v1/buckets/large/keys"
@@ -119,6 +121,24 @@ def test_the_headers_of_chained_puts_beside_a_sibling_fit_the_proxy(client):
     context = {"Cartwheel-Context": read.headers["Cartwheel-Context"]}
     assert client.ask("PUT", "default", "chained", b"merged", context).status == 204
     assert client.ask("GET", "default", "chained").body == b"merged"
+
+
+def next_batch(stream):
+    return next(json.loads(line.removeprefix(b"data: ")) for line in stream if line.startswith(b"data: "))
+
+
+def test_server_sent_events_and_a_long_poll_pass_without_buffering(proxy, client):
+    with proxy.connect() as streaming, proxy.connect() as polling:
+        # With rare heartbeats, a buffer of the proxy would not fill before the client's timeout.
+        streaming.request("GET", "/v1/buckets/news/events?wait_ms=50000", headers=LOGIN | {"Accept-Encoding": "gzip"})
+        stream = streaming.getresponse()
+        assert (stream.status, stream.headers["Content-Type"]) == (200, "text/event-stream")
+        while not (batch := next_batch(stream))["is_caught_up"]:
+            pass
+        polling.request("GET", f"/v1/buckets/news/changes?wait_ms=50000&cursor={batch['cursor']}", headers=LOGIN)
+        assert client.ask("PUT", "news", "today", b"rain").status == 204
+        for batch in (next_batch(stream), json.load(polling.getresponse())):
+            assert [event["key"] for event in batch["events"]] == ["today"]
 
 
 @contextlib.contextmanager

@@ -59,7 +59,10 @@ fn logs() -> Vec<Example> {
     vec![
         request("the ends", read(Wanted::Ends)),
         request("entries", read(Wanted::Entries { after: vec![(LogId(8), 256)], bytes: 4096, wait_ms: 1000 })),
-        request("records", read(Wanted::Records { partitions: vec![0, 1], from: "a".into(), until: "b".into() })),
+        request(
+            "records",
+            read(Wanted::Records { partitions: vec![0, 1], from: "a".into(), until: "b".into(), limit: 100 }),
+        ),
         reply::<ChangesRead>("a log that a crash has ended", changes),
     ]
 }

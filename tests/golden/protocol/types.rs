@@ -28,7 +28,9 @@ use cartwheel::message::client::{
     SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
-use cartwheel::message::client::{ClusterUpgrade, Expiry, Operation, Store};
+use cartwheel::message::client::{
+    ClusterUpgrade, Event, EventKind, Expiry, Operation, Store, Watch, Watched, WatchedKeys,
+};
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::{DiskUsage, StoreAge};
@@ -138,6 +140,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     ];
     shapes.extend(shapes![ClusterUpgrade, Store, Grant, Login, UserChange, UserDescription, UserList]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
+    shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
 }
@@ -201,6 +204,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         BucketEdit,
         Condition,
         Expiry,
+        EventKind,
         Operation,
         ValueType
     ];
