@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::KeyRequest;
-use cartwheel::limits::{KEY_LEN_CEILING, N_DEFAULT, SESSION_ANSWER_BYTES_MAX, VALUE_LEN_CEILING};
+use cartwheel::limits::{KEY_LEN_CEILING, N_DEFAULT, REDIS_REPLY_LEN_MAX, SESSION_ANSWER_BYTES_MAX, VALUE_LEN_CEILING};
 use cartwheel::message::client::{ClientReply, Expiry, Get, Got, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::{Message, decode};
 use cartwheel::redis::{Call, Effect, Environment, Failure, Key, Reply};
@@ -17,12 +17,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::batch::Group;
 use crate::errors;
+use crate::output::SHARED_LEN;
 
 /// The bucket that is created at its first use.
 const DEFAULT_BUCKET: &str = "redis";
 
 /// The keys of one connection in flight.
 const KEYS_AT_ONCE: usize = 256;
+
+const TOO_LATE: &str = "TRYAGAIN not executed: earlier keys of this pipeline or command have taken all its time";
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -80,6 +83,15 @@ impl<'a> Database<'a> {
         let guard = watched.as_ref().filter(|watched| watched.guards).and_then(|watched| watched.version);
         let mut bytes = 0;
         for groups in Group::of(calls).chunks(KEYS_AT_ONCE) {
+            // A write with little time would end in doubt.
+            if self.remaining_ms() < 250 {
+                groups
+                    .iter()
+                    .flat_map(|group| &group.calls)
+                    .for_each(|(index, _)| replies[*index] = Reply::Error(TOO_LATE.into()));
+                watched.iter_mut().for_each(|watched| watched.is_touched |= watched.version.is_none());
+                continue;
+            }
             let outcomes = if bytes > SESSION_ANSWER_BYTES_MAX {
                 vec![
                     Err(RequestError::AnswerTooLarge { len: bytes as u64, limit: SESSION_ANSWER_BYTES_MAX as u64 });
@@ -131,7 +143,8 @@ impl<'a> Database<'a> {
         }
         let requests = groups.clone().map(|group| self.request(group, guard, environment)).collect();
         let outcomes = self.gateway.send_all(self.caller, requests, self.remaining_ms()).await;
-        groups.zip(outcomes).map(|(group, outcome)| finish(group, outcome?, environment)).collect()
+        let mut work = 0;
+        groups.zip(outcomes).map(|(group, outcome)| finish(group, outcome?, environment, &mut work)).collect()
     }
 
     fn request(&self, group: &Group, version: Option<u64>, environment: Environment) -> KeyRequest {
@@ -162,9 +175,13 @@ impl<'a> Database<'a> {
         let reads = has(Effect::Read) || has(Effect::Delete);
         let mut key =
             Key::new(if reads { request.get(Bytes::new(), None).await?.values.pop() } else { None }, environment);
+        let mut writes = false;
         let run = |(_, call): &(usize, Call)| {
-            if call.effect() != Effect::Update {
-                return call.run(&mut key);
+            // After an overwrite, the value is known.
+            if writes || call.effect() != Effect::Update {
+                let reply = call.run(&mut key);
+                writes |= call.effect() != Effect::Read && !matches!(reply, Reply::Error(_));
+                return reply;
             }
             self.gateway.count_refused_command(call.name());
             let (command, bucket) = (call.name(), &self.bucket.name);
@@ -172,7 +189,7 @@ impl<'a> Database<'a> {
         };
         let replies = group.calls.iter().map(run).collect();
         // The read may have missed a value, so a delete is always written.
-        match (key.is_changed || has(Effect::Delete)).then(|| key.into_value()) {
+        match writes.then(|| key.into_value()) {
             Some(Some(value)) => _ = request.replace(value.value.clone(), None, Expiry::kept([&value])).await?,
             Some(None) => _ = request.delete(Bytes::new(), None).await?,
             None => {}
@@ -181,11 +198,26 @@ impl<'a> Database<'a> {
     }
 }
 
-fn finish(group: &Group, reply: ClientReply, environment: Environment) -> Ran {
+/// Runs a call at this node. `work` is that of the whole batch, which may take twice the limit of one key.
+fn run_here(call: &Call, key: &mut Key, work: &mut usize) -> Reply {
+    let before = key.work.max(work.saturating_sub(REDIS_REPLY_LEN_MAX));
+    key.work = before;
+    let reply = call.run(key);
+    if let Reply::Bulk(value) = &reply
+        && value.len() >= SHARED_LEN
+    {
+        // The output shares such a value, and does not copy it.
+        key.work -= value.len() / 8 * 7;
+    }
+    *work += key.work - before;
+    reply
+}
+
+fn finish(group: &Group, reply: ClientReply, environment: Environment, work: &mut usize) -> Ran {
     if !group.writes() {
         let Got { mut values, version, .. } = reply.into_got().map_err(RequestError::bad_reply)?;
         let mut key = Key::new(values.pop(), environment);
-        return Ok((group.calls.iter().map(|(_, call)| call.run(&mut key)).collect(), version));
+        return Ok((group.calls.iter().map(|(_, call)| run_here(call, &mut key, work)).collect(), version));
     }
     let done = reply.into_put().map_err(RequestError::bad_reply)?;
     let replies = done.replies.map_or_else(|| Ok(vec![Reply::Ok]), |replies| decode(Put::KIND, &replies));

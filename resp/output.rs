@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cartwheel::redis::{Failure, Reply};
 
 /// A value of this length is queued by reference, and not copied.
-const SHARED_LEN: usize = 16 * 1024;
+pub const SHARED_LEN: usize = 16 * 1024;
 
 #[derive(Default)]
 pub struct Output {

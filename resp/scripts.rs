@@ -20,6 +20,9 @@ const KNOWN: &[(&str, &str)] = &[
     ("3282598eeef4f5ca8a72be45b5abf53cb8a8d738", "delifeq"),
     ("32f422988fa05890e7a585ffaa4b1d2a68afd30e", "script:compare-and-expire"),
     ("ba8cbf0ef0d6ff0f14425c1ef69027c818650568", "script:time-left"),
+    // The `Mutex` of redis-semaphore: release and refresh.
+    ("af6e9c30e6590645797ac380b57c47aae48fd1d3", "delifeq"),
+    ("0a922d0c81055bff477819e2a84d57cbad924bf3", "script:compare-and-expire"),
     // The increments of django-redis.
     ("33d439506fbd7eb780ee8aeafcfbd7329fa4af9a", "script:increment-existing"),
     ("4f6acf9158ab088369a532180d522a27cd382083", "incrby"),

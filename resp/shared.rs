@@ -46,7 +46,9 @@ impl<'a> Memory<'a> {
             self.shared.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Relaxed);
             self.bytes = bytes;
         }
-        bytes > 0 && self.is_short()
+        // A small holder has a reserve, so that the clients who take the memory are the first to lose it.
+        let limit = self.shared.bytes_max * if bytes > self.shared.bytes_max / 16 { 1 } else { 3 };
+        bytes > 0 && self.shared.bytes.load(Relaxed) > limit
     }
 
     pub fn is_short(&self) -> bool {

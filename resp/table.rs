@@ -100,8 +100,9 @@ fn set_each(command: &str, pairs: &[Bytes], options: &[Bytes], calls: &mut Calls
         }
         pairs = &pairs[pairs.len() - 1..];
     }
+    let name = if command == "msetex" { command } else { "set" };
     for [key, value] in pairs {
-        calls.push((key.clone(), call("set", [value].into_iter().chain(options).cloned().collect())?));
+        calls.push((key.clone(), call(name, [value].into_iter().chain(options).cloned().collect())?));
     }
     Ok(pairs.len())
 }

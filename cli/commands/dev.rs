@@ -286,7 +286,7 @@ fn as_text(running: &[Running]) -> String {
     let consoles = consoles.join(" ");
     let redis = Vec::from_iter(running.iter().map(|node| format!("redis://{}", node.redis))).join(" ");
     format!(
-        "{table}\n\nConsole, metrics and HTTP API: {consoles}\nRedis protocol: {redis}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  \
+        "{table}\n\nConsole, metrics and HTTP API: {consoles}\nRedis protocol: {redis}\n\nIn another terminal:\n  export CARTWHEEL_ENDPOINTS={endpoints}\n  export CARTWHEEL_URL=cartwheel://{endpoints}\n  \
          cartwheel put default hello world\n  cartwheel get default hello\nCtrl-C stops all nodes."
     )
 }

@@ -9,6 +9,8 @@ use super::{NO_LOGIN, Session};
 use crate::database::Watched;
 use crate::{errors, table};
 
+const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
+
 impl Session<'_> {
     pub(super) async fn control(&mut self, name: &str, arguments: &[Bytes]) {
         self.flush().await;
@@ -28,6 +30,7 @@ impl Session<'_> {
             ("dbsize", _) => return self.database().await?.size().await,
             ("flushdb", _) => return self.database().await?.flush(arguments).await,
             ("hello", _) => return self.hello(arguments).await,
+            ("auth", [_]) if self.shared.tls.is_none() => return Err(NO_PASSWORD.into()),
             ("auth", [password]) => self.log_in(b"default", password).await?,
             ("auth", [user, password]) => self.log_in(user, password).await?,
             ("select", [number]) => self.select(number)?,
@@ -40,6 +43,10 @@ impl Session<'_> {
     async fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<(), Failure> {
         const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().filter(|text| text.len() <= 4096).ok_or(WRONG);
+        // Without TLS there are no users, and a login must not suggest any protection.
+        if self.shared.tls.is_none() && user != b"default" {
+            return Err(WRONG.into());
+        }
         let login = Login { user: text(user)?, password: Password(text(password)?) };
         match self.shared.gateway.login(self.address, &self.security, Some(login)).await {
             Err(RequestError::Unauthenticated { .. }) => return Err(WRONG.into()),
@@ -114,6 +121,8 @@ impl Session<'_> {
 
     /// An error ends the command.
     async fn subscribe(&mut self, names: &[Bytes], is_pattern: bool) -> Vec<Reply> {
+        // This creates the default bucket. The subscription reports its own errors.
+        let _ = self.database().await;
         let mut replies = Vec::new();
         for (name, caller) in names.iter().zip(self.caller.iter().cycle()) {
             replies

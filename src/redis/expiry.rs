@@ -62,7 +62,8 @@ pub(super) fn expire(key: &mut Key, arguments: &[Bytes], unit: Unit, command: &s
 
 /// Seconds are rounded half up.
 pub(super) fn ttl(key: &Key, unit: Unit) -> Outcome {
-    let left = key.expiry().map(|time| (time - unit.zero(key)).max(0).saturating_add(unit.ms() / 2) / unit.ms());
+    let rounded = |ms: i64| ms / unit.ms() + i64::from(2 * (ms % unit.ms()) >= unit.ms());
+    let left = key.expiry().map(|time| rounded((time - unit.zero(key)).max(0)));
     Ok(Reply::Integer(left.unwrap_or(if key.exists() { -1 } else { -2 })))
 }
 

@@ -13,6 +13,11 @@ const SCALE: u128 = 10_u128.pow(17);
 pub(super) struct Float(X87DoubleExtended);
 
 impl Float {
+    /// Converting a number to or from this text takes quadratic time.
+    pub(super) fn work(text: &[u8]) -> usize {
+        text.len().pow(2) / 16
+    }
+
     pub(super) fn parse(text: &[u8]) -> Result<Self, Failure> {
         Self::of(text).map(Self).ok_or_else(|| "ERR value is not a valid float".into())
     }

@@ -30,12 +30,12 @@ pub(super) fn hmget(key: &mut Key, names: &[Bytes]) -> Outcome {
 }
 
 pub(super) fn hgetdel(key: &mut Key, arguments: &[Bytes]) -> Outcome {
+    if !is(&arguments[0], "fields") {
+        return Err(Failure::SYNTAX);
+    }
     let names = &arguments[2..];
     if integer(&arguments[1])? != names.len() as i64 {
         return Err("ERR numfields should be greater than 0 and match the provided number of fields".into());
-    }
-    if !is(&arguments[0], "fields") {
-        return Err(Failure::SYNTAX);
     }
     let take = |name| {
         let value = field(key, name)?;
@@ -68,6 +68,7 @@ pub(super) fn hincrbyfloat(key: &mut Key, arguments: &[Bytes]) -> Outcome {
         Some(Float::parse(&arguments[1])?).filter(|delta| delta.is_finite()).ok_or("ERR value is NaN or Infinity")?;
     let old = Float::parse(field(key, &arguments[0])?.as_deref().unwrap_or(b"0"));
     let total = old.map_err(|_| "ERR hash value is not a float")?.plus(delta)?;
+    key.work += Float::work(&total);
     key.insert(Hash, vec![(arguments[0].clone(), total.clone())]).map(|_| Reply::Bulk(total))
 }
 

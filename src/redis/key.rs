@@ -39,7 +39,7 @@ pub struct Key {
     pub(super) environment: Environment,
     pub is_changed: bool,
     /// The bytes that replies have taken, and that commands have passed over.
-    pub(super) work: usize,
+    pub work: usize,
 }
 
 /// The name of a value's type, as `TYPE` gives it.
@@ -68,6 +68,12 @@ impl Key {
             value.value = items.encode(Type::of(&value) == Type::Hash);
         }
         Some(value)
+    }
+
+    /// Adds work, and fails once the work is over its limit.
+    pub fn charge(&mut self, work: usize) -> Result<(), Failure> {
+        self.work += work;
+        if self.work > REDIS_REPLY_LEN_MAX { Err(Failure::too_much_work()) } else { Ok(()) }
     }
 
     pub(super) fn exists(&self) -> bool {

@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::limits::REDIS_REPLY_LEN_MAX;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     Ok,
@@ -35,6 +37,10 @@ impl Failure {
     pub const NO_INTEGER: Self = Self(Cow::Borrowed("ERR value is not an integer or out of range"));
     pub const WRONG_TYPE: Self =
         Self(Cow::Borrowed("WRONGTYPE Operation against a key holding the wrong kind of value"));
+
+    pub(super) fn too_much_work() -> Self {
+        format!("ERR not executed: the commands of one pipeline or transaction are over the limit of {REDIS_REPLY_LEN_MAX} bytes for a key: send fewer at once").into()
+    }
 
     pub fn arity(command: &str) -> Self {
         format!("ERR wrong number of arguments for '{command}' command").into()

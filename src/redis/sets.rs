@@ -61,9 +61,11 @@ pub(super) fn scan(key: &mut Key, arguments: &[Bytes], of: Type) -> Outcome {
     let given = if items.len() == 0 { &[] } else { &arguments[1..] };
     let options = ScanOptions::parse(if of == Set { "sscan" } else { "hscan" }, given)?;
     let has_values = of != Set && !options.without_values;
-    let found = items.iter().filter(|(name, _)| options.matches(name));
+    let matching = items.bytes_with(&[]) * given.iter().map(|option| option.len().div_ceil(8)).max().unwrap_or(0);
+    key.charge(matching)?;
+    let found = key.items(of)?.iter().filter(|(name, _)| options.matches(name));
     let found = found.flat_map(|(name, value)| [Some(name), has_values.then_some(value)]).flatten();
     let found = found.cloned().map(Reply::Bulk).collect();
-    key.work += items.bytes_with(&[]) * given.iter().map(|option| option.len().div_ceil(16)).max().unwrap_or(0);
+
     Ok(Reply::Array(vec![Reply::text("0"), Reply::Array(found)]))
 }

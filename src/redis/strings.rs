@@ -84,12 +84,15 @@ pub(super) fn set_reads(arguments: &[Bytes]) -> bool {
         .is_some_and(|own| own.condition.is_some() || own.gets || own.has_expiry_flag)
 }
 
-pub(super) fn set(key: &mut Key, arguments: &[Bytes]) -> Outcome {
+pub(super) fn set(key: &mut Key, arguments: &[Bytes], command: &str) -> Outcome {
     let options = Options::parse(&arguments[1..], "keepttl").ok_or(Failure::SYNTAX)?;
-    let time = options.time(key, "set")?;
+    let time = options.time(key, command)?;
     let old = options.gets.then(|| key.string()).transpose()?;
     let holds = options.condition.map_or(Ok(true), |condition| condition.holds(key))?;
-    if holds {
+    if holds && time.is_some_and(|time| time <= key.now_ms()) {
+        // A missing key stays unchanged, so its `WATCH` holds.
+        key.delete();
+    } else if holds {
         // A lease may outlast its time after a failover, and the new value must not be gone at once.
         let kept =
             (options.has_expiry_flag && key.exists()).then(|| key.expiry().map(|time| time.max(key.now_ms() + 1)));
@@ -124,9 +127,10 @@ pub(super) fn getdel(key: &mut Key, _: &[Bytes]) -> Outcome {
 pub(super) fn getex(key: &mut Key, arguments: &[Bytes]) -> Outcome {
     let options = Options::parse(arguments, "persist").filter(|own| own.condition.is_none() && !own.gets);
     let options = options.ok_or(Failure::SYNTAX)?;
+    let time = options.time(key, "getex")?;
     let value = key.string()?;
-    if value.is_some() && !arguments.is_empty() {
-        key.set_expiry(options.time(key, "getex")?);
+    if !arguments.is_empty() {
+        key.set_expiry(time);
     }
     Ok(value.into())
 }
@@ -176,6 +180,33 @@ pub(super) fn setrange(key: &mut Key, arguments: &[Bytes]) -> Outcome {
     if arguments[1].is_empty() { len(key).map(Reply::count) } else { write_at(key, offset, &arguments[1]) }
 }
 
+/// The index of a bit's byte, the byte, and the bit's mask.
+fn bit(key: &Key, offset: u32) -> Result<(usize, u8, u8), Failure> {
+    let index = offset as usize / 8;
+    Ok((index, key.string()?.and_then(|value| value.get(index).copied()).unwrap_or(0), 0x80 >> (offset % 8)))
+}
+
+fn bit_offset(text: &[u8]) -> Result<u32, Failure> {
+    let offset = integer(text).ok().and_then(|offset| offset.try_into().ok());
+    offset.ok_or_else(|| "ERR bit offset is not an integer or out of range".into())
+}
+
+pub(super) fn getbit(key: &mut Key, arguments: &[Bytes]) -> Outcome {
+    bit(key, bit_offset(&arguments[0])?).map(|(_, byte, mask)| (byte & mask != 0).into())
+}
+
+pub(super) fn setbit(key: &mut Key, arguments: &[Bytes]) -> Outcome {
+    let (offset, Ok(wanted @ 0..=1)) = (bit_offset(&arguments[0])?, integer(&arguments[1])) else {
+        return Err("ERR bit is not an integer or out of range".into());
+    };
+    let (index, byte, mask) = bit(key, offset)?;
+    let was_set = byte & mask != 0;
+    if was_set != (wanted == 1) || index >= len(key)? {
+        write_at(key, index, &[if wanted == 1 { byte | mask } else { byte & !mask }])?;
+    }
+    Ok(was_set.into())
+}
+
 fn write_at(key: &mut Key, offset: usize, part: &[u8]) -> Outcome {
     let end = offset.saturating_add(part.len());
     let len = len(key)?.max(end);
@@ -201,5 +232,6 @@ pub(super) fn decrby(key: &mut Key, arguments: &[Bytes]) -> Outcome {
 
 pub(super) fn incrbyfloat(key: &mut Key, arguments: &[Bytes]) -> Outcome {
     let total = Float::parse(key.string()?.as_deref().unwrap_or(b"0"))?.plus(Float::parse(&arguments[0])?)?;
+    key.work += Float::work(&total);
     key.edit(total.len() as u64, |_| total.clone()).map(|()| Reply::Bulk(total))
 }

@@ -12,7 +12,7 @@ use super::arguments::integer;
 use super::expiry::Unit::{Ex, ExAt, Px, PxAt};
 use super::key::Key;
 use super::key::Type::{Hash, Set};
-use super::reply::{Outcome, Reply};
+use super::reply::{Failure, Outcome, Reply};
 use super::{expiry, hashes, scripts, sets, strings};
 use crate::limits::{REDIS_ARGUMENTS_MAX, REDIS_REPLY_LEN_MAX};
 use Effect::{Delete, Overwrite, Read, Update};
@@ -52,7 +52,7 @@ const fn row(
 /// The most frequent commands come first.
 pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("get", 0..=0, Read, |key, _| key.string().map(Reply::from)),
-    row("set", 1..=MANY, Overwrite, strings::set),
+    row("set", 1..=MANY, Overwrite, |key, with| strings::set(key, with, "set")),
     row("del", 0..=0, Delete, |key, _| Ok(key.delete().into())),
     row("exists", 0..=0, Read, |key, _| Ok(key.exists().into())),
     row("mget", 0..=0, Read, |key, _| Ok(key.string().ok().flatten().into())),
@@ -63,6 +63,7 @@ pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("incrbyfloat", 1..=1, Update, strings::incrbyfloat),
     row("setex", 2..=2, Overwrite, |key, with| strings::setex(key, with, Ex, "setex")),
     row("psetex", 2..=2, Overwrite, |key, with| strings::setex(key, with, Px, "psetex")),
+    row("msetex", 1..=MANY, Overwrite, |key, with| strings::set(key, with, "msetex")),
     row("setnx", 1..=1, Update, strings::setnx),
     row("getset", 1..=1, Update, strings::getset),
     row("getdel", 0..=0, Update, strings::getdel),
@@ -75,6 +76,8 @@ pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("getrange", 2..=2, Read, strings::getrange),
     row("substr", 2..=2, Read, strings::getrange),
     row("setrange", 2..=2, Update, strings::setrange),
+    row("getbit", 1..=1, Read, strings::getbit),
+    row("setbit", 2..=2, Update, strings::setbit),
     row("type", 0..=0, Read, |key, _| Ok(Reply::Status(key.type_name().into()))),
     row("expire", 1..=MANY, Update, |key, with| expiry::expire(key, with, Ex, "expire")),
     row("pexpire", 1..=MANY, Update, |key, with| expiry::expire(key, with, Px, "pexpire")),
@@ -150,7 +153,8 @@ impl Call {
     }
 
     pub fn effect(&self) -> Effect {
-        if self.name() == "set" && strings::set_reads(&self.arguments) { Update } else { self.command.effect }
+        let reads = matches!(self.name(), "set" | "msetex") && strings::set_reads(&self.arguments);
+        if reads { Update } else { self.command.effect }
     }
 
     /// The value of a `SET` without options, which is an ordinary put.
@@ -166,18 +170,12 @@ impl Call {
 
     /// A failed command changes nothing.
     pub fn run(&self, key: &mut Key) -> Reply {
-        let over = || {
-            Reply::Error(format!("ERR not executed: the commands on this key in one pipeline or transaction are over the limit of {REDIS_REPLY_LEN_MAX} bytes").into())
-        };
-        if key.work > REDIS_REPLY_LEN_MAX {
-            return over();
-        }
-        let reply = (self.command.run)(key, &self.arguments).unwrap_or_else(Reply::Error);
+        let reply = key.charge(0).and_then(|()| (self.command.run)(key, &self.arguments)).unwrap_or_else(Reply::Error);
         key.settle();
         let size = reply.size();
         key.work += size;
         // Only a read can repeat a value, and so have a longer reply than any value.
-        if size > REDIS_REPLY_LEN_MAX { over() } else { reply }
+        if size > REDIS_REPLY_LEN_MAX { Reply::Error(Failure::too_much_work()) } else { reply }
     }
 
     pub fn encode_all<'a>(calls: impl ExactSizeIterator<Item = &'a Self>) -> Bytes {

@@ -143,8 +143,13 @@ pub(super) struct Applied {
 }
 
 fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) -> Applied {
-    let mut key = Key::new(current.take(), environment);
-    let replies: Vec<_> = calls.iter().map(|call| call.run(&mut key)).collect();
+    let mut key = Key::new(current.clone(), environment);
+    let mut replies: Vec<_> = calls.iter().map(|call| call.run(&mut key)).collect();
+    // The calls may be a transaction, which must not stop halfway.
+    if let Err(failure) = key.charge(0) {
+        key = Key::new(current.take(), environment);
+        replies.fill(Reply::Error(failure));
+    }
     let verdict = match replies[..] {
         [Reply::Integer(number)] => Verdict::Integer(number),
         [Reply::Ok] => Verdict::Ok,
