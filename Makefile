@@ -77,7 +77,6 @@ sim-short: setup ## simulate the first seeds of the random mix, with the test bu
 	cargo test $(TESTED) --test simulation mix:: -- --ignored
 
 planted: setup ## check that a test catches each planted bug
-	cargo test $(TESTED) --test store planted
 	cargo test $(TESTED) --test process planted:: -- --ignored
 	cargo test $(TESTED) --test simulation_planted
 

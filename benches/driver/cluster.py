@@ -27,6 +27,7 @@ IDLE_SECONDS = 1.5
 class Build:
     name: str
     program: Path
+    settings: tuple[str, ...] = ()
 
     def has(self, command: str, flag: str = "") -> bool:
         asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
@@ -109,7 +110,7 @@ class Cluster:
         require("the cluster serves", self.is_serving, START_SECONDS)
 
     def start(self, node: int, memory: int = MEMORY_BUDGET) -> None:
-        settings = [f"node.id={node}", "node.shards=1", f"memory.budget={memory >> 20}MiB"]
+        settings = [f"node.id={node}", "node.shards=1", f"memory.budget={memory >> 20}MiB", *self.build.settings]
         if node not in self.founders:
             settings += [
                 f"node.client={self.address(node)}",

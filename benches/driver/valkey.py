@@ -48,12 +48,12 @@ class Server:
 
 
 @contextmanager
-def serving(program: str, parent: Path) -> Iterator[Server]:
+def serving(program: str, parent: Path, *options: object) -> Iterator[Server]:
     port = free_ports(1)[0]
     with scratch(parent, "valkey") as directory:
         command = [program, "--bind", "127.0.0.1", "--port", port, "--dir", directory]
         # By default a primary waits five seconds for more replicas.
-        command += ["--save", "", "--repl-diskless-sync-delay", 0]
+        command += ["--save", "", "--repl-diskless-sync-delay", 0, *options]
         with Process(command, directory / "valkey.log") as process:
             server = Server(process, port)
             require("Valkey serves", lambda: server.reports("loading:0"), 30)

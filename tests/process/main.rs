@@ -52,6 +52,7 @@ mod planted;
 mod ports;
 mod quick_start;
 mod readme;
+mod redis_port;
 mod reidentify;
 mod resized;
 mod resumed_import;
