@@ -1,5 +1,6 @@
 //! `cartwheel cluster`.
 
+mod add_node;
 mod history;
 mod init;
 mod plan;
@@ -41,6 +42,7 @@ pub struct Cluster {
 enum Command {
     /// Write the configuration files of a new cluster, with a random id and secret
     Init(init::Init),
+    AddNode(add_node::AddNode),
     Reidentify(reidentify::Reidentify),
     #[command(flatten)]
     Running(Action),
@@ -188,6 +190,7 @@ impl Cluster {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let action = match self.command {
             Some(Command::Init(init)) => return init.run(format),
+            Some(Command::AddNode(command)) => return command.run(target, format),
             Some(Command::Reidentify(command)) => return command.run(format),
             Some(Command::Running(action)) => action,
             None => Action::Status,

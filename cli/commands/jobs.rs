@@ -23,6 +23,9 @@ use crate::output::{self, Format};
 pub struct Jobs {
     #[command(subcommand)]
     command: Option<Command>,
+    /// Also show idle jobs, and the routine work of repair, gc and scrub; JSON always has them
+    #[arg(long)]
+    all: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -80,7 +83,7 @@ impl Jobs {
             for node in members.iter_mut().flat_map(|member| &mut member.reply) {
                 node.jobs.retain(|job| change.is_none_or(|(kind, _)| job.kind == kind));
             }
-            Ok(output::show(format, &members, |members| as_text(members))?)
+            Ok(output::show(format, &members, |members| as_text(members, self.all || change.is_some()))?)
         })
     }
 }
@@ -91,12 +94,27 @@ fn rate_as_text(bytes: u64) -> String {
 
 const HEADINGS: [&str; 8] = ["node", "job", "state", "done", "MB/s", "limit", "ETA", "waits for"];
 
-fn as_text(members: &[NodeReply<JobsDescription>]) -> String {
+fn as_text(members: &[NodeReply<JobsDescription>], shows_all: bool) -> String {
     let mut table = output::table(&HEADINGS);
+    // Tombstone GC always waits for something, which matters while a member is down.
+    let all_reply = members.iter().all(|member| member.reply.is_some());
+    let is_shown = |job: &&JobDescription| shows_all || !is_routine(job) || !all_reply && job.waits_for.is_some();
     for node in members.iter().flat_map(|member| &member.reply) {
-        table.add_rows(node.jobs.iter().map(|job| cells(node.node, job)));
+        table.add_rows(node.jobs.iter().filter(is_shown).map(|job| cells(node.node, job)));
     }
-    [table.trim_fmt()].into_iter().chain(members.iter().filter_map(NodeReply::silence)).collect::<Vec<_>>().join("\n")
+    let jobs = if table.is_empty() {
+        "No job is paused, and no data is moving: --all shows the routine jobs.".to_owned()
+    } else {
+        table.trim_fmt()
+    };
+    [jobs].into_iter().chain(members.iter().filter_map(NodeReply::silence)).collect::<Vec<_>>().join("\n")
+}
+
+/// The scrub has a rate limit by default.
+fn is_routine(job: &JobDescription) -> bool {
+    let always_runs = matches!(job.kind, JobKind::Repair | JobKind::Gc | JobKind::Scrub);
+    let is_idle = job.state == JobState::Idle && job.waits_for.is_none();
+    job.state != JobState::Paused && (job.limit.is_none() || job.kind == JobKind::Scrub) && (always_runs || is_idle)
 }
 
 fn cells(node: NodeId, job: &JobDescription) -> [String; HEADINGS.len()] {

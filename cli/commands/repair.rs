@@ -142,15 +142,16 @@ fn as_text(members: &[Member]) -> String {
         peers.for_each(|peer| _ = table.add_row(cells(member.node, peer)));
     }
     let notes = members.iter().filter_map(note);
-    let deletes = (!members.iter().all(is_complete))
+    let deletes = (!members.iter().all(can_exchange))
         .then(|| "Tombstone GC is blocked until all exchanges are complete.".to_owned());
     [table.to_string()].into_iter().chain(notes).chain(deletes).collect::<Vec<_>>().join("\n")
 }
 
-fn is_complete(member: &Member) -> bool {
-    let complete = |peer: &PeerRepair| peer.complete_ms.is_some() && peer.error.is_none();
+fn can_exchange(member: &Member) -> bool {
+    // After a start, the first exchange with a peer may be half a minute away.
+    let succeeds = |peer: &PeerRepair| peer.error.is_none();
     let repair = member.reply.as_ref();
-    repair.is_some_and(|repair| !repair.is_paused && repair.peers.iter().all(complete))
+    repair.is_some_and(|repair| !repair.is_paused && repair.peers.iter().all(succeeds))
 }
 
 fn cells(node: NodeId, comparisons: &PeerRepair) -> [String; HEADINGS.len()] {

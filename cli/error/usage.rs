@@ -7,6 +7,8 @@ use cartwheel::node::NodeId;
 pub enum UsageError {
     #[error("{address} is the HTTP port of another node: the ports of nodes on one host must be at least 3 apart")]
     PortsOverlap { address: String },
+    #[error("a member has the address {address} or the next port already: give the new node another host or port")]
+    AddressTaken { address: String },
     #[error("--user needs a password: pass --password-file FILE, or set CARTWHEEL_PASSWORD")]
     NoPassword,
     #[error("no password: type it on a terminal, give it as a line on standard input, or pass --certificate")]

@@ -25,6 +25,16 @@ async fn cluster_init_writes_working_configurations_and_overwrites_no_file() {
     }
     cluster.all_serve().await;
     run(&["repair", "now", "--wait", "--endpoint", &members]).await.ok();
+
+    let add = async |node| {
+        run(&["cluster", "add-node", &cluster.endpoint(node), "--dir", &dir, "--endpoint", &members]).await
+    };
+    add(2).await.failed(2);
+    assert!(add(4).await.ok().contains("cluster join 4"));
+    assert!(add(5).await.ok().contains("cluster join 5"));
+    cluster.start_node(4);
+    cluster.serves(4).await;
+    run(&["put", "default", "key", "value", "--endpoint", &cluster.endpoint(4)]).await.ok();
 }
 
 #[tokio::test]

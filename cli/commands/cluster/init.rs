@@ -24,7 +24,8 @@ const PORT: u16 = 7400;
 /// The directory of the stores, if the nodes run on other machines.
 const SYSTEM_DATA: &str = "/var/lib/cartwheel";
 
-const TLS_SECTION: &str = "[tls]\nca = \"ca.crt\"\ncertificate = \"node.crt\"\nkey = \"node.key\"\n\n";
+pub(super) const SECRET_FILE: &str = "secret_file = \"cluster.secret\"";
+pub(super) const TLS_SECTION: &str = "[tls]\nca = \"ca.crt\"\ncertificate = \"node.crt\"\nkey = \"node.key\"\n\n";
 
 #[derive(Debug, Args)]
 pub struct Init {
@@ -85,9 +86,9 @@ impl Init {
         let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
         let (id, listed) = (rand::random::<u128>(), members_as_toml(&members));
         let founder = |member: MemberDescription| {
-            let (node, listen) = (member.node, self.listen(&member));
+            let (node, listen) = (member.node, listen_section(&member, self.is_secure(), self.insecure));
             let (path, tls, secret) = if self.is_secure() {
-                (format!("{node}/cartwheel.toml"), TLS_SECTION, "secret_file = \"cluster.secret\"".to_owned())
+                (format!("{node}/cartwheel.toml"), TLS_SECTION, SECRET_FILE.to_owned())
             } else {
                 (format!("{node}.toml"), "", format!("secret = \"{secret}\""))
             };
@@ -96,23 +97,6 @@ impl Init {
             Founder { member, path: self.dir.join(path), text }
         };
         members.into_iter().map(founder).collect()
-    }
-
-    /// With TLS a node listens on all interfaces: its own name may resolve to loopback, or to a NAT's address.
-    fn listen(&self, member: &MemberDescription) -> String {
-        let (host, port) = (host_of(&member.client), port_of(&member.client));
-        let all = match host.parse::<std::net::IpAddr>() {
-            _ if !self.is_secure() => return format!("[listen]\ninsecure = {}\n\n", self.insecure),
-            Ok(address) if address.is_loopback() => return String::new(),
-            Err(_) if host == "localhost" => return String::new(),
-            Ok(address) if address.is_ipv6() => "[::]",
-            _ => "0.0.0.0",
-        };
-        format!(
-            "[listen]\nclient = \"{all}:{port}\"\nbridge = \"{all}:{}\"\nhttp = \"{all}:{}\"\n\n",
-            port + 1,
-            port + 2
-        )
     }
 
     fn write_secrets(&self, founders: &[Founder], secret: &str) -> Result<(), Failure> {
@@ -178,7 +162,7 @@ fn check_ports(configs: &[Config]) -> Result<(), UsageError> {
     Ok(())
 }
 
-fn endpoint(text: &str) -> Result<Endpoint, BadEndpoint> {
+pub(super) fn endpoint(text: &str) -> Result<Endpoint, BadEndpoint> {
     text.parse().or_else(|error| format!("{text}:{PORT}").parse().map_err(|_| error))
 }
 
@@ -186,9 +170,22 @@ fn port_of(address: &str) -> u32 {
     address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default()
 }
 
-fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
+pub(super) fn member((id, client): (u64, &Endpoint)) -> MemberDescription {
     let (host, _) = client.as_str().rsplit_once(':').unwrap_or_default();
     // Validation refuses a port over 65535.
     let bridge = format!("{host}:{}", port_of(client.as_str()) + 1);
     MemberDescription { node: NodeId(id), client: client.to_string(), bridge, zone: String::new() }
+}
+
+/// With TLS a node listens on all interfaces: its own name may resolve to loopback, or to a NAT's address.
+pub(super) fn listen_section(member: &MemberDescription, is_secure: bool, insecure: bool) -> String {
+    let (host, port) = (host_of(&member.client), port_of(&member.client));
+    let all = match host.parse::<std::net::IpAddr>() {
+        _ if !is_secure => return format!("[listen]\ninsecure = {insecure}\n\n"),
+        Ok(address) if address.is_loopback() => return String::new(),
+        Err(_) if host == "localhost" => return String::new(),
+        Ok(address) if address.is_ipv6() => "[::]",
+        _ => "0.0.0.0",
+    };
+    format!("[listen]\nclient = \"{all}:{port}\"\nbridge = \"{all}:{}\"\nhttp = \"{all}:{}\"\n\n", port + 1, port + 2)
 }
