@@ -1,0 +1,56 @@
+{{- define "cartwheel.backupContainer" -}}
+{{ include "cartwheel.container" . }}
+env:
+  - { name: CARTWHEEL_ENDPOINTS, value: "{{ include "cartwheel.endpoints" . }}" }
+  - { name: CARTWHEEL_TLS, value: /etc/cartwheel }
+  - { name: CARTWHEEL_BACKUP_KEY_FILE, value: /etc/cartwheel/backup.key }
+{{- with .Values.backup.envSecret }}
+envFrom:
+  - secretRef: { name: {{ quote . }} }
+{{- end }}
+resources: {{ toJson .Values.backup.resources }}
+volumeMounts:
+  - { name: keys, mountPath: /etc/cartwheel, readOnly: true }
+  {{- if .Values.backup.claim }}
+  - { name: backups, mountPath: /backups }
+  {{- end }}
+{{- end }}
+
+{{- $backup := .Values.backup }}
+{{- if $backup.enabled }}
+{{- if not (hasPrefix (ternary "s3://" "/backups/" (empty $backup.claim)) $backup.target) }}
+{{- fail (printf "backup.target is %q: name s3://BUCKET/PREFIX, or /backups/NAME with backup.claim" $backup.target) }}
+{{- end }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ .Release.Name }}-backup
+  labels: {{- include "cartwheel.backupLabels" . | nindent 4 }}
+spec:
+  schedule: {{ quote $backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      template:
+        metadata:
+          labels: {{- include "cartwheel.backupLabels" . | nindent 12 }}
+        spec:
+          {{- include "cartwheel.pod" . | nindent 10 }}
+          # A failed prune is repeated alone, so retries add no backups that would displace older ones.
+          restartPolicy: OnFailure
+          initContainers:
+            - name: create
+              args: [backup, create, {{ quote $backup.target }}]
+              {{- include "cartwheel.backupContainer" . | nindent 14 }}
+          containers:
+            - name: prune
+              args: [backup, prune, {{ quote $backup.target }}, --keep, {{ quote $backup.keep }}]
+              {{- include "cartwheel.backupContainer" . | nindent 14 }}
+          volumes:
+            - name: keys
+              secret: { secretName: {{ .Release.Name }}-backup, defaultMode: 288 }
+            {{- with $backup.claim }}
+            - name: backups
+              persistentVolumeClaim: { claimName: {{ quote . }} }
+            {{- end }}
+{{- end }}

@@ -1,0 +1,38 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "cartwheel.labels" . | nindent 4 }}
+data:
+  {{- range .Values.nodes }}
+  {{- $host := include "cartwheel.host" (list $.Release .id) }}
+  node-{{ .id }}.toml: |
+    node.id = {{ .id }}
+    node.client = "{{ $host }}:7400"
+    node.bridge = "{{ $host }}:7401"
+    node.seed = "{{ include "cartwheel.endpoints" $ }}"
+    node.zone = {{ .zone | default "" | quote }}
+    node.data_dir = "/var/lib/cartwheel/node-{{ .id }}"
+    listen.client = "0.0.0.0:7400"
+    listen.bridge = "0.0.0.0:7401"
+    listen.http = "0.0.0.0:7402"
+    {{- if $.Values.redis.enabled }}
+    listen.redis = "0.0.0.0:7403"
+    {{- end }}
+    tls.ca = "ca.crt"
+    tls.certificate = "node.crt"
+    tls.key = "node.key"
+    cluster.id = {{ required "cluster.id is empty: copy it from node-1/cartwheel.toml" $.Values.cluster.id | quote }}
+    cluster.secret_file = "cluster.secret"
+    cluster.members = [
+      {{- range $.Values.cluster.founders }}
+      {{- $founder := include "cartwheel.host" (list $.Release .) }}
+      { id = {{ . }}, client = "{{ $founder }}:7400", bridge = "{{ $founder }}:7401" },
+      {{- end }}
+    ]
+    {{- range $section, $settings := $.Values.settings }}
+    {{- range $key, $value := $settings }}
+    {{ $section }}.{{ $key }} = {{ toJson $value }}
+    {{- end }}
+    {{- end }}
+  {{- end }}

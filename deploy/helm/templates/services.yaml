@@ -1,0 +1,28 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "cartwheel.labels" . | nindent 4 }}
+spec:
+  # Native clients and peers reach each node by its own name.
+  clusterIP: None
+  # Nodes must find each other before they are ready.
+  publishNotReadyAddresses: true
+  selector: {{- include "cartwheel.labels" . | nindent 4 }}
+  ports:
+    - { name: client, port: 7400 }
+    - { name: bridge, port: 7401 }
+---
+# HTTP and Redis clients know one address, which must lead only to ready nodes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-ready
+  labels: {{- include "cartwheel.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "cartwheel.labels" . | nindent 4 }}
+  ports:
+    - { name: https, port: 7402 }
+    {{- if .Values.redis.enabled }}
+    - { name: redis, port: 7403 }
+    {{- end }}

@@ -1,0 +1,71 @@
+# deploy/README.md creates the Secrets. RELEASE stands for the name of the Helm release.
+
+image:
+  repository: cartwheel
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullSecrets: []
+
+cluster:
+  # Required: cluster.id of the files that `cartwheel cluster init` has written.
+  id: ""
+  # The ids of the founding members. This list never changes, even when a founder leaves.
+  founders: [1, 2, 3]
+
+# The nodes that run. Node N has the Secret RELEASE-N.
+# `zone` pins a node to the machines with that value of zoneLabel: give all nodes a zone, or none.
+nodes:
+  - { id: 1, zone: "" }
+  - { id: 2, zone: "" }
+  - { id: 3, zone: "" }
+zoneLabel: topology.kubernetes.io/zone
+tolerations: []
+
+# Further settings of config/default.toml, by section, as in { repair: { slow_request_ms: 50 } }.
+settings: {}
+
+# A node has one shard for each requested core, and sizes its caches by the memory limit.
+# A CPU limit would add pauses to requests.
+resources:
+  requests: { cpu: "2", memory: 4Gi }
+  limits: { memory: 4Gi }
+
+storage:
+  size: 50Gi
+  # Empty: the default class.
+  className: ""
+
+redis:
+  # The Redis protocol on port 7403, with TLS.
+  enabled: false
+
+networkPolicy:
+  enabled: true
+  # The peers that may reach the client, HTTP and Redis ports: by default all pods of the namespace.
+  clients:
+    - podSelector: {}
+  # The peers that may reach the HTTP port if podMonitor is enabled.
+  monitors:
+    - namespaceSelector:
+        matchLabels: { kubernetes.io/metadata.name: monitoring }
+
+# Needs the Prometheus Operator, and the Secret RELEASE-prometheus.
+podMonitor:
+  enabled: false
+  interval: 15s
+  # The labels by which your Prometheus selects PodMonitors.
+  labels: {}
+
+# Needs the Secret RELEASE-backup.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  # s3://BUCKET/PREFIX, or a directory in /backups.
+  target: ""
+  # For S3: a Secret with AWS_ACCESS_KEY_ID and the other variables of docs/BACKUP.md.
+  envSecret: ""
+  # For a directory: an existing PersistentVolumeClaim, which is mounted at /backups.
+  claim: ""
+  keep: 7
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
