@@ -13,7 +13,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let mut buffer = BytesMut::from(bytes);
     while let Ok(Parsed::Frame(frame)) = Frame::parse(&mut buffer, CLIENT_FRAME_LEN_MAX) {
         let _ = (read_hello(&frame), bucket_of(frame.kind, &frame.body));
-        assert!(audited(frame.kind, &frame.body).is_none_or(|line| !line.contains('\n')));
+        assert!(audited(frame.kind, &frame.body).is_none_or(|line| !line.arguments.contains('\n')));
         if let Ok(request) = KeyRequest::decode(frame.kind, &frame.body) {
             let again = KeyRequest::decode(frame.kind, &request.encoded().body);
             assert_eq!(again, Ok(request));

@@ -1,13 +1,13 @@
 //! What authorization and the audit log need to know of an encoded request.
 
-use std::fmt::Debug;
+use serde_json::json;
 
 use crate::limits::{BUCKET_NAME_LEN_MAX, USERS_MAX};
 use crate::message::client::{
     BucketChange, BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError,
     RestoreBegin, Scan, Tombstone, UserChange,
 };
-use crate::message::client::{MetadataExport, Watch};
+use crate::message::client::{MetadataExport, UserEdit, Watch};
 use crate::message::{Access, Kind, Message, decode};
 
 /// The most characters of a command in the audit log: enough for a user with the most grants.
@@ -28,11 +28,18 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
     bucket.map(Some).map_err(RequestError::malformed)
 }
 
-/// An administrative command with its arguments, on one line and without passwords. `None` for a query,
-/// except for the export of the password hashes.
-pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
+/// An administrative command, as the audit log has it.
+#[derive(Debug)]
+pub struct Audited {
+    pub command: &'static str,
+    /// A JSON object on one line, without passwords.
+    pub arguments: String,
+}
+
+/// `None` for a query, except for the export of the password hashes.
+pub fn audited(kind: Kind, body: &[u8]) -> Option<Audited> {
     let entry = kind.entry().filter(|entry| entry.access == Access::Write || kind == MetadataExport::KIND)?;
-    let command = match kind {
+    let arguments = match kind {
         BucketCreate::KIND => shown::<BucketCreate>(body),
         BucketChange::KIND => shown::<BucketChange>(body),
         JobsChange::KIND => shown::<JobsChange>(body),
@@ -40,21 +47,44 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<String> {
         LayoutStage::KIND => shown::<LayoutStage>(body),
         MemberChange::KIND => shown::<MemberChange>(body),
         RestoreBegin::KIND => shown_restore(body),
-        UserChange::KIND => shown::<UserChange>(body),
+        UserChange::KIND => shown_user_change(body),
         _ => None,
     };
-    Some(command.unwrap_or_else(|| entry.name.to_owned()))
+    Some(Audited { command: entry.name, arguments: arguments.unwrap_or_else(|| "{}".to_owned()) })
 }
 
 /// The policies of many buckets would push the users off the line.
 fn shown_restore(body: &[u8]) -> Option<String> {
     let RestoreBegin { backup, buckets, users } = decode(RestoreBegin::KIND, body).ok()?;
-    let names: Vec<&str> = users.iter().take(USERS_MAX).map(|user| &*user.name).collect();
-    let command = format!("RestoreBegin {{ buckets: {}, users: {names:?}, backup: {backup:?} }}", buckets.len());
-    Some(command.chars().take(AUDITED_LEN_MAX + USERS_MAX * (BUCKET_NAME_LEN_MAX + 4)).collect())
+    let cut = |text: &str, len| String::from_iter(text.chars().take(len));
+    let users = Vec::from_iter(users.iter().take(USERS_MAX).map(|user| cut(&user.name, BUCKET_NAME_LEN_MAX)));
+    Some(json!({ "backup": cut(&backup, AUDITED_LEN_MAX), "buckets": buckets.len(), "users": users }).to_string())
 }
 
-fn shown<M: Message + Debug>(body: &[u8]) -> Option<String> {
-    let command: M = decode(M::KIND, body).ok()?;
-    Some(format!("{command:?}").chars().take(AUDITED_LEN_MAX).collect())
+fn shown_user_change(body: &[u8]) -> Option<String> {
+    let mut command: UserChange = decode(UserChange::KIND, body).ok()?;
+    // No wildcard, so that a new variant with a password can't reach the log.
+    match &mut command.change {
+        UserEdit::Add { password: Some(password), .. }
+        | UserEdit::Password(password)
+        | UserEdit::AddPassword(password) => password.0 = "***".to_owned(),
+        UserEdit::Add { password: None, .. }
+        | UserEdit::DropOldPassword
+        | UserEdit::Grant(_)
+        | UserEdit::Revoke { .. }
+        | UserEdit::Delete => {}
+    }
+    as_json(&command)
+}
+
+fn shown<M: Message>(body: &[u8]) -> Option<String> {
+    as_json(&decode::<M>(M::KIND, body).ok()?)
+}
+
+fn as_json(command: &impl Message) -> Option<String> {
+    let text = serde_json::to_string(command).ok()?;
+    Some(match text.char_indices().nth(AUDITED_LEN_MAX) {
+        Some((end, _)) => json!({ "truncated": &text[..end] }).to_string(),
+        None => text,
+    })
 }

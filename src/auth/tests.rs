@@ -76,8 +76,9 @@ fn only_the_canonical_node_name_parses_to_a_node_id() {
 #[test]
 fn the_audit_log_has_no_password_and_one_line_for_a_command() {
     let change = UserChange { name: "a\nb".to_owned(), change: add(Some("hunter22"), "*", Role::Read), request: 0 };
-    let line = audited(UserChange::KIND, &encode(&change)).unwrap();
-    assert!(line.contains("Read") && !line.contains("hunter22") && !line.contains('\n'), "{line}");
+    let line = audited(UserChange::KIND, &encode(&change)).unwrap().arguments;
+    assert_eq!(serde_json::from_str::<UserChange>(&line).unwrap().change, add(Some("***"), "*", Role::Read));
+    assert!(!line.contains("hunter22") && !line.contains('\n'), "{line}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::workspace;
 
 /// Each with the sentence why it may be there.
-const ALLOWED: [(&str, &str); 17] = [
+const ALLOWED: [(&str, &str); 18] = [
     ("cartwheel-wire", "the types that clients share"),
     ("bytes", "values travel from frame to store as slices of one buffer"),
     ("chacha20poly1305", "the cipher that seals cursors; key and nonce are arguments"),
@@ -19,6 +19,7 @@ const ALLOWED: [(&str, &str); 17] = [
     ("serde", "messages and configuration derive their encoding"),
     ("serde_bytes", "byte strings in MessagePack without seven times the cost"),
     ("serde_ignored", "names the fields that a decoder would skip, a pure function"),
+    ("serde_json", "the arguments in the audit log, as text in memory"),
     ("siphasher", "the keyed hash that seals contexts; the key is an argument"),
     ("strsim", "how much two names are alike, a pure function"),
     ("thiserror", "error types with numbers, at compile time only"),

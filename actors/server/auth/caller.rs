@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use cartwheel::auth::Principal;
+use cartwheel::auth::{Audited, Principal};
 use cartwheel::message::client::RequestError;
 
 /// The most characters of an error in the audit log. An error may quote an argument of any length.
@@ -20,11 +20,11 @@ impl Caller {
         Self { principal: Principal::Anonymous, address: std::net::Ipv4Addr::LOCALHOST.into() }
     }
 
-    pub(crate) fn audit(&self, command: &str, outcome: &str) {
-        tracing::info!(target: "audit", user = %self.principal, address = %self.address, %command, "{outcome}");
+    pub(crate) fn audit(&self, Audited { command, arguments }: &Audited, outcome: &str) {
+        tracing::info!(target: "audit", user = %self.principal, address = %self.address, %command, %arguments, "{outcome}");
     }
 
-    pub(crate) fn audit_outcome(&self, command: &str, error: Option<&RequestError>) {
+    pub(crate) fn audit_outcome(&self, command: &Audited, error: Option<&RequestError>) {
         match error {
             None => self.audit(command, "done"),
             // The decoder's text may quote a password.
