@@ -1,5 +1,6 @@
 //! A cluster's certificate authority (CA), and the certificates that it signs. Keys are ECDSA P-256.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -7,15 +8,16 @@ use std::path::Path;
 
 use cartwheel::node::NodeId;
 use cartwheel_client::rustls::pki_types::pem::PemObject;
-use cartwheel_client::rustls::pki_types::{CertificateDer, UnixTime};
+use cartwheel_client::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use cartwheel_client::rustls::server::WebPkiClientVerifier;
 use cartwheel_client::rustls::{self, RootCertStore};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    PublicKeyData,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType, IsCa, Issuer,
+    KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData, RevokedCertParams, SerialNumber,
 };
 use time::{Duration, OffsetDateTime};
+use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
 use crate::error::failure::Failure;
 use crate::{files, output};
@@ -27,6 +29,11 @@ const CA_DAYS: u16 = 3650;
 
 /// A certificate is valid from before its creation, for machines whose clocks are behind.
 const BACKDATED: Duration = Duration::days(1);
+
+const BEGIN: &str = "-----BEGIN ";
+
+/// The times of revocation, by serial number.
+type Revoked = BTreeMap<Vec<u8>, OffsetDateTime>;
 
 pub struct Authority {
     /// The text of `ca.crt`.
@@ -85,6 +92,26 @@ impl Authority {
         self.sign(&params, ["client.crt", "client.key"], directory)
     }
 
+    /// Adds a certificate to this CA's revocation list, which follows the certificates in `ca.crt`.
+    pub fn revoke(&self, file: &Path, directory: &Path) -> Result<(), Failure> {
+        let failed = |cause| Failure::File { action: "revoke", path: file.to_owned(), cause };
+        let chain = certificates(&fs::read_to_string(file).map_err(failed)?);
+        let leaf = chain.first().and_then(|der| parse_x509_certificate(der).ok()).filter(|(_, leaf)| !leaf.is_ca());
+        let (_, leaf) = leaf.ok_or_else(|| failed(io::Error::other("it is no certificate of a node or user")))?;
+        let (issuer, now) = (leaf.issuer().as_raw(), OffsetDateTime::now_utc());
+        let (mut text, mut revoked) = (String::new(), BTreeMap::from([(leaf.raw_serial().to_vec(), now)]));
+        for section in self.certificate.split(BEGIN).skip(1).map(|rest| format!("{BEGIN}{}\n", rest.trim_end())) {
+            match revoked_by(issuer, &section) {
+                Some(earlier) => revoked.extend(earlier),
+                None => text += &section,
+            }
+        }
+        let list = revocation_list(revoked, now).signed_by(&self.issuer)?.pem()?;
+        revoked_by(issuer, &list)
+            .ok_or_else(|| failed(io::Error::other("another CA has signed it: name that CA with --ca")))?;
+        write(directory, &[("ca.crt", &(text + &list))])
+    }
+
     fn sign(
         &self,
         params: &CertificateParams,
@@ -132,6 +159,34 @@ impl Authority {
 
 fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect()
+}
+
+/// `None` unless the text is a revocation list of this issuer.
+fn revoked_by(issuer: &[u8], pem: &str) -> Option<Revoked> {
+    let der = CertificateRevocationListDer::from_pem_slice(pem.as_bytes()).ok()?;
+    let (_, list) = parse_x509_crl(&der).ok().filter(|(_, list)| list.issuer().as_raw() == issuer)?;
+    Some(
+        list.iter_revoked_certificates()
+            .map(|own| (own.raw_serial().to_vec(), own.revocation_date.to_datetime()))
+            .collect(),
+    )
+}
+
+fn revocation_list(revoked: Revoked, now: OffsetDateTime) -> CertificateRevocationListParams {
+    let entry = |(serial, revocation_time)| RevokedCertParams {
+        serial_number: SerialNumber::from(serial),
+        revocation_time,
+        reason_code: None,
+        invalidity_date: None,
+    };
+    CertificateRevocationListParams {
+        this_update: now - BACKDATED,
+        next_update: now + Duration::days(CA_DAYS.into()),
+        crl_number: (revoked.len() as u64).into(),
+        issuing_distribution_point: None,
+        revoked_certs: revoked.into_iter().map(entry).collect(),
+        key_identifier_method: KeyIdMethod::Sha256,
+    }
 }
 
 fn params(common_name: &str, hosts: Vec<String>, days: u16) -> Result<CertificateParams, rcgen::Error> {

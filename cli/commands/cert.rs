@@ -43,6 +43,15 @@ enum Command {
         #[command(flatten)]
         signing: Signing,
     },
+    /// Add a certificate to the revocation list in the CA's ca.crt, which every node then needs
+    Revoke {
+        /// The certificate of a node or user
+        #[arg(value_hint = ValueHint::FilePath)]
+        file: PathBuf,
+        /// Directory with the CA's ca.crt and ca.key
+        #[arg(long, default_value = "ca", value_name = "DIR", value_hint = ValueHint::DirPath)]
+        ca: PathBuf,
+    },
     /// Write ca.crt and ca.key of a new CA, which is valid for ten years
     Ca {
         /// Directory for the files
@@ -79,6 +88,14 @@ impl Cert {
                 let directory = dir.unwrap_or_else(|| name.clone().into());
                 Authority::open(&ca)?.sign_client(&name, days, &directory)?;
                 directory
+            }
+            Command::Revoke { file, ca } => {
+                Authority::open(&ca)?.revoke(&file, &ca)?;
+                let path = ca.join("ca.crt").display().to_string();
+                let next = |path: &String| {
+                    format!("Copy {path} to every node: a node without it still accepts the certificate")
+                };
+                return Ok(output::show(format, &path, next)?);
             }
             Command::Ca { dir } => Authority::create(&dir).map(|_| dir)?,
         };

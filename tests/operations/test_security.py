@@ -38,3 +38,21 @@ def test_a_cluster_runs_on_certificates_by_openssl(site):
     site.create_cluster(after_init=f"cp -r admin first-admin\n{openssl}")
     assert eventually(lambda: site.run("cartwheel get default greeting -r all")) == "hello"
     assert site.attempt("cartwheel status --tls first-admin --timeout 500").returncode != 0
+
+
+def test_revoked_certificates_are_refused_and_a_renewed_one_is_not(cluster):
+    leaked = ("first-admin", "second-admin")
+    for name in leaked:
+        cluster.run(f"cp -r admin {name} && cartwheel bucket list --tls {name}")
+        cluster.follow(SECURITY, "revoke-a-certificate")
+
+    def check():
+        for name in leaked:
+            done = cluster.attempt(f"cartwheel bucket list --tls {name} --timeout 2000")
+            assert done.returncode != 0 and "revoked" in done.stderr.lower(), done
+
+    eventually(check)
+    assert cluster.run("cartwheel get default greeting -r all") == "hello"
+    assert "revoked" in cluster.attempt("openssl verify -crl_check -CAfile ca/ca.crt leaked.crt").stderr
+    cluster.run("cartwheel cert ca --dir other-ca")
+    assert "another CA" in cluster.attempt("cartwheel cert revoke admin/client.crt --ca other-ca").stderr

@@ -1,5 +1,6 @@
 //! The rustls settings for one version of a node's TLS files.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -9,7 +10,10 @@ use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVe
 use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use tokio_rustls::rustls::pki_types::{
+    CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName, UnixTime,
+};
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{
     self, CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
@@ -48,13 +52,18 @@ impl Configs {
         #[allow(deprecated)] // For its lack of post-quantum key exchange (decision 77).
         let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
         let of_clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
+        // A CA without a list has revoked nothing.
+        let of_clients = of_clients.with_crls(revocation_lists(&pem.ca)?).allow_unknown_revocation_status();
         let of_clients =
-            of_clients.allow_unauthenticated().build().map_err(|cause| bad("tls.ca", "certificate", cause))?;
-        let of_nodes = Arc::new(NodeVerifier { roots, algorithms: provider.signature_verification_algorithms });
+            of_clients.allow_unauthenticated().build().map_err(|cause| bad("tls.ca", "revocation list", cause))?;
+        let of_nodes = Arc::new(NodeVerifier {
+            roots,
+            of_clients: Arc::clone(&of_clients),
+            algorithms: provider.signature_verification_algorithms,
+        });
 
         // Verify as the peers will, so that a wrong file fails here and not on every link.
         let (now, any) = (UnixTime::now(), ServerName::from(std::net::Ipv4Addr::UNSPECIFIED));
-        of_clients.verify_client_cert(&chain[0], &chain[1..], now).map_err(TlsError::Untrusted)?;
         of_nodes.verify_server_cert(&chain[0], &chain[1..], &any, &[], now).map_err(TlsError::Untrusted)?;
 
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
@@ -101,6 +110,17 @@ fn certificates(setting: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<
     }
 }
 
+/// The certificate revocation lists of a file (RFC 5280, section 5): at most one for each CA.
+fn revocation_lists(pem: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
+    let lists: Vec<_> = CertificateRevocationListDer::pem_slice_iter(pem).flatten().collect();
+    let issuers =
+        lists.iter().filter_map(|list| Some(x509_parser::parse_x509_crl(list).ok()?.1.issuer().as_raw().to_vec()));
+    if issuers.collect::<BTreeSet<_>>().len() < lists.len() {
+        return Err(bad("tls.ca", "revocation list", "a list is damaged, or a CA has two: keep only its latest"));
+    }
+    Ok(lists)
+}
+
 fn expires(certificates: &[CertificateDer<'_>]) -> i64 {
     let subjects = certificates.iter().filter_map(|certificate| Subject::of(certificate));
     subjects.map(|subject| subject.expires).min().unwrap_or(0)
@@ -118,7 +138,9 @@ pub enum TlsError {
     NoNode { found: String },
     #[error("tls.certificate belongs to {found}, but this is {node}")]
     OtherNode { node: NodeId, found: NodeId },
-    #[error("tls.certificate must be valid now, signed by tls.ca, and allow serverAuth and clientAuth: {0}")]
+    #[error(
+        "tls.certificate must be valid now, signed by tls.ca, not revoked, and allow serverAuth and clientAuth: {0}"
+    )]
     Untrusted(rustls::Error),
     #[error("tls.key does not fit tls.certificate: {0}")]
     Key(rustls::Error),
@@ -133,6 +155,8 @@ pub enum TlsError {
 #[derive(Debug)]
 pub(super) struct NodeVerifier {
     pub(super) roots: Arc<RootCertStore>,
+    /// Checks the revocation lists: every node is a client of the others too.
+    of_clients: Arc<dyn ClientCertVerifier>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -145,6 +169,7 @@ impl ServerCertVerifier for NodeVerifier {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        self.of_clients.verify_client_cert(certificate, intermediates, now)?;
         let parsed = ParsedCertificate::try_from(certificate)?;
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms.all)?;
         let node = Subject::of(certificate).and_then(|subject| node_of(&subject.common_name?));
