@@ -107,6 +107,7 @@ const FEEDS = {
   cluster: { path: "/api/v1/cluster" },
   ring: { path: "/api/v1/ring", everyMs: 5000 },
   buckets: { path: "/api/v1/buckets", everyMs: 5000 },
+  sizes: { path: "/api/v1/buckets/sizes", everyMs: 30000 },
   repair: { path: "/api/v1/repair", everyMs: 5000 },
   layouts: { path: "/api/v1/cluster/history", everyMs: 5000 },
 };

@@ -35,11 +35,19 @@ function feedRetention(me, { name, feed_retention_ms }) {
   return [duration(feed_retention_ms), mayRead(me, name) && [" · ", link]];
 }
 
-export function bucketsPage({ me, buckets }) {
+export function bucketsPage({ me, buckets, sizes }) {
   if (!buckets) return empty("Loading…");
   const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
+  const estimate = (field, show) => (bucket) => {
+    const own = sizes?.find(({ name }) => name === bucket.name);
+    return own ? show(own[field]) : "…";
+  };
   const columns = [
     { title: "Bucket", cell: link },
+    { title: "Type", cell: ({ value_type, ordered }) => value_type + (ordered ? ", ordered" : "") },
+    { title: "~Keys", class: "number", cell: estimate("keys", count) },
+    { title: "~Size", class: "number", cell: estimate("bytes", size) },
+    { title: "Expiry", cell: ({ ttl_ms }) => (ttl_ms ? duration(ttl_ms) : "never") },
     ...["n", "r", "w"].map((name) => ({ title: name, cell: (bucket) => bucket[name] })),
     { title: "Quorum", cell: quorumKind },
     { title: "Conflicts", cell: conflictRule },

@@ -20,7 +20,7 @@ const PAGES = [
   { name: "nodes", title: "Nodes", draw: nodesPage, feeds: [] },
   { name: "ring", title: "Ring", draw: ringPage, feeds: ["ring", "layouts"] },
   { name: "jobs", title: "Jobs", draw: jobsPage, feeds: ["jobs", "repair"] },
-  { name: "buckets", title: "Buckets", draw: bucketsWithChanges, feeds: [] },
+  { name: "buckets", title: "Buckets", draw: bucketsWithChanges, feeds: ["sizes"] },
   { name: "keys", title: "Keys", draw: (state, bucket) => state.explorer.page(state, bucket), feeds: [] },
 ];
 
