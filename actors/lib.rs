@@ -35,7 +35,6 @@
 //! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
 //! | `background/` | the scheduler and its jobs: rebuild, rebalance, hinted handoff, cleanup, anti-entropy, GC, scrub |
 //! | `admin/` | admin requests: status, counters, ring, buckets, key listing, membership and layout changes |
-//! | `feed/` | the change feed: reads of the change log, its cached tails, watches |
 //! | `extension/` | actors of other crates |
 //! | `frames/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
 //! | `supervision.rs` | restarts after panics |
@@ -53,7 +52,6 @@ mod cluster;
 #[warn(missing_docs)]
 pub mod extension;
 pub mod failpoints;
-mod feed;
 mod frames;
 pub mod node;
 pub mod runtime;

@@ -15,7 +15,8 @@ use cartwheel::version::{Dot, Record, RecordError};
 use crate::disk::{is_whole, named};
 use crate::faults::{FaultInjector, disk};
 use crate::history::{BucketKey, History};
-use crate::simulation::{Simulation, secs};
+use crate::simulation::Simulation;
+use crate::time::secs;
 
 /// The time between two rounds of pulls where hints are off: longer than any run.
 const NEVER_MS: u32 = 3_600_000;

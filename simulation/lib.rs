@@ -56,6 +56,7 @@ mod report;
 mod run;
 mod settling;
 mod simulation;
+mod time;
 mod trace;
 
 pub use clients::{
@@ -68,4 +69,5 @@ pub use dice::Dice;
 pub use faults::{Fault, FaultKind, KeyChoice, MachineFault, Mix, Pair, Planned, links};
 pub use feature::{Feature, Features};
 pub use report::Report;
-pub use simulation::{Simulation, millis, secs};
+pub use simulation::Simulation;
+pub use time::{millis, secs};

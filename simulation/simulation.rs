@@ -15,6 +15,7 @@ use crate::faults::{Fault, Mix, Planned};
 use crate::feature::Features;
 use crate::report::Report;
 use crate::run::run;
+use crate::time::millis;
 
 /// The longest that a run may be unless told otherwise.
 const AT_MOST: Duration = Duration::from_secs(90);
@@ -25,16 +26,6 @@ const STEP: Duration = Duration::from_millis(2);
 /// The longest step: what ends is noticed at its end, and the judge grants an answer no more than
 /// two of them behind its time.
 const STEP_MAX: Duration = Duration::from_millis(8);
-
-/// So many seconds of simulated time.
-pub const fn secs(secs: u64) -> Duration {
-    Duration::from_secs(secs)
-}
-
-/// So many milliseconds of simulated time.
-pub const fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 /// A run that has not begun: a cluster, its clients, and what goes wrong.
 ///

@@ -28,9 +28,9 @@ use crate::cluster::{
     first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Observers, Registered};
-use crate::feed::Tails;
 use crate::frames::ByteBudget;
 use crate::runtime::{Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
+use crate::server::feed::Tails;
 use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
 use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;

@@ -17,10 +17,10 @@ use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
 use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
 use crate::extension::Registered;
-use crate::feed::{Tails, Watches};
 use crate::runtime::SharedStats;
 use crate::server::Authenticator;
 use crate::server::Drain;
+use crate::server::feed::{Tails, Watches};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
 
@@ -61,7 +61,7 @@ impl Routes<'_> {
         let watches =
             Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);
         self.status(lists, &watches).routes(&mut router);
-        crate::feed::routes(watches, &mut router);
+        crate::server::feed::routes(watches, &mut router);
         let buckets = &self.shards.unknown.buckets;
         ring_routes(&mut router, buckets, &self.members, &self.options.config);
         founding_routes(&mut router, &self.options.config);

@@ -4,6 +4,7 @@ mod accept;
 mod auth;
 mod client_session;
 mod drain;
+pub mod feed;
 mod gateway;
 mod handshake;
 mod key_call;

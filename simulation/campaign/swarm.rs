@@ -15,7 +15,8 @@ use crate::convergence::Alone;
 use crate::dice::Dice;
 use crate::faults::{FaultKind, Mix};
 use crate::feature::{Feature, Features};
-use crate::simulation::{Simulation, millis, secs};
+use crate::simulation::Simulation;
+use crate::time::{millis, secs};
 
 /// The time between two exchanges of a node with fast tombstone GC.
 const REPAIR_INTERVAL_MS: u32 = 400;

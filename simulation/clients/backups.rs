@@ -21,7 +21,7 @@ use super::typed_client::items_of;
 use super::typed_worker::Workload;
 use crate::dice::Dice;
 use crate::history::{BucketKey, Does, Expects, RegisterCall, Sees, Shows, Span, Told, TypedBucket, TypedRead};
-use crate::simulation::{millis, secs};
+use crate::time::{millis, secs};
 
 /// The bucket into which another one is restored.
 const COPY: &str = "copy";

@@ -17,7 +17,7 @@ use crate::dice::Dice;
 use crate::faults::FaultKind;
 use crate::feature::{Feature, Features};
 use crate::history::BucketCopy;
-use crate::simulation::{millis, secs};
+use crate::time::{millis, secs};
 
 /// A bucket whose keys get few writes each, so that no later event hides a lost one.
 const WATCHED: &str = "watched";

@@ -10,7 +10,7 @@ use cartwheel_client::{Client, Error};
 
 use super::cluster::{ClientResult, Cluster};
 use crate::dice::Dice;
-use crate::simulation::millis;
+use crate::time::millis;
 
 /// The time between two looks at the layout.
 const LOOK_EVERY: Duration = millis(250);

@@ -15,7 +15,7 @@ use super::recovery::recover;
 use super::typed_worker::{TypedLoad, Workload};
 use crate::dice::Dice;
 use crate::feature::{Feature, Features};
-use crate::simulation::{millis, secs};
+use crate::time::{millis, secs};
 
 /// The features that are commands, each with the longest time between two of an operator's commands.
 const COMMANDS: [(Feature, Duration); 9] = [

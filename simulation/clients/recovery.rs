@@ -12,7 +12,7 @@ use cartwheel_client::{Client, Error};
 use super::cluster::Cluster;
 use super::metadata_commands::MetadataCommands;
 use super::typed_worker::Workload;
-use crate::simulation::{millis, secs};
+use crate::time::{millis, secs};
 
 const LOOK_EVERY: Duration = millis(500);
 

@@ -16,7 +16,7 @@ use super::work::RetryPolicy;
 use crate::dice::Dice;
 use crate::feature::{Feature, Features};
 use crate::history::{BucketKey, NEVER, START, Sees, Takes, TypedBucket, TypedWrite};
-use crate::simulation::{millis, secs};
+use crate::time::{millis, secs};
 
 /// A time to live that outlasts every run, and is shorter than half the error of a wrong clock.
 const LONG_TTL: Duration = secs(600);

@@ -413,12 +413,8 @@ impl<A: Clone> Pipeline<A> {
         let committing = self.batches.entry(open.ticket).or_default();
         committing.clocks = self.clocks.write(&mut open.batch);
         committing.is_synced = open.durability == Durability::Synced;
-        effects.push(Effect::Submit(Submission {
-            shard: self.shard,
-            ticket: open.ticket,
-            batch: open.batch,
-            durability: open.durability,
-        }));
+        let OpenBatch { ticket, batch, durability } = open;
+        effects.push(Effect::Submit(Submission { shard: self.shard, ticket, batch, durability }));
     }
 
     /// Handles the commit of a batch. Returns the keys that the batch has written.
