@@ -71,6 +71,11 @@ def test_each_pod_has_a_valid_configuration_and_only_its_own_key(values, tmp_pat
         run(PROGRAM, "check-config", mount / "cartwheel.toml")
 
 
+def test_the_default_image_has_the_version_of_the_program():
+    chart = yaml.safe_load((ROOT / "deploy/helm/Chart.yaml").read_text())
+    assert f'version = "{chart["appVersion"]}"' in (ROOT / "Cargo.toml").read_text().splitlines()
+
+
 def test_an_empty_list_of_clients_does_not_admit_everyone():
     [policy] = render(MOST, "NetworkPolicy")
     assert all(rule["from"] for rule in policy["spec"]["ingress"])
