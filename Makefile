@@ -24,7 +24,7 @@ FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -
 # run. The planted bugs and the build of the ratchet use one core, so other checks run beside them.
 CHECKS := demo test fmt-check lint+ratchet doc planted+sim-short
 
-.PHONY: help demo setup tools install release measure test test-python test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release dist measure test test-python test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help:
@@ -44,6 +44,9 @@ install: release ## put an optimised `cartwheel` on the PATH, beside cargo; or i
 
 release: tools ## build the program with full link-time optimisation, in target/release
 	$(STATIC) cargo build --locked --release -p cartwheel-cli
+
+dist: release ## pack the tarball, the Debian package, the Python wheel and the client's crates, in target/dist
+	@scripts/dist $(TARGET)/release/cartwheel
 
 setup: tools ## provide RocksDB, prebuilt or compiled once for all clones; instant if cached
 	@scripts/rocksdb
@@ -96,7 +99,7 @@ lint: setup ## run clippy with warnings denied; check licences and sources where
 	cargo clippy --workspace --all-targets -- -D warnings
 	@scripts/same-features $(TESTED)
 	@scripts/python lint
-	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check bans licenses sources; \
+	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check --hide-inclusion-graph bans licenses sources; \
 	else echo "lint: SKIPPED licences, bans and sources: cargo-deny is not installed (cargo install cargo-deny --locked)"; fi
 
 fmt: ## format the code
