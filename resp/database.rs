@@ -25,7 +25,7 @@ const DEFAULT_BUCKET: &str = "redis";
 /// The keys of one connection in flight.
 const KEYS_AT_ONCE: usize = 256;
 
-const TOO_LATE: &str = "TRYAGAIN not executed: earlier keys of this pipeline or command have taken all its time";
+const TOO_LATE: &str = "TRYAGAIN earlier keys of this pipeline or command have taken all its time";
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -34,6 +34,7 @@ pub struct Database<'a> {
     pub caller: &'a Caller,
     pub bucket: Arc<Bucket>,
     pub deadline: Instant,
+    pub is_transaction: bool,
 }
 
 /// The key of a `WATCH`.
@@ -69,7 +70,7 @@ impl<'a> Database<'a> {
         if !bucket.conflict.keeps_greatest_stamp() {
             return Err(format!("ERR the bucket {name:?} keeps siblings: a database needs a bucket with --linearizable or --conflict lww").into());
         }
-        Ok(Self { gateway, caller, bucket, deadline })
+        Ok(Self { gateway, caller, bucket, deadline, is_transaction: false })
     }
 
     /// The time for a request, which is never zero.
@@ -177,8 +178,9 @@ impl<'a> Database<'a> {
             Key::new(if reads { request.get(Bytes::new(), None).await?.values.pop() } else { None }, environment);
         let mut writes = false;
         let run = |(_, call): &(usize, Call)| {
-            // After an overwrite, the value is known.
-            if writes || call.effect() != Effect::Update {
+            // A pipeline may be split between the overwrite and its expiry.
+            let expires_own_value = self.is_transaction && writes && call.name().contains("expire");
+            if expires_own_value || call.effect() != Effect::Update {
                 let reply = call.run(&mut key);
                 writes |= call.effect() != Effect::Read && !matches!(reply, Reply::Error(_));
                 return reply;
@@ -188,6 +190,9 @@ impl<'a> Database<'a> {
             Reply::Error(format!("ERR this '{command}' reads and then writes, which the last-writer-wins bucket {bucket:?} can't do atomically: use a database with a linearizable bucket").into())
         };
         let replies = group.calls.iter().map(run).collect();
+        if let (true, Err(failure)) = (writes, key.charge(0)) {
+            return Ok((vec![Reply::Error(failure); group.calls.len()], None));
+        }
         // The read may have missed a value, so a delete is always written.
         match writes.then(|| key.into_value()) {
             Some(Some(value)) => _ = request.replace(value.value.clone(), None, Expiry::kept([&value])).await?,

@@ -110,7 +110,7 @@ impl Session<'_> {
             return Err("ERR WATCH needs a database with a linearizable bucket".into());
         }
         self.watched.get_or_insert(Watched { key: key.clone(), version: None, is_touched: false, guards: false });
-        match self.run(vec![(key, table::call("exists", Vec::new())?)]).await.pop() {
+        match self.run(vec![(key, table::call("exists", Vec::new())?)], false).await.pop() {
             Some(Reply::Error(failure)) => {
                 self.watched = None;
                 Err(failure)

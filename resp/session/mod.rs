@@ -239,7 +239,7 @@ impl<'a> Session<'a> {
                 let check = table::call("exists", Vec::new()).ok().filter(|_| calls.is_empty());
                 calls.extend(check.map(|call| (watched.key.clone(), call)));
             }
-            let mut replies = self.run(calls).await.into_iter();
+            let mut replies = self.run(calls, true).await.into_iter();
             if is_touched(self) { Reply::NilArray } else { Shape::Transaction(shapes).reply(&mut replies) }
         };
         self.unwatch();
@@ -261,13 +261,13 @@ impl<'a> Session<'a> {
         Database::open(&self.shared.gateway, self.caller.as_ref().ok_or(NO_LOGIN)?, bucket, self.deadline).await
     }
 
-    async fn run(&mut self, calls: Vec<(Bytes, Call)>) -> Vec<Reply> {
+    async fn run(&mut self, calls: Vec<(Bytes, Call)>, is_transaction: bool) -> Vec<Reply> {
         if calls.is_empty() {
             return Vec::new();
         }
         let mut watched = self.watched.take();
         let replies = match self.database().await {
-            Ok(database) => database.run(calls, watched.as_mut()).await,
+            Ok(database) => Database { is_transaction, ..database }.run(calls, watched.as_mut()).await,
             Err(failure) => vec![Reply::Error(failure); calls.len()],
         };
         self.watched = watched;
@@ -277,7 +277,7 @@ impl<'a> Session<'a> {
     /// Runs the batch, and queues its replies.
     pub async fn flush(&mut self) {
         let Batch { calls, shapes, .. } = std::mem::take(&mut self.batch);
-        let mut replies = self.run(calls).await.into_iter();
+        let mut replies = self.run(calls, false).await.into_iter();
         shapes.into_iter().for_each(|shape| self.output.push(shape.reply(&mut replies)));
     }
 

@@ -81,6 +81,7 @@ def test_a_last_writer_wins_database_refuses_to_read_and_then_write(connect):
 def test_a_last_writer_wins_database_expires_a_key_that_its_transaction_has_set(connect):
     assert connect(database=1).pipeline("MULTI", "MSET many 1", "EXPIRE many 600", "EXEC")[-1] == ["OK", 1]
     assert 500 < connect(1, database=1)("TTL many") <= 600
+    assert "linearizable" in connect(database=1).pipeline("MULTI", "DEL many", "HSET many a 1", "EXEC")[-1][1]
 
 
 def test_a_transaction_over_the_limit_of_its_replies_changes_nothing(connect):
