@@ -98,16 +98,25 @@ impl Authority {
         let chain = certificates(&fs::read_to_string(file).map_err(failed)?);
         let leaf = chain.first().and_then(|der| parse_x509_certificate(der).ok()).filter(|(_, leaf)| !leaf.is_ca());
         let (_, leaf) = leaf.ok_or_else(|| failed(io::Error::other("it is no certificate of a node or user")))?;
+        self.verify(&chain[0]).map_err(|cause| {
+            failed(io::Error::other(format!("it has expired, or another CA has signed it: {cause}")))
+        })?;
         let (issuer, now) = (leaf.issuer().as_raw(), OffsetDateTime::now_utc());
         let (mut text, mut revoked) = (String::new(), BTreeMap::from([(leaf.raw_serial().to_vec(), now)]));
         for section in self.certificate.split(BEGIN).skip(1).map(|rest| format!("{BEGIN}{}\n", rest.trim_end())) {
-            match revoked_by(issuer, &section) {
-                Some(earlier) => revoked.extend(earlier),
-                None => text += &section,
+            match read_revocations(&section) {
+                Some((by, earlier)) if by == issuer => revoked.extend(earlier),
+                None if section.contains("X509 CRL") => {
+                    return Err(failed(io::Error::other(
+                        "the revocation list in ca.crt is damaged: take that file from a node",
+                    )));
+                }
+                _ => text += &section,
             }
         }
         let list = revocation_list(revoked, now).signed_by(&self.issuer)?.pem()?;
-        revoked_by(issuer, &list)
+        read_revocations(&list)
+            .filter(|(by, _)| by == issuer)
             .ok_or_else(|| failed(io::Error::other("another CA has signed it: name that CA with --ca")))?;
         write(directory, &[("ca.crt", &(text + &list))])
     }
@@ -161,15 +170,13 @@ fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect()
 }
 
-/// `None` unless the text is a revocation list of this issuer.
-fn revoked_by(issuer: &[u8], pem: &str) -> Option<Revoked> {
+/// The issuer and the entries of a revocation list.
+fn read_revocations(pem: &str) -> Option<(Vec<u8>, Revoked)> {
     let der = CertificateRevocationListDer::from_pem_slice(pem.as_bytes()).ok()?;
-    let (_, list) = parse_x509_crl(&der).ok().filter(|(_, list)| list.issuer().as_raw() == issuer)?;
-    Some(
-        list.iter_revoked_certificates()
-            .map(|own| (own.raw_serial().to_vec(), own.revocation_date.to_datetime()))
-            .collect(),
-    )
+    let (_, list) = parse_x509_crl(&der).ok()?;
+    let entries =
+        list.iter_revoked_certificates().map(|own| (own.raw_serial().to_vec(), own.revocation_date.to_datetime()));
+    Some((list.issuer().as_raw().to_vec(), entries.collect()))
 }
 
 fn revocation_list(revoked: Revoked, now: OffsetDateTime) -> CertificateRevocationListParams {

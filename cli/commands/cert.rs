@@ -93,7 +93,9 @@ impl Cert {
                 Authority::open(&ca)?.revoke(&file, &ca)?;
                 let path = ca.join("ca.crt").display().to_string();
                 let next = |path: &String| {
-                    format!("Copy {path} to every node: a node without it still accepts the certificate")
+                    format!(
+                        "Copy {path} to every node, during a rotation of the CA together with the other ca.crt: a node without it still accepts the certificate"
+                    )
                 };
                 return Ok(output::show(format, &path, next)?);
             }

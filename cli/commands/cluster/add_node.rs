@@ -7,7 +7,7 @@ use cartwheel::config::{Config, host_of};
 use cartwheel_client::{MemberDescription, NodeId};
 use clap::{Args, ValueHint};
 
-use super::init::{SECRET_FILE, TLS_SECTION, endpoint, listen_section, member};
+use super::init::{SECRET_FILE, TLS_SECTION, endpoint, listen_section, member, port_of};
 use crate::certificates::{self, Authority, DAYS};
 use crate::connection::{self, Endpoint, Target};
 use crate::error::failure::Failure;
@@ -46,11 +46,10 @@ impl AddNode {
             id += 1;
         }
         let new = member((id, &self.address));
-        if ring
-            .members
-            .iter()
-            .any(|own| [&own.client, &own.bridge].iter().any(|own| [&new.client, &new.bridge].contains(own)))
-        {
+        // A node takes three ports.
+        let overlaps =
+            |own: &str| host_of(own) == host_of(&new.client) && port_of(own).abs_diff(port_of(&new.client)) < 3;
+        if ring.members.iter().any(|own| overlaps(&own.client)) {
             return Err(UsageError::AddressTaken { address: new.client }.into());
         }
         let path = self.path_of(id, is_secure);

@@ -166,7 +166,7 @@ pub(super) fn endpoint(text: &str) -> Result<Endpoint, BadEndpoint> {
     text.parse().or_else(|error| format!("{text}:{PORT}").parse().map_err(|_| error))
 }
 
-fn port_of(address: &str) -> u32 {
+pub(super) fn port_of(address: &str) -> u32 {
     address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default()
 }
 
