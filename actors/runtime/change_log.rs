@@ -6,14 +6,15 @@ use cartwheel::feed::{ChangeLog, SharedLog};
 use cartwheel::message::feed::FeedId;
 use cartwheel::node::IncarnationId;
 use cartwheel::store::{Family, ReplicaStore, StoreError};
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use super::snapshot::Locked;
 
 /// A shard locks the log three times for a batch with blocks, and never for another batch.
 #[derive(Debug)]
 pub struct NodeLog {
-    log: watch::Sender<ChangeLog>,
+    log: Locked<ChangeLog>,
+    advanced: Notify,
     /// The feeds for which all writes from before the feed are committed.
     pub settled: Locked<BTreeSet<FeedId>>,
 }
@@ -23,26 +24,33 @@ impl NodeLog {
         let (from, until) = ChangeLog::RANGE;
         let log = ChangeLog::load(&store.scan(Family::Meta, from, until, usize::MAX)?, incarnation);
         let log = log.ok_or_else(|| StoreError::malformed("checkpoint of the change log", "it is too short"))?;
-        Ok(Self { log: watch::Sender::new(log), settled: Locked::default() })
+        Ok(Self { log: Locked::new(log), advanced: Notify::new(), settled: Locked::default() })
     }
 
     pub fn read<T>(&self, read: impl FnOnce(&ChangeLog) -> T) -> T {
-        read(&self.log.borrow())
+        read(&self.log.lock())
     }
 
     /// Waits for a condition, which is checked whenever more of the log can be read.
-    pub async fn until(&self, condition: impl FnMut(&ChangeLog) -> bool) {
-        // The wait fails only without a sender.
-        let _ = self.log.subscribe().wait_for(condition).await;
+    pub async fn until(&self, mut condition: impl FnMut(&ChangeLog) -> bool) {
+        loop {
+            let advanced = self.advanced.notified();
+            if self.read(&mut condition) {
+                return;
+            }
+            advanced.await;
+        }
     }
 }
 
 impl SharedLog for NodeLog {
     fn change(&self, change: &mut dyn FnMut(&mut ChangeLog)) {
-        self.log.send_if_modified(|log| {
-            let head = log.head();
-            change(log);
-            log.head() != head
-        });
+        let mut log = self.log.lock();
+        let head = log.head();
+        change(&mut log);
+        if log.head() != head {
+            drop(log);
+            self.advanced.notify_waiters();
+        }
     }
 }

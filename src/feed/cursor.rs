@@ -86,6 +86,8 @@ impl Cursor {
         }
         // The clocks of a majority may have been ahead.
         cursor.time = cursor.time.min(self.time);
+        cursor.began =
+            if u64::from(cursor.began.saturating_sub(self.time)) > retention.min(60) { 0 } else { cursor.began };
         cursor.horizon = if cursor.horizon > self.time { 0 } else { cursor.horizon };
         Ok(cursor)
     }
