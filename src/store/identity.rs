@@ -124,11 +124,11 @@ mod tests {
         let hex: String = IDENTITY.encode().iter().map(|b| format!("{b:02x}")).collect();
         assert_eq!(
             hex,
-            "00000008\
+            "00000009\
              0102030405060708\
              0000000000000003\
              000000000000000000000000000000c1\
-             8671d320"
+             dc48f80f"
         );
     }
 

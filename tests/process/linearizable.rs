@@ -18,7 +18,10 @@ async fn on(cluster: &Cluster, words: &str) -> Ended {
 }
 
 async fn start() -> (Cluster, Bucket) {
-    let cluster = Cluster::start().await;
+    let mut cluster = Cluster::start().await;
+    for node in 1..=3 {
+        crate::backup::until_complete(&mut cluster, node).await;
+    }
     on(&cluster, "bucket create locks --linearizable --ordered").await.ok();
     let bucket = cluster.client().await.bucket("locks");
     (cluster, bucket)
@@ -146,6 +149,10 @@ async fn the_force_removal_of_a_majority_names_the_bucket_and_a_salvage_revives_
         cluster.start_node_with(node, &["--set", "gossip.round_ms=100"]);
     }
     cluster.all_serve().await;
+    // The new stores vote only after their first exchanges with all founders.
+    for node in 1..=3 {
+        crate::backup::until_complete(&mut cluster, node).await;
+    }
     on(&cluster, "bucket create locks --linearizable").await.ok();
     let bucket = cluster.client_of(1).await.bucket("locks");
     bucket.put("name", "first").await.unwrap();

@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use bytes::Bytes;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketEdit, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, List, Locate, Operation,
-    Outcomes, Put, PutBatch, Scan,
+    Outcomes, Put, PutBatch, Scan, Watch,
 };
 use cartwheel::message::hello::PeerKind;
 use cartwheel::message::{Kind, Path, Sender, TABLE, decode, encode};
@@ -32,7 +32,7 @@ fn first_user_of_message(name: &str) -> &'static str {
     match name {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
         | "BucketSizes" | "Survey" => "monitor",
-        "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" => "reader",
+        "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" => "writer",
         "BucketCreate" | "BucketChange" => "owner",
         _ => "root",
@@ -99,6 +99,7 @@ fn body_of(name: &str) -> Bytes {
 
 fn body_without_key(name: &str) -> Bytes {
     match name {
+        "Watch" => encode(&Watch { bucket: "default".to_owned(), ..Watch::default() }),
         "Scan" => encode(&Scan { bucket: "default".to_owned(), ..Scan::default() }),
         "BucketChange" => encode(&BucketChange {
             name: "default".to_owned(),
