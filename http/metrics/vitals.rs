@@ -72,8 +72,10 @@ impl NodePage<'_> {
             ("unfinished_requests", vitals.unfinished_bytes),
         ];
         self.gauges("memory_bytes", "Memory in use, by part.", "part", parts.map(|(part, bytes)| (part, bytes as f64)));
-        let refused =
-            vitals.refused_commands.iter().map(|(name, count)| (vec![("command", name.clone())], Value::Whole(*count)));
+        let mut refused = vitals.refused_commands.clone();
+        // A sum over the metric is then zero, and not missing.
+        refused.entry("other".to_owned()).or_default();
+        let refused = refused.into_iter().map(|(name, count)| (vec![("command", name)], Value::Whole(count)));
         self.add(
             "redis_refused_commands",
             "Redis commands that are unknown or not supported as sent, by name.",
