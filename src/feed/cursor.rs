@@ -38,6 +38,8 @@ pub struct Cursor {
     pub is_caught_up: bool,
     /// While the watch reads all keys, the stored key at which it goes on.
     pub(super) unread: Option<Bytes>,
+    /// Whether the read of all keys pauses until the logs are read, so that a long read outlasts the retention.
+    pub(super) reads_logs_first: bool,
     pub(super) logs: BTreeMap<LogId, Progress>,
 }
 
@@ -63,6 +65,7 @@ impl Cursor {
             has_all_unlogged: false,
             is_caught_up: false,
             unread: None,
+            reads_logs_first: false,
             logs: BTreeMap::new(),
         }
     }
@@ -104,12 +107,17 @@ impl Cursor {
     }
 
     pub fn is_reading_all(&self) -> bool {
-        self.unread.is_some()
+        self.next_record().is_some()
+    }
+
+    /// The stored key at which the next page begins, unless that page is one of the logs.
+    pub(super) fn next_record(&self) -> Option<&Bytes> {
+        self.unread.as_ref().filter(|_| !self.reads_logs_first)
     }
 
     /// What a page of up to `limit` keys needs from each member.
     pub fn wanted(&self, scope: &Scope, limit: usize) -> Wanted {
-        if let Some(from) = &self.unread {
+        if let Some(from) = self.next_record() {
             return scope.records_from(from, limit).0;
         }
         let shares = scope.keys.share.map_or(1, |(_, count)| usize::from(count));
@@ -185,6 +193,7 @@ mod tests {
             has_all_unlogged: true,
             is_caught_up: true,
             unread: None,
+            reads_logs_first: false,
             logs: logs.collect(),
         };
         let len = cursor.seal(&ContextSecret::new([7; 16])).len();

@@ -130,7 +130,7 @@ impl Excerpts<'_> {
     /// The next `limit` keys. The page for a lower limit has the first keys of this page. Unless it `may_wait`, a page
     /// reports a change twice rather than wait for the log that has the change first.
     pub fn page(&self, cursor: &Cursor, limit: usize, may_wait: bool) -> Page {
-        match &cursor.unread {
+        match cursor.next_record() {
             Some(from) => self.page_of_records(cursor, from, limit),
             None => self.page_of_entries(cursor, limit, may_wait),
         }
@@ -149,6 +149,8 @@ impl Excerpts<'_> {
                 rest = Some(stored);
             }
         }
+        let age_ms = u64::from(self.now.saturating_sub(cursor.time)) * 1000;
+        page.cursor.reads_logs_first = age_ms > self.scope.bucket.feed_retention_ms / 4;
         page.cursor.unread = rest;
         if !self.are_of_all() {
             // A silent member may be the only one with some state, so its whole log is read when it is back.
@@ -190,7 +192,8 @@ impl Excerpts<'_> {
             next[index] += usize::from(!is_full);
             excerpt.advance(&mut page.cursor, next[index], self.now);
         }
-        page.cursor.is_caught_up = are_whole && !is_full;
+        page.cursor.reads_logs_first &= !are_whole || is_full;
+        page.cursor.is_caught_up = are_whole && !is_full && cursor.unread.is_none();
         self.age(&mut page.cursor, &next);
         page
     }

@@ -1,6 +1,7 @@
 //! The newest entries of one member's log, which all watches of a bucket on a node share.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::block::{self, Entry};
 use super::cursor::Cursor;
@@ -27,6 +28,7 @@ struct Chunk {
     entries: Vec<Entry>,
     last: u64,
     bytes: usize,
+    poll: u64,
 }
 
 impl Tail {
@@ -48,7 +50,7 @@ impl Tail {
 
     /// Adds the reply to [`Self::wanted`]. Returns whether every waiting watch must advance its cursor now, before the
     /// tail drops the entries after that cursor.
-    pub fn extend(&mut self, mut reply: Changes, bytes_max: usize) -> bool {
+    pub fn extend(&mut self, mut reply: Changes, poll: u64, bytes_max: usize) -> bool {
         let mut entries = Vec::new();
         let bytes: usize = reply.blocks.iter().map(|(.., block)| block.len()).sum();
         let is_read = reply.blocks.drain(..).all(|block| block::read(block, |entry| entries.push(entry)).is_some());
@@ -66,7 +68,7 @@ impl Tail {
         self.chunks.pop_back_if(|chunk| chunk.entries.is_empty());
         entries.sort_unstable_by(|one, other| one.key.cmp(&other.key));
         let bytes = bytes + entries.capacity() * size_of::<Entry>();
-        self.chunks.push_back(Chunk { entries, last: self.log().map_or(0, |log| log.last), bytes });
+        self.chunks.push_back(Chunk { entries, last: self.log().map_or(0, |log| log.last), bytes, poll });
         self.bytes += bytes;
         self.added += bytes;
         let wakes_all = has_restarted || self.added > bytes_max / 2;
@@ -80,7 +82,8 @@ impl Tail {
     }
 
     /// The entries after a cursor; `None` if only the member itself can tell.
-    pub fn excerpt(&self, scope: &Scope, cursor: &Cursor) -> Option<Excerpt> {
+    /// The polls with the numbers in `searched` are known to have no entry for the watch.
+    pub fn excerpt(&self, scope: &Scope, cursor: &Cursor, searched: &Range<u64>) -> Option<Excerpt> {
         let read = self.log().map_or(Some(0), |log| cursor.read(log.id)).filter(|read| *read >= self.from)?;
         // A cursor from another node may be a little ahead in the current log. Only the member can tell a rollback.
         let has_ended = self.log().is_none_or(|log| log.id != self.reply.current);
@@ -91,6 +94,7 @@ impl Tail {
         let skips = !scope.keys.prefix.is_empty() && failpoints::is_planted(PlantedBug::SkipPrefixBetweenPolls);
         let chunks =
             self.chunks.iter().rev().take_while(|chunk| chunk.last > read).take(if skips { 1 } else { usize::MAX });
+        let chunks = chunks.filter(|chunk| !searched.contains(&chunk.poll));
         let entries = chunks.flat_map(|chunk| chunk.entries_of(scope)).filter(|entry| entry.at.1 > read);
         let mut entries: Vec<_> = entries.cloned().collect();
         entries.sort_unstable_by_key(|entry| entry.at);

@@ -22,3 +22,8 @@ fn a_cursor_that_could_miss_a_change_is_refused() {
 fn a_cursor_is_refused_after_a_rollback_of_all_nodes() {
     assert_clean(feeds::cursor_from_the_future);
 }
+
+#[test]
+fn a_first_read_may_take_longer_than_the_retention() {
+    assert_clean(feeds::slow_first_read);
+}

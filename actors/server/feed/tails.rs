@@ -3,6 +3,8 @@
 //! One long poll for each bucket and member serves any number of watches, and wakes only those whose keys have changed.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -42,6 +44,8 @@ struct Followed {
     members: BTreeMap<NodeId, Member>,
     waiters: Vec<Weak<Waiter>>,
     used: Instant,
+    /// The number of the next reply of any member.
+    next_poll: u64,
 }
 
 enum Member {
@@ -55,13 +59,18 @@ enum Member {
 pub struct Waiter {
     pub scope: Scope,
     pub woken: Notify,
+    /// The polls from `first_poll` up to `searched_until` have no entry for the watch.
+    first_poll: u64,
+    searched_until: AtomicU64,
+    /// That range of the watch's previous waiter. To search those polls again would be most of an idle watch's cost.
+    searched: Range<u64>,
 }
 
 impl Tails {
     /// Follows the logs of all members for a watch.
-    pub fn follow(&self, scope: Scope) -> Arc<Waiter> {
+    pub fn follow(&self, scope: Scope, previous: Option<Arc<Waiter>>) -> Arc<Waiter> {
         let mut feeds = self.feeds.lock();
-        let new = || Followed { members: BTreeMap::new(), waiters: Vec::new(), used: Instant::now() };
+        let new = || Followed { members: BTreeMap::new(), waiters: Vec::new(), used: Instant::now(), next_poll: 0 };
         let followed = feeds.entry(scope.feed).or_insert_with(new);
         followed.used = Instant::now();
         for member in scope.ring.layout().members() {
@@ -69,17 +78,27 @@ impl Tails {
                 self.added.notify_one();
             }
         }
-        let waiter = Arc::new(Waiter { scope, woken: Notify::new() });
+        let waiter = Arc::new(Waiter {
+            scope,
+            woken: Notify::new(),
+            first_poll: followed.next_poll,
+            searched_until: followed.next_poll.into(),
+            searched: previous.map_or(0..0, |previous| previous.first_poll..previous.searched_until.load(Relaxed)),
+        });
         followed.waiters.push(Arc::downgrade(&waiter));
         waiter
     }
 
     /// The members that are not down, each with its entries after the cursor if its tail has them.
-    pub fn excerpts(&self, scope: &Scope, cursor: Option<&Cursor>) -> Vec<(NodeId, Option<Excerpt>)> {
+    pub fn excerpts(
+        &self,
+        Waiter { scope, searched, .. }: &Waiter,
+        cursor: Option<&Cursor>,
+    ) -> Vec<(NodeId, Option<Excerpt>)> {
         let feeds = self.feeds.lock();
         let excerpt = |node| match feeds.get(&scope.feed).and_then(|followed| followed.members.get(&node)) {
             Some(Member::Down) => None,
-            Some(Member::Up(tail)) => Some((node, cursor.and_then(|cursor| tail.excerpt(scope, cursor)))),
+            Some(Member::Up(tail)) => Some((node, cursor.and_then(|cursor| tail.excerpt(scope, cursor, searched)))),
             _ => Some((node, None)),
         };
         scope.ring.layout().members().iter().filter_map(|member| excerpt(member.node)).collect()
@@ -135,12 +154,13 @@ impl Tails {
     fn polled(&self, feed: FeedId, peer: NodeId, reply: Option<Changes>) -> bool {
         let mut feeds = self.feeds.lock();
         let tails: usize = feeds.values().map(|followed| followed.members.len()).sum();
-        let Some(Followed { members, waiters, .. }) = feeds.get_mut(&feed) else {
+        let Some(Followed { members, waiters, next_poll, .. }) = feeds.get_mut(&feed) else {
             return false;
         };
+        let poll = std::mem::replace(next_poll, *next_poll + 1);
         let member = members.entry(peer).or_insert(Member::Asked);
         let wakes_all = match (&mut *member, reply) {
-            (Member::Up(tail), Some(reply)) => tail.extend(reply, TAIL_BYTES_MAX / tails.max(1)),
+            (Member::Up(tail), Some(reply)) => tail.extend(reply, poll, TAIL_BYTES_MAX / tails.max(1)),
             (Member::Down, None) => false,
             (_, reply) => {
                 *member = reply.map_or(Member::Down, |reply| Member::Up(Box::new(Tail::after(reply))));
@@ -150,13 +170,18 @@ impl Tails {
         // A watch between two requests may have wanted the entries.
         let mut has_woken = waiters.iter().all(|waiter| waiter.strong_count() == 0) && !waiters.is_empty();
         waiters.retain(|waiter| {
-            let waiter = waiter.upgrade();
-            let has_news = |waiter: &&Arc<Waiter>| matches!(&*member, Member::Up(tail) if tail.has_news(&waiter.scope));
-            if let Some(waiter) = waiter.as_ref().filter(|waiter| wakes_all || has_news(waiter)) {
+            let Some(waiter) = waiter.upgrade() else {
+                return false;
+            };
+            let has_news = matches!(&*member, Member::Up(tail) if tail.has_news(&waiter.scope));
+            if !has_news && waiter.searched_until.load(Relaxed) == poll {
+                waiter.searched_until.store(poll + 1, Relaxed);
+            }
+            if has_news || wakes_all {
                 waiter.woken.notify_one();
                 has_woken = true;
             }
-            waiter.is_some()
+            true
         });
         has_woken
     }

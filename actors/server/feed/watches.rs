@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
 use super::events::{GETS_MAX, Gets, States};
-use super::tails::Tails;
+use super::tails::{Tails, Waiter};
 use crate::background::NodeContext;
 use crate::cluster::AskForBuckets;
 use crate::runtime::SharedStats;
@@ -84,15 +84,17 @@ impl Request<'_> {
         let heartbeat = last_page.min(Instant::now() + Duration::from_millis(wait_ms.min(self.watch.wait_ms.into())));
         let mut cursor = self.cursor().await?;
         let was_caught_up = cursor.is_caught_up;
+        let mut previous = None;
         loop {
             if !drain.is_serving() {
                 return Err(crate::server::stopping(node.node));
             }
             let metadata = node.shards.ring.changed();
-            let waiter = tails.follow(Scope::of(node.ring(), self.watch)?);
+            let waiter = tails.follow(Scope::of(node.ring(), self.watch)?, previous);
+            previous = Some(Arc::clone(&waiter));
             cursor.check(&waiter.scope)?;
             let before = cursor.clone();
-            let events = self.page(&waiter.scope, &mut cursor).await?;
+            let events = self.page(&waiter, &mut cursor).await?;
             let is_caught_up = cursor.is_caught_up;
             let watched = |events| Watched { events, cursor: cursor.seal(secret), is_caught_up };
             let is_due = Instant::now() >= if is_caught_up { heartbeat } else { last_page };
@@ -126,8 +128,8 @@ impl Request<'_> {
         };
         if self.watch.cursor.is_empty() {
             let _page = self.admit().await?;
-            let _tails = self.watches.tails.follow(scope.clone());
-            let excerpts = self.excerpts(&scope, &cursor, Wanted::Ends).await?;
+            let waiter = self.watches.tails.follow(scope, None);
+            let excerpts = self.excerpts(&waiter, &cursor, Wanted::Ends).await?;
             excerpts.check()?;
             excerpts.begin(&mut cursor, !self.watch.from_now);
         }
@@ -161,15 +163,16 @@ impl Request<'_> {
     /// The members' excerpts: from their tails where that is possible, and else from the members.
     async fn excerpts<'a>(
         &self,
-        scope: &'a Scope,
+        waiter: &'a Waiter,
         cursor: &Cursor,
         wanted: Wanted,
     ) -> Result<Excerpts<'a>, RequestError> {
         let Watches { node, tails, .. } = self.watches;
+        let scope = &waiter.scope;
         let may_lag = self.watch.wait_ms > 0 && matches!(wanted, Wanted::Entries { .. });
         let read = &ChangesRead { feed: scope.feed, wanted };
         let excerpts =
-            tails.excerpts(scope, Some(cursor).filter(|_| may_lag)).into_iter().map(async |(member, cached)| {
+            tails.excerpts(waiter, Some(cursor).filter(|_| may_lag)).into_iter().map(async |(member, cached)| {
                 let excerpt = match cached {
                     Some(cached) => Ok(cached),
                     None => {
@@ -184,12 +187,13 @@ impl Request<'_> {
     }
 
     /// The next events. The cursor moves only if they are returned.
-    async fn page(&self, scope: &Scope, cursor: &mut Cursor) -> Result<Vec<Event>, RequestError> {
+    async fn page(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<Vec<Event>, RequestError> {
         let Watches { node, secret, gets: credits, .. } = self.watches;
         let _page = self.admit().await?;
         let limit = if self.watch.limit == 0 { LIST_LIMIT_MAX } else { self.watch.limit.min(LIST_LIMIT_MAX) } as usize;
         let may_wait = self.watch.wait_ms > 0;
-        let mut excerpts = self.excerpts(scope, cursor, cursor.wanted(scope, limit)).await?;
+        let scope = &waiter.scope;
+        let mut excerpts = self.excerpts(waiter, cursor, cursor.wanted(scope, limit)).await?;
         loop {
             excerpts.check()?;
             let mut page = excerpts.page(cursor, limit, may_wait);

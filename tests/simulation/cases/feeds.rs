@@ -1,9 +1,10 @@
 //! Cursors of change feeds across lost disks, layout changes, rollbacks and time.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel_client::{
-    BucketPolicy, BucketUpdate, Client, Error, MemberChange, MemberState, NodeId, RequestError, Watch,
+    BucketPolicy, BucketUpdate, Client, Error, EventKind, MemberChange, MemberState, NodeId, RequestError, Watch,
 };
 use cartwheel_simulation::{Cluster, Fault, Simulation, links, secs};
 
@@ -134,6 +135,34 @@ pub fn stale_cursors(seed: u64) -> Simulation {
         expect(&cluster, &mut watch, &[]).await;
         client.truncate_bucket("news").await?;
         expect_stale(&cluster, &mut watch, "truncation").await;
+        Ok(())
+    })
+}
+
+/// The first read takes several retentions, while keys that it has reported are deleted.
+pub fn slow_first_read(seed: u64) -> Simulation {
+    with_fast_gc(seed).at_most(secs(300)).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        let mut watch = watched(&cluster, &client, 10).await?.cursor("").limit(3);
+        let mut copy = BTreeSet::new();
+        for page in 0.. {
+            let changes = watch.next().await?;
+            for event in changes.events {
+                if event.kind == EventKind::Put {
+                    copy.insert(event.key)
+                } else {
+                    copy.remove(&event.key)
+                };
+            }
+            if changes.is_caught_up {
+                break;
+            }
+            if let Some(key) = copy.first().filter(|_| page == 1 || page == 8) {
+                client.bucket("news").delete(key.clone()).await?;
+            }
+            cluster.until(cluster.now() + secs(2)).await;
+        }
+        assert!(copy.len() == 38 && cluster.now() > secs(25), "{copy:?}");
         Ok(())
     })
 }
