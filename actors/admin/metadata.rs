@@ -12,7 +12,7 @@ use cartwheel::message::client::LayoutCancel;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,
 };
-use cartwheel::message::client::{ClusterDescription, ClusterUpgrade};
+use cartwheel::message::client::{ClusterDescription, ClusterUpgrade, Status};
 use cartwheel::message::layout::LayoutPush;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -97,10 +97,43 @@ impl MetadataAdmin {
             // The bucket may have been deleted since. Without a majority, the proposal fails too.
             let _ = self.source.ask_all().await;
         }
+        let began = self.layouts.clock.now();
+        if bucket.is_linearizable() && self.layouts.ring.read().bucket(&bucket.name).is_err() {
+            self.wait_for_rebuilds(began.after(wait / 2)).await?;
+        }
+        let wait = wait.saturating_sub(self.layouts.clock.now().since(began));
         let next = |ring: &Ring| Ok(ring.with_bucket(bucket.clone(), &mut *self.layouts.entropy.fork())?.into_epoch());
         let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
         let bucket = Bucket::clone(ring.bucket(&bucket.name).map_err(|_| deleted_since())?);
         Ok(BucketDescription { bucket })
+    }
+
+    /// Once a linearizable bucket exists, a rebuilding store needs all owners, and so do the new stores of a new cluster.
+    /// Fails if rebuilds leave no majority of complete stores: the bucket could serve no request.
+    async fn wait_for_rebuilds(&self, until: Moment) -> Result<(), RequestError> {
+        let LayoutAdmin { node, ring, peers, clock, .. } = &self.layouts;
+        loop {
+            let ring = ring.current();
+            let members = ring.layout().members();
+            let timeout = PUSH_TIMEOUT.min(until.since(clock.now())).max(PAUSE);
+            let statuses =
+                join_all(members.iter().map(|member| peers.call_within(member.node, Status {}, timeout))).await;
+            let (rebuilding, complete): (Vec<_>, Vec<_>) =
+                statuses.iter().flatten().partition(|own| own.rebuild.is_some());
+            let is_late = clock.now() >= until;
+            if rebuilding.is_empty() || is_late && complete.len() > members.len() / 2 {
+                return Ok(());
+            }
+            if is_late {
+                let cause = format!(
+                    "a linearizable bucket needs a majority of complete stores, and has {} of {}: start all members, and wait until `cartwheel health` reports no rebuild",
+                    complete.len(),
+                    members.len()
+                );
+                return Err(RequestError::NotServing { node: *node, cause });
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 
     async fn change_bucket(

@@ -18,10 +18,7 @@ async fn on(cluster: &Cluster, words: &str) -> Ended {
 }
 
 async fn start() -> (Cluster, Bucket) {
-    let mut cluster = Cluster::start().await;
-    for node in 1..=3 {
-        crate::backup::until_complete(&mut cluster, node).await;
-    }
+    let cluster = Cluster::start().await;
     on(&cluster, "bucket create locks --linearizable --ordered").await.ok();
     let bucket = cluster.client().await.bucket("locks");
     (cluster, bucket)

@@ -56,7 +56,9 @@ impl RequestError {
             | Self::Outranked { .. } => writes(kind),
             Self::NotStored { .. } => writes(kind) || kind == SliceWrite::KIND,
             Self::DiskFull { .. } => matches!(kind, Put::KIND | SliceWrite::KIND),
-            Self::NotServing { .. } => writes(kind) || matches!(kind, Get::KIND | Hello::KIND) || is_of_slices(kind),
+            Self::NotServing { .. } => {
+                writes(kind) || matches!(kind, Get::KIND | Hello::KIND | BucketCreate::KIND) || is_of_slices(kind)
+            }
             Self::StoreFailed { .. } => {
                 writes(kind)
                     || is_voted_on(kind)
