@@ -148,10 +148,12 @@ impl LinkTask {
             }
             // Log a refusal even if the outage was logged: a peer that comes back up may refuse this node.
             let refused = matches!(error, LinkError::Refused(_));
+            // Nodes that start together find each other within the first attempts.
+            let is_early = matches!(error, LinkError::Connect(_)) && wait < self.link.options.reconnect_max;
             if matches!(error, LinkError::Drained) {
                 tracing::info!(peer = %self.link.peer, lane = self.link.lane, %error, %address, "link down");
                 logged = true;
-            } else if !logged || (refused && !logged_refusal) {
+            } else if !(logged || is_early) || (refused && !logged_refusal) {
                 tracing::warn!(peer = %self.link.peer, lane = self.link.lane, %error, %address, "link down");
                 (logged, logged_refusal) = (true, refused);
             }
@@ -162,7 +164,7 @@ impl LinkTask {
             // together.
             let half = wait / 2;
             let jitter = half.mul_f64((entropy.next_u64() >> 40) as f64 / (1_u64 << 24) as f64);
-            // An address change cuts the backoff short.
+            // An address change, or a start of the peer, cuts the backoff short.
             let _ = tokio::time::timeout(half + jitter, self.link.changed.notified()).await;
             wait = (wait * 2).min(self.link.options.reconnect_max);
         }

@@ -16,11 +16,19 @@ pub struct PeerConnections {
 }
 
 impl PeerConnections {
-    pub fn add(&self, peer: NodeId, incarnation: IncarnationId, outbox: &Arc<Outbox>) {
+    /// Returns whether this is the first connection of the incarnation.
+    pub fn add(&self, peer: NodeId, incarnation: IncarnationId, outbox: &Arc<Outbox>) -> bool {
         let mut inbound = self.inbound();
         let connections = inbound.entry(peer).or_default();
+        let is_first = connections.iter().all(|(known, _)| *known != incarnation);
         connections.retain(|(_, outbox)| outbox.strong_count() > 0);
         connections.push((incarnation, Arc::downgrade(outbox)));
+        is_first
+    }
+
+    /// Whether the peer has connected since this node's start.
+    pub fn has_connected(&self, peer: NodeId) -> bool {
+        self.inbound().contains_key(&peer)
     }
 
     /// Closes a peer's connections, except for those of the incarnation that replies at the peer's address.

@@ -115,6 +115,12 @@ impl Links {
         &self.0[shard.index() % self.0.len()]
     }
 
+    /// Ends the reconnect backoff of all links to a peer.
+    pub fn reconnect(&self, peer: NodeId) {
+        let links = self.0.iter().filter_map(|lane| lane.read().get(&peer).cloned());
+        links.filter(|link| !link.is_up()).for_each(|link| link.changed.notify_one());
+    }
+
     pub fn lanes(&self) -> &[Snapshot<ShardLinks>] {
         &self.0
     }

@@ -118,6 +118,8 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     let mailboxes = Mailboxes::new(options.shards);
     let parts = NodeParts::new(options, &mailboxes, &extensions)?;
     let start_as = parts.decide_start()?;
+    // A peer connects as soon as this node's link reaches it, and then waits in the backlog.
+    let bridge = parts.open(parts.options.config.bridge_address()).await?;
     parts.start_actors(mailboxes).await?;
     if start_as == StartAs::Founder {
         parts.found_cluster().await;
@@ -129,7 +131,7 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
         parts.buckets.fetch_all(BUCKETS_TIMEOUT).await;
         let _ = tokio::time::timeout(BUCKETS_TIMEOUT, parts.members.exchange_all()).await;
     }
-    let bridge = parts.open(config.bridge_address()).await?;
+
     let bridge_address = bridge.address();
     parts.accept(bridge, ListenerKind::Bridge);
     if start_as == StartAs::Returning {
@@ -137,6 +139,7 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     }
     parts.buckets.fetch_all(BUCKETS_TIMEOUT).await;
     parts.start_clock_watch().await;
+    let _ = tokio::time::timeout(BUCKETS_TIMEOUT, parts.wait_for_peers()).await;
     let client = parts.open(config.client_address()).await?;
     let client_address = client.address();
     parts.services.drain.enter(Stage::Serving);
@@ -172,6 +175,16 @@ impl NodeParts {
             );
         }
         Ok(listener)
+    }
+
+    /// Waits until the reachable peers have connected. In a rolling restart the next node stops once this node serves, and
+    /// the peers then need this node for their quorums.
+    async fn wait_for_peers(&self) {
+        let is_linked = |peer| self.peers.link(peer).is_some_and(|link| link.is_up());
+        let is_awaited = |peer| is_linked(peer) && !self.services.peer_connections.has_connected(peer);
+        while self.ring.read().is_in_epoch(self.peers.own()) && self.peers.nodes().any(is_awaited) {
+            tokio::time::sleep(LOOK_PAUSE).await;
+        }
     }
 
     fn accept(&self, listener: Box<dyn Listener>, listener_kind: ListenerKind) {

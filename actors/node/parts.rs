@@ -137,6 +137,7 @@ impl NodeParts {
             layout_sync: mailboxes.layout_sync.address(),
             members: members.clone(),
             peers: peers.clone(),
+            links: links.clone(),
             peer_connections: Arc::new(PeerConnections::default()),
             connections_max: config.clients.connections_max,
             unread: Arc::default(),

@@ -43,7 +43,9 @@ pub async fn serve_peer(
     // The peer may have learned of a new bucket while disconnected from this node.
     services.sync_buckets(peer);
     let outbox = Arc::new(Outbox::between_nodes());
-    services.peer_connections.add(peer, incarnation, &outbox);
+    if services.peer_connections.add(peer, incarnation, &outbox) {
+        services.links.reconnect(peer);
+    }
     let at_address = services.peers.link(peer).and_then(|link| link.incarnation());
     if at_address.is_some_and(|other| other != incarnation) {
         // The peer was admitted while nothing replied at its address, but another process replies there now.

@@ -21,7 +21,7 @@ use cartwheel::version::ContextSecret;
 
 use super::drain::Drain;
 use crate::bridge::Envelope;
-use crate::bridge::{PeerConnections, PeerIdentity, Peers, Router};
+use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers, Router};
 use crate::cluster::{ClusterClock, LayoutSyncActor, Members, SyncBuckets};
 use crate::frames::ByteBudget;
 use crate::runtime::tls::{Accepted, Tls};
@@ -53,6 +53,7 @@ pub struct Services {
     /// The members that this node knows.
     pub members: Members,
     pub peers: Peers,
+    pub links: Links,
     /// The connections of the peers to this node.
     pub peer_connections: Arc<PeerConnections>,
     /// The limit of client connections.

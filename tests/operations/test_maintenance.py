@@ -14,12 +14,20 @@ def assert_serves(site):
     assert eventually(lambda: site.run("cartwheel health >&2; cartwheel get default greeting -r all")) == "hello"
 
 
+def warnings(site):
+    lines = (line for node in NODES for line in (site.machine(node) / "log").read_text().splitlines())
+    # Unlike systemd, the shim stops listening once a node is ready.
+    return {line for line in lines if (" WARN " in line or " ERROR " in line) and "notify systemd" not in line}
+
+
 @pytest.mark.parametrize("section", ["rolling-restart", "upgrade"])
-def test_every_node_restarts(cluster, section):
-    before = cluster.pids()
+def test_every_node_restarts_without_a_warning(cluster, section):
+    assert_serves(cluster)
+    before, earlier = cluster.pids(), warnings(cluster)
     cluster.follow(OPERATIONS, section)
     assert not set(before) & set(cluster.pids())
     assert_serves(cluster)
+    assert not (new := warnings(cluster) - earlier), "\n".join(sorted(new))
 
 
 def test_a_rolling_restart_stops_no_second_node(cluster):

@@ -176,7 +176,12 @@ class Increments:
 
 
 def test_a_rolling_restart_fails_no_increment_and_keeps_the_total_exact(tmp_path: Path) -> None:
-    with LocalCluster(tmp_path) as cluster, cw.Client(cluster.endpoints, **PATIENT) as client:
+    # The peers must not sit out their backoff after a node's start.
+    backoff = {"links.reconnect_min_ms": 6000, "links.reconnect_max_ms": 6000}
+    with (
+        LocalCluster(tmp_path, settings=backoff) as cluster,
+        cw.Client(cluster.endpoints, **PATIENT) as client,
+    ):
         cluster.create_bucket("hits", "--type=counter")
         load = Increments(cluster.endpoints)
         with ThreadPoolExecutor(5) as pool:
