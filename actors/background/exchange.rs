@@ -55,7 +55,7 @@ pub(super) enum ExchangeError {
     #[error(transparent)]
     Paused(#[from] Paused),
     /// The disk is too full to accept a transfer.
-    #[error("the disk has only {} MB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / 1_000_000)]
+    #[error("the disk has only {} MiB free: free some space, or run `cartwheel cluster cancel`", .0.free_bytes / (1024 * 1024))]
     DiskLow(DiskUsage),
     /// A page of the peer's records is damaged.
     #[error(transparent)]

@@ -90,7 +90,8 @@ impl Host for Terminal {
                 let megabytes = bytes as f64 / 1e6;
                 bar.set_position(steps as u64);
                 bar.set_message(format!(
-                    "{megabytes:.0} MB, {:.1} MB/s",
+                    "{}, {:.1} MB/s",
+                    ByteSize(bytes).display().iec(),
                     megabytes / bar.elapsed().as_secs_f64().max(0.001)
                 ));
             }

@@ -87,8 +87,8 @@ struct Create {
     #[arg(long)]
     best_effort: bool,
     /// Timeout of the hinted handoff and repair that precede the backup
-    #[arg(long, value_name = "SECONDS", default_value_t = 3600, value_parser = whole_number::from::<u64>(1))]
-    prepare_timeout: u64,
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
+    prepare_timeout: Duration,
 }
 
 /// The outcome of a backup or a restore.
@@ -148,7 +148,7 @@ impl Create {
             rate: self.rate,
             is_full: self.full,
             is_best_effort: self.best_effort,
-            prepare_timeout: Duration::from_secs(self.prepare_timeout),
+            prepare_timeout: self.prepare_timeout,
         };
         let (manifest, totals) =
             backup::on_cluster(target, async |cluster| cartwheel_backup::create(cluster, &repository, &options).await)
@@ -225,5 +225,5 @@ fn show_pruned(pruned: &Pruned, is_dry_run: bool, format: Option<Format>) -> Res
 }
 
 pub fn size(bytes: u64) -> String {
-    ByteSize(bytes).display().si().to_string()
+    ByteSize(bytes).display().iec().to_string()
 }

@@ -387,7 +387,7 @@ pub fn as_text(rows: &[Row]) -> String {
             policy.r.to_string(),
             policy.w.to_string(),
             keys.map_or_else(unknown, |keys| keys.to_string()),
-            bytes.map_or_else(unknown, |bytes| ByteSize(bytes).display().si().to_string()),
+            bytes.map_or_else(unknown, |bytes| ByteSize(bytes).display().iec().to_string()),
             options(policy),
         ]);
     }

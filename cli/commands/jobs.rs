@@ -38,7 +38,7 @@ enum Command {
     Throttle {
         #[command(flatten)]
         kind: Kind,
-        /// Bytes per second, such as 20MB, 512KiB or 1000; `off` removes the limit
+        /// Bytes per second, such as 20MB, 512KiB or 1000; `off` or `none` removes the limit
         #[arg(value_parser = rate)]
         rate: JobChange,
     },
@@ -57,7 +57,7 @@ fn kinds() -> impl TypedValueParser<Value = JobKind> {
 }
 
 fn rate(word: &str) -> Result<JobChange, String> {
-    if word == "off" {
+    if matches!(word, "off" | "none") {
         return Ok(JobChange::Unthrottle);
     }
     let bytes = word.strip_suffix("/s").unwrap_or(word).parse::<bytesize::ByteSize>();
@@ -145,6 +145,7 @@ mod tests {
         assert_eq!(rate("20MB/s"), limit(20_000_000));
         assert_eq!(rate("512KiB"), limit(512 * 1024));
         assert_eq!(rate("off"), Ok(JobChange::Unthrottle));
+        assert_eq!(rate("none"), Ok(JobChange::Unthrottle));
         assert!(rate("0").unwrap_err().contains("jobs pause"));
         assert!(rate("fast").is_err() && rate("99999999999999GB").is_err());
         assert_eq!(rate_as_text(1000), "1.0 kB/s");

@@ -6,7 +6,7 @@ use crate::message::client::{MemberShare, RequestError};
 use crate::message::layout::Readiness;
 use crate::node::NodeId;
 
-const MB: u64 = 1_000_000;
+const MIB: u64 = 1024 * 1024;
 
 /// Why a node is not ready to receive its new partitions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,14 +27,14 @@ pub enum ReadinessError {
     },
     /// The node's transfers would stop at the low disk watermark.
     #[error(
-        "{node} would receive about {needed_mb} MB, but its disk has {free_mb} MB available: add nodes or disk space, or override with --force"
+        "{node} would receive about {needed_mib} MiB, but its disk has {free_mib} MiB available: add nodes or disk space, or override with --force"
     )]
     DiskTooSmall {
         node: NodeId,
         /// The estimated size of the node's new partitions.
-        needed_mb: u64,
+        needed_mib: u64,
         /// The node's free disk space above the low watermark.
-        free_mb: u64,
+        free_mib: u64,
     },
 }
 
@@ -65,8 +65,8 @@ pub fn check_readiness(shares: &[MemberShare], replies: &BTreeMap<NodeId, Readin
         let needed = partition_bytes.saturating_mul(gained.into());
         let free = own.disk.map_or(u64::MAX, |disk| disk.transfer_capacity());
         if needed > free {
-            let (needed_mb, free_mb) = (needed.div_ceil(MB), free / MB);
-            return Err(ReadinessError::DiskTooSmall { node, needed_mb, free_mb });
+            let (needed_mib, free_mib) = (needed.div_ceil(MIB), free / MIB);
+            return Err(ReadinessError::DiskTooSmall { node, needed_mib, free_mib });
         }
     }
     Ok(())
@@ -88,14 +88,14 @@ mod tests {
     use super::*;
     use crate::store::DiskUsage;
 
-    /// Node 2 takes half of the 100 MB of node 1.
-    fn check(free_mb: u64, change: impl FnOnce(&mut BTreeMap<NodeId, Readiness>)) -> Result<(), ReadinessError> {
+    /// Node 2 takes half of the 100 MiB of node 1.
+    fn check(free_mib: u64, change: impl FnOnce(&mut BTreeMap<NodeId, Readiness>)) -> Result<(), ReadinessError> {
         let share = |node, before, gained| MemberShare { node: NodeId(node), before, after: 5, gained, disk: None };
         let reply = |data_bytes, peer| Readiness {
             connected: vec![NodeId(peer)],
-            disk: Some(DiskUsage { data_bytes, free_bytes: free_mb * MB, reserve_bytes: 5 * MB }),
+            disk: Some(DiskUsage { data_bytes, free_bytes: free_mib * MIB, reserve_bytes: 5 * MIB }),
         };
-        let mut replies = BTreeMap::from([(NodeId(1), reply(100 * MB, 2)), (NodeId(2), reply(0, 1))]);
+        let mut replies = BTreeMap::from([(NodeId(1), reply(100 * MIB, 2)), (NodeId(2), reply(0, 1))]);
         change(&mut replies);
         check_readiness(&[share(1, 10, 0), share(2, 0, 5)], &replies)
     }
@@ -104,8 +104,8 @@ mod tests {
     fn a_node_gains_partitions_only_if_it_is_reachable_and_has_disk_space() {
         let (node, peer) = (NodeId(2), NodeId(1));
         assert_eq!(check(60, |_| {}), Ok(()));
-        let (needed_mb, free_mb) = (50, 49);
-        assert_eq!(check(59, |_| {}), Err(ReadinessError::DiskTooSmall { node, needed_mb, free_mb }));
+        let (needed_mib, free_mib) = (50, 49);
+        assert_eq!(check(59, |_| {}), Err(ReadinessError::DiskTooSmall { node, needed_mib, free_mib }));
         assert_eq!(check(60, |replies| drop(replies.remove(&node))), Err(ReadinessError::Down { node }));
         let cut = check(60, |replies| drop(replies.insert(peer, Readiness::default())));
         assert_eq!(cut, Err(ReadinessError::Unreachable { node, peer }));

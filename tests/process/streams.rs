@@ -128,7 +128,7 @@ async fn a_join_survives_a_flipped_byte_kills_of_both_ends_a_full_disk_and_a_can
     restart(&mut cluster, 4, &["storage.reserve_bytes=1000000000000000"]).await;
     let joiner = cluster.client_of(4).await;
     let waits_for = async || rebalance(&joiner).await.and_then(|job| job.waits_for).unwrap_or_default();
-    until("the full disk is named", async || waits_for().await.contains("MB free")).await;
+    until("the full disk is named", async || waits_for().await.contains("MiB free")).await;
     restart(&mut cluster, 4, &[]).await;
     until_streaming(&cluster).await;
     command(&cluster, "cluster cancel").await;

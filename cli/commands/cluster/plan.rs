@@ -5,7 +5,7 @@ use std::time::Duration;
 use cartwheel::background::ClientLoad;
 use cartwheel::message::client::{JobState, PlanWarning, PlannedLayout};
 use cartwheel_client::{Client, JobKind};
-use indicatif::{DecimalBytes, HumanDuration};
+use indicatif::{BinaryBytes, DecimalBytes, HumanDuration};
 
 use crate::error::failure::Failure;
 use crate::output::{self, Format};
@@ -131,13 +131,13 @@ fn estimate(plan: &PlannedLayout, pace: Pace) -> Option<String> {
     let bytes = |copies: u32| Some(plan.partition_bytes?.saturating_mul(copies.into()));
     let most = bytes(plan.shares.iter().map(|share| share.gained).max()?)?;
     let time = HumanDuration(pace.time_for(most));
-    let (all, rate) = (DecimalBytes(bytes(plan.moved)?), DecimalBytes(pace.rate()));
+    let (all, rate) = (BinaryBytes(bytes(plan.moved)?), DecimalBytes(pace.rate()));
     Some(output::wrapped(&format!("about {all}, which takes {time} at {rate}/s per node ({})", pace.cause())))
 }
 
 fn shares(plan: &PlannedLayout) -> String {
     let mut table = output::table(&["node", "partitions before", "after", "data", "free disk"]);
-    let bytes = |bytes: Option<u64>| bytes.map_or("-".to_owned(), |bytes| DecimalBytes(bytes).to_string());
+    let bytes = |bytes: Option<u64>| bytes.map_or("-".to_owned(), |bytes| BinaryBytes(bytes).to_string());
     for share in &plan.shares {
         table.add_row([
             share.node.to_string(),
