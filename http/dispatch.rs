@@ -68,7 +68,8 @@ pub async fn respond(shared: &Shared, peer: &Peer, request: Request<Incoming>) -
 }
 
 async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> Result<Response, Problem> {
-    if shared.tls.is_some() && peer.security == Security::Plaintext {
+    let is_plaintext = peer.security == Security::Plaintext;
+    if is_plaintext && shared.tls.as_ref().is_some_and(|tls| !tls.accepts_plaintext()) {
         return Err(RequestError::TlsRequired.into());
     }
     let (head, body) = request.into_parts();
@@ -87,7 +88,7 @@ async fn dispatch(shared: &Shared, peer: &Peer, request: Request<Incoming>) -> R
     };
     // Scrapers and load balancers use names that the node does not know.
     let is_api = path.starts_with("/api/") || path.starts_with("/v1/");
-    check(&head.headers, (is_api && shared.tls.is_none()).then_some(&shared.hosts))?;
+    check(&head.headers, (is_api && is_plaintext).then_some(&shared.hosts))?;
     if is_api && shared.gateway.get().is_none() {
         Box::pin(shared.wait_for_start()).await;
     }

@@ -22,6 +22,9 @@ pub struct FixedSettings {
     pub members: Vec<NodeId>,
     /// Digest of `cluster.secret`; the secret itself never leaves a node.
     pub secret: SecretDigest,
+    /// Digest of the secret that the node also accepts while the cluster changes its secret.
+    #[serde(default)]
+    pub second_secret: Option<SecretDigest>,
 }
 
 impl FixedSettings {
@@ -38,7 +41,20 @@ impl FixedSettings {
         decode(Kind(0), stored)
     }
 
-    /// Compares the settings of a store or a cluster with the settings of a node that wants to use or join it.
+    /// Whether the node accepts the contexts that this secret has signed.
+    pub fn accepts(&self, secret: SecretDigest) -> bool {
+        self.secret == secret || self.second_secret == Some(secret)
+    }
+
+    /// Compares a store's settings with those of its node. One secret in common is enough: the node may have missed a step.
+    pub fn check_stored(&self, wanted: &Self) -> Result<(), SettingConflict> {
+        let shares_a_secret =
+            [wanted.secret].into_iter().chain(wanted.second_secret).any(|secret| self.accepts(secret));
+        let secret = if shares_a_secret { self.secret } else { wanted.secret };
+        self.check(&Self { secret, ..wanted.clone() })
+    }
+
+    /// Compares this node's settings with those of a peer. Each must accept the contexts that the other signs.
     pub fn check(&self, wanted: &Self) -> Result<(), SettingConflict> {
         if self.partitions != wanted.partitions {
             let (found, wanted) = (self.partitions, wanted.partitions);
@@ -48,7 +64,7 @@ impl FixedSettings {
             let (found, wanted) = (self.members.clone(), wanted.members.clone());
             return Err(SettingConflict::Members { found, wanted });
         }
-        if self.secret != wanted.secret {
+        if !self.accepts(wanted.secret) || !wanted.accepts(self.secret) {
             let (found, wanted) = (self.secret, wanted.secret);
             return Err(SettingConflict::Secret { found, wanted });
         }

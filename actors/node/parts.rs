@@ -229,7 +229,7 @@ fn authenticator(
     rebuild: &Arc<StoreRebuild>,
 ) -> Authenticator {
     let users = UserSource::new(shards.node, shards.unknown.buckets.clone(), Arc::clone(rebuild));
-    Authenticator::new(runtime.tls.is_some(), users, Arc::clone(&runtime.entropy))
+    Authenticator::new(runtime.tls.as_deref(), users, Arc::clone(&runtime.entropy))
 }
 
 fn layout_source(peers: &Peers, ring: &Snapshot<Ring>, mailboxes: &Mailboxes) -> LayoutSource {

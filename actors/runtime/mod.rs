@@ -17,6 +17,7 @@ pub mod tls;
 
 use std::sync::Arc;
 
+use cartwheel::config::TlsMode;
 use cartwheel::node::NodeId;
 use cartwheel::store::ReplicaStore;
 
@@ -53,7 +54,7 @@ impl Runtime {
     /// Connects to a node. With TLS, fails unless its certificate is that of a node, and of `expected` if given.
     pub(crate) async fn connect(&self, address: &str, expected: Option<NodeId>) -> std::io::Result<Box<dyn Stream>> {
         let stream = self.network.connect(address.to_owned()).await?;
-        match &self.tls {
+        match self.tls.as_ref().filter(|tls| tls.mode != TlsMode::Allowed) {
             Some(tls) => tls.connect(stream, expected).await,
             None => Ok(stream),
         }

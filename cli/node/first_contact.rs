@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cartwheel::config::{Config, TlsSection, listed};
+use cartwheel::config::{Config, TlsMode, TlsSection, listed};
 use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
 use cartwheel_client::{Client, ClientBuilder, Error, Tls};
 use tokio::time::sleep;
@@ -55,8 +55,10 @@ impl FirstContact {
         };
         let [ca, certificate, key] =
             ["ca", "certificate", "key"].map(|name| sources.text_of("tls", name).unwrap_or_default());
-        let files = TlsFiles::load(&TlsSection { ca, certificate, key }, None)?;
-        let tls = files.map(|files| Tls::from(files.tls.client_config()));
+        let files = TlsFiles::load(&TlsSection { ca, certificate, key, mode: TlsMode::Required }, None)?;
+        let tls = files
+            .filter(|_| sources.text_of("tls", "mode").as_deref() != Some("allowed"))
+            .map(|files| Tls::from(files.tls.client_config()));
         let founding = connection::block_on(ask(&seed, tls.as_ref(), asking))?;
         sources.text(Path::new(&seed), &as_toml(&founding))?;
         sources.lower_last();
@@ -95,7 +97,7 @@ impl FirstContact {
         let founding = &self.founding;
         let settings = [
             ("cluster.id", cluster.id.to_string() == founding.cluster),
-            ("cluster.secret", cluster.secret.digest(cluster.id) == founding.secret),
+            ("cluster.secret", cluster.secret.accepted().any(|secret| secret.digest(cluster.id) == founding.secret)),
             ("ring.partitions", ring.partitions == founding.partitions),
         ];
         match settings.into_iter().find(|(_, is_same)| !is_same) {

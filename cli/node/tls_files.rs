@@ -31,9 +31,10 @@ impl TlsFiles {
             return Ok(None);
         }
         let loaded = read(paths)?;
-        let tls = Arc::new(Tls::new(&loaded)?);
+        let mut tls = Tls::new(&loaded)?;
+        tls.mode = paths.mode;
         node.into_iter().try_for_each(|node| tls.check_node(node))?;
-        Ok(Some(Self { paths: paths.clone(), loaded, tls }))
+        Ok(Some(Self { paths: paths.clone(), loaded, tls: Arc::new(tls) }))
     }
 
     /// Reloads the files until the process ends, on a thread of its own: a read may block.

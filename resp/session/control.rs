@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cartwheel::message::client::{Login, Password, RequestError};
 use cartwheel::redis::{Failure, Reply, integer, is, printable};
+use cartwheel_actors::runtime::tls::Security;
 
 use super::local::REDIS_VERSION;
 use super::{NO_LOGIN, Session};
@@ -30,7 +31,7 @@ impl Session<'_> {
             ("dbsize", _) => return self.database().await?.size().await,
             ("flushdb", _) => return self.database().await?.flush(arguments).await,
             ("hello", _) => return self.hello(arguments).await,
-            ("auth", [_]) if self.shared.tls.is_none() => return Err(NO_PASSWORD.into()),
+            ("auth", [_]) if self.security == Security::Plaintext => return Err(NO_PASSWORD.into()),
             ("auth", [password]) => self.log_in(b"default", password).await?,
             ("auth", [user, password]) => self.log_in(user, password).await?,
             ("select", [number]) => self.select(number)?,
@@ -44,7 +45,7 @@ impl Session<'_> {
         const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().filter(|text| text.len() <= 4096).ok_or(WRONG);
         // Without TLS there are no users, and a login must not suggest any protection.
-        if self.shared.tls.is_none() && user != b"default" {
+        if self.security == Security::Plaintext && user != b"default" {
             return Err(WRONG.into());
         }
         let login = Login { user: text(user)?, password: Password(text(password)?) };

@@ -192,7 +192,12 @@ mod tests {
     use crate::version::SecretDigest;
 
     fn settings() -> FixedSettings {
-        FixedSettings { partitions: 8, members: vec![NodeId(1), NodeId(2)], secret: SecretDigest([5; 16]) }
+        FixedSettings {
+            partitions: 8,
+            members: vec![NodeId(1), NodeId(2)],
+            secret: SecretDigest([5; 16]),
+            second_secret: None,
+        }
     }
 
     fn check(first: &Frame, listener_kind: ListenerKind) -> Result<PeerKind, RequestError> {

@@ -63,7 +63,7 @@ fn check(config: &Config, original: Identity, settings: FixedSettings) -> Result
     if original.cluster == config.cluster.id {
         return Err(ReidentifyError::SameId(original.cluster));
     }
-    if config.cluster.secret.digest(original.cluster) == settings.secret {
+    if config.cluster.secret.accepted().any(|secret| settings.accepts(secret.digest(original.cluster))) {
         return Err(ReidentifyError::SameSecret);
     }
     let (node, secret) = (config.node.id, settings.secret);

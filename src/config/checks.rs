@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use super::address::is_loopback;
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, TlsMode};
 use crate::fixed_settings::FixedSettings;
 
 pub(super) fn check(config: &Config) -> Result<(), ConfigError> {
@@ -17,7 +17,7 @@ pub(super) fn check(config: &Config) -> Result<(), ConfigError> {
     check_specified(config)?;
     check_order(config)?;
     check_tls(config)?;
-    if config.listen.insecure || config.tls.is_on() {
+    if config.listen.insecure || config.tls.is_on() && config.tls.mode == TlsMode::Required {
         return Ok(());
     }
     check_loopback(config)
@@ -128,7 +128,12 @@ impl Config {
     pub fn fixed_settings(&self) -> FixedSettings {
         let mut members = self.member_ids();
         members.sort();
-        FixedSettings { partitions: self.ring.partitions, members, secret: self.cluster.secret.digest(self.cluster.id) }
+        FixedSettings {
+            partitions: self.ring.partitions,
+            members,
+            secret: self.cluster.secret.digest(self.cluster.id),
+            second_secret: self.cluster.secret.accepted().nth(1).map(|second| second.digest(self.cluster.id)),
+        }
     }
 }
 
@@ -147,6 +152,17 @@ mod tests {
             members.join(", ")
         );
         Config::from_toml(&text).unwrap().fixed_settings()
+    }
+
+    #[test]
+    fn peers_may_be_one_step_apart_in_a_change_of_the_secret() {
+        let new = "ab".repeat(16);
+        let steps = [ID.to_owned(), format!("{ID},{new}"), format!("{new} {ID}"), new];
+        let steps = steps.map(|secret| settings(&[1], &secret, 8, "127.0.0.1"));
+        for (one, other) in (0..16_usize).map(|pair| (pair / 4, pair % 4)) {
+            assert_eq!(steps[one].check(&steps[other]).is_ok(), one.abs_diff(other) <= 1);
+            assert_eq!(steps[one].check_stored(&steps[other]).is_ok(), one.abs_diff(other) <= 2);
+        }
     }
 
     fn refused(wanted: &FixedSettings) -> String {

@@ -30,7 +30,7 @@ pub use rules::Rule;
 pub use sections::{
     ClusterSection, Config, CoordinationSection, FoundingMember, LinksSection, ListenSection, LwwSection,
     MemorySection, NodeSection, ReadFanout, RedisSection, RepairSection, RingSection, StorageKind, StorageSection,
-    SupervisionSection, TlsSection,
+    SupervisionSection, TlsMode, TlsSection,
 };
 pub use text_settings::settings_of_extension;
 

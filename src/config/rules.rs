@@ -76,7 +76,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 55] = [
+pub(super) const RULES: [(&str, Rule); 56] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -102,6 +102,7 @@ pub(super) const RULES: [(&str, Rule); 55] = [
     ("tls.ca", Rule::Text(TEXT_LEN_MAX)),
     ("tls.certificate", Rule::Text(TEXT_LEN_MAX)),
     ("tls.key", Rule::Text(TEXT_LEN_MAX)),
+    ("tls.mode", Rule::OneOf(&["allowed", "preferred", "required"])),
     ("clients.connections_max", Rule::Between(1, CONNECTIONS_CEILING)),
     ("clients.idle_timeout_ms", Rule::Between(1000, IDLE_TIMEOUT_MS_MAX)),
     ("clients.unfinished_bytes_max", Rule::Between(UNFINISHED_BYTES_MIN, MEMORY_BYTES_MAX)),
@@ -151,7 +152,8 @@ impl Rule {
             (Self::PowerOfTwo(least, most), Value::Integer(number)) => {
                 (least..=most).contains(number) && number.count_ones() == 1
             }
-            (Self::HexDigits | Self::Secret, Value::String(text)) => sections::parse(text).is_some(),
+            (Self::Secret, Value::String(text)) => sections::parse_secret(text).is_some(),
+            (Self::HexDigits, Value::String(text)) => sections::parse(text).is_some(),
             (Self::Memory, Value::String(text)) => MemoryBudget::parse(text).is_some(),
             (Self::Path, Value::String(text)) => !text.is_empty(),
             (Self::Text(most), Value::String(text)) => text.len() <= most,

@@ -133,6 +133,18 @@ pub struct TlsSection {
     pub ca: String,
     pub certificate: String,
     pub key: String,
+    pub mode: TlsMode,
+}
+
+/// The steps of a cluster's move to TLS. Nodes in neighbouring steps can connect to each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TlsMode {
+    /// The node accepts plaintext and TLS, and connects in plaintext.
+    Allowed,
+    /// The node accepts both, and connects by TLS.
+    Preferred,
+    Required,
 }
 
 impl TlsSection {
@@ -289,7 +301,16 @@ pub(super) fn cluster_id<'de, D: Deserializer<'de>>(input: D) -> Result<ClusterI
 }
 
 pub(super) fn secret<'de, D: Deserializer<'de>>(input: D) -> Result<ContextSecret, D::Error> {
-    bytes(input).map(ContextSecret::new)
+    parse_secret(&String::deserialize(input)?).ok_or_else(|| de::Error::custom("not 32 hex digits"))
+}
+
+/// Parses one secret, or two with a comma or white space between them.
+pub(super) fn parse_secret(text: &str) -> Option<ContextSecret> {
+    match text.replace(',', " ").split_whitespace().map(parse).collect::<Option<Vec<_>>>()?[..] {
+        [only] => Some(ContextSecret::new(only)),
+        [signing, second] => Some(ContextSecret::new(signing).accepting(second)),
+        _ => None,
+    }
 }
 
 fn bytes<'de, D: Deserializer<'de>>(input: D) -> Result<[u8; DIGITS / 2], D::Error> {

@@ -78,7 +78,8 @@ impl Cursor {
     pub fn open(self, sealed: &[u8], secret: &ContextSecret, scope: &Scope) -> Result<Self, RequestError> {
         let cursor = secret.open_cursor(sealed).ok().and_then(|plain| decode::<Self>(Watch::KIND, &plain).ok());
         let cursor = cursor.filter(|cursor| cursor.cluster == self.cluster);
-        let mut cursor = cursor.ok_or_else(|| stale("is damaged, or comes from another cluster"))?;
+        let mut cursor =
+            cursor.ok_or_else(|| stale("is damaged, or comes from another cluster or an earlier cluster secret"))?;
         if cursor.keys != self.keys {
             return Err(stale("belongs to a watch of another key, prefix or share"));
         }

@@ -44,15 +44,29 @@ pub struct Context {
 
 /// The cluster's secret, with which contexts are signed. `Debug` does not print the secret.
 #[derive(Clone, PartialEq, Eq)]
-pub struct ContextSecret(pub(super) [u8; 16]);
+pub struct ContextSecret {
+    pub(super) signing: [u8; 16],
+    second: Option<[u8; 16]>,
+}
 
 impl ContextSecret {
     pub fn new(bytes: [u8; 16]) -> Self {
-        Self(bytes)
+        Self { signing: bytes, second: None }
+    }
+
+    /// Also accepts the contexts and cursors of a second secret, while the cluster changes its secret.
+    #[must_use]
+    pub fn accepting(self, second: [u8; 16]) -> Self {
+        Self { second: Some(second), ..self }
+    }
+
+    /// The signing secret, and then the second one.
+    pub fn accepted(&self) -> impl Iterator<Item = Self> {
+        [self.signing].into_iter().chain(self.second).map(Self::new)
     }
 
     fn seal(&self, bucket: BucketId, key: &[u8], body: &[u8]) -> [u8; 16] {
-        let mut hasher = SipHasher24::new_with_key(&self.0);
+        let mut hasher = SipHasher24::new_with_key(&self.signing);
         hasher.write(&bucket.0.to_be_bytes());
         if !failpoints::is_planted(PlantedBug::ContextOfAnotherKey) {
             hasher.write(&(key.len() as u64).to_be_bytes());
@@ -105,7 +119,7 @@ impl Context {
         if bytes[0] != FORMAT {
             return Err(ContextError::UnknownFormat { format: bytes[0] });
         }
-        if secret.seal(bucket, key, &bytes[BODY_AT..]) != bytes[1..BODY_AT] {
+        if secret.accepted().all(|secret| secret.seal(bucket, key, &bytes[BODY_AT..]) != bytes[1..BODY_AT]) {
             return Err(ContextError::Seal);
         }
         Self::parse(&bytes[BODY_AT..])
@@ -163,7 +177,7 @@ const PURPOSE: &[u8] = b"digest of the secret";
 impl ContextSecret {
     /// The digest of this secret in a cluster.
     pub fn digest(&self, cluster: ClusterId) -> SecretDigest {
-        let mut hasher = SipHasher24::new_with_key(&self.0);
+        let mut hasher = SipHasher24::new_with_key(&self.signing);
         hasher.write(PURPOSE);
         hasher.write(&cluster.0.to_be_bytes());
         SecretDigest(hasher.finish128().as_bytes())

@@ -37,8 +37,8 @@ impl ContextSecret {
         match sealed.split_first_chunk() {
             _ if sealed.is_empty() => Ok(Bytes::new()),
             Some((nonce, rest)) if rest.len() > TAG_LEN => {
-                let cursor = self.cipher().decrypt(&padded(nonce), rest);
-                cursor.map(Bytes::from).map_err(|_| CursorError::Damaged)
+                let cursor = self.accepted().find_map(|secret| secret.cipher().decrypt(&padded(nonce), rest).ok());
+                cursor.map(Bytes::from).ok_or(CursorError::Damaged)
             }
             _ => Err(CursorError::TooShort { len: sealed.len() as u64, len_min: (NONCE_LEN + TAG_LEN + 1) as u64 }),
         }
@@ -54,7 +54,7 @@ impl ContextSecret {
 
     /// Read as the signed bytes of a context, each purpose has an impossible key length.
     fn derive(&self, purpose: &[u8], input: &[u8]) -> [u8; 16] {
-        let mut hasher = SipHasher24::new_with_key(&self.0);
+        let mut hasher = SipHasher24::new_with_key(&self.signing);
         hasher.write(purpose);
         hasher.write(input);
         hasher.finish128().as_bytes()
@@ -78,6 +78,7 @@ mod tests {
         assert!(!sealed.windows(7).any(|bytes| bytes == b"session"));
         assert_eq!(secret.open_cursor(&sealed).unwrap(), b"session:1234"[..]);
         assert_eq!(ContextSecret::new([2; 16]).open_cursor(&sealed), Err(CursorError::Damaged));
+        assert!(ContextSecret::new([2; 16]).accepting([1; 16]).open_cursor(&sealed).is_ok());
         for at in 0..sealed.len() {
             let mut flipped = sealed.to_vec();
             flipped[at] ^= 1;

@@ -123,10 +123,10 @@ pub(crate) fn identity(
         Some(stored) => {
             let found = known(&stored, wanted).map_err(|error| OpenError::of_identity(path.to_owned(), error))?;
             let stored = engine.get(Family::Meta, FixedSettings::KEY);
-            check_settings(stored.map_err(failed)?, path, settings)?;
-            Ok(found)
+            let is_unchanged = check_settings(stored.map_err(failed)?, path, settings)? == *settings;
+            if is_unchanged { Ok(found) } else { save(engine, found, settings).map_err(failed) }
         }
-        None if engine.is_new() => mint(engine, wanted, settings).map_err(failed),
+        None if engine.is_new() => save(engine, wanted, settings).map_err(failed),
         None => Err(OpenError::NoIdentity { path: path.to_owned() }),
     }
 }
@@ -137,19 +137,19 @@ fn known(stored: &[u8], wanted: Identity) -> Result<Identity, cartwheel::store::
     Ok(found)
 }
 
-fn check_settings(stored: Option<Bytes>, path: &Path, wanted: &FixedSettings) -> Result<(), OpenError> {
+fn check_settings(stored: Option<Bytes>, path: &Path, wanted: &FixedSettings) -> Result<FixedSettings, OpenError> {
     let path = path.to_owned();
     let damaged = |cause| OpenError::DamagedSettings { path: path.clone(), cause };
     let stored = stored.ok_or_else(|| {
         damaged("there are none, as in stores of earlier versions; start with a new directory".to_owned())
     })?;
     let found = FixedSettings::decode(&stored).map_err(|error| damaged(error.cause))?;
-    let checked = found.check(wanted);
+    let checked = found.check_stored(wanted).map(|()| found);
     checked.map_err(|conflict| OpenError::SettingDiffers { path, conflict })
 }
 
 /// Writes the identity and the fixed settings in one batch, so that a store has either both or neither.
-fn mint(engine: &Arc<Engine>, wanted: Identity, settings: &FixedSettings) -> Result<Identity, StoreError> {
+fn save(engine: &Arc<Engine>, wanted: Identity, settings: &FixedSettings) -> Result<Identity, StoreError> {
     let mut batch = Batch::new();
     let key = Bytes::from_static(Identity::KEY);
     batch.put(Family::Meta, key, wanted.encode());

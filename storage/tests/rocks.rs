@@ -79,7 +79,12 @@ pub fn options(path: &Path) -> OpenOptions {
 
 /// The fixed settings of the test stores.
 pub fn settings() -> FixedSettings {
-    FixedSettings { partitions: 256, members: vec![NodeId(1), NodeId(2), NodeId(3)], secret: SecretDigest([1; 16]) }
+    FixedSettings {
+        partitions: 256,
+        members: vec![NodeId(1), NodeId(2), NodeId(3)],
+        secret: SecretDigest([1; 16]),
+        second_secret: None,
+    }
 }
 
 /// Copies the files of a directory without subdirectories.

@@ -34,7 +34,12 @@ pub fn node(node: u64) -> PeerKind {
         incarnation: IncarnationId(1),
         address: String::new(),
         lane: 0,
-        settings: FixedSettings { members: Vec::new(), partitions: 256, secret: SecretDigest([0; 16]) },
+        settings: FixedSettings {
+            members: Vec::new(),
+            partitions: 256,
+            secret: SecretDigest([0; 16]),
+            second_secret: None,
+        },
         state: RebuildState::Complete,
         remembered: None,
     }

@@ -16,7 +16,12 @@ fn link() -> Arc<Link> {
         store: StoreId(1),
         incarnation: IncarnationId(1),
         address: "here".to_owned(),
-        settings: FixedSettings { partitions: 256, members: vec![NodeId(1), PEER], secret: SecretDigest([0; 16]) },
+        settings: FixedSettings {
+            partitions: 256,
+            members: vec![NodeId(1), PEER],
+            secret: SecretDigest([0; 16]),
+            second_secret: None,
+        },
         versions: Default::default(),
     };
     let options = LinkOptions {

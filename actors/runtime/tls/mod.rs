@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use cartwheel::auth::node_of;
+use cartwheel::config::TlsMode;
 use cartwheel::message::client::TlsStatus;
 use cartwheel::node::NodeId;
 use cartwheel::time::WallTime;
@@ -39,6 +40,7 @@ const ALERT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node's certificate, key and CAs, which can be replaced while the node runs.
 #[derive(Debug)]
 pub struct Tls {
+    pub mode: TlsMode,
     configs: Snapshot<Configs>,
     failed_handshakes: AtomicU64,
     is_reload_failing: AtomicBool,
@@ -73,6 +75,7 @@ impl Tls {
     /// Fails unless the certificate is valid now, is signed by one of the CAs, matches the key, and names a node.
     pub fn new(pem: &TlsPem) -> Result<Self, TlsError> {
         Ok(Self {
+            mode: TlsMode::Required,
             configs: Snapshot::new(Configs::new(pem)?),
             failed_handshakes: AtomicU64::new(0),
             is_reload_failing: AtomicBool::new(false),
@@ -90,6 +93,10 @@ impl Tls {
         configs.check_node(self.configs.read().node)?;
         self.configs.replace(configs);
         Ok(())
+    }
+
+    pub fn accepts_plaintext(&self) -> bool {
+        self.mode != TlsMode::Required
     }
 
     pub fn set_reload_failing(&self, is_failing: bool) {
@@ -110,6 +117,7 @@ impl Tls {
         let expires = u64::try_from(self.configs.read().usable_until).unwrap_or(0);
         TlsStatus {
             has_expired: expires < now_ms / 1000,
+            accepts_plaintext: self.accepts_plaintext(),
             has_bad_files: self.is_reload_failing.load(Ordering::Relaxed),
         }
     }

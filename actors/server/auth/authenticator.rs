@@ -21,7 +21,7 @@ use tokio_rustls::rustls;
 use super::Caller;
 use super::throttle::{FailedLogins, Throttle, Turn};
 use crate::cluster::{AskForBuckets, KnownBuckets};
-use crate::runtime::tls::Security;
+use crate::runtime::tls::{Security, Tls};
 use crate::runtime::{EntropySource, Locked, Passwords, SharedStats, Snapshot, StoreRebuild};
 
 /// The delay of the reply to a wrong password.
@@ -37,6 +37,8 @@ pub struct AuthStats {
 pub struct Authenticator {
     /// Whether the node has TLS. Without TLS there are no users, and every client is an admin.
     pub is_on: bool,
+    /// Whether a plaintext client is an admin: without TLS, and during the move to TLS.
+    accepts_plaintext: bool,
     pub passwords: Passwords,
     pub stats: SharedStats<AuthStats>,
     users: UserSource,
@@ -63,9 +65,10 @@ struct Attempt {
 }
 
 impl Authenticator {
-    pub fn new(is_on: bool, users: UserSource, entropy: Arc<dyn EntropySource>) -> Self {
+    pub fn new(tls: Option<&Tls>, users: UserSource, entropy: Arc<dyn EntropySource>) -> Self {
         Self {
-            is_on,
+            is_on: tls.is_some(),
+            accepts_plaintext: tls.is_none_or(Tls::accepts_plaintext),
             passwords: Passwords::default(),
             stats: SharedStats::default(),
             users,
@@ -85,7 +88,7 @@ impl Authenticator {
         login: Option<Login>,
     ) -> Result<Caller, RequestError> {
         let principal = match (security, login) {
-            _ if !self.is_on => Principal::Anonymous,
+            (Security::Plaintext, _) if self.accepts_plaintext => Principal::Anonymous,
             (Security::Plaintext, _) => return Err(RequestError::TlsRequired),
             (_, Some(login)) => {
                 self.users.fetch().await?;
@@ -109,7 +112,7 @@ impl Authenticator {
     /// Checks that a connection has the certificate of the node that its `Hello` names.
     pub fn check_peer(&self, address: IpAddr, security: &Security, peer: NodeId) -> Result<(), RequestError> {
         match security {
-            _ if !self.is_on => Ok(()),
+            Security::Plaintext if self.accepts_plaintext => Ok(()),
             Security::Plaintext => Err(RequestError::TlsRequired),
             Security::Encrypted { certificate }
                 if certificate.as_deref().and_then(node_of) == Some(peer)

@@ -63,6 +63,7 @@ fn node() -> PeerKind {
             partitions: 256,
             members: vec![NodeId(1), NodeId(2), NodeId(3)],
             secret: SecretDigest(*b"digest of secret"),
+            second_secret: Some(SecretDigest(*b"that of another ")),
         },
         state: RebuildState::Partial,
         remembered: Some(AGE),

@@ -60,6 +60,8 @@ pub struct TlsStatus {
     pub has_expired: bool,
     /// Whether the files have changed and can't be used, so that the node would not start again.
     pub has_bad_files: bool,
+    /// Whether `tls.mode` still admits connections without TLS and without a login.
+    pub accepts_plaintext: bool,
 }
 
 /// Requests the status of every member that has not left, which the replying node fetches over its links.
