@@ -15,8 +15,9 @@
 //!   ├── deleted buckets  discards their records               a sweep, begun again
 //!   ├── expiry           deletes expired versions             a step, repeated later
 //!   ├── trim             trims the change log                 a pass, begun again
+//!   ├── bucket sizes     estimates for quotas and metrics     an estimate, repeated at once
 //!   ├── tails            follows change logs for watches      the cached entries
-//!   ├── anti-entropy      repair between owners                an exchange, repeated later
+//!   ├── anti-entropy     repair between owners                an exchange, repeated later
 //!   ├── gc               the GC watermark; purges tombstones  a round, begun again
 //!   ├── scrub            checksums; finds tombstones          its position in the store
 //!   ├── extension × m    actors of other crates, on threads of their own

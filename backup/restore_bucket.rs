@@ -11,7 +11,7 @@ use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel::time::WallTime;
 use cartwheel::transfer::Page;
 use cartwheel::version::{ConflictRule, Record};
-use cartwheel_client::{Client, Context, Error};
+use cartwheel_client::{BucketUpdate, Client, Context, Error};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::error::BackupError;
@@ -48,11 +48,23 @@ pub async fn restore_bucket(
     check_target(target.client, &policy).await?;
     let of_bucket = Manifest { buckets: vec![original.clone()], ..manifest.without(|index, _| index.n != original.n) };
     let (manifest, gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
-    if !check_target(target.client, &policy).await? {
-        target.client.create_bucket(policy.clone()).await?;
+    let is_new = !check_target(target.client, &policy).await?;
+    if is_new {
+        target.client.create_bucket(Bucket { quota_bytes: 0, rate_limit: 0, ..policy.clone() }).await?;
     }
-    let totals = write_keys(&client, repository, &manifest, (original, &policy), options).await?;
-    Ok(Restored { totals, gaps, users: Vec::new() })
+    let totals = write_keys(&client, repository, &manifest, (original, &policy), options).await;
+    if is_new
+        && (policy.quota_bytes, policy.rate_limit) != (0, 0)
+        && matches!(totals, Ok(_) | Err(BackupError::KeysFailed { .. }))
+    {
+        let limits = BucketUpdate {
+            quota_bytes: Some(policy.quota_bytes),
+            rate_limit: Some(policy.rate_limit),
+            ..BucketUpdate::default()
+        };
+        client.update_bucket(new_name, limits).await?;
+    }
+    Ok(Restored { totals: totals?, gaps, users: Vec::new() })
 }
 
 async fn write_keys(

@@ -108,6 +108,14 @@ pub fn readable(bytes: &[u8]) -> String {
     }
 }
 
+/// Clears a terminal for the next table of a repeated report.
+pub fn clear(format: Option<Format>) -> io::Result<()> {
+    if format != Some(Format::Json) && io::IsTerminal::is_terminal(&io::stdout()) {
+        raw(b"\x1b[2J\x1b[H")
+    } else {
+        Ok(())
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;

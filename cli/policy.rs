@@ -14,7 +14,7 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 17] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 19] {
     [
         ("n", policy.n.to_string()),
         ("r", policy.r.to_string()),
@@ -33,6 +33,8 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 17] {
         ("type", policy.value_type.to_string()),
         ("stamp_on_arrival", policy.stamp_on_arrival.to_string()),
         ("feed", if policy.has_feed() { Ttl(policy.feed_retention_ms).to_string() } else { "off".to_owned() }),
+        ("quota", bytesize::ByteSize(policy.quota_bytes).display().iec().to_string().replace(' ', "")),
+        ("rate_limit", policy.rate_limit.to_string()),
     ]
 }
 

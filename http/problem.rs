@@ -68,7 +68,7 @@ impl Problem {
         let mut response = with_version(response(status, PROBLEM_JSON, to_json(&self)), self.version);
         let (name, value) = match status {
             StatusCode::UNAUTHORIZED => (WWW_AUTHENTICATE, r#"Basic realm="Cartwheel", charset="UTF-8""#),
-            StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),
             _ => return response,
         };
         response.headers_mut().insert(name, HeaderValue::from_static(value));
@@ -132,7 +132,8 @@ fn status_of(error: &RequestError) -> StatusCode {
         RequestError::ContextRequired => StatusCode::PRECONDITION_REQUIRED,
         RequestError::ConditionFailed { .. } => StatusCode::PRECONDITION_FAILED,
         RequestError::LayoutRefused { .. } | RequestError::RetryTooLate => StatusCode::CONFLICT,
-        RequestError::DiskFull { .. } => StatusCode::INSUFFICIENT_STORAGE,
+        RequestError::RateLimited { .. } => StatusCode::TOO_MANY_REQUESTS,
+        RequestError::QuotaExceeded { .. } | RequestError::DiskFull { .. } => StatusCode::INSUFFICIENT_STORAGE,
         _ => match error.kind() {
             ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown => StatusCode::SERVICE_UNAVAILABLE,
             ErrorKind::FixRequest => StatusCode::BAD_REQUEST,

@@ -7,7 +7,7 @@ pub fn of_read(error: RequestError) -> Failure {
     let code = match (&error, error.kind()) {
         (RequestError::Unauthenticated { .. }, _) => "NOAUTH",
         (RequestError::Forbidden { .. }, _) => "NOPERM",
-        (RequestError::DiskFull { .. }, _) => "OOM",
+        (RequestError::DiskFull { .. } | RequestError::QuotaExceeded { .. }, _) => "OOM",
         (RequestError::WrongStamp { .. }, _)
         | (_, ErrorKind::Retry | ErrorKind::RetryElsewhere | ErrorKind::OutcomeUnknown) => "TRYAGAIN",
         _ => "ERR",

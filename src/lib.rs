@@ -31,6 +31,7 @@ pub mod replica;
 pub mod ring;
 pub mod store;
 pub mod transfer;
+pub mod usage;
 pub mod util;
 pub mod version;
 

@@ -55,6 +55,12 @@ pub struct Bucket {
     /// How long a cursor of the change feed stays valid, in milliseconds; zero for a bucket without a feed.
     #[serde(default)]
     pub feed_retention_ms: u64,
+    /// The estimated bytes of keys and values in one copy above which puts are refused; zero for no quota.
+    #[serde(default)]
+    pub quota_bytes: u64,
+    /// The most requests per second that each node takes from its clients; zero for no limit.
+    #[serde(default)]
+    pub rate_limit: u32,
 }
 
 /// What the keys of a bucket hold.
@@ -125,6 +131,8 @@ impl Bucket {
             value_type: ValueType::Bytes,
             stamp_on_arrival: false,
             feed_retention_ms: 0,
+            quota_bytes: 0,
+            rate_limit: 0,
         }
     }
 
@@ -177,6 +185,10 @@ impl Bucket {
 
     pub fn has_feed(&self) -> bool {
         self.feed_retention_ms > 0
+    }
+
+    pub fn is_over_quota(&self, bytes: u64) -> bool {
+        (1..bytes).contains(&self.quota_bytes)
     }
 
     fn check_feed(&self) -> Result<(), BucketError> {

@@ -19,8 +19,8 @@ use cartwheel::store::ReplicaStore;
 use cartwheel::time::Moment;
 use tokio::sync::Mutex;
 
-use super::bucket_sizes::partition_bytes;
 use super::flatten;
+use crate::background::partition_bytes;
 use crate::bridge::{Envelope, Peers, Router};
 use crate::cluster::{AskForBuckets, ClusterClock, Follow, Members, RingActor, VOTE_TIMEOUT};
 use crate::runtime::{Clock, EntropySource, Snapshot, StoreReader};

@@ -7,7 +7,7 @@ use actix::Recipient;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::listing::{Excerpt, IndexWalk, Listing, ListingStep, NotListed, ScanPage};
-use cartwheel::message::client::{BucketSizes, List, Listed, RequestError, Scan, Scanned};
+use cartwheel::message::client::{List, Listed, RequestError, Scan, Scanned};
 use cartwheel::message::replica::{ReplicaList, ReplicaListed, ReplicaScan, ReplicaScanned};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -56,8 +56,7 @@ impl ListAdmin {
             }
         });
         self.scan_routes(router);
-        let own = self.clone();
-        router.route(move |BucketSizes {}| own.clone().sizes());
+
         router.route(move |list: ReplicaList| self.clone().keys_here(list));
     }
 

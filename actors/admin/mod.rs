@@ -1,7 +1,7 @@
 //! Requests for the node itself: status, counters, buckets, ring, lists of keys.
 
 mod backup;
-mod bucket_sizes;
+
 mod commit;
 mod layout;
 mod list;

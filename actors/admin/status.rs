@@ -8,8 +8,8 @@ use std::time::Duration;
 use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
 use cartwheel::hints::HintStats;
 use cartwheel::message::client::{
-    ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, MemberStatus, PeerStatus,
-    ShardStatus, Status, StatusDescription, Survey,
+    ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, HotKeys, MemberStatus,
+    PeerStatus, ShardStatus, Status, StatusDescription, Survey,
 };
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
@@ -79,6 +79,8 @@ pub struct StatusAdmin {
 
 impl StatusAdmin {
     pub fn routes(self, router: &mut Router) {
+        let meter = Arc::clone(&self.shards.meter);
+        router.route_within(move |request: HotKeys, wait| Arc::clone(&meter).sample(request, wait));
         let own = Arc::new(self);
         let (hints, counters) = (Arc::clone(&own), Arc::clone(&own));
         router.route(move |_: Hints| ready(Ok(hints.hints())));
@@ -110,6 +112,7 @@ impl StatusAdmin {
             peers: self.peers(&shards),
             extensions: self.extensions().await,
             is_serving: (self.is_serving)(),
+            over_quota: self.over_quota(),
             has_bad_configuration: self.host.has_bad_configuration(),
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
         }
@@ -117,6 +120,12 @@ impl StatusAdmin {
 
     pub(super) fn disk(&self) -> Option<DiskUsage> {
         self.store.upgrade()?.disk_usage()
+    }
+
+    fn over_quota(&self) -> Vec<String> {
+        let ring = self.shards.ring.current();
+        let buckets = ring.buckets().filter(|bucket| bucket.is_over_quota(self.shards.meter.size_of(bucket).1));
+        buckets.map(|bucket| bucket.name.clone()).collect()
     }
 
     fn clock_status(&self) -> Option<ClockStatus> {
@@ -209,6 +218,7 @@ impl StatusAdmin {
             disk: self.disk(),
             lists: *self.lists.lock(),
             watches: *self.watches.lock(),
+            buckets: self.shards.meter.usage(&self.shards.ring.current()),
             restarts: self.restarts(),
             gossip_rounds: self.members.current().rounds(),
             hints: self.hints().owners,

@@ -10,6 +10,7 @@
 //! | scrub | `scrub.rs` | `src/repair/scrub.rs` |
 
 mod anti_entropy;
+mod bucket_sizes;
 mod cleanup;
 mod context;
 mod deleted_buckets;
@@ -32,6 +33,7 @@ mod trim;
 
 use std::sync::Arc;
 
+use cartwheel::message::client::BucketSizes;
 use cartwheel::message::register::PromisesRaise;
 use cartwheel::message::tree::{RecordsPull, SliceClocksQuery, TreeChildren, TreeRoots};
 
@@ -40,6 +42,7 @@ use record_pulls::RecordPulls;
 use trees::Trees;
 
 pub use anti_entropy::AntiEntropyActor;
+pub use bucket_sizes::{estimate_sizes, partition_bytes};
 pub use cleanup::cleanup;
 pub use context::JobActor;
 pub use context::{NodeContext, Published};
@@ -60,5 +63,8 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, SliceClocksQuery {}| Trees(&node).slice_clocks().await);
     node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
     node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
+    node.route(router, async |node, BucketSizes {}| {
+        Ok(Vec::from_iter(node.sizes(|_| true).await?.into_iter().map(|(_, size)| size)))
+    });
     slice_pages::routes(node, router);
 }

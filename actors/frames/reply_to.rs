@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cartwheel::key::BucketId;
 use cartwheel::limits::CONTEXT_LEN_MAX;
 use cartwheel::message::client::{ClientReply, GetBatch, RequestError};
 use cartwheel::message::replica::ForwardedItem;
@@ -22,6 +23,12 @@ use super::reply_frame;
 pub struct ReplyTo {
     node: NodeId,
     target: Option<Destination>,
+    /// Whether the request is that of a client or an extension at this node, and so counts for its bucket's usage and limits.
+    pub(crate) is_metered: bool,
+    /// Whether an earlier request of the same operation has taken the token of the rate limit.
+    pub(crate) has_token: bool,
+    /// The bucket for which the request was counted.
+    pub(crate) bucket: Option<BucketId>,
 }
 
 #[derive(Debug)]
@@ -52,19 +59,19 @@ impl ReplyTo {
     /// A handle that replies on a client's connection. The request holds `bytes` of the connection's credits.
     pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
         let target = Some(Destination::Client { outbox, kind, call, bytes });
-        Self { node, target }
+        Self { node, target, is_metered: true, has_token: false, bucket: None }
     }
 
     /// A handle that replies to one item of a client's batch.
     pub fn batch_slot(node: NodeId, batch: Arc<BatchReply>, slot: usize) -> Self {
         let target = Some(Destination::BatchSlot { batch, slot });
-        Self { node, target }
+        Self { node, target, is_metered: true, has_token: false, bucket: None }
     }
 
     /// A handle that replies to a request that another node has forwarded.
     pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
         let target = Some(Destination::Peer { outbox, kind, operation });
-        Self { node, target }
+        Self { node, target, is_metered: false, has_token: false, bucket: None }
     }
 
     /// A handle that replies to an extension or an actor of this node.
@@ -74,7 +81,13 @@ impl ReplyTo {
         credit: OwnedSemaphorePermit,
     ) -> Self {
         let target = Some(Destination::Local { sender, credit });
-        Self { node, target }
+        Self { node, target, is_metered: false, has_token: false, bucket: None }
+    }
+
+    pub(crate) fn metered(mut self, has_token: bool) -> Self {
+        self.has_token = has_token;
+        self.is_metered = true;
+        self
     }
 
     /// Whether the request is a batch of reads.

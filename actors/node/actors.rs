@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup, expire,
-    recover, scrub, sweep_deleted_buckets, trim,
+    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup,
+    estimate_sizes, expire, recover, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
@@ -58,6 +58,7 @@ impl NodeParts {
         self.start_job("deleted buckets", sweep_deleted_buckets);
         self.start_job("expiry", expire);
         self.start_job("trim", trim);
+        self.start_job("bucket sizes", estimate_sizes);
         let tails = Arc::clone(&self.tails);
         self.start_job("tails", move |node| Arc::clone(&tails).run(node));
         self.start_job("scrub", move |node| scrub(node, gc.clone()));
@@ -164,6 +165,7 @@ impl NodeParts {
             node: config.node.id,
             shard,
             starts: Arc::clone(starts),
+            meter: Arc::clone(&self.services.shards.meter),
             ring: self.ring.clone(),
             cluster_clock: self.services.cluster_clock.clone(),
             gossip: self.members.snapshot.clone(),

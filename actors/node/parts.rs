@@ -32,7 +32,7 @@ use crate::frames::ByteBudget;
 use crate::runtime::{Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::feed::Tails;
 use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
-use crate::shard::{CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
+use crate::shard::{BucketMeter, CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
 use crate::supervision::Supervision;
 
 pub struct Mailboxes {
@@ -261,6 +261,7 @@ fn dispatcher(options: &NodeOptions, mailboxes: &Mailboxes, ring: &Snapshot<Ring
         replicas: shards.clone().map(|shard| shard.replica.address()).collect(),
         replica_states: shards.clone().map(|_| Arc::default()).collect(),
         stats: shards.map(|_| Arc::default()).collect(),
+        meter: Arc::new(BucketMeter::new(options.shards)),
     }
 }
 

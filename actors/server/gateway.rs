@@ -98,7 +98,7 @@ impl Gateway {
             let credit = credits.as_mut().and_then(|credits| credits.split(1)).ok_or_else(RequestError::overloaded)?;
             let (sender, reply) = oneshot::channel();
             requests.push(ClientRequest {
-                client: ReplyTo::local(node, sender, credit),
+                client: ReplyTo::local(node, sender, credit).metered(false),
                 key_request,
                 deadline,
                 repeated: false,
@@ -283,6 +283,7 @@ impl Gateway {
         caller: &Caller,
         key_request: KeyRequest,
         repeated: bool,
+        has_token: bool,
         timeout_ms: u32,
     ) -> Result<ClientReply, RequestError> {
         let (kind, bucket) = key_request.needed_role();
@@ -294,7 +295,7 @@ impl Gateway {
         let ((sender, reply), shards, node) = (oneshot::channel(), &self.services.shards, self.node());
         let mut requests = shards.requests();
         requests.push(ClientRequest {
-            client: ReplyTo::local(node, sender, credit),
+            client: ReplyTo::local(node, sender, credit).metered(has_token),
             key_request,
             deadline: shards.deadline(timeout_ms),
             repeated,

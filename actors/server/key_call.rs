@@ -38,6 +38,8 @@ pub struct KeyCall<'a> {
     key: Bytes,
     /// Only the waits for the cluster count, so a slow upload does not shorten the timeout.
     remaining: Duration,
+    /// An operation takes one token of a rate limit, or its read could starve its write.
+    has_token: bool,
 }
 
 /// Why an operation on a key has failed.
@@ -88,6 +90,7 @@ impl<'a> KeyCall<'a> {
             time: None,
             idempotency_key: None,
             has_left: None,
+            has_token: false,
             gateway,
             caller,
             bucket,
@@ -261,7 +264,8 @@ impl<'a> KeyCall<'a> {
 
     async fn send(&mut self, request: KeyRequest, repeated: bool) -> Result<ClientReply, RequestError> {
         let began = Instant::now();
-        let outcome = self.gateway.request(self.caller, request, repeated, self.remaining_ms()).await;
+        let outcome = self.gateway.request(self.caller, request, repeated, self.has_token, self.remaining_ms()).await;
+        self.has_token = !matches!(outcome, Err(RequestError::RateLimited { .. }));
         self.remaining = self.remaining.saturating_sub(began.elapsed());
         outcome
     }

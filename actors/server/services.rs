@@ -11,7 +11,7 @@ use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX};
-use cartwheel::message::client::{Get, MetadataExport, Put, RequestError, Role, UserList, Watch};
+use cartwheel::message::client::{Get, List, MetadataExport, Put, RequestError, Role, Scan, UserList, Watch};
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
@@ -91,7 +91,7 @@ impl Services {
             None => self.auth.authorize(caller, kind, bucket.as_deref()),
         };
         let command = audited(kind, &body);
-        let outcome = match authorized {
+        let outcome = match authorized.and_then(|()| self.limit_listings(kind, bucket.as_deref())) {
             Ok(()) => {
                 // Log before the command runs: the node may not live to log the outcome.
                 command.iter().for_each(|command| caller.audit(command, "received"));
@@ -108,6 +108,14 @@ impl Services {
         command.iter().for_each(|command| caller.audit_outcome(command, outcome.as_ref().err()));
         outcome
     }
+
+    /// A page of a listing counts as one request for the rate limit of its bucket.
+    fn limit_listings(&self, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
+        let ShardDispatcher { ring, meter, clock, .. } = &*self.shards;
+        let name = bucket.filter(|_| matches!(kind, List::KIND | Scan::KIND));
+        name.and_then(|name| Some(meter.take_token(ring.read().bucket(name).ok()?, clock.now()))).unwrap_or(Ok(()))
+    }
+
     pub fn envelope(&self, remaining_ms: u32) -> Envelope {
         Envelope::within(self.shards.time_limit(remaining_ms))
     }

@@ -22,6 +22,7 @@ use cartwheel::store::StoredKey;
 use cartwheel::time::Moment;
 use cartwheel::version::ContextSecret;
 
+use super::bucket_meter::BucketMeter;
 use super::peer_batches::PeerBatches;
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::{PeerStates, ShardStats};
@@ -52,6 +53,7 @@ pub struct CoordinatorParts {
     pub peer_states: Arc<PeerStates>,
     /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
+    pub meter: Arc<BucketMeter>,
     pub secret: ContextSecret,
     pub options: CoordinatorOptions,
     /// The time between two sweeps.
@@ -125,6 +127,19 @@ impl CoordinatorActor {
         }
     }
 
+    fn meter(&mut self, request: &mut ClientRequest<ReplyTo>, now: Moment) -> Result<(), RequestError> {
+        if request.client.is_metered
+            && let Ok(bucket) = self.machine.ring_mut().bucket(request.key_request.bucket())
+        {
+            request.client.bucket = Some(bucket.id);
+            self.parts.meter.admit(self.parts.shard, bucket, &request.key_request)?;
+            if !request.client.has_token {
+                self.parts.meter.take_token(bucket, now)?;
+            }
+        }
+        Ok(())
+    }
+
     fn report(&self, now: Moment) {
         let mut stats = self.parts.stats.lock();
         stats.report_coordinator(&self.machine, now);
@@ -155,6 +170,9 @@ impl CoordinatorActor {
                 Effect::Acceptor(peer, item) => self.peer_batches.ask_acceptor(peer, item),
                 Effect::Forward(peer, item) => self.peer_batches.forward(peer, item),
                 Effect::Reply(reply_to, outcome) => {
+                    if let (Err(error), Some(bucket)) = (&outcome, reply_to.bucket) {
+                        self.parts.meter.count_error(self.parts.shard, bucket, error);
+                    }
                     reply_to.reply_in(&mut self.forwarded, outcome);
                 }
                 Effect::HandedOff(reply_to, outcome) => {
@@ -247,10 +265,13 @@ impl Handler<Requests> for CoordinatorActor {
         offsets.update(self.machine.clocks_mut());
         let next_sweep = now.after(self.parts.sweep);
         let mut urgent = false;
-        for request in requests {
+        for mut request in requests {
             step(Step::CoordinatorRequests);
             urgent |= request.deadline < next_sweep;
-            self.machine.start(request, now, wall, &mut self.effects);
+            match self.meter(&mut request, now) {
+                Ok(()) => self.machine.start(request, now, wall, &mut self.effects),
+                Err(error) => self.effects.push(Effect::Reply(request.client, Err(error))),
+            }
         }
         self.carry_out(context);
         if urgent {

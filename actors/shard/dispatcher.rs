@@ -15,6 +15,7 @@ use cartwheel::ring::{Ring, Target};
 use cartwheel::time::Moment;
 
 use super::ReplicaState;
+use super::bucket_meter::BucketMeter;
 use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests};
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::ShardStats;
@@ -38,6 +39,7 @@ pub struct ShardDispatcher {
     /// The stats, by shard.
     pub stats: Vec<Arc<SharedStats<ShardStats>>>,
     pub replica_states: Vec<Arc<ReplicaState>>,
+    pub meter: Arc<BucketMeter>,
 }
 
 impl ShardDispatcher {

@@ -1,5 +1,6 @@
 //! One shard: its coordinator, its replica, and the dispatch of messages to both.
 
+mod bucket_meter;
 mod coordinator;
 mod dispatcher;
 mod peer_batches;
@@ -9,6 +10,7 @@ mod replica_slices;
 mod stats;
 mod unknown_buckets;
 
+pub use bucket_meter::BucketMeter;
 pub use coordinator::StartNumbers;
 pub use coordinator::{CoordinatorActor, CoordinatorParts};
 pub use dispatcher::{CommandBatch, RequestBatch, ShardDispatcher};

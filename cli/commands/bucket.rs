@@ -109,6 +109,8 @@ struct Create {
     /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
     #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
     feed_retention: Option<u64>,
+    #[command(flatten)]
+    limits: Limits,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -236,6 +238,8 @@ impl Create {
             value_type: self.value_type.into(),
             stamp_on_arrival: self.stamp_on_arrival,
             feed_retention_ms: self.feed_retention.unwrap_or(if self.feed { FEED_RETENTION_DEFAULT_MS } else { 0 }),
+            quota_bytes: self.limits.quota.unwrap_or(0),
+            rate_limit: self.limits.rate_limit.unwrap_or(0),
             ..default
         }
         .resolved()
@@ -328,6 +332,8 @@ pub struct Update {
     /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
     #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
     feed_retention: Option<u64>,
+    #[command(flatten)]
+    limits: Limits,
 }
 
 impl Update {
@@ -348,8 +354,31 @@ impl Update {
                 feed => self.feed_retention.or(feed.map(|_| FEED_RETENTION_DEFAULT_MS)),
             },
             stamp_on_arrival: self.stamp_on_arrival,
+            quota_bytes: self.limits.quota,
+            rate_limit: self.limits.rate_limit,
         }
     }
+}
+
+#[derive(Debug, Args)]
+struct Limits {
+    /// Refuse puts while the estimated size of one copy is above this, such as 10GiB, or `none`
+    #[arg(long, value_name = "SIZE", value_parser = quota)]
+    quota: Option<u64>,
+    /// Most requests per second that each node takes from its clients, or `none`
+    #[arg(long, value_name = "NUMBER", value_parser = rate_limit)]
+    rate_limit: Option<u32>,
+}
+
+fn quota(word: &str) -> Result<u64, &'static str> {
+    // The parser saturates.
+    let bytes = word.parse().ok().map(|bytesize::ByteSize(bytes)| bytes).filter(|bytes| (1..u64::MAX).contains(bytes));
+    bytes.or((word == "none").then_some(0)).ok_or("expected a size above zero, such as 10GiB, or `none`")
+}
+
+fn rate_limit(word: &str) -> Result<u32, &'static str> {
+    let limit = word.parse().ok().filter(|limit| *limit > 0);
+    limit.or((word == "none").then_some(0)).ok_or("expected requests per second from 1, or `none`")
 }
 
 fn retention_ms(text: &str) -> Result<u64, humantime::DurationError> {

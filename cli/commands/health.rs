@@ -16,7 +16,7 @@ use crate::survey::Survey;
 ///
 /// The verdict is healthy, degraded, or unavailable for some keys. The exit code is 0 only if the cluster is
 /// healthy, 3 if it is not, and 4 if no node replies. With -o json: {"verdict":…,"nodes":…,"nodes_up":…,
-/// "causes":[{"kind":…,"message":…,"advice":…}]}.
+/// "causes":[{"kind":…,"message":…,"advice":…}],"notices":[…]}.
 #[derive(Debug, Args)]
 pub struct Health {
     /// Check instead that stopping this node leaves every partition its quorum, and that no rebuild or layout change
@@ -72,7 +72,7 @@ impl Health {
 
 fn as_text(health: &ClusterHealth) -> String {
     let mut lines = vec![health.to_string()];
-    for cause in &health.causes {
+    for cause in health.causes.iter().chain(&health.notices) {
         lines.push(output::wrapped(&format!("- {}", cause.message())));
         lines.push(output::wrapped(&format!("  {}", cause.advice())));
     }

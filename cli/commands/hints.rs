@@ -1,6 +1,5 @@
 //! `cartwheel hints`.
 
-use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use cartwheel::message::client::{HintsDescription, HintsForOwner};
@@ -15,9 +14,6 @@ use crate::output::{self, Format};
 
 /// Interval between reports with --watch.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
-
-/// Clears the terminal and moves the cursor to the first line.
-const CLEAR: &[u8] = b"\x1b[2J\x1b[H";
 
 /// Show hinted handoff: the writes that owners have missed, and the delivery rate
 ///
@@ -38,8 +34,8 @@ impl Hints {
             loop {
                 let request = async |client: cartwheel_client::Client| client.hints().await;
                 let members = members::ask_each_and_joining(target, request).await?;
-                if self.watch && format != Some(Format::Json) && io::stdout().is_terminal() {
-                    output::raw(CLEAR)?;
+                if self.watch {
+                    output::clear(format)?;
                 }
                 output::show(format, &members, |members| as_text(members))?;
                 if !self.watch {

@@ -30,6 +30,7 @@ mod salvage;
 mod serve;
 mod set;
 mod status;
+mod top;
 mod user;
 mod watch;
 
@@ -62,6 +63,7 @@ pub enum Command {
     Bucket(OnCluster<bucket::Bucket>),
     Health(OnCluster<health::Health>),
     Status(OnCluster<status::Status>),
+    Top(OnCluster<top::Top>),
     Jobs(OnCluster<jobs::Jobs>),
     Hints(OnCluster<hints::Hints>),
     Counters(OnCluster<counters::Counters>),
@@ -99,6 +101,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Health(on) => on.command.run(&on.target, format),
         Command::Status(on) => on.command.run(&on.target, format),
         Command::Jobs(on) => on.command.run(&on.target, format),
+        Command::Top(on) => on.command.run(&on.target, format),
         Command::Hints(on) => on.command.run(&on.target, format),
         Command::Counters(on) => on.command.run(&on.target, format),
         Command::Repair(on) => on.command.run(&on.target, format),

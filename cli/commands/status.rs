@@ -112,7 +112,8 @@ const SILENT_MS: u64 = 1000;
 const HEADINGS: [&str; 8] = ["node", "address", "zone", "state", "data", "free disk", "req/s", "version"];
 
 fn as_text(health: &Health, members: &[Member]) -> String {
-    let mut notes: Vec<String> = health.causes.iter().map(|cause| format!("- {}", cause.message())).collect();
+    let mut notes: Vec<String> =
+        health.causes.iter().chain(&health.notices).map(|cause| format!("- {}", cause.message())).collect();
     notes.extend(clock_line(members));
     for member in members {
         notes.extend(rebuild_line(member));

@@ -80,6 +80,10 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
              number of members, whichever is more (see `cartwheel status`)."
         }
         RequestError::ClockOff { .. } => "Try another node with --endpoint, and correct the clock of this node (NTP).",
+        RequestError::RateLimited { .. } => {
+            "Send fewer requests, or run `cartwheel bucket update NAME --rate-limit NUMBER`."
+        }
+        RequestError::QuotaExceeded { .. } => "`cartwheel bucket update NAME --quota SIZE` changes the quota.",
         RequestError::DiskFull { .. } => {
             "Delete keys, or free or add disk space: puts resume by themselves. `cartwheel status` shows each disk."
         }

@@ -169,13 +169,14 @@ impl Pauses {
         if !refusal.is_worth_a_retry() {
             return None;
         }
-        self.left = self.left.checked_sub(1)?;
+        // Only the timeout ends the wait for a rate limit.
+        self.left = self.left.checked_sub(1)? + u32::from(matches!(refusal, RequestError::RateLimited { .. }));
         let settings = &self.settings;
         let delays = self.delays.get_or_insert_with(|| growing(settings.entropy.seed()));
         let delay = delays.next().unwrap_or_default();
         match refusal {
             // Jitter spreads the retries: an overloaded node would refuse them again if all arrived together.
-            RequestError::Overloaded { retry_after_ms } => {
+            RequestError::Overloaded { retry_after_ms } | RequestError::RateLimited { retry_after_ms, .. } => {
                 Some(Duration::from_millis(u64::from(*retry_after_ms)) + delay)
             }
             _ => Some(delay),

@@ -403,3 +403,20 @@ tests:
       - expr: *firing
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="CartwheelFailedLogins",node="node-1"}', value: 1 }]
+
+  - name: "a bucket near its quota, but not one with room or without a quota"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x70 }
+      - { series: 'cartwheel_bucket_bytes{job="cartwheel",node="node-1",bucket="full"}', values: 95x9 }
+      - { series: 'cartwheel_bucket_quota_bytes{job="cartwheel",node="node-1",bucket="full"}', values: 100x9 }
+      - { series: 'cartwheel_bucket_bytes{job="cartwheel",node="node-1",bucket="roomy"}', values: 60x9 }
+      - { series: 'cartwheel_bucket_quota_bytes{job="cartwheel",node="node-1",bucket="roomy"}', values: 100x9 }
+      - { series: 'cartwheel_bucket_bytes{job="cartwheel",node="node-2",bucket="roomy"}', values: 60x9 }
+      - { series: 'cartwheel_bucket_quota_bytes{job="cartwheel",node="node-2",bucket="roomy"}', values: 100x9 }
+      - { series: 'cartwheel_bucket_bytes{job="cartwheel",node="node-1",bucket="free"}', values: 95x9 }
+      - { series: 'cartwheel_bucket_quota_bytes{job="cartwheel",node="node-1",bucket="free"}', values: 0x9 }
+    promql_expr_test:
+      - expr: count by (alertname, bucket) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelBucketNearQuota",bucket="full"}', value: 1 }]

@@ -114,6 +114,15 @@ groups:
           summary: "{{ $labels.node }} refuses puts: its disk is full."
           runbook: docs/MONITORING.md#cartwheeldiskfull
 
+      # Each node estimates the whole bucket, so the estimates must not be added up.
+      - alert: CartwheelBucketNearQuota
+        expr: max by (job, bucket) (cartwheel_bucket_bytes / (cartwheel_bucket_quota_bytes > 0)) > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The bucket {{ $labels.bucket }} uses {{ $value | humanizePercentage }} of its quota."
+          runbook: docs/MONITORING.md#cartwheelbucketnearquota
+
       # Stalls come and go between two scrapes.
       - alert: CartwheelWritesStalled
         expr: avg_over_time(cartwheel_rocksdb_write_stalled[5m]) > 0.5

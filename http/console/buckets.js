@@ -1,6 +1,6 @@
-// The buckets with their policies.
+// The buckets with their load, limits and policies.
 
-import { card, count, duration, empty, h, size, table } from "./dom.js";
+import { badge, card, count, duration, empty, h, size, table } from "./dom.js";
 
 const CONFLICT_RULES = { siblings: "siblings", lww: "last writer wins", refuse: "refuse" };
 
@@ -35,32 +35,50 @@ function feedRetention(me, { name, feed_retention_ms }) {
   return [duration(feed_retention_ms), mayRead(me, name) && [" · ", link]];
 }
 
-export function bucketsPage({ me, buckets, sizes }) {
+function quota(sizes, { name, quota_bytes }) {
+  if (!quota_bytes) return "none";
+  const isExceeded = sizes?.some((own) => own.name === name && own.bytes > quota_bytes);
+  return isExceeded ? badge("warn", `${size(quota_bytes)}: exceeded`) : size(quota_bytes);
+}
+
+function rateLimit({ rate_limit }) {
+  return rate_limit ? `${count(rate_limit)}/s per node` : "none";
+}
+
+export function bucketsPage({ me, buckets, sizes, history }) {
   if (!buckets) return empty("Loading…");
   const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
   const estimate = (field, show) => (bucket) => {
     const own = sizes?.find(({ name }) => name === bucket.name);
     return own ? show(own[field]) : "…";
   };
-  const columns = [
+  const rate = (field) => (bucket) => count(history.bucketRate(bucket.name, field));
+  const usage = [
     { title: "Bucket", cell: link },
     { title: "Type", cell: ({ value_type, ordered }) => value_type + (ordered ? ", ordered" : "") },
     { title: "~Keys", class: "number", cell: estimate("keys", count) },
     { title: "~Size", class: "number", cell: estimate("bytes", size) },
+    { title: "Quota", class: "number", cell: (bucket) => quota(sizes, bucket) },
+    { title: "Requests/s", class: "number", cell: rate("requests") },
+    { title: "Errors/s", class: "number", cell: rate("errors") },
+    { title: "Rate limit", class: "number", cell: rateLimit },
+    { title: "Feed", cell: (bucket) => feedRetention(me, bucket) },
+  ];
+  const policies = [
+    { title: "Bucket", cell: ({ name }) => h("strong", {}, name) },
     { title: "Expiry", cell: ({ ttl_ms }) => (ttl_ms ? duration(ttl_ms) : "never") },
     ...["n", "r", "w"].map((name) => ({ title: name, cell: (bucket) => bucket[name] })),
     { title: "Quorum", cell: quorumKind },
     { title: "Conflicts", cell: conflictRule },
     { title: "Durability", cell: ({ durability }) => durability },
-    { title: "Feed", cell: (bucket) => feedRetention(me, bucket) },
     { title: "Longest key", class: "number", cell: ({ key_len_max }) => size(key_len_max) },
     { title: "Largest value", class: "number", cell: ({ value_len_max }) => size(value_len_max) },
     { title: "Most siblings", class: "number", cell: mostSiblings },
   ];
   const rows = buckets.map(({ bucket }) => bucket);
-  return card(
-    "Buckets",
-    "choose a bucket to explore its keys",
-    table(columns, rows, ({ name }) => name),
-  );
+  const tableOf = (columns) => table(columns, rows, ({ name }) => name);
+  return [
+    card("Buckets", "choose a bucket to explore its keys", tableOf(usage)),
+    card("Policies", null, tableOf(policies)),
+  ];
 }

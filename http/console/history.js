@@ -26,6 +26,11 @@ function totalsOf({ gossip_rounds, coordinators: { requests, latencies } }) {
   ];
 }
 
+/** A node's requests and errors, by the name of their bucket. */
+function bucketTotalsOf({ buckets = [] }) {
+  return new Map(buckets.map(({ name, reads, writes, errors }) => [name, { requests: reads + writes, errors }]));
+}
+
 /** Interpolates within a bucket, as Prometheus does. Null without requests. */
 function quantile(histogram, share) {
   let rank = share * sum(histogram);
@@ -56,8 +61,10 @@ export class History {
   /** Adds the counters that the members reported at a time. */
   record(at, members) {
     const known = [];
+    // The last samples of a removed member must not count for ever.
+    this.#samples = new Map(members.map(({ node }) => [node, this.#samples.get(node)]));
     for (const { node, reply } of members) {
-      const perSecond = this.#advance(node, reply && { at, totals: totalsOf(reply) });
+      const perSecond = this.#advance(node, reply && { at, totals: totalsOf(reply), buckets: bucketTotalsOf(reply) });
       this.#append(node, pointOf(at, perSecond));
       if (perSecond) known.push(perSecond);
     }
@@ -71,6 +78,15 @@ export class History {
 
   latest(source, field) {
     return this.of(source).at(-1)?.[field] ?? null;
+  }
+
+  /** The "requests" or "errors" per second of a bucket, over all nodes. Null before the second sample. */
+  bucketRate(name, field) {
+    const total = (sample) => sample.buckets.get(name)?.[field] ?? 0;
+    // A bucket that was deleted and created again counts from zero.
+    const rate = (first, last) => (1000 * Math.max(0, total(last) - total(first))) / (last.at - first.at);
+    const windows = [...this.#samples.values()].filter((window) => window.length > 1);
+    return windows.length ? sum(windows.map((window) => rate(window[0], window.at(-1)))) : null;
   }
 
   /** The time that all charts span, so that they can be compared. It grows with the history. */

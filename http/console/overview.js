@@ -1,6 +1,6 @@
 // The first page: the verdict with its causes, and then the load, the nodes, the ring and the running jobs.
 
-import { NONE, card, count, duration, h, latency, plural, size, sum, withCode } from "./dom.js";
+import { NONE, badge, card, count, duration, h, latency, plural, size, sum, withCode } from "./dom.js";
 import { peak, sparkline } from "./history.js";
 import { activeJobs, hintsCard, pendingHints } from "./jobs.js";
 import { membersOf, nodesCard } from "./nodes.js";
@@ -23,9 +23,15 @@ function cause({ kind, node, job, extension, message, advice }) {
   return h("li", { "data-key": key }, h("strong", {}, message), h("span", {}, withCode(advice)));
 }
 
+/** A notice needs an operator's attention, but does not change the verdict. */
+function notice(finding) {
+  return cause({ ...finding, message: [badge("quiet", "notice"), " ", finding.message] });
+}
+
 function verdictCard(state) {
   const { tone, sign, title, meaning } = verdictOf(state);
-  const { verdict, nodes, nodes_up, causes } = state.health;
+  const { verdict, nodes, nodes_up, causes, notices = [] } = state.health;
+  const findings = [...causes.map(cause), ...notices.map(notice)];
   const summary = meaning
     ? `${nodes_up} of ${plural(nodes, "node")} ${nodes_up === 1 ? "is" : "are"} up. ${meaning}`
     : `The last verdict was “${verdict}”, ${duration(Date.now() - state.heardAt)} ago.`;
@@ -33,7 +39,7 @@ function verdictCard(state) {
     "section",
     { class: `card verdict ${tone}`, "data-key": "verdict", "aria-label": "Verdict" },
     h("span", { class: "sign", "aria-hidden": "true" }, sign),
-    h("div", {}, h("h2", {}, title), h("p", {}, summary), causes.length > 0 && h("ul", {}, causes.map(cause))),
+    h("div", {}, h("h2", {}, title), h("p", {}, summary), findings.length > 0 && h("ul", {}, findings)),
   );
 }
 

@@ -1,5 +1,6 @@
 //! The metrics of nodes in the text format of Prometheus. docs/MONITORING.md describes each.
 
+mod buckets;
 mod counters;
 mod page;
 mod vitals;
@@ -46,6 +47,7 @@ impl NodePage<'_> {
             let samples = (metric.samples)(node).into_iter().map(|(labels, value)| (labels, Value::Whole(value)));
             self.add(metric.name, metric.help, metric.kind, samples);
         }
+        self.buckets(&node.buckets);
         let ages = by_owner(node, |hints| hints.oldest_ms.unwrap_or(0)).into_iter();
         let ages = ages.map(|(labels, age_ms)| (labels, Value::Real(age_ms as f64 / 1e3)));
         self.add("hints_oldest_age_seconds", "Age of the oldest hint, by owner.", Gauge, ages);
@@ -93,6 +95,7 @@ mod tests {
             watches: OutcomeCounters::default(),
             restarts: vec![("hint store".to_owned(), 2)],
             gossip_rounds: 60,
+            buckets: Vec::new(),
             hints: Vec::new(),
             peers: Vec::new(),
         }

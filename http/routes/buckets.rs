@@ -88,6 +88,8 @@ pub struct NewBucket {
     value_type: Option<ValueType>,
     stamp_on_arrival: Option<bool>,
     feed_retention_ms: Option<u64>,
+    quota_bytes: Option<u64>,
+    rate_limit: Option<u32>,
 }
 
 impl NewBucket {
@@ -112,6 +114,8 @@ impl NewBucket {
             value_type,
             stamp_on_arrival: self.stamp_on_arrival.unwrap_or(default.stamp_on_arrival),
             feed_retention_ms: self.feed_retention_ms.unwrap_or(default.feed_retention_ms),
+            quota_bytes: self.quota_bytes.unwrap_or(default.quota_bytes),
+            rate_limit: self.rate_limit.unwrap_or(default.rate_limit),
             ..default
         }
     }

@@ -31,6 +31,7 @@ impl MetadataCommands<'_> {
     pub(super) async fn update_bucket(&self, dice: &mut Dice) {
         let (bucket, value_len_max) = (*dice.pick(&self.load.buckets), 1_000 + self.number());
         let (r, w) = *dice.pick(&[(2, 2), (2, 2), (2, 2), (2, 2), (2, 3), (3, 2)]);
+        let limits = [(0, 0), (0, 10), (0, 0), (20, 0)].get(self.number() as usize % 5).copied();
         let update = BucketUpdate {
             r: Some(r.into()),
             w: Some(w.into()),
@@ -43,6 +44,8 @@ impl MetadataCommands<'_> {
             siblings_max: Some(*dice.pick(&[5, 100])),
             stamp_on_arrival: Some(dice.one_in(2)),
             feed_retention_ms: None,
+            quota_bytes: limits.map(|(quota, _)| quota),
+            rate_limit: limits.map(|(_, rate)| rate),
             ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Founding, MetadataExport, SliceLeaves, SliceRead, Survey};
+use cartwheel::message::client::{Founding, HotKeys, MetadataExport, SliceLeaves, SliceRead, Survey};
 use cartwheel_client::Client;
 use futures::future::{OptionFuture, join_all};
 
@@ -127,7 +127,12 @@ async fn inspect(cluster: &Cluster, client: &Client) {
     let _ = futures::join!(client.hints(), client.repair(), client.repair_now(), client.jobs(), client.users());
     let _ =
         futures::join!(client.ask(&Survey {}), client.plan_layout(), client.layout_history(), client.bucket_sizes());
-    let _ = futures::join!(bucket.locate("key-0"), bucket.tombstone("key-0"), client.ask(&Founding {}));
+    let _ = futures::join!(
+        bucket.locate("key-0"),
+        bucket.tombstone("key-0"),
+        client.ask(&Founding {}),
+        client.ask(&HotKeys { bucket: None })
+    );
     let _ = futures::join!(client.ask(&MetadataExport {}), client.ask(&read), client.ask(&leaves));
     cluster.happened("command: inspection");
 }

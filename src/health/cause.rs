@@ -1,5 +1,7 @@
 //! The causes of a health verdict, each with advice for the operator.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::message::client::ClockStatus;
@@ -62,6 +64,14 @@ pub enum Cause {
     ExtensionFailed { node: NodeId, extension: String, cause: String },
     /// An extension makes no progress in the change feed that it consumes.
     ExtensionStalled { node: NodeId, extension: String, cause: String },
+    /// A notice: the nodes run different programs, here with the nodes of each.
+    MixedVersions { versions: BTreeMap<String, Vec<NodeId>> },
+    /// A notice: a node speaks a cluster version that is not active.
+    UpgradePending { active: u16, newest: u16 },
+    /// A notice: a bucket refuses puts.
+    OverQuota { bucket: String },
+    /// A notice: a node with TLS still admits clients without a login.
+    AcceptsPlaintext { node: NodeId },
 }
 
 impl Cause {
@@ -80,8 +90,7 @@ impl Cause {
             }
             Self::Down { node } => format!("{node} is down"),
             Self::Unreachable { node, from } => {
-                let from: Vec<String> = from.iter().map(NodeId::to_string).collect();
-                format!("{node} runs, but {} can't connect to it", from.join(", "))
+                format!("{node} runs, but {} can't connect to it", listed(from))
             }
             Self::RemovedOwner { node } => {
                 format!("{node} was removed, and its partitions lack a replica")
@@ -109,6 +118,15 @@ impl Cause {
             Self::ExtensionStalled { node, extension, cause } => {
                 format!("extension {extension} of {node} makes no progress in its feed: {cause}")
             }
+            Self::MixedVersions { versions } => {
+                let versions = versions.iter().map(|(version, nodes)| format!("{version} on {}", listed(nodes)));
+                format!("the nodes run mixed versions: {}", Vec::from_iter(versions).join("; "))
+            }
+            Self::UpgradePending { active, newest } => {
+                format!("cluster version {active} is active, and upgraded nodes speak version {newest}")
+            }
+            Self::OverQuota { bucket } => format!("the bucket {bucket} is over its quota, and refuses puts"),
+            Self::AcceptsPlaintext { node } => format!("{node} still accepts plaintext clients, as admins"),
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed { node, extension, cause } => {
                 format!("extension {extension} of {node} has failed: {cause}")
@@ -140,6 +158,12 @@ impl Cause {
             Self::ExtensionStalled { .. } => {
                 "Fix the cause within the feed's retention, or the extension reads all again."
             }
+            Self::MixedVersions { .. } => "Finish the rolling upgrade, or roll it back.",
+            Self::UpgradePending { .. } => {
+                "Once all nodes are upgraded, run `cartwheel cluster upgrade`; no rollback follows."
+            }
+            Self::OverQuota { .. } => "Delete keys, or run `cartwheel bucket update NAME --quota SIZE`.",
+            Self::AcceptsPlaintext { .. } => "Finish the move to TLS: its last step sets tls.mode to required.",
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }
@@ -150,4 +174,8 @@ fn disk_message(node: NodeId, disk: &DiskUsage) -> String {
     let refused = if disk.pressure() < DiskPressure::Full { "transfers and hints" } else { "puts" };
     let (free, reserve) = (disk.free_bytes >> 20, disk.reserve_bytes >> 20);
     format!("{node} refuses {refused}: {free} MiB of disk are free, with a reserve of {reserve} MiB")
+}
+
+fn listed(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ")
 }

@@ -1,5 +1,7 @@
 //! What is wrong with each member.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::cause::Cause;
 use super::observations::{Observations, unreachable_from};
 use crate::membership::MemberState;
@@ -27,6 +29,21 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     let paused = seen.cluster.paused_jobs.iter();
     causes.extend(paused.map(|kind| Cause::JobPaused { job: kind.name() }));
     causes
+}
+
+/// The states that an operator has chosen and should not forget.
+pub(super) fn notices(seen: &Observations<'_>) -> Vec<Cause> {
+    let mut versions = BTreeMap::<_, Vec<_>>::new();
+    seen.statuses.iter().for_each(|status| versions.entry(status.version.clone()).or_default().push(status.node));
+    let mut notices = Vec::from_iter((versions.len() > 1).then_some(Cause::MixedVersions { versions }));
+    let (active, members) = (seen.cluster.version, seen.cluster.members.iter().filter(|member| !member.is_gone()));
+    let newest = members.filter_map(|member| Some(member.versions?.max)).max().filter(|newest| *newest > active);
+    notices.extend(newest.map(|newest| Cause::UpgradePending { active, newest }));
+    let over_quota: BTreeSet<_> = seen.statuses.iter().flat_map(|status| status.over_quota.clone()).collect();
+    notices.extend(over_quota.into_iter().map(|bucket| Cause::OverQuota { bucket }));
+    let open = seen.statuses.iter().filter(|status| status.tls.is_some_and(|tls| tls.accepts_plaintext));
+    notices.extend(open.map(|status| Cause::AcceptsPlaintext { node: status.node }));
+    notices
 }
 
 /// An absent node without data is no problem, unless a layout change waits for it.

@@ -43,6 +43,8 @@ pub struct Health {
     pub nodes_up: usize,
     /// The problems, each listed once.
     pub causes: Vec<Cause>,
+    /// The facts that don't change the verdict, such as mixed versions.
+    pub notices: Vec<Cause>,
 }
 
 impl Health {
@@ -59,7 +61,13 @@ impl Health {
             Verdict::Degraded
         };
         let nodes = seen.data_nodes();
-        Self { verdict, nodes: nodes.len(), nodes_up: nodes.iter().filter(|node| seen.is_up(**node)).count(), causes }
+        Self {
+            verdict,
+            nodes: nodes.len(),
+            nodes_up: nodes.iter().filter(|node| seen.is_up(**node)).count(),
+            causes,
+            notices: diagnosis::notices(seen),
+        }
     }
 }
 
@@ -139,6 +147,7 @@ pub struct HealthReport {
     pub nodes: usize,
     pub nodes_up: usize,
     causes: Vec<Explained>,
+    notices: Vec<Explained>,
 }
 
 #[derive(Debug, Serialize)]
@@ -158,6 +167,7 @@ impl From<&Health> for HealthReport {
             nodes: health.nodes,
             nodes_up: health.nodes_up,
             causes: health.causes.iter().map(explain).collect(),
+            notices: health.notices.iter().map(explain).collect(),
         }
     }
 }

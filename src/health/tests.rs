@@ -129,6 +129,7 @@ fn status(node: u64) -> StatusDescription {
         extensions: Vec::new(),
         is_serving: true,
         has_bad_configuration: false,
+        over_quota: Vec::new(),
         tls: None,
     }
 }
@@ -286,4 +287,17 @@ fn an_expired_certificate_degrades_health_and_makes_every_stop_unsafe() {
         Some(crate::message::client::TlsStatus { accepts_plaintext: false, has_expired: true, has_bad_files: false });
     assert_eq!(world.health().causes, [Cause::CertificateExpired { node: NodeId(2) }]);
     assert!(!world.stop(1).is_safe && !world.stop(2).is_safe);
+}
+
+#[test]
+fn mixed_versions_are_a_notice_that_keeps_the_cluster_healthy_and_safe_to_restart() {
+    let mut world = World::of(3);
+    world.statuses.iter_mut().for_each(|status| status.version = "1.0.0".to_owned());
+    assert_eq!(world.health().notices, []);
+    world.statuses[1].version = "1.1.0".to_owned();
+    world.cluster.members[1].versions = Some(crate::message::hello::VersionRange { min: 1, max: 2 });
+    let health = world.health();
+    assert_eq!(health.notices[0].message(), "the nodes run mixed versions: 1.0.0 on node-1, node-3; 1.1.0 on node-2");
+    assert_eq!(health.notices[1], Cause::UpgradePending { active: 1, newest: 2 });
+    assert!(health.verdict == Verdict::Healthy && world.stop(1).is_safe);
 }

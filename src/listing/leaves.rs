@@ -35,22 +35,18 @@ pub struct SizeSample {
 }
 
 impl SizeSample {
-    /// Adds a read of the run that begins at the key `from`, and has so many leaves.
-    pub fn add(
-        &mut self,
-        bucket: BucketId,
-        (from, leaves): (&Bytes, u16),
-        read: &RangeRead,
-        partition_bits: u8,
-        now: WallTime,
-    ) {
+    /// Adds the run that begins at the key `from` and has so many leaves, up to its first `unread` key.
+    pub fn add_leaves(&mut self, (from, leaves): (&Bytes, u16), unread: Option<&Bytes>, partition_bits: u8) {
         let hash = |key: &Bytes| key.get(3..11).and_then(|hash| hash.try_into().ok()).map_or(0, u64::from_be_bytes);
-        self.leaves += match read.entries.last().filter(|_| !read.whole) {
-            Some((last, _)) => {
+        self.leaves += match unread {
+            Some(last) => {
                 hash(last).saturating_sub(hash(from)) as f64 / (u64::MAX >> partition_bits) as f64 * f64::from(LEAVES)
             }
             None => leaves.into(),
         };
+    }
+
+    pub fn add_records(&mut self, bucket: BucketId, read: &RangeRead, now: WallTime) {
         for (key, record) in &read.entries {
             let key = StoredKey::parse(key.clone()).ok().filter(|key| key.bucket() == bucket);
             let record = Record::decode(record).ok().filter(|record| record.visible(now).next().is_some());

@@ -164,7 +164,7 @@ impl Call {
 
     /// Whether the call may take more disk space. A full disk refuses no other call.
     pub fn may_grow(&self) -> bool {
-        let frees = ["del", "expire", "srem", "spop"].iter().any(|word| self.name().contains(word));
+        let frees = ["del", "expire", "srem", "spop", "renew", "extend"].iter().any(|word| self.name().contains(word));
         self.command.effect != Read && !frees
     }
 

@@ -7,6 +7,11 @@ POINTS = """async samples => {
     for (const [at, reply] of samples) history.record(at, [{ node: 1, reply }]);
     return history.of(1);
 }"""
+BUCKET_RATES = """async samples => {
+    const history = new (await import("/console/history.js")).History();
+    for (const [at, reply] of samples) history.record(at, [{ node: 1, reply }, { node: 2, reply }]);
+    return ["requests", "errors"].map((field) => history.bucketRate("carts", field));
+}"""
 
 
 def counters(rounds, fast, slow=0):
@@ -41,3 +46,12 @@ def test_a_restart_a_silence_and_a_pause_each_leave_a_gap(points):
         (66000, counters(65, 2007)),
     )
     assert [point["rate"] for point in history] == [None, 100, None, 10, None, None, None, 7]
+
+
+def test_the_rates_of_a_bucket_are_summed_over_the_nodes(open_cluster, page):
+    def sample(at, **totals):
+        return [at, counters(at, 0) | {"buckets": [{"name": "carts", **totals}]}]
+
+    page.goto(open_cluster.url())
+    samples = [sample(0, reads=50, writes=50, errors=1), sample(2000, reads=70, writes=60, errors=5)]
+    assert page.evaluate(BUCKET_RATES, samples) == [30, 4]

@@ -92,7 +92,7 @@ def test_the_pages_of_a_listing_have_every_key(open_cluster, page, tmp_path):
 def test_a_bucket_that_stamps_on_arrival_says_so(open_cluster, page):
     open_cluster.create_bucket("stamped", "--conflict=lww", "--stamp-on-arrival")
     page.goto(f"{open_cluster.url()}/#buckets")
-    rows = section(page, "Buckets").get_by_role("row").filter(has_text="stamped on arrival")
+    rows = section(page, "Policies").get_by_role("row").filter(has_text="stamped on arrival")
     expect(rows).to_contain_text(["last writer wins"])
     expect(rows).to_have_count(1)
 
@@ -102,8 +102,8 @@ def test_a_linearizable_bucket_is_marked_and_its_keys_show_their_exact_version(o
     with Client(open_cluster.endpoints, timeout=30) as client:
         version = client.bucket("exact").put("leader", b"ada").version
     page.goto(f"{open_cluster.url()}/#buckets")
-    row = section(page, "Buckets").get_by_role("row").filter(has_text="linearizable")
+    row = section(page, "Policies").get_by_role("row").filter(has_text="linearizable")
     expect(row).to_contain_text("majority")
-    row.get_by_role("link", name="exact").click()
+    page.get_by_role("link", name="exact").click()
     read_key(page, "leader")
     expect(section(page, "Values")).to_contain_text(f"Version {version}Context")

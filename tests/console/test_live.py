@@ -80,3 +80,17 @@ def test_a_paused_job_is_a_cause_and_is_listed(open_cluster, page):
         expect(section(page, "Routine jobs").get_by_role("row").filter(has_text="Scrub")).to_contain_text("paused")
     finally:
         open_cluster.run("jobs", "resume", "scrub")
+
+
+def test_a_bucket_shows_its_limits_and_a_full_one_is_a_notice(open_cluster, page):
+    open_cluster.create_bucket("tight", "--quota=1KiB", "--rate-limit=500")
+    try:
+        open_cluster.run("put", "tight", "large", "x" * 3000)
+        page.goto(open_cluster.url())
+        expect(section(page, "Verdict").get_by_role("listitem").filter(has_text="notice")).to_contain_text("tight")
+        expect(verdict(page)).to_have_text("Healthy")
+        open_page(page, "Buckets")
+        cells = section(page, "Buckets").get_by_role("row").filter(has_text="tight").get_by_role("cell")
+        expect(cells).to_contain_text(["1 KiB: exceeded", "0", "0", "500/s per node"])
+    finally:
+        open_cluster.run("bucket", "delete", "tight", "--yes")

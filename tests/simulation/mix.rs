@@ -33,8 +33,16 @@ const NOT_MIXED: &[(&str, &str)] = &[
 ];
 
 /// The options that a write ignores, and the settings that operators choose only by a bucket update.
-const UNUSED_FIELDS: &[&str] =
-    &["options.r", "options.pr", "options.notfound_ok", "bucket.pr", "bucket.pw", "bucket.dw"];
+const UNUSED_FIELDS: &[&str] = &[
+    "options.r",
+    "options.pr",
+    "options.notfound_ok",
+    "bucket.pr",
+    "bucket.pw",
+    "bucket.dw",
+    "bucket.quota_bytes",
+    "bucket.rate_limit",
+];
 
 #[test]
 #[ignore = "run by `make sim-short`"]

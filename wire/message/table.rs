@@ -25,6 +25,7 @@ macro_rules! with_messages {
                 22 DeleteBatch => Outcomes<Deleted>: Client Batch Array Write Write 1;
                 23 Scan => Scanned: Client Cold Array Read Read 1;
                 24 Watch => Watched: Client Cold Array Read Read 1;
+                25 HotKeys => HotKeysDescription: Client Cold Map Read Read 1;
                 30 ClusterUpgrade => ClusterDescription: Client Cold Map Write Admin 1;
                 31 Survey => Vec<MemberStatus>: Client Cold Map Read Monitor 1;
                 32 BucketCreate => BucketDescription: Client Cold Map Write Admin 1;

@@ -84,6 +84,14 @@ def test_a_pause_beyond_the_deadline_ends_the_request(connect: Connect, fake: Fa
     assert len(node.requests) == 1
 
 
+def test_a_rate_limit_is_awaited_without_using_up_retries(connect: Connect, fake: Fake) -> None:
+    brief, long = (refuse("Retry", "RateLimited", "b", 10, ms) for ms in (1, 3_600_000))
+    node = fake(brief, brief, long)
+    with pytest.raises(cw.RateLimited):
+        connect(node.endpoint, retries=1).bucket("b").put("k", b"v")
+    assert len(node.requests) == 3
+
+
 def test_no_write_is_attempted_for_more_than_a_minute(connect: Connect, fake: Fake) -> None:
     node = fake(stored)
     connect(node.endpoint, retries=0).bucket("b").put("k", b"v", timeout=3600)

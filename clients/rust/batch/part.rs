@@ -166,7 +166,9 @@ fn may_change(refusal: &RequestError) -> bool {
 
 fn retry_after_ms(refusal: &RequestError) -> u32 {
     match refusal {
-        RequestError::Overloaded { retry_after_ms } => *retry_after_ms,
+        RequestError::Overloaded { retry_after_ms } | RequestError::RateLimited { retry_after_ms, .. } => {
+            *retry_after_ms
+        }
         _ => 0,
     }
 }

@@ -4,6 +4,7 @@ use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
+    HotKey, HotKeys, HotKeysDescription,
 };
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
@@ -25,6 +26,14 @@ pub fn examples() -> Vec<Example> {
         reply::<BucketChange>(
             "sets and counters",
             [ValueType::Set, ValueType::Counter].map(typed).map(described).to_vec(),
+        ),
+        request("of one bucket", HotKeys { bucket: Some("carts".to_owned()) }),
+        reply::<HotKeys>(
+            "one key",
+            HotKeysDescription {
+                sampled_ms: 1001,
+                keys: vec![HotKey { bucket: "carts".to_owned(), key: "cart:ada".into(), reads: 90, writes: 7 }],
+            },
         ),
         request("all", BucketSizes {}),
         reply::<BucketSizes>("one bucket", vec![BucketSize { name: "carts".to_owned(), keys: 1200, bytes: 150_000 }]),
@@ -50,6 +59,8 @@ fn update() -> BucketUpdate {
         ttl_ms: Some(1_800_000),
         stamp_on_arrival: Some(true),
         feed_retention_ms: Some(86_400_000),
+        quota_bytes: Some(1 << 30),
+        rate_limit: Some(500),
     }
 }
 

@@ -94,6 +94,8 @@ fn of_the_outcome() -> Vec<(&'static str, RequestError)> {
     vec![
         ("Overloaded", RequestError::Overloaded { retry_after_ms: 50 }),
         ("TooManyConnections", RequestError::TooManyConnections { limit: 4096 }),
+        ("RateLimited", RequestError::RateLimited { name: "carts".to_owned(), limit: 500, retry_after_ms: 2 }),
+        ("QuotaExceeded", RequestError::QuotaExceeded { name: "carts".to_owned(), bytes: 5000, quota_bytes: 4096 }),
         ("DiskFull", RequestError::DiskFull { node: NodeId(2), free_bytes: 900, reserve_bytes: 1_000 }),
         ("NotServing", RequestError::NotServing { node, cause: cause() }),
         ("NotStored", RequestError::NotStored { node }),

@@ -7,9 +7,10 @@ use cartwheel::counters::{
 };
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
-    ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding, FoundingDescription, Hints,
-    HintsDescription, HintsForOwner, Locate, Located, MemberDescription, PeerRepair, PeerStatus, Repair,
-    RepairDescription, RepairNow, Ring, RingDescription, ShardStatus, SliceProof, Status, StatusDescription,
+    BucketUsage, ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
+    FoundingDescription, Hints, HintsDescription, HintsForOwner, Locate, Located, MemberDescription, PeerRepair,
+    PeerStatus, Repair, RepairDescription, RepairNow, Ring, RingDescription, ShardStatus, SliceProof, Status,
+    StatusDescription,
 };
 use cartwheel::message::client::{MemberStatus, Survey, TlsStatus};
 use cartwheel::node::{NodeId, StoreId};
@@ -120,7 +121,8 @@ fn status() -> StatusDescription {
         ],
         is_serving: true,
         has_bad_configuration: false,
-        tls: Some(TlsStatus { has_expired: false, has_bad_files: true }),
+        over_quota: vec!["carts".to_owned()],
+        tls: Some(TlsStatus { accepts_plaintext: false, has_expired: false, has_bad_files: true }),
     }
 }
 
@@ -164,6 +166,7 @@ fn counters() -> CountersDescription {
         disk: Some(disk()),
         lists: outcomes(50),
         watches: outcomes(60),
+        buckets: vec![usage()],
         restarts: vec![("coordinator".to_owned(), 1), ("replica".to_owned(), 0)],
         gossip_rounds: 3600,
         hints: vec![hints_for_owner()],
@@ -246,5 +249,19 @@ fn peer() -> PeerStatus {
         state_ms: 4_000,
         cause: "its reads take 40.0 ms, those of other peers 2.0 ms".to_owned(),
         outages: 5,
+    }
+}
+
+fn usage() -> BucketUsage {
+    BucketUsage {
+        name: "carts".to_owned(),
+        reads: 900,
+        writes: 70,
+        errors: 6,
+        rate_limited: 3,
+        over_quota: 2,
+        keys: 40,
+        bytes: 5000,
+        quota_bytes: 4096,
     }
 }

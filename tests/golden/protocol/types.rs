@@ -13,8 +13,8 @@ use cartwheel::layout::{EpochRecord, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
-    BackupEnd, ExportedMetadata, ExportedUser, MemberStatus, MetadataExport, RecordMerge, RestoreBegin, RestoreEnd,
-    Survey, TlsStatus,
+    BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription, MemberStatus,
+    MetadataExport, RecordMerge, RestoreBegin, RestoreEnd, Survey, TlsStatus,
 };
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
@@ -139,6 +139,7 @@ fn others() -> Vec<(&'static str, Shape)> {
         SliceWritten
     ];
     shapes.extend(shapes![ClusterUpgrade, Store, Grant, Login, UserChange, UserDescription, UserList]);
+    shapes.extend(shapes![BucketUsage, HotKey, HotKeys, HotKeysDescription]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));

@@ -67,6 +67,8 @@ pub struct BucketUpdate {
     pub stamp_on_arrival: Option<bool>,
     /// Zero turns the feed off, which ends its cursors.
     pub feed_retention_ms: Option<u64>,
+    pub quota_bytes: Option<u64>,
+    pub rate_limit: Option<u32>,
 }
 
 impl BucketUpdate {
@@ -85,6 +87,8 @@ impl BucketUpdate {
             ttl_ms: self.ttl_ms.unwrap_or(bucket.ttl_ms),
             stamp_on_arrival: self.stamp_on_arrival.unwrap_or(bucket.stamp_on_arrival),
             feed_retention_ms: self.feed_retention_ms.unwrap_or(bucket.feed_retention_ms),
+            quota_bytes: self.quota_bytes.unwrap_or(bucket.quota_bytes),
+            rate_limit: self.rate_limit.unwrap_or(bucket.rate_limit),
             ..bucket.clone()
         }
         .resolved()

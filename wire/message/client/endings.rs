@@ -54,6 +54,7 @@ impl RequestError {
             | Self::RetryTooLate
             | Self::NotLinearizable { .. }
             | Self::Outranked { .. } => writes(kind),
+            Self::RateLimited { .. } => writes(kind) || lists(kind) || kind == Get::KIND,
             Self::NotStored { .. } => writes(kind) || kind == SliceWrite::KIND,
             Self::DiskFull { .. } => matches!(kind, Put::KIND | SliceWrite::KIND),
             Self::NotServing { .. } => {
@@ -73,6 +74,7 @@ impl RequestError {
             | Self::IncrementInDoubt
             | Self::BoundExceeded { .. }
             | Self::NotAnInteger
+            | Self::QuotaExceeded { .. }
             | Self::TooManySiblings { .. } => kind == Put::KIND,
             Self::BadCursor(_) => lists(kind),
             Self::NotOrdered { .. } => kind == Scan::KIND,

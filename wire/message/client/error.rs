@@ -362,6 +362,16 @@ pub enum RequestError {
     /// A watch can't go on from its cursor without missing changes.
     #[error("the cursor {cause}: discard your copy and read all again, by a watch without a cursor")]
     StaleCursor { cause: String },
+    /// The node's clients have sent more requests for a bucket than its rate limit allows. The request was not started.
+    #[error(
+        "the bucket {name:?} is limited to {limit} requests per second at each node: try again in {retry_after_ms} ms"
+    )]
+    RateLimited { name: String, limit: u32, retry_after_ms: u32 },
+    /// The estimated size of a bucket is over its quota. Gets and deletes still work.
+    #[error(
+        "the bucket {name:?} has about {bytes} bytes, over its quota of {quota_bytes}: delete keys, or raise the quota"
+    )]
+    QuotaExceeded { name: String, bytes: u64, quota_bytes: u64 },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

@@ -27,7 +27,9 @@ pub enum ErrorKind {
 impl RequestError {
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Overloaded { .. } | Self::NotCaughtUp { .. } | Self::Restoring { .. } => ErrorKind::Retry,
+            Self::Overloaded { .. } | Self::RateLimited { .. } | Self::NotCaughtUp { .. } | Self::Restoring { .. } => {
+                ErrorKind::Retry
+            }
             Self::TooManyConnections { .. }
             | Self::DiskFull { .. }
             | Self::ClockOff { .. }
@@ -85,6 +87,7 @@ impl RequestError {
             | Self::Decommissioned { .. }
             | Self::SettingDiffers(_)
             | Self::LayoutRefused { .. }
+            | Self::QuotaExceeded { .. }
             | Self::TlsRequired
             | Self::Unauthenticated { .. }
             | Self::Forbidden { .. } => ErrorKind::NotAllowed,

@@ -12,6 +12,7 @@ mod jobs;
 mod list;
 mod repair;
 mod status;
+mod usage;
 mod users;
 mod watch;
 
@@ -43,6 +44,7 @@ pub use status::{
 };
 pub use status::{Counters, CountersDescription};
 pub use status::{Hints, HintsDescription, HintsForOwner};
+pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
 pub use users::{
     ALL_BUCKETS, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit, UserList,
 };

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::usage::BucketUsage;
 use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
 use crate::failure::PeerState;
 use crate::node::{NodeId, StoreId};
@@ -48,6 +49,8 @@ pub struct StatusDescription {
     pub is_serving: bool,
     /// Whether the node's configuration files have changed, so that the node would not start again.
     pub has_bad_configuration: bool,
+    /// The buckets for which the node refuses puts with `QuotaExceeded`.
+    pub over_quota: Vec<String>,
     /// `None` without TLS.
     pub tls: Option<TlsStatus>,
 }
@@ -283,6 +286,8 @@ pub struct CountersDescription {
     pub lists: OutcomeCounters,
     /// The requests of watches, by outcome.
     pub watches: OutcomeCounters,
+    /// One entry per bucket, those with a quota or a rate limit first.
+    pub buckets: Vec<BucketUsage>,
     /// Restarts by the name of the actor.
     pub restarts: Vec<(String, u64)>,
     pub gossip_rounds: u64,

@@ -67,6 +67,10 @@ class Overloaded(Unavailable):
     """Backpressure: the nodes have too many requests in flight."""
 
 
+class RateLimited(Unavailable):
+    """The bucket gets more requests per second than its rate limit allows."""
+
+
 class IncompleteListing(Unavailable):
     """Too many owners of some partitions are down, so a listing would miss keys."""
 
@@ -182,6 +186,10 @@ class Unauthenticated(NotAllowed):
 
 class Forbidden(NotAllowed):
     """The user lacks the role for this request in this bucket."""
+
+
+class QuotaExceeded(NotAllowed):
+    """The bucket is over its quota, and refuses puts: delete keys, or raise the quota."""
 
 
 class VersionInactive(NotAllowed):

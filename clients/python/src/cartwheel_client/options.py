@@ -150,3 +150,7 @@ class BucketOptions(TypedDict, total=False):
     """Keep a change feed, for `watch`."""
     feed_retention: Duration
     """How long a cursor stays valid: a day by default. This option turns the feed on."""
+    quota_bytes: int
+    """The estimated size of one copy above which puts raise `QuotaExceeded`; 0 for no quota."""
+    rate_limit: int
+    """The most requests per second at each node; 0 for no limit."""

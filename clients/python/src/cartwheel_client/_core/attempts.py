@@ -48,7 +48,9 @@ class Attempts:
         """
         if self.retries == 0 or (refusal is not None and not refusals.is_worth_a_retry(refusal)):
             return None
-        self.retries -= 1
+        # A rate limit slows a caller down until its deadline: a large batch needs many rounds.
+        if refusal is None or refusal.name != "RateLimited":
+            self.retries -= 1
         self.unconnected.clear()
         pause = 0.0
         if refusal is not None:

@@ -140,6 +140,7 @@ def _refusal(reply: Any) -> Refusal:
 _FIELDS: dict[str, dict[int, Callable[[Any], object]]] = {
     "BoundExceeded": {0: lambda field: expect(int, field)},
     "Overloaded": {0: lambda field: expect(int, field)},
+    "RateLimited": {2: lambda field: expect(int, field)},
     "WrongStamp": {0: lambda field: expect(int, field), 1: lambda field: expect(int, field)},
     "Outranked": {0: lambda field: expect(bytes, field), 1: lambda field: expect(int, field)},
     "TooManySiblings": {4: stored, 5: lambda field: expect(bytes, field)},

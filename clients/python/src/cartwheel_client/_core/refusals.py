@@ -18,6 +18,8 @@ _BY_NAME: dict[str, type[Error]] = {
     "NotLinearizable": errors.NotLinearizable,
     "NotOrdered": errors.NotOrdered,
     "Overloaded": errors.Overloaded,
+    "QuotaExceeded": errors.QuotaExceeded,
+    "RateLimited": errors.RateLimited,
     "RecordTooLarge": errors.RecordTooLarge,
     "RetryTooLate": errors.RetryTooLate,
     "SetFull": errors.SetFull,
@@ -69,7 +71,8 @@ def is_worth_a_retry(refusal: Refusal) -> bool:
 
 def retry_after(refusal: Refusal) -> float:
     """The seconds that the node asks the client to wait."""
-    return float(refusal.details[0]) / 1000 if refusal.name == "Overloaded" else 0.0
+    at = {"Overloaded": 0, "RateLimited": 2}.get(refusal.name)
+    return 0.0 if at is None else float(refusal.details[at]) / 1000
 
 
 def siblings(refusal: Refusal) -> tuple[Stored, bytes] | None:

@@ -1,0 +1,101 @@
+//! `cartwheel top`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use cartwheel::message::client::{HotKeys, HotKeysDescription};
+use cartwheel_client::Client;
+use clap::Args;
+use serde::Serialize;
+
+use crate::connection::{self, Target};
+use crate::error::failure::{Failure, FailureKind};
+use crate::output::{self, Format};
+use crate::policy::policy;
+use crate::{members, whole_number};
+
+/// Show the hottest keys
+///
+/// Every node samples the requests of its clients for one second. Needs the role read on all buckets. With -o json:
+/// {"keys":[{"bucket":…,"key":…,"reads_per_second":…,"writes_per_second":…}]}.
+#[derive(Debug, Args)]
+pub struct Top {
+    /// Show only the keys of this bucket
+    bucket: Option<String>,
+    /// Most keys to show
+    #[arg(long, value_name = "NUMBER", default_value_t = 20, value_parser = whole_number::between::<u8>(1, 100))]
+    limit: u8,
+    /// Repeat the report until interrupted
+    #[arg(long)]
+    watch: bool,
+}
+
+#[derive(Serialize)]
+struct Report {
+    keys: Vec<Row>,
+}
+
+#[derive(Default, Serialize)]
+struct Row {
+    bucket: String,
+    key: String,
+    reads_per_second: u64,
+    writes_per_second: u64,
+}
+
+impl Top {
+    pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        connection::block_on(async {
+            if let Some(name) = &self.bucket {
+                policy(&target.connect().await?, name).await?;
+            }
+            loop {
+                self.show(target, format).await?;
+                if !self.watch {
+                    return Ok(());
+                }
+            }
+        })
+    }
+
+    async fn show(&self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        let request = HotKeys { bucket: self.bucket.clone() };
+        let members = members::ask_each_and_joining(target, async |client: Client| client.ask(&request).await).await?;
+        if self.watch {
+            output::clear(format)?;
+        }
+        for member in &members {
+            member.error.iter().for_each(|error| output::note(&format!("{}: {error}", member.node)));
+        }
+        let samples: Vec<_> = members.into_iter().filter_map(|member| member.reply).collect();
+        if samples.is_empty() {
+            return Err(Failure::Shown(FailureKind::Refused));
+        }
+        Ok(output::show(format, &self.report(&samples), as_text)?)
+    }
+
+    fn report(&self, samples: &[HotKeysDescription]) -> Report {
+        let mut rows = BTreeMap::new();
+        for sample in samples {
+            let rate = |count: u64| (count as f64 * 1000.0 / sample.sampled_ms.max(1) as f64).round() as u64;
+            for hot in &sample.keys {
+                let new = || Row { bucket: hot.bucket.clone(), key: output::readable(&hot.key), ..Row::default() };
+                let row = rows.entry((&hot.bucket, &hot.key)).or_insert_with(new);
+                row.reads_per_second += rate(hot.reads);
+                row.writes_per_second += rate(hot.writes);
+            }
+        }
+        let mut keys: Vec<_> = rows.into_values().collect();
+        keys.sort_by_key(|row| Reverse(row.reads_per_second + row.writes_per_second));
+        keys.truncate(self.limit.into());
+        Report { keys }
+    }
+}
+
+fn as_text(report: &Report) -> String {
+    let mut table = output::table(&["bucket", "key", "reads/s", "writes/s"]);
+    for row in &report.keys {
+        table.add_row([&row.bucket, &row.key, &row.reads_per_second.to_string(), &row.writes_per_second.to_string()]);
+    }
+    if table.is_empty() { "no requests".to_owned() } else { table.to_string() }
+}

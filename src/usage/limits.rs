@@ -1,0 +1,76 @@
+//! The rate limit and the quota of a bucket.
+
+use crate::bucket::Bucket;
+use crate::coordination::KeyRequest;
+use crate::message::client::{Condition, Operation, Put, RequestError, Store};
+use crate::redis::Call;
+use crate::time::Moment;
+
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// A token bucket with a burst of one second, as the generic cell rate algorithm (ITU-T I.371, annex A).
+#[derive(Debug, Default)]
+pub struct RateLimiter {
+    /// The time at which all tokens are back.
+    refilled_ns: u64,
+}
+
+impl RateLimiter {
+    /// Takes a token, or fails with `RateLimited`. A refused request takes none.
+    pub fn admit(&mut self, bucket: &Bucket, now: Moment) -> Result<(), RequestError> {
+        let now_ns = now.as_micros().saturating_mul(1000);
+        let cost_ns = SECOND_NS.checked_div(bucket.rate_limit.into()).unwrap_or(0);
+        let debt_ns = self.refilled_ns.saturating_sub(now_ns) + cost_ns;
+        if debt_ns > SECOND_NS {
+            let retry_after_ms = (debt_ns - SECOND_NS).div_ceil(1_000_000) as u32;
+            return Err(RequestError::RateLimited {
+                name: bucket.name.clone(),
+                limit: bucket.rate_limit,
+                retry_after_ms,
+            });
+        }
+        self.refilled_ns = now_ns.saturating_add(debt_ns);
+        Ok(())
+    }
+}
+
+/// Fails with `QuotaExceeded` if a request may add to a bucket whose `bytes` are over its quota.
+pub fn check_quota(bucket: &Bucket, bytes: u64, request: &KeyRequest) -> Result<(), RequestError> {
+    if bucket.is_over_quota(bytes) && may_grow(request) {
+        return Err(RequestError::QuotaExceeded { name: bucket.name.clone(), bytes, quota_bytes: bucket.quota_bytes });
+    }
+    Ok(())
+}
+
+fn may_grow(request: &KeyRequest) -> bool {
+    match request {
+        KeyRequest::Put(Put { operation: Operation::Commands { calls, .. }, .. }) => {
+            Call::decode_all(calls).is_some_and(|calls| calls.iter().any(Call::may_grow))
+        }
+        // The renewal of a lock must not fail.
+        KeyRequest::Put(Put {
+            operation: operation @ Operation::Store(Store { condition: Some(Condition::Value(old)), .. }),
+            ..
+        }) => operation.bytes() > old.len(),
+        KeyRequest::Put(_) => true,
+        KeyRequest::Get(_) | KeyRequest::Delete(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_rate_limit_admits_a_burst_of_one_second_and_then_its_rate() {
+        let bucket = Bucket { rate_limit: 10, ..Bucket::default_bucket(3) };
+        let mut limiter = RateLimiter::default();
+        let at = |ms| Moment::default().after(Duration::from_millis(ms));
+        let admitted = [0, 99, 100, 600, 60_000].map(|ms| (0..50).flat_map(|_| limiter.admit(&bucket, at(ms))).count());
+        assert_eq!(admitted, [10, 0, 1, 5, 10]);
+        let refusal = RequestError::RateLimited { name: "default".to_owned(), limit: 10, retry_after_ms: 70 };
+        assert_eq!(limiter.admit(&bucket, at(60_030)), Err(refusal));
+    }
+}

@@ -1,0 +1,50 @@
+//! The use that a node's clients make of buckets and keys.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// The requests of one node's clients for a bucket, since the node's start or the bucket's truncation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BucketUsage {
+    pub name: String,
+    /// Gets, including failed ones.
+    pub reads: u64,
+    /// Puts and deletes, including failed ones.
+    pub writes: u64,
+    /// Failed requests, except for conflicts.
+    pub errors: u64,
+    /// The errors `RateLimited`.
+    pub rate_limited: u64,
+    /// The errors `QuotaExceeded`.
+    pub over_quota: u64,
+    /// The estimated keys of the whole bucket, at most a minute ago.
+    pub keys: u64,
+    /// The estimated bytes of the keys and values of one copy of the whole bucket.
+    pub bytes: u64,
+    /// Zero for no quota.
+    pub quota_bytes: u64,
+}
+
+/// Samples the requests of a node's clients for a second, or for three quarters of a shorter timeout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HotKeys {
+    /// `None` for all buckets.
+    pub bucket: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HotKeysDescription {
+    pub sampled_ms: u64,
+    /// Up to 100 keys, the hottest first.
+    pub keys: Vec<HotKey>,
+}
+
+/// The requests for a key in a sample. The counts may be too low by a thousandth of all requests.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HotKey {
+    pub bucket: String,
+    pub key: Bytes,
+    pub reads: u64,
+    pub writes: u64,
+}
