@@ -33,7 +33,7 @@ pub enum Feature {
     Http,
     /// Some operations on registers go over the Redis protocol.
     Redis,
-    /// `cluster upgrade`: simulated nodes speak one more protocol version than real ones.
+    /// Nodes restart with an old or a new version, and with either of two secrets; operators run `cluster upgrade`.
     Upgrade,
     /// `bucket update`.
     BucketUpdates,

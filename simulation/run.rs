@@ -189,6 +189,7 @@ fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, fault_injector: &mut F
             host: name(node),
             node,
             founding: simulation.nodes,
+            features: simulation.features.clone(),
             shards: simulation.shards,
             extensions: simulation.extensions.clone().into(),
             configure: in_zones(simulation),

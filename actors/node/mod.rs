@@ -76,6 +76,19 @@ impl Node {
         self.decommission.wait().await;
     }
 
+    /// Waits until the active cluster version is above `known`, and returns that version.
+    pub async fn version_after(&self, known: u16) -> u16 {
+        let ring = &self.decommission.ring;
+        loop {
+            let changed = ring.changed();
+            let active = ring.read().layout().state().epoch.metadata.version;
+            if active > known {
+                return active;
+            }
+            changed.await;
+        }
+    }
+
     /// Makes probes and `health` report the node as stopping, while it still serves.
     pub fn turn_unready(&self) {
         self.drain.enter(Stage::Unready);

@@ -23,7 +23,7 @@ use crate::error::failure::Failure;
 use crate::node::sources::{self, ConfigurationError, Setting, Sources};
 use crate::node::{
     Asking, FirstContact, Host, LogFormat, NodeStore, ServeError, StopReason, Stopping, TlsFiles, divide_open_files,
-    load, restart, start_logs,
+    load, restart, start_logs, version_mark,
 };
 use crate::output::{self, Format};
 
@@ -99,6 +99,7 @@ impl Serve {
         config.clients.connections_max = (files.connections.saturating_sub(http) / ports).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
+        version_mark::check(config.node.data_dir.as_ref()).map_err(ServeError::from)?;
         let store = NodeStore::open(&config, memory, &extensions, open_files_max, accept_lost_writes)?;
         if let (Some(contact), NodeStore::Rocks(_)) = (contact, &store) {
             contact.save()?;
@@ -196,6 +197,7 @@ async fn until_stopped(
         biased;
         reason = stopping.reason() => reason,
         () = node.has_left() => StopReason::Left,
+        never = version_mark::keep(&node, &config) => match never {},
     };
     // After a fatal error the process may restart itself, which systemd must not take for a stop.
     if !matches!(reason, StopReason::Fatal(_)) {

@@ -8,6 +8,7 @@ pub mod sources;
 mod stop;
 mod store;
 mod tls_files;
+pub mod version_mark;
 
 pub use configuration::load;
 pub use first_contact::{Asking, FirstContact, members_as_toml};

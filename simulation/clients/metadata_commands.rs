@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 
 use cartwheel::limits::{KEY_LEN_CEILING, VALUE_LEN_MAX};
-use cartwheel::message::client::{BucketUpdate, Grant, JobChange, JobKind, Role, UserEdit};
+use cartwheel::message::client::{BucketUpdate, Grant, JobChange, JobKind, RequestError, Role, UserEdit};
 use cartwheel_client::{Client, Error};
 
 use super::cluster::Cluster;
@@ -100,7 +100,13 @@ impl MetadataCommands<'_> {
     }
 
     pub(super) async fn upgrade(&self) {
-        self.record("command: upgrade", Some((Setting::Version, Some(2))), None, self.client.upgrade_cluster()).await;
+        // An old node that knows of no upgraded node confirms the old version.
+        let unchanged = || Error::Refused {
+            refusal: RequestError::LayoutRefused { cause: "all nodes are old".to_owned() },
+            attempts: Vec::new(),
+        };
+        let upgrade = async { (self.client.upgrade_cluster().await?.version == 2).then_some(()).ok_or_else(unchanged) };
+        self.record("command: upgrade", Some((Setting::Version, Some(2))), None, upgrade).await;
     }
 
     /// A number that no other command has.

@@ -25,7 +25,9 @@ use super::panic_injection::inject_panics;
 use super::processor::Machine;
 use crate::dice::{Dice, seed_of};
 use crate::disk::{Disk, commit};
-use crate::history::SharedHistory;
+use crate::faults::FaultKind;
+use crate::feature::{Feature, Features};
+use crate::history::{Setting, SharedHistory};
 use crate::network::{SimulatedNetwork, Wires};
 use crate::trace::{Trace, now};
 
@@ -72,9 +74,12 @@ pub fn client_address(addresses: &Addresses, node: u64) -> String {
 /// What the nodes of a run seal contexts with, so that whoever judges it can open them.
 const SECRET: [u8; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 
+/// The other secret of a run whose cluster is changing its secret.
+const NEW_SECRET: [u8; 16] = [16; 16];
+
 /// What the nodes of a run seal contexts with.
 pub fn secret() -> ContextSecret {
-    ContextSecret::new(SECRET)
+    ContextSecret::new(SECRET).accepting(NEW_SECRET)
 }
 
 /// What the simulated machine tells of itself.
@@ -109,6 +114,7 @@ pub struct NodeEnvironment {
     pub node: u64,
     /// How many founding members there are.
     pub founding: u64,
+    pub features: Features,
     pub shards: u16,
     /// Other people's actors, each with its settings.
     pub extensions: Rc<[(Extension, Table)]>,
@@ -182,6 +188,12 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
     config.extensions.extend(sections);
     (around.configure)(&mut config);
     set_addresses(around, &mut config);
+    let mut dice = Dice::new(seed, "upgrade");
+    if around.features.has(Feature::Upgrade) {
+        config.cluster.secret =
+            if dice.one_in(2) { secret() } else { ContextSecret::new(NEW_SECRET).accepting(SECRET) };
+    }
+    let is_old = may_be_old(around) && dice.one_in(3);
     let wanted = Identity { store: StoreId(seed), node: config.node.id, cluster: config.cluster.id };
     let store = Arc::clone(&around.disk.store);
     let identity = store.memory().open(wanted)?;
@@ -204,8 +216,17 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
         host: Arc::new(NoFacts),
         fatal: Arc::new(move |reason| exited_nodes.add(node, reason)),
         // The further version has no features.
-        versions: VersionRange { max: PROTOCOL_VERSIONS.max + 1, ..PROTOCOL_VERSIONS },
+        versions: VersionRange { max: PROTOCOL_VERSIONS.max + u16::from(!is_old), ..PROTOCOL_VERSIONS },
     })
+}
+
+/// A member may be rolled back until an activation may have succeeded. An activation waits for no node that has left.
+fn may_be_old(NodeEnvironment { features, history, host, node, founding, .. }: &NodeEnvironment) -> bool {
+    let may_leave = features.has(Feature::LayoutChanges) || features.has(Feature::Fault(FaultKind::Destroy));
+    let history = history.borrow();
+    let mut activations = history.commands.iter().filter(|command| matches!(command.sets, Some((Setting::Version, _))));
+    let is_member = node <= founding && *host == name(*node) && !may_leave;
+    features.has(Feature::Upgrade) && is_member && !activations.any(|command| command.span.is_possible())
 }
 
 fn set_addresses(around: &NodeEnvironment, config: &mut Config) {
