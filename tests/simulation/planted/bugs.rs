@@ -168,6 +168,8 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::AcknowledgeBeforeWrite, 152),
     (PlantedBug::PromiseTwice, 69),
     (PlantedBug::SkipThePull, 2),
+    (PlantedBug::PullWithoutPromise, 1),
+    (PlantedBug::FenceWithoutPromise, 1),
     (PlantedBug::AcceptBelowPromise, 184),
     (PlantedBug::FailLocally, 229),
     (PlantedBug::ReadTheNewest, 1),
@@ -183,4 +185,5 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::ServeEarlierStages, 107),
     (PlantedBug::CountALostStore, 72),
     (PlantedBug::TrustAStart, 326),
+    (PlantedBug::VoteBeforeTheFence, 1),
 ];
