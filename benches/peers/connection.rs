@@ -1,6 +1,8 @@
 //! A connection to any of the stores.
 
+use std::cell::RefCell;
 use std::error::Error;
+use std::rc::Rc;
 use std::time::Duration;
 
 use cartwheel_client::{Bucket, Client, RequestError};
@@ -21,7 +23,7 @@ pub type Swapped = Result<u64, (u64, Vec<u8>)>;
 #[derive(Clone)]
 pub enum Connection {
     Cartwheel(Bucket),
-    Redis(MultiplexedConnection),
+    Valkey(MultiplexedConnection, Option<Rc<GroupCommit>>),
     #[cfg(feature = "etcd")]
     Etcd(Box<etcd_client::KvClient>),
 }
@@ -33,11 +35,11 @@ impl Connection {
         Ok(Self::Cartwheel(client.bucket(BUCKET)))
     }
 
-    pub async fn to_redis(endpoints: &[String]) -> Result<Self, Box<dyn Error>> {
-        let client = redis::Client::open(format!("redis://{}", endpoints[0]))?;
+    pub async fn to_valkey(primary: &str, is_replicated: bool) -> Result<Self, Box<dyn Error>> {
+        let client = redis::Client::open(format!("redis://{primary}"))?;
         let config = AsyncConnectionConfig::new().set_response_timeout(Some(REPLY_TIMEOUT));
         let connection = client.get_multiplexed_async_connection_with_config(&config);
-        Ok(Self::Redis(connection.await?))
+        Ok(Self::Valkey(connection.await?, is_replicated.then(Rc::default)))
     }
 
     /// Connects to the leader, so that no request is forwarded.
@@ -65,7 +67,7 @@ impl Connection {
                     _ => Err(error.into()),
                 },
             },
-            Self::Redis(_) => Err("one node of Redis is not compared with consensus".into()),
+            Self::Valkey(..) => Err("Valkey is not compared with consensus".into()),
             #[cfg(feature = "etcd")]
             Self::Etcd(client) => {
                 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse};
@@ -105,7 +107,8 @@ impl Connection {
             Self::Cartwheel(bucket) => {
                 bucket.put(key, value.to_vec()).send().await?;
             }
-            Self::Redis(connection) => connection.set::<_, _, ()>(key, value).await?,
+            Self::Valkey(connection, Some(group)) => group.put(connection, key, value).await?,
+            Self::Valkey(connection, None) => connection.set::<_, _, ()>(key, value).await?,
             #[cfg(feature = "etcd")]
             Self::Etcd(client) => {
                 client.put(key, value, None).await?;
@@ -121,7 +124,7 @@ impl Connection {
                 let object = bucket.get(key).send().await?;
                 object.value()?.map(|value| value.len())
             }
-            Self::Redis(connection) => {
+            Self::Valkey(connection, _) => {
                 let value: Option<Vec<u8>> = connection.get(key).await?;
                 value.map(|value| value.len())
             }
@@ -132,5 +135,26 @@ impl Connection {
             }
         };
         found.ok_or_else(|| format!("the key {key} is missing").into())
+    }
+}
+
+/// `WAITAOF` blocks its connection, so the writes in flight on a connection share one.
+#[derive(Default)]
+pub struct GroupCommit {
+    /// The number and the writes of the next group.
+    open: RefCell<(u64, redis::Pipeline)>,
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl GroupCommit {
+    async fn put(&self, connection: &mut MultiplexedConnection, key: &str, value: &[u8]) -> redis::RedisResult<()> {
+        let group = self.open.borrow().0;
+        self.open.borrow_mut().1.set(key, value).ignore();
+        let _turn = self.turn.lock().await;
+        if self.open.borrow().0 != group {
+            return Ok(());
+        }
+        let (_, mut writes) = self.open.replace((group + 1, redis::pipe()));
+        writes.cmd("WAITAOF").arg(&[1, 1, 0]).exec_async(connection).await
     }
 }

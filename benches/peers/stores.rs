@@ -22,7 +22,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy)]
 enum Kind {
     Cartwheel(ConflictRule),
-    Redis { fsync: &'static str },
+    /// One node that syncs each second, or three that sync each write.
+    Valkey {
+        is_replicated: bool,
+    },
     Etcd,
 }
 
@@ -55,15 +58,14 @@ pub fn plans(cartwheel: &Path) -> [Plan; 5] {
         first_port,
         kind,
     };
-    let redis = |name, port, fsync| {
-        let program = OsStr::new("redis-server");
-        plan(name, "redis-server", program, port, Kind::Redis { fsync })
+    let valkey = |name, port, is_replicated| {
+        plan(name, "valkey-server", OsStr::new("valkey-server"), port, Kind::Valkey { is_replicated })
     };
     [
         plan("Cartwheel, 3 nodes, 2 synced", "", cartwheel.as_os_str(), 7800, Kind::Cartwheel(ConflictRule::Lww)),
         plan("Cartwheel, linearizable", "", cartwheel.as_os_str(), 7900, Kind::Cartwheel(ConflictRule::Linearizable)),
-        redis("Redis, 1 node, synced each second", 7850, "everysec"),
-        redis("Redis, 1 node, synced", 7851, "always"),
+        valkey("Valkey, 3 nodes, 2 synced", 7851, true),
+        valkey("Valkey, 1 node, synced each second", 7850, false),
         plan(
             "etcd, 3 nodes, 2 synced",
             "etcd-server protobuf-compiler libprotobuf-dev",
@@ -99,7 +101,7 @@ impl Plan {
     fn commands(&self, directory: &Path, endpoints: &mut Vec<String>) -> Vec<Command> {
         let (nodes, step) = match self.kind {
             Kind::Cartwheel(_) => (3, 10),
-            Kind::Redis { .. } => (1, 1),
+            Kind::Valkey { is_replicated } => (if is_replicated { 3 } else { 1 }, 1),
             Kind::Etcd => (3, 2),
         };
         let ports: Vec<_> = (0..nodes).map(|node| self.first_port + node * step).collect();
@@ -110,16 +112,26 @@ impl Plan {
                 command.args(["dev", "--nodes", "3", "--port", &ports[0].to_string(), "--data"]);
                 command.arg(directory.join("nodes"));
             }
-            Kind::Redis { fsync } => {
-                command.args(["--port", &ports[0].to_string(), "--bind", "127.0.0.1"]);
-                command.args(["--save", "", "--appendonly", "yes", "--appendfsync", fsync, "--dir"]);
-                command.arg(directory);
+            Kind::Valkey { is_replicated } => {
+                return ports.iter().map(|port| self.valkey(directory, *port, is_replicated)).collect();
             }
             Kind::Etcd => {
                 return ports.iter().map(|port| self.etcd(directory, *port, &ports)).collect();
             }
         }
         vec![command]
+    }
+
+    /// The primary at the first port, or one of its replicas.
+    fn valkey(&self, directory: &Path, port: u16, is_replicated: bool) -> Command {
+        let mut command = Command::new(&self.program);
+        command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(directory);
+        command.args(["--appendonly", "yes", "--appendfsync", if is_replicated { "always" } else { "everysec" }]);
+        command.args(["--appenddirname", &port.to_string(), "--dbfilename", &format!("{port}.rdb")]);
+        if port != self.first_port {
+            command.args(["--replicaof", "127.0.0.1", &self.first_port.to_string()]);
+        }
+        command
     }
 
     /// One member of three. The port above that for clients is for the members.
@@ -147,7 +159,7 @@ impl Store {
             Kind::Cartwheel(rule) => {
                 Connection::to_cartwheel(&endpoints[..1], rule == ConflictRule::Linearizable).await
             }
-            Kind::Redis { .. } => Connection::to_redis(&endpoints).await,
+            Kind::Valkey { is_replicated } => Connection::to_valkey(&self.endpoints[0], is_replicated).await,
             #[cfg(feature = "etcd")]
             Kind::Etcd => Connection::to_etcd(&endpoints).await,
             #[cfg(not(feature = "etcd"))]
