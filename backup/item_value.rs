@@ -76,7 +76,7 @@ impl ItemValue {
 }
 
 impl From<Value> for ItemValue {
-    fn from(Value { bytes, attributes, expires }: Value) -> Self {
+    fn from(Value { bytes, attributes, expires, .. }: Value) -> Self {
         Self { bytes, attributes, expires_ms: Some(expires.map_or(0, ms_of)) }
     }
 }

@@ -1,10 +1,13 @@
 //! The protocol that Cartwheel's clients and nodes share: frames, client messages, and their types and limits.
 //!
 //! The core crate re-exports each module under the same name. `docs/PROTOCOL.md` describes the wire format.
+//!
+//! Applications use `cartwheel-client`. Only the items that the client re-exports are stable within 1.x.
 
 pub mod bucket;
 pub mod counters;
 pub mod entropy;
+#[doc(hidden)]
 pub mod failpoints;
 pub mod failure;
 pub mod fixed_settings;

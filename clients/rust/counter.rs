@@ -41,6 +41,7 @@ awaited!(Increment => Result<Incremented, Error>);
 
 /// An acknowledged increment.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Incremented {
     /// The total with this increment, as a read quorum saw it, capped at the range of `i64`. Concurrent increments may
     /// get the same total, unless the bucket is linearizable.

@@ -53,6 +53,11 @@
 //!   merge them: [`Typed::update`] takes the function that does.
 //! - *Caching.* Every read is a request.
 //!
+//! # Compatibility
+//!
+//! A minor release may add fields to any struct and variants to any enum, even without `#[non_exhaustive]`. Use
+//! constructors instead of struct literals, `..` in struct patterns, and a wildcard arm in each `match`.
+//!
 //! # Simulation
 //!
 //! The network and the random source are replaceable ([`ClientBuilder::connect`], [`ClientBuilder::entropy`]), and the

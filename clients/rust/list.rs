@@ -23,6 +23,7 @@ pub struct List {
 
 /// One page of a listing, in the order of the keys' hashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Page {
     /// The keys.
     pub keys: Vec<Bytes>,

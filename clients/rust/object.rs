@@ -42,6 +42,7 @@ impl From<&Context> for Context {
 
 /// One value of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Value {
     /// The bytes of the value.
     pub bytes: Bytes,
@@ -64,6 +65,7 @@ impl From<Sibling> for Value {
 
 /// The values of a key: no value, one value, or several concurrent values (siblings).
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Object {
     /// The siblings; none if the key does not exist.
     pub values: Vec<Value>,

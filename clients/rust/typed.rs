@@ -28,6 +28,7 @@ pub struct Typed<C> {
 
 /// The decoded values of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TypedObject<T> {
     /// The siblings; none if the key does not exist.
     pub values: Vec<T>,
@@ -44,6 +45,7 @@ impl<T> TypedObject<T> {
 
 /// The result of an update.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Updated<T> {
     /// The value that was written.
     pub value: T,

@@ -1,4 +1,4 @@
-//! A fence: a round in which nobody proposes. It ends all earlier rounds, so that the exchanges of a recovery or a
+//! A fence: a round without a proposer. It ends all earlier rounds, so that the exchanges of a recovery or a
 //! transfer find every record that those rounds can still have chosen (CONSENSUS.md, "Recovery").
 //!
 //! ```text
@@ -87,7 +87,7 @@ impl Fence {
         }
     }
 
-    /// Ends a step, and gives up the slices that lack a reply.
+    /// Ends a step, and drops the slices that lack a reply.
     pub fn end_step(&mut self) {
         self.slices.retain(|_, Progress { fenced, required, promises }| {
             let promises = std::mem::take(promises);

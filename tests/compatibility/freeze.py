@@ -1,0 +1,54 @@
+"""`target/python/bin/python tests/compatibility/freeze.py VERSION` writes the fixtures of a release to VERSION.tar.xz.
+
+It runs the program in CARTWHEEL. The fixtures of a published release never change.
+"""
+
+import shutil
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+sys.path += [str(Path(__file__).resolve().parents[2] / path) for path in ("clients/python/src", "tests/redis")]
+
+import contents
+from node import GOLDEN, HERE, ORIGINAL_ID, PASSWORD, Node
+
+PARTS = ["data", "context", "backup", "encrypted-backup", "backup.key", "export", "golden"]
+
+
+def fill(node):
+    with node.serving(), node.client() as client, node.redis() as redis:
+        contents.write(client, redis)
+        node.run("user add ada --role read --bucket carts", stdin=PASSWORD)
+        node.run("backup create backup")
+    with node.serving() as process, node.client() as client:
+        contents.write_more(client)
+        (node.directory / "context").write_bytes(client.bucket("carts").get("siblings").context)
+        node.run("backup create backup")
+        node.run("backup key backup.key")
+        node.run("backup create encrypted-backup --key-file backup.key")
+        (node.directory / "export").mkdir()
+        for bucket in contents.BUCKETS:
+            node.run(f"export {bucket} export/{bucket}{'' if bucket == 'files' else '.jsonl'}")
+        # A crash leaves a write-ahead log to replay.
+        process.kill()
+    shutil.copytree(GOLDEN, node.directory / "golden", ignore=shutil.ignore_patterns("*.rs", "examples", "protocol"))
+
+
+def portable(member):
+    """Leaves out the ballast, RocksDB's info logs, and the owner and time of each file."""
+    if Path(member.name).name.startswith(("LOG", "cartwheel.ballast")):
+        return None
+    member.uid = member.gid = member.mtime = 0
+    member.uname = member.gname = ""
+    return member
+
+
+if len(sys.argv) != 2:
+    sys.exit(__doc__)
+with tempfile.TemporaryDirectory() as folder:
+    fill(Node(Path(folder), ORIGINAL_ID))
+    with tarfile.open(HERE / f"{sys.argv[1]}.tar.xz", "x:xz") as archive:
+        for part in PARTS:
+            archive.add(Path(folder) / part, part, filter=portable)
