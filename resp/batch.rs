@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cartwheel::message::client::Part;
 use cartwheel::redis::{Call, Effect, Reply};
 
 /// How to build the reply to a command from the replies to the next calls of its batch.
@@ -34,6 +35,8 @@ pub struct Batch {
 pub struct Group {
     pub key: Bytes,
     pub calls: Vec<(usize, Call)>,
+    /// Whether the calls were refused together, and now run one at a time.
+    pub runs_singly: bool,
 }
 
 impl Group {
@@ -43,7 +46,18 @@ impl Group {
             .into_iter()
             .enumerate()
             .for_each(|(index, (key, call))| groups.entry(key).or_default().push((index, call)));
-        groups.into_iter().map(|(key, calls)| Self { key, calls }).collect()
+        groups.into_iter().map(|(key, calls)| Self { key, calls, runs_singly: false }).collect()
+    }
+
+    /// Takes the calls that must wait for the first one.
+    pub fn split_off_later(&mut self) -> Option<Self> {
+        let calls = (self.runs_singly && self.calls.len() > 1).then(|| self.calls.split_off(1))?;
+        Some(Self { key: self.key.clone(), calls, runs_singly: true })
+    }
+
+    /// The part of the key that a get must return.
+    pub fn part(&self) -> Option<Part> {
+        self.calls.iter().all(|(_, call)| call.needs_only_head()).then_some(Part::Head)
     }
 
     pub fn writes(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Runs the calls of a batch on a bucket: one request for each key, all at once.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,14 +28,17 @@ const KEYS_AT_ONCE: usize = 256;
 
 const TOO_LATE: &str = "TRYAGAIN earlier keys of this pipeline or command have taken all its time";
 
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+pub const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
+#[derive(Clone)]
 pub struct Database<'a> {
     pub gateway: &'a Gateway,
     pub caller: &'a Caller,
     pub bucket: Arc<Bucket>,
     pub deadline: Instant,
     pub is_transaction: bool,
+    /// Whether a listing has taken the token of the rate limit for these calls.
+    pub has_token: bool,
 }
 
 /// The key of a `WATCH`.
@@ -70,7 +74,7 @@ impl<'a> Database<'a> {
         if !bucket.conflict.keeps_greatest_stamp() {
             return Err(format!("ERR the bucket {name:?} keeps siblings: a database needs a bucket with --linearizable or --conflict lww").into());
         }
-        Ok(Self { gateway, caller, bucket, deadline, is_transaction: false })
+        Ok(Self { gateway, caller, bucket, deadline, is_transaction: false, has_token: false })
     }
 
     /// The time for a request, which is never zero.
@@ -78,12 +82,20 @@ impl<'a> Database<'a> {
         (self.deadline.saturating_duration_since(Instant::now()).as_millis() as u32).max(1)
     }
 
+    /// A write with little time would end in doubt.
+    pub fn may_retry(&self) -> bool {
+        self.remaining_ms() >= 1000
+    }
+
     /// One reply for each call.
     pub async fn run(&self, calls: Vec<(Bytes, Call)>, mut watched: Option<&mut Watched>) -> Vec<Reply> {
         let mut replies = vec![Reply::Nil; calls.len()];
         let guard = watched.as_ref().filter(|watched| watched.guards).and_then(|watched| watched.version);
         let mut bytes = 0;
-        for groups in Group::of(calls).chunks(KEYS_AT_ONCE) {
+        let mut waiting = VecDeque::from(Group::of(calls));
+        while !waiting.is_empty() {
+            let mut groups: Vec<_> = waiting.drain(..waiting.len().min(KEYS_AT_ONCE)).collect();
+            waiting.extend(groups.iter_mut().filter_map(Group::split_off_later));
             // A write with little time would end in doubt.
             if self.remaining_ms() < 250 {
                 groups
@@ -99,13 +111,18 @@ impl<'a> Database<'a> {
                     groups.len()
                 ]
             } else {
-                self.run_groups(groups, guard).await
+                self.run_groups(&groups, guard).await
             };
-            for (group, outcome) in groups.iter().zip(outcomes) {
+            for (group, outcome) in groups.into_iter().zip(outcomes) {
+                // The commands of a pipeline must not fail for their neighbours, which depend on how TCP splits them.
+                if !self.is_transaction && group.writes() && group.calls.len() > 1 && is_refused_whole(&outcome) {
+                    waiting.push_back(Group { runs_singly: true, ..group });
+                    continue;
+                }
                 watched
                     .iter_mut()
                     .filter(|watched| watched.key == group.key)
-                    .for_each(|watched| watched.observe(group, &outcome));
+                    .for_each(|watched| watched.observe(&group, &outcome));
                 let failure = |error| if group.writes() { errors::of_write(error) } else { errors::of_read(error) };
                 let own =
                     outcome.map_or_else(|error| vec![Reply::Error(failure(error)); group.calls.len()], |(own, _)| own);
@@ -125,8 +142,7 @@ impl<'a> Database<'a> {
             let is_passing =
                 |at: &usize| outcomes[*at].as_ref().is_err_and(|error| errors::is_passing(error, groups[*at].writes()));
             let again: Vec<_> = (0..groups.len()).filter(is_passing).collect();
-            // A write with little time would end in doubt.
-            if again.is_empty() || self.remaining_ms() < 1000 {
+            if again.is_empty() || !self.may_retry() {
                 return outcomes;
             }
             sleep(RETRY_PAUSE).await;
@@ -143,7 +159,7 @@ impl<'a> Database<'a> {
             return join_all(groups.map(|group| Box::pin(self.run_on_last_writer(group, environment)))).await;
         }
         let requests = groups.clone().map(|group| self.request(group, guard, environment)).collect();
-        let outcomes = self.gateway.send_all(self.caller, requests, self.remaining_ms()).await;
+        let outcomes = self.gateway.send_all(self.caller, requests, self.has_token, self.remaining_ms()).await;
         let mut work = 0;
         groups.zip(outcomes).map(|(group, outcome)| finish(group, outcome?, environment, &mut work)).collect()
     }
@@ -151,7 +167,7 @@ impl<'a> Database<'a> {
     fn request(&self, group: &Group, version: Option<u64>, environment: Environment) -> KeyRequest {
         let (bucket, key, options) = (self.bucket.name.clone(), group.key.clone(), QuorumOptions::default());
         if !group.writes() {
-            return KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: None });
+            return KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: group.part() });
         }
         let operation = match group.calls[0].1.plain_value().filter(|_| group.calls.len() == 1 && version.is_none()) {
             Some(value) => Operation::store(value.clone(), Bytes::new()),
@@ -172,10 +188,13 @@ impl<'a> Database<'a> {
     /// Runs the calls here, and writes their result. The result of the allowed calls does not depend on what they read.
     async fn run_on_last_writer(&self, group: &Group, environment: Environment) -> Ran {
         let mut request = self.gateway.key(self.caller, &self.bucket.name, group.key.clone(), self.remaining_ms());
+        request.has_token = self.has_token;
         let has = |effect| group.calls.iter().any(|(_, call)| call.effect() == effect);
         let reads = has(Effect::Read) || has(Effect::Delete);
-        let mut key =
-            Key::new(if reads { request.get(Bytes::new(), None).await?.values.pop() } else { None }, environment);
+        let mut key = Key::new(
+            if reads { request.get(Bytes::new(), group.part()).await?.values.pop() } else { None },
+            environment,
+        );
         let mut writes = false;
         let run = |(_, call): &(usize, Call)| {
             // A pipeline may be split between the overwrite and its expiry.
@@ -200,6 +219,15 @@ impl<'a> Database<'a> {
             None => {}
         }
         Ok((replies, None))
+    }
+}
+
+/// Whether no call of a group was applied, for a reason that may hold for only some of the calls.
+fn is_refused_whole(outcome: &Ran) -> bool {
+    use RequestError::{DiskFull, Forbidden, QuotaExceeded};
+    match outcome {
+        Ok((replies, _)) => replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK)),
+        Err(error) => matches!(error, DiskFull { .. } | Forbidden { .. } | QuotaExceeded { .. }),
     }
 }
 

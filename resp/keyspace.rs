@@ -3,10 +3,11 @@
 
 use bytes::Bytes;
 use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
-use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes};
+use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes, RequestError};
 use cartwheel::redis::{Failure, Glob, KeyCommand, Reply, ScanOptions, is, printable};
+use tokio::time::sleep;
 
-use crate::database::Database;
+use crate::database::{Database, RETRY_PAUSE};
 use crate::errors;
 
 /// `DBSIZE` counts up to this many keys, and estimates larger numbers.
@@ -18,20 +19,27 @@ const PAGE_MS: u32 = 500;
 impl Database<'_> {
     /// The keys from a hash on that pass the options, and the hash at which to go on; zero at the end.
     async fn page(&self, from: u64, options: &ScanOptions) -> Result<(Vec<Bytes>, u64), Failure> {
-        let listed = self.gateway.list_from(self.caller, &self.bucket, (from, options.count), self.remaining_ms());
-        let (mut keys, next) = listed.await.map_err(errors::of_read)?;
+        let (mut keys, next) = self.list(from, options.count).await?;
         keys.retain(|key| options.matches(key));
         // A listing has a key as long as one owner has missed its delete.
-        let call = KeyCommand::named(b"type").and_then(|command| command.call(Vec::new()));
-        let types = self.run(keys.iter().cloned().zip(call.into_iter().cycle()).collect(), None).await;
-        let wanted = keys.into_iter().zip(types).filter_map(|(key, reply)| match reply {
+        let command = KeyCommand::named(if options.of_type.is_some() { b"type" } else { b"exists" });
+        let calls = keys.iter().cloned().zip(command.and_then(|command| command.call(Vec::new())).into_iter().cycle());
+        let replies = Self { has_token: true, ..self.clone() }.run(calls.collect(), None).await;
+        let wanted = keys.into_iter().zip(replies).filter_map(|(key, reply)| match reply {
             Reply::Error(failure) => Some(Err(failure)),
-            Reply::Status(name) if name != "none" && options.of_type.as_ref().is_none_or(|own| is(own, &name)) => {
-                Some(Ok(key))
-            }
-            _ => None,
+            Reply::Status(name) if options.of_type.as_ref().is_some_and(|own| is(own, &name)) => Some(Ok(key)),
+            reply => (reply == Reply::Integer(1)).then_some(Ok(key)),
         });
         Ok((wanted.collect::<Result<_, _>>()?, next))
+    }
+
+    async fn list(&self, from: u64, count: u32) -> Result<(Vec<Bytes>, u64), Failure> {
+        loop {
+            match self.gateway.list_from(self.caller, &self.bucket, (from, count), self.remaining_ms()).await {
+                Err(RequestError::RateLimited { .. }) if self.may_retry() => sleep(RETRY_PAUSE).await,
+                listed => return listed.map_err(errors::of_read),
+            }
+        }
     }
 
     pub async fn scan(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {

@@ -73,10 +73,12 @@ impl Gateway {
     }
 
     /// Sends first attempts with one message to each shard, once there are credits for all. The caller stamps the writes.
+    /// `has_token` says that an earlier request of the operation has passed the rate limit.
     pub async fn send_all(
         &self,
         caller: &Caller,
         all: Vec<KeyRequest>,
+        has_token: bool,
         timeout_ms: u32,
     ) -> Vec<Result<ClientReply, RequestError>> {
         let (shards, node, count) = (&self.services.shards, self.node(), all.len() as u32);
@@ -98,7 +100,7 @@ impl Gateway {
             let credit = credits.as_mut().and_then(|credits| credits.split(1)).ok_or_else(RequestError::overloaded)?;
             let (sender, reply) = oneshot::channel();
             requests.push(ClientRequest {
-                client: ReplyTo::local(node, sender, credit).metered(false),
+                client: ReplyTo::local(node, sender, credit).metered(has_token),
                 key_request,
                 deadline,
                 repeated: false,
@@ -337,6 +339,7 @@ impl Gateway {
         shards_run(&self.services)
     }
 }
+
 /// The stats of a node that no message of the protocol carries, for metrics.
 #[derive(Clone, Debug)]
 pub struct Vitals {

@@ -32,14 +32,14 @@ pub struct KeyCall<'a> {
     pub idempotency_key: Option<RequestId>,
     /// Whether a remote client has stopped waiting, and may have written a later value since.
     pub has_left: Option<&'a dyn Fn() -> bool>,
+    /// Whether the operation has passed the rate limit. It takes one token, or its read could starve its write.
+    pub has_token: bool,
     gateway: &'a Gateway,
     caller: &'a Caller,
     bucket: String,
     key: Bytes,
     /// Only the waits for the cluster count, so a slow upload does not shorten the timeout.
     remaining: Duration,
-    /// An operation takes one token of a rate limit, or its read could starve its write.
-    has_token: bool,
 }
 
 /// Why an operation on a key has failed.

@@ -73,7 +73,7 @@ impl Key {
     /// Adds work, and fails once the work is over its limit.
     pub fn charge(&mut self, work: usize) -> Result<(), Failure> {
         self.work += work;
-        if self.work > REDIS_REPLY_LEN_MAX { Err(Failure::too_much_work()) } else { Ok(()) }
+        if self.work > REDIS_REPLY_LEN_MAX { Err(Failure::TOO_MUCH_WORK) } else { Ok(()) }
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -158,7 +158,8 @@ impl Key {
     /// The items to read; none for a missing key.
     pub(super) fn items(&mut self, of: Type) -> Result<&mut Items, Failure> {
         if let Some(value) = self.of_type(of)?.filter(|_| self.items.is_none()) {
-            let stored = Some(&value.value).filter(|stored| stored.len() <= REDIS_COLLECTION_LEN_MAX);
+            // The limit does not count the header of the map or array, of up to five bytes.
+            let stored = Some(&value.value).filter(|stored| stored.len() <= REDIS_COLLECTION_LEN_MAX + 5);
             self.items =
                 Some(stored.and_then(|stored| Items::decode(stored, of == Type::Hash)).ok_or(Failure::WRONG_TYPE)?);
         }

@@ -5,8 +5,6 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::limits::REDIS_REPLY_LEN_MAX;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     Ok,
@@ -37,10 +35,9 @@ impl Failure {
     pub const NO_INTEGER: Self = Self(Cow::Borrowed("ERR value is not an integer or out of range"));
     pub const WRONG_TYPE: Self =
         Self(Cow::Borrowed("WRONGTYPE Operation against a key holding the wrong kind of value"));
-
-    pub(super) fn too_much_work() -> Self {
-        format!("ERR not executed: the commands of one pipeline or transaction are over the limit of {REDIS_REPLY_LEN_MAX} bytes for a key: send fewer at once").into()
-    }
+    pub const TOO_MUCH_WORK: Self = Self(Cow::Borrowed(
+        "ERR not executed: the replies for one key of a pipeline or transaction are over their limit (32 MiB, or beside a write 256 KiB and four times the value): send fewer commands at once",
+    ));
 
     pub fn arity(command: &str) -> Self {
         format!("ERR wrong number of arguments for '{command}' command").into()

@@ -162,6 +162,11 @@ impl Call {
         self.arguments.first().filter(|_| self.arguments.len() == 1 && self.name() == "set")
     }
 
+    /// Whether the call needs neither the value nor its type.
+    pub fn needs_only_head(&self) -> bool {
+        matches!(self.name(), "exists" | "ttl" | "pttl" | "expiretime" | "pexpiretime")
+    }
+
     /// Whether the call may take more disk space. A full disk refuses no other call.
     pub fn may_grow(&self) -> bool {
         let frees = ["del", "expire", "srem", "spop", "renew", "extend"].iter().any(|word| self.name().contains(word));
@@ -175,7 +180,7 @@ impl Call {
         let size = reply.size();
         key.work += size;
         // Only a read can repeat a value, and so have a longer reply than any value.
-        if size > REDIS_REPLY_LEN_MAX { Reply::Error(Failure::too_much_work()) } else { reply }
+        if size > REDIS_REPLY_LEN_MAX { Reply::Error(Failure::TOO_MUCH_WORK) } else { reply }
     }
 
     pub fn encode_all<'a>(calls: impl ExactSizeIterator<Item = &'a Self>) -> Bytes {

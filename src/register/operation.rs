@@ -4,9 +4,13 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 use crate::message::client::{Expiry, Sibling};
-use crate::redis::{Call, Environment, Key, Reply};
+use crate::message::encode;
+use crate::redis::{Call, Environment, Failure, Key, Reply};
 use crate::time::WallTime;
 use crate::version::{Attributes, RequestId, Stamp};
+
+/// The replies that Redis commands with a write may have, whatever the size of their key's value.
+const REPLIES_LEN_FREE: usize = 256 * 1024;
 
 /// One attempt of a client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,11 +148,15 @@ pub(super) struct Applied {
 
 fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) -> Applied {
     let mut key = Key::new(current.clone(), environment);
-    let mut replies: Vec<_> = calls.iter().map(|call| call.run(&mut key)).collect();
+    let replies: Vec<_> = calls.iter().map(|call| call.run(&mut key)).collect();
     // The calls may be a transaction, which must not stop halfway.
-    if let Err(failure) = key.charge(0) {
-        key = Key::new(current.take(), environment);
-        replies.fill(Reply::Error(failure));
+    let refused = || Applied {
+        verdict: Verdict::Replies,
+        has_changed: false,
+        replies: Some(encode(&vec![Reply::Error(Failure::TOO_MUCH_WORK); calls.len()])),
+    };
+    if key.charge(0).is_err() {
+        return refused();
     }
     let verdict = match replies[..] {
         [Reply::Integer(number)] => Verdict::Integer(number),
@@ -156,9 +164,15 @@ fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) 
         [Reply::Nil] => Verdict::Nil,
         _ => Verdict::Replies,
     };
-    let has_changed = key.is_changed;
-    *current = key.into_value();
-    Applied { verdict, has_changed, replies: (verdict == Verdict::Replies).then(|| crate::message::encode(&replies)) }
+    let replies = (verdict == Verdict::Replies).then(|| encode(&replies));
+    let (has_changed, next) = (key.is_changed, key.into_value());
+    // The replies wait for the quorum, beside those of many other keys, so a small value must not give large replies.
+    let values_len: usize = current.iter().chain(&next).map(|own| own.value.len()).sum();
+    if replies.as_ref().is_some_and(|replies| replies.len() > REPLIES_LEN_FREE + 128 * calls.len() + 4 * values_len) {
+        return refused();
+    }
+    *current = next;
+    Applied { verdict, has_changed, replies }
 }
 
 impl Guard {

@@ -17,7 +17,8 @@ from machines import PATIENCE, PROGRAM, eventually
 
 pytestmark = pytest.mark.xdist_group("bucket_limits")
 
-SETTINGS = {"node.shards": 2, "storage.reserve_bytes": 1 << 20, "listen.drain_ms": 0, "redis.databases": "small,slow"}
+SETTINGS = {"node.shards": 2, "storage.reserve_bytes": 1 << 20, "listen.drain_ms": 0}
+SETTINGS |= {"redis.databases": "small,slow,listed"}
 
 
 @pytest.fixture(scope="module")
@@ -87,6 +88,7 @@ def test_a_bucket_over_its_quota_refuses_puts_until_keys_are_deleted(nodes, clie
     until(lambda: metric(nodes, "errors_total", bucket="small", cause="quota") == 3)
     assert metric(nodes, "bytes", bucket="small") > metric(nodes, "quota_bytes", bucket="small") == 100_000
 
+    assert [str(reply)[:3] for reply in redis.pipeline("HLEN hash", "HSET hash c 3")] == ["2", "OOM"]
     assert redis.pipeline("HGET hash a", "HDEL hash a", "EXPIRE hash 1000", "DEL hash") == [b"1", 1, 1, 1]
     assert small.delete("large")
     until(lambda: redis("SET more 1") == "OK")
@@ -112,6 +114,13 @@ def test_a_rate_limit_slows_only_its_own_bucket(nodes, client, redis):
     assert time.monotonic() - began > 2
     until(lambda: metric(nodes, "errors_total", bucket="slow", cause="rate_limit") > 100)
     assert metric(nodes, "errors_total", bucket="default", cause="rate_limit") == 0
+
+
+def test_a_page_of_redis_keys_takes_one_token(nodes, client, redis):
+    client.create_bucket("listed", conflict="lww").put_many([PutItem(str(number), b"value") for number in range(100)])
+    nodes.run("bucket", "update", "listed", "--rate-limit=5", "--timeout=60s")
+    assert redis("SELECT 2") == "OK"
+    until(lambda: redis("DBSIZE") == 100)
 
 
 def test_the_metrics_count_the_requests_and_keys_of_a_bucket(nodes, client):

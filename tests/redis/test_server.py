@@ -40,7 +40,7 @@ def test_a_client_needs_tls_a_login_and_a_role(strict_node, dial, tls):
     assert codes(client, "GET k", "HELLO 3", "AUTH eve guess", "GET k") == ["NOAUTH", "NOAUTH", "WRONGPASS", "NOAUTH"]
     assert codes(client, f"AUTH {PASSWORD}", "SET k 1", "FLUSHDB") == ["OK", "OK", "NOPERM"]
     assert client(f"HELLO 3 AUTH ada {PASSWORD}").mark == "%"
-    assert (client("GET k"), client("INCR k").code) == (b"1", "NOPERM")
+    assert codes(client, "GET k", "INCR k", "GET k") == [b"1", "NOPERM", b"1"]
     assert codes(client, f"AUTH bob {PASSWORD}", "GET k", "SCAN 0") == ["OK", "NOPERM", "NOPERM"]
     assert client("PSUBSCRIBE *").code == "NOPERM"
 
@@ -199,3 +199,18 @@ def test_without_a_majority_errors_come_within_five_seconds_on_an_open_connectio
     eventually(lambda: writer(["EXISTS", *keys]) == reader(["EXISTS", *keys]) == len(keys))
     for outcome, total in zip(outcomes, writer(["MGET", *keys]), strict=True):
         assert total == b"1" or (outcome, total) == ("INDOUBT", b"2")
+
+
+def test_a_hash_at_its_limit_stays_readable(connect):
+    client, field = connect(), b"f" * 65536
+    assert client(["HSET", "brim", field, bytes(MIB - len(field) - 10)]) == 1
+    assert client("HLEN brim") == 1
+
+
+def test_a_small_value_gives_no_large_replies_beside_a_write(connect):
+    client, commands = connect(), [["SADD", "sampled", "m" * 1000], "SRANDMEMBER sampled -1000"]
+    refused = client.pipeline("MULTI", *commands, "EXEC")[-1]
+    assert [reply.code for reply in refused] == ["ERR", "ERR"]
+    assert client("EXISTS sampled") == 0
+    added, members = client.pipeline(*commands)
+    assert (added, len(members)) == (1, 1000)
