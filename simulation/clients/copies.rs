@@ -16,7 +16,7 @@ use super::typed_worker::TypedLoad;
 use crate::dice::Dice;
 use crate::faults::FaultKind;
 use crate::feature::{Feature, Features};
-use crate::history::BucketCopy;
+use crate::history::{BucketCopy, Command};
 use crate::time::{millis, secs};
 
 /// A bucket whose keys get few writes each, so that no later event hides a lost one.
@@ -128,9 +128,11 @@ async fn read(
             client.update_bucket(bucket, update).await?;
         }
         Some(RequestError::StaleCursor { cause }) => {
-            let is_emptied = bucket != WATCHED && cause.contains("truncation");
+            let empties = |command: &Command| command.empties.is_some_and(|emptied| emptied.name() == bucket);
+            let is_emptied = cause.contains("truncation") && cluster.history.borrow().commands.iter().any(empties);
+            let blames_age = cause.contains("the feed's retention is") || cause.contains("older than the change log");
             let is_old = has_wrong_clocks || cluster.now() > shares[index].caught_up + RETENTION - secs(10);
-            if !(is_emptied || is_old && cause.contains("old")) {
+            if !(is_emptied || is_old && blames_age) {
                 cluster.fail(format!("the cursor of {bucket} {cause}"));
             }
             cluster.happened("a watch that had to read all again");
@@ -180,8 +182,10 @@ pub(super) async fn compare_copies(cluster: &Cluster) {
 
 async fn difference(cluster: &Cluster, client: &Client, copy: &Shared) -> Result<Vec<String>, Error> {
     let BucketCopy { bucket, prefix, shares, .. } = copy.borrow().clone();
+    // A watch that may wait reads the cached tails of the logs, and one that may not asks the members.
+    let wait = millis(cluster.seed % 2 * 200);
     for share in 0..shares.len() {
-        while !read(cluster, client, (copy, share), 1000, Duration::ZERO).await? {}
+        while !read(cluster, client, (copy, share), 1000, wait).await? {}
     }
     let mut stored = contents(&client.bucket(bucket)).await?;
     stored.retain(|key, _| if prefix.len() > 1 { key == prefix } else { key.starts_with(prefix.as_bytes()) });

@@ -116,9 +116,9 @@ pub fn trimmed(block: &[u8]) -> Bytes {
     Bytes::copy_from_slice(block.get(4..8).unwrap_or(block))
 }
 
-/// Whether a block is trimmed, and was written before a time.
-pub fn is_trimmed_before(block: &[u8], time: u32) -> bool {
-    block.try_into().is_ok_and(|written| (1..time).contains(&u32::from_be_bytes(written)))
+/// The verified time at which a trimmed block was written, or zero; `None` if the block is not trimmed.
+pub fn time_if_trimmed(block: &[u8]) -> Option<u32> {
+    block.try_into().ok().map(u32::from_be_bytes)
 }
 
 /// Passes on the entries of a block; `None` if the block is trimmed or malformed.

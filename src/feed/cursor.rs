@@ -149,7 +149,7 @@ impl Cursor {
         match arrival {
             Arrival::Own => false,
             _ if failpoints::is_planted(PlantedBug::TrustTheFirstLog) => true,
-            // A fallback may keep a hint for any time, so the horizon says nothing about a pushed record.
+            // A hint may be of any age, so the horizon says nothing about a pushed record.
             Arrival::Pushed(dot) => is_covered(dot).unwrap_or(false),
             Arrival::Pulled(Some(dot)) => {
                 is_covered(dot).unwrap_or(dot.time.is_verified && dot.time.seconds < self.horizon)

@@ -20,12 +20,14 @@ impl Excerpt {
         let resumed = reply.logs.first().and_then(|log| cursor.read(log.id));
         let mut entries = Vec::new();
         // The log of a member that has missed the start of the watch is read from its oldest entry, which may be trimmed next.
-        reply.blocks.retain(|(.., block)| !block::is_trimmed_before(block, cursor.began));
+        let is_before_the_watch = |time| (1..cursor.began).contains(&time);
+        reply.blocks.retain(|(.., block)| !block::time_if_trimmed(block).is_some_and(is_before_the_watch));
         for block in std::mem::take(&mut reply.blocks) {
             let is_wanted = |entry: &Entry| entry.at > (0, resumed.unwrap_or(0)) && scope.contains(&entry.key);
+            // What a store that is new to the watch has trimmed before the cursor's time, other logs have reported.
+            let is_needed = resumed.is_some() || block::time_if_trimmed(&block.2) >= Some(cursor.time);
             let read = block::read(block, |entry| entries.extend(Some(entry).filter(is_wanted)));
-            // A store that is new to the watch has trimmed only entries from before the cursor.
-            if read.is_none() && resumed.is_some() {
+            if read.is_none() && is_needed {
                 return Err(stale("is older than the change log of a node"));
             }
         }

@@ -122,7 +122,7 @@ impl Excerpts<'_> {
     pub fn begin(&self, cursor: &mut Cursor, reads_all: bool) {
         self.of.values().for_each(|excerpt| excerpt.advance(cursor, 0, self.now));
         cursor.unread = reads_all.then(Bytes::new);
-        cursor.has_all_unlogged = self.are_of_all() || !reads_all;
+        cursor.has_all_unlogged = self.are_of_all();
         cursor.horizon = if self.are_of_all() { self.now.saturating_sub(self.grace) } else { 0 };
         self.prune(cursor);
     }

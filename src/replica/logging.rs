@@ -26,11 +26,11 @@ impl<A: Clone> Pipeline<A> {
         if let Some(before) = before.filter(|before| has_same_state(before, &record)) {
             return Record::with_feed_dot(record, Record::feed_dot(before));
         }
-        let arrival = arrival_of(&command.action, &record);
         if command.stands_in_for.is_some() {
-            // No strict get sees a fallback's record, so the owners log it when they get it.
-            return Record::with_feed_dot(record, arrival.dot().or(Some(FeedDot::UNLOGGED)));
+            // No strict get sees a fallback's record, so the owners log it as their own when they get it.
+            return Record::with_feed_dot(record, Some(FeedDot::UNLOGGED));
         }
+        let arrival = arrival_of(&command.action, &record);
         if matches!(command.action, Action::Expire { .. }) && failpoints::is_planted(PlantedBug::ExpireInSilence) {
             return record;
         }

@@ -27,3 +27,13 @@ fn a_cursor_is_refused_after_a_rollback_of_all_nodes() {
 fn a_first_read_may_take_longer_than_the_retention() {
     assert_clean(feeds::slow_first_read);
 }
+
+#[test]
+fn a_cursor_from_before_all_change_logs_is_refused_after_a_trim() {
+    assert_clean(feeds::cursor_before_all_logs);
+}
+
+#[test]
+fn a_watch_from_now_gets_the_write_of_a_node_that_knew_no_feed() {
+    assert_clean(feeds::write_unaware_of_the_feed);
+}

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel_client::{
     BucketPolicy, BucketUpdate, Client, Error, EventKind, MemberChange, MemberState, NodeId, RequestError, Watch,
 };
@@ -137,6 +138,44 @@ pub fn stale_cursors(seed: u64) -> Simulation {
         expect_stale(&cluster, &mut watch, "truncation").await;
         Ok(())
     })
+}
+
+/// The cursor predates every change log, so it has no position that a trimmed entry could lie behind.
+pub fn cursor_before_all_logs(seed: u64) -> Simulation {
+    with_fast_gc(seed).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        cluster.until(secs(1)).await;
+        let policy = BucketPolicy { name: "news".into(), feed_retention_ms: 10_000, ..BucketPolicy::default_bucket(3) };
+        client.create_bucket(policy).await?;
+        let mut watch = client.bucket("news").watch().heartbeat(Duration::ZERO).outage_max(secs(3));
+        expect(&cluster, &mut watch, &[]).await;
+        client.bucket("news").put("missed", "new").w(3).await?;
+        cluster.until(secs(30)).await;
+        client.update_bucket("news", retention(600)).await?;
+        expect_stale(&cluster, &mut watch, "change log").await;
+        Ok(())
+    })
+}
+
+/// Node 1 is cut off before the feed begins, so it logs nothing, and its write arrives by anti-entropy.
+pub fn write_unaware_of_the_feed(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let (minority, majority) = (client_of(&cluster, &[1]).await, client_of(&cluster, &[2, 3]).await);
+        cluster.until(secs(1)).await;
+        majority.create_bucket(BucketPolicy { name: "news".into(), ..BucketPolicy::default_bucket(3) }).await?;
+        majority.change_jobs(JobKind::Hints, JobChange::Pause).await?;
+        cluster.until(secs(8)).await;
+        majority.update_bucket("news", retention(600)).await?;
+        let mut watch = majority.bucket("news").watch().from_now().heartbeat(Duration::ZERO).outage_max(secs(3));
+        expect(&cluster, &mut watch, &[]).await;
+        minority.bucket("news").put("unaware", "new").w(1).await?;
+        cluster.until(secs(40)).await;
+        assert!(events(&mut watch).await?.contains(&"put unaware".to_owned()));
+        majority.change_jobs(JobKind::Hints, JobChange::Resume).await?;
+        Ok(())
+    };
+    let simulation = with_fast_gc(seed).client("reader", reader);
+    simulation.at(secs(4), Fault::partition(&[1], &[2, 3])).at(secs(20), Fault::Mend(links(&[1], &[2, 3])))
 }
 
 /// The first read takes several retentions, while keys that it has reported are deleted.
