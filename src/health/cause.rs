@@ -68,6 +68,8 @@ pub enum Cause {
     MixedVersions { versions: BTreeMap<String, Vec<NodeId>> },
     /// A notice: a node speaks a cluster version that is not active.
     UpgradePending { active: u16, newest: u16 },
+    /// A notice: a member lacks an extension that other members run.
+    ExtensionMissing { node: NodeId, extension: String },
     /// A notice: a bucket refuses puts.
     OverQuota { bucket: String },
     /// A notice: a node with TLS still admits clients without a login.
@@ -125,6 +127,7 @@ impl Cause {
             Self::UpgradePending { active, newest } => {
                 format!("cluster version {active} is active, and upgraded nodes speak version {newest}")
             }
+            Self::ExtensionMissing { node, extension } => format!("{node} lacks the extension {extension}"),
             Self::OverQuota { bucket } => format!("the bucket {bucket} is over its quota, and refuses puts"),
             Self::AcceptsPlaintext { node } => format!("{node} still accepts plaintext clients, as admins"),
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
@@ -161,6 +164,9 @@ impl Cause {
             Self::MixedVersions { .. } => "Finish the rolling upgrade, or roll it back.",
             Self::UpgradePending { .. } => {
                 "Once all nodes are upgraded, run `cartwheel cluster upgrade`; no rollback follows."
+            }
+            Self::ExtensionMissing { .. } => {
+                "If the extension consumes a feed, run it on this node too: no other node takes this node's shares."
             }
             Self::OverQuota { .. } => "Delete keys, or run `cartwheel bucket update NAME --quota SIZE`.",
             Self::AcceptsPlaintext { .. } => "Finish the move to TLS: its last step sets tls.mode to required.",

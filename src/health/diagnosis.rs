@@ -43,6 +43,18 @@ pub(super) fn notices(seen: &Observations<'_>) -> Vec<Cause> {
     notices.extend(over_quota.into_iter().map(|bucket| Cause::OverQuota { bucket }));
     let open = seen.statuses.iter().filter(|status| status.tls.is_some_and(|tls| tls.accepts_plaintext));
     notices.extend(open.map(|status| Cause::AcceptsPlaintext { node: status.node }));
+    notices.extend(missing_extensions(seen));
+    notices
+}
+
+fn missing_extensions(seen: &Observations<'_>) -> Vec<Cause> {
+    let names = |status: &StatusDescription| BTreeSet::from_iter(status.extensions.iter().map(|own| own.name.clone()));
+    let all: BTreeSet<_> = seen.statuses.iter().flat_map(names).collect();
+    let mut notices = Vec::new();
+    for status in seen.ring.members.iter().filter_map(|member| seen.status(member.node)) {
+        let missing = &all - &names(status);
+        notices.extend(missing.into_iter().map(|extension| Cause::ExtensionMissing { node: status.node, extension }));
+    }
     notices
 }
 

@@ -301,3 +301,12 @@ fn mixed_versions_are_a_notice_that_keeps_the_cluster_healthy_and_safe_to_restar
     assert_eq!(health.notices[1], Cause::UpgradePending { active: 1, newest: 2 });
     assert!(health.verdict == Verdict::Healthy && world.stop(1).is_safe);
 }
+
+#[test]
+fn a_member_without_the_extension_of_the_others_is_a_notice() {
+    use crate::message::client::{ExtensionState, ExtensionStatus};
+    let mut world = World::of(3);
+    let index = ExtensionStatus { name: "index".to_owned(), restarts: 0, state: ExtensionState::Silent };
+    world.statuses[..2].iter_mut().for_each(|status| status.extensions.push(index.clone()));
+    assert_eq!(world.health().notices, [Cause::ExtensionMissing { node: NodeId(3), extension: index.name }]);
+}
