@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::listing::{SizeSample, runs_of};
+use cartwheel::listing::{SizeEstimator, SizeSample, runs_of};
 use cartwheel::message::client::{BucketSize, BucketUsage, Counters, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::repair::Scrub;
@@ -29,12 +29,12 @@ const ROUNDS: u32 = 12;
 
 /// Publishes the sizes for quotas and metrics. The job bypasses the scheduler, since a pause would lift the quotas.
 pub async fn estimate_sizes(node: Arc<NodeContext>) {
-    let meter = &node.shards.meter;
+    let (meter, mut estimators) = (&node.shards.meter, BTreeMap::new());
     for round in (0..ROUNDS).cycle() {
         let mut sizes = BTreeMap::clone(&meter.sizes.current());
         let estimates = match node.better_informed() {
             Some(peer) => node.sizes_at(peer).await,
-            None => node.sizes(|bucket| round == 1 || bucket.quota_bytes > 0).await,
+            None => node.sizes(|bucket| round == 1 || bucket.quota_bytes > 0, &mut estimators).await,
         };
         match estimates {
             Ok(estimates) => sizes.extend(estimates),
@@ -42,6 +42,7 @@ pub async fn estimate_sizes(node: Arc<NodeContext>) {
         }
         let ring = node.ring();
         sizes.retain(|id, _| ring.bucket_of(*id).is_some());
+        estimators.retain(|id, _| ring.bucket_of(*id).is_some());
         meter.sizes.replace(sizes);
         meter.drop_deleted(&ring);
         tokio::time::sleep(INTERVAL).await;
@@ -66,9 +67,19 @@ impl NodeContext {
         Ok(counters.buckets.into_iter().filter_map(size).collect())
     }
 
-    pub(super) async fn sizes(
+    /// A new sample of each bucket; for a bucket with a quota, the estimate by which the quota is enforced.
+    pub(super) async fn current_sizes(&self) -> Result<Vec<BucketSize>, RequestError> {
+        let sampled = self.sizes(|_| true, &mut BTreeMap::new()).await?;
+        let (ring, published) = (self.ring(), self.shards.meter.sizes.current());
+        let has_quota = |id| ring.bucket_of(id).is_some_and(|bucket| bucket.quota_bytes > 0);
+        let size = |(id, sampled)| published.get(&id).filter(|_| has_quota(id)).cloned().unwrap_or(sampled);
+        Ok(sampled.into_iter().map(size).collect())
+    }
+
+    async fn sizes(
         &self,
         is_wanted: impl Fn(&Bucket) -> bool,
+        estimators: &mut BTreeMap<BucketId, SizeEstimator>,
     ) -> Result<Vec<(BucketId, BucketSize)>, RequestError> {
         let (ring, mut leaves) = (self.ring(), BTreeMap::new());
         let buckets: Vec<_> = ring.buckets().filter(|bucket| is_wanted(bucket)).collect();
@@ -80,7 +91,8 @@ impl NodeContext {
             (READS_MAX / ring.buckets().count().max(1)).clamp(*READS_PER_BUCKET.start(), *READS_PER_BUCKET.end());
         let mut sizes = Vec::new();
         for bucket in buckets {
-            sizes.push((bucket.id, self.size_of(&ring, bucket, &leaves, reads).await?));
+            let estimator = estimators.entry(bucket.id).or_default();
+            sizes.push((bucket.id, self.size_of(&ring, bucket, &leaves, reads, estimator).await?));
         }
         Ok(sizes)
     }
@@ -91,11 +103,17 @@ impl NodeContext {
         bucket: &Bucket,
         leaves: &BTreeMap<SliceId, Vec<u32>>,
         mut reads: usize,
+        estimator: &mut SizeEstimator,
     ) -> Result<BucketSize, RequestError> {
         let (bits, mut sample) = (ring.layout().partition_bits(), SizeSample::default());
-        let slices = || leaves.iter().filter(|(slice, _)| slice.n == bucket.n);
-        let runs = slices().flat_map(|(slice, buckets)| runs_of(bucket.id, *slice, buckets, bits));
-        for (first, until, count) in runs {
+        let mut slices: Vec<_> = leaves.iter().filter(|(slice, _)| slice.n == bucket.n).collect();
+        let sampled = slices.partition_point(|(slice, _)| Some(**slice) <= estimator.last_slice);
+        slices.rotate_left(sampled);
+        let runs = slices
+            .iter()
+            .flat_map(|&(slice, buckets)| runs_of(bucket.id, *slice, buckets, bits).map(move |run| (*slice, run)));
+        for (slice, (first, until, count)) in runs {
+            estimator.last_slice = Some(slice);
             // A run is read to its end: it was chosen for having a record, so its beginning is denser than the rest.
             let mut next = Some(first.clone());
             while let Some(from) = next.take_if(|_| reads > 0) {
@@ -113,11 +131,12 @@ impl NodeContext {
                 break;
             }
         }
-        let marked = slices().flat_map(|(_, buckets)| buckets).filter(|own| **own & bucket.id.bit() != 0).count();
-        let (keys, bytes) = sample.scaled_to((marked << bits) as f64 / slices().count().max(1) as f64);
+        let marked = slices.iter().flat_map(|(_, buckets)| *buckets).filter(|own| **own & bucket.id.bit() != 0).count();
+        let (keys, bytes) = estimator.estimate(sample, reads > 0, (marked << bits) as f64 / slices.len().max(1) as f64);
         Ok(BucketSize { name: bucket.name.clone(), keys, bytes })
     }
 }
+
 /// Estimates the mean size of this node's partitions in bytes, from the record counts of the Merkle trees and the sizes
 /// of the first records. The first records are a random sample, since keys are ordered by hash.
 pub async fn partition_bytes(shards: &Arc<ShardDispatcher>, reader: &StoreReader) -> Option<u64> {

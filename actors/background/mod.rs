@@ -63,8 +63,6 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, SliceClocksQuery {}| Trees(&node).slice_clocks().await);
     node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
     node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
-    node.route(router, async |node, BucketSizes {}| {
-        Ok(Vec::from_iter(node.sizes(|_| true).await?.into_iter().map(|(_, size)| size)))
-    });
+    node.route(router, async |node, BucketSizes {}| node.current_sizes().await);
     slice_pages::routes(node, router);
 }

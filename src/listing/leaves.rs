@@ -1,5 +1,7 @@
 //! The Merkle leaves in which a bucket may have records, so that a listing or a sample skips all other leaves.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 
 use crate::key::BucketId;
@@ -57,9 +59,45 @@ impl SizeSample {
         }
     }
 
-    /// The keys and bytes in so many leaves.
-    pub fn scaled_to(&self, leaves: f64) -> (u64, u64) {
-        let scale = |count: u64| (count as f64 * leaves / self.leaves.max(f64::MIN_POSITIVE)).round() as u64;
-        (scale(self.keys), scale(self.bytes))
+    fn keys_in(&self, leaves: f64) -> f64 {
+        self.keys as f64 * leaves / self.leaves.max(f64::MIN_POSITIVE)
+    }
+}
+
+/// The samples that give the mean size of a key.
+const SAMPLES_MAX: usize = 12;
+
+/// The latest samples of a bucket. Each begins in another slice, so that no rare large value is missed or overrated for long.
+#[derive(Debug, Default)]
+pub struct SizeEstimator {
+    /// The last slice of the previous sample.
+    pub last_slice: Option<SliceId>,
+    samples: VecDeque<SizeSample>,
+}
+
+impl SizeEstimator {
+    /// The keys and bytes in so many leaves. A sample that `is_whole` has all local records, and needs no earlier one.
+    pub fn estimate(&mut self, sample: SizeSample, is_whole: bool, leaves: f64) -> (u64, u64) {
+        let keys = sample.keys_in(leaves);
+        self.samples.truncate(if is_whole { 0 } else { SAMPLES_MAX - 1 });
+        self.samples.push_front(sample);
+        let sum = |count: fn(&SizeSample) -> u64| self.samples.iter().map(count).sum::<u64>() as f64;
+        let mean_bytes = sum(|sample| sample.bytes) / sum(|sample| sample.keys).max(1.0);
+        (keys.round() as u64, (keys * mean_bytes).round() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_large_value_counts_for_all_samples_and_then_ages_out() {
+        let mut estimator = SizeEstimator::default();
+        let mut add =
+            |bytes, is_whole| estimator.estimate(SizeSample { leaves: 1.0, keys: 10, bytes }, is_whole, 100.0);
+        let bytes = (0..25).map(|round| add(if round == 12 { 1300 } else { 100 }, false).1).collect::<Vec<_>>();
+        assert_eq!((bytes[11], bytes[12], bytes[23], bytes[24]), (10_000, 20_000, 20_000, 10_000));
+        assert_eq!(add(5, true), (1000, 500));
     }
 }
