@@ -149,7 +149,8 @@ impl LinkTask {
             // Log a refusal even if the outage was logged: a peer that comes back up may refuse this node.
             let refused = matches!(error, LinkError::Refused(_));
             // Nodes that start together find each other within the first attempts.
-            let is_early = matches!(error, LinkError::Connect(_)) && wait < self.link.options.reconnect_max;
+            let is_early = matches!(error, LinkError::Connect(_) | LinkError::HandshakeTimeout(_))
+                && wait < self.link.options.reconnect_max;
             if matches!(error, LinkError::Drained) {
                 tracing::info!(peer = %self.link.peer, lane = self.link.lane, %error, %address, "link down");
                 logged = true;

@@ -11,7 +11,7 @@ use cartwheel::key::BucketId;
 use cartwheel::layout::LayoutState;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::MetadataExport;
+use cartwheel::message::client::{Founding, MetadataExport};
 use cartwheel::store::{Family, StoredKey, successor};
 use cartwheel_actors::extension::Extension;
 use cartwheel_client::Client;
@@ -88,6 +88,7 @@ impl Salvage {
 
     async fn connect(&self, target: &Target, config: &Config) -> Result<Offers, Failure> {
         let client = target.builder(&target.endpoints)?.cluster(config.cluster.id).build().await?;
+        check_secret(&client, config).await?;
         if self.write {
             check_lost(&client, config).await?;
         }
@@ -152,6 +153,16 @@ impl Salvage {
     }
 }
 
+/// A salvage opens the cluster's contexts, and the lost node may have missed a change of the secret.
+async fn check_secret(client: &Client, config: &Config) -> Result<(), Failure> {
+    let current = client.ask(&Founding {}).await?.secret;
+    if config.fixed_settings().accepts(current) {
+        return Ok(());
+    }
+    let cause = "the cluster has changed its secret: give the lost node's cluster.secret both secrets, as OLD,NEW";
+    Err(refused(config.node.data_dir.as_ref(), cause))
+}
+
 /// Refuses a node that is still a member: on its return the node would hand off the salvaged values a second time.
 async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
     let (node, members) = (config.node.id, client.cluster().await?.members);
@@ -161,6 +172,7 @@ async fn check_lost(client: &Client, config: &Config) -> Result<(), Failure> {
     }
     Ok(())
 }
+
 /// A salvage scans the tables in order, and must fit the usual limit of 1024 open files.
 const OPEN_FILES_MAX: Option<u32> = Some(256);
 

@@ -9,6 +9,8 @@ pub enum UsageError {
     PortsOverlap { address: String },
     #[error("a member has the address {address} or the next port already: give the new node another host or port")]
     AddressTaken { address: String },
+    #[error("node-1 still accepts plaintext (tls.mode): finish the move to TLS, and then add the node")]
+    MovingToTls,
     #[error("--user needs a password: pass --password-file FILE, or set CARTWHEEL_PASSWORD")]
     NoPassword,
     #[error("no password: type it on a terminal, give it as a line on standard input, or pass --certificate")]

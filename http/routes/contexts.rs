@@ -6,6 +6,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use cartwheel::limits::CONTEXT_LEN_MIN;
 use cartwheel::version::Context;
 use hyper::StatusCode;
 use hyper::header::{ETAG, HeaderName, HeaderValue};
@@ -77,8 +78,9 @@ impl<'a> ReadContext<'a> {
     }
 }
 
+/// The signature is left out: while the cluster changes its secret, nodes sign the same context differently.
 fn digest(context: &[u8]) -> String {
-    format!("{DIGEST_MARK}{:032x}", xxh3_128(context))
+    format!("{DIGEST_MARK}{:032x}", xxh3_128(context.get(CONTEXT_LEN_MIN..).unwrap_or_default()))
 }
 
 fn shortened(call: &Call<'_>, key: &[u8], context: &Bytes, shorten: fn(Context) -> Context) -> Bytes {

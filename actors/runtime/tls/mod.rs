@@ -132,7 +132,7 @@ impl Tls {
         let mut stream = BufReader::with_capacity(READ_LEN, stream);
         let first = *stream.fill_buf().await?.first().ok_or(io::ErrorKind::UnexpectedEof)?;
         if first != HANDSHAKE_RECORD {
-            self.failed_handshakes.fetch_add(1, Ordering::Relaxed);
+            self.failed_handshakes.fetch_add(u64::from(!self.accepts_plaintext()), Ordering::Relaxed);
             return Ok(Accepted::plaintext(Box::new(stream)));
         }
         let acceptor = TlsAcceptor::from(Arc::clone(&self.configs.read().server));

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cartwheel::config::{Config, host_of};
+use cartwheel::config::{Config, TlsMode, host_of};
 use cartwheel_client::{MemberDescription, NodeId};
 use clap::{Args, ValueHint};
 
@@ -36,6 +36,9 @@ impl AddNode {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         let is_secure = self.path_of(1, true).exists();
         let (first, secret) = self.first_node(is_secure)?;
+        if first.tls.is_on() && first.tls.mode != TlsMode::Required {
+            return Err(UsageError::MovingToTls.into());
+        }
         let (cluster, ring) = connection::block_on(async {
             let client = target.connect().await?;
             Ok((client.cluster().await?, client.ring().await?))
