@@ -99,7 +99,6 @@ impl Serve {
         config.clients.connections_max = (files.connections.saturating_sub(http) / ports).max(1);
         let open_files_max = files.store_files_max();
         let accept_lost_writes = self.accept_lost_writes;
-        version_mark::check(config.node.data_dir.as_ref()).map_err(ServeError::from)?;
         let store = NodeStore::open(&config, memory, &extensions, open_files_max, accept_lost_writes)?;
         if let (Some(contact), NodeStore::Rocks(_)) = (contact, &store) {
             contact.save()?;

@@ -12,8 +12,8 @@ use cartwheel_actors::extension::Extension;
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
 use cartwheel_storage::{OpenError, OpenOptions, RocksStore, file_system_of, holds_store};
 
-use super::ServeError;
 use super::stop::is_stopped_within;
+use super::{ServeError, version_mark};
 
 /// Maximum time that `close` waits for other references to the store to be dropped.
 const LET_GO: Duration = Duration::from_secs(5);
@@ -60,6 +60,7 @@ impl NodeStore {
                 Ok(Self::Memory { store, id })
             }
             StorageKind::Rocksdb => {
+                version_mark::check(config.node.data_dir.as_ref())?;
                 let options = OpenOptions {
                     path: config.node.data_dir.clone().into(),
                     node: config.node.id,

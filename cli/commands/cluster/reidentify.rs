@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::error::failure::Failure;
 use crate::node::sources::{self, Sources};
-use crate::node::{FirstContact, ServeError};
+use crate::node::{FirstContact, ServeError, version_mark};
 use crate::output::{self, Format};
 
 /// Give a copied data directory the cluster id, secret and addresses of a new configuration
@@ -32,6 +32,7 @@ impl Reidentify {
         // The settings that a seed has sent are the original's, so they do not complete this configuration.
         let config = self.sources()?.load()?;
         let path = Path::new(&config.node.data_dir);
+        version_mark::check(path).map_err(ServeError::from)?;
         let store = OfflineStore::open(path).map_err(ServeError::from)?;
         let written = reidentify(&config, |key| store.metadata(key)).and_then(|batch| Ok(store.write(&batch)?));
         written.map_err(|cause| Failure::File {
