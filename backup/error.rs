@@ -51,7 +51,7 @@ pub enum BackupError {
     )]
     KeysFailed { bucket: String, failed: u64 },
     #[error(
-        "the restore has stopped at the key {key} ({cause}): fix that, truncate the bucket {bucket:?}, and restore it again"
+        "the restore has stopped at the key {key} ({cause}): fix that, delete the bucket {bucket:?} (truncate it, if it existed before), and restore it again"
     )]
     Interrupted { bucket: String, key: String, cause: Box<cartwheel_client::Error> },
     #[error("{location} has no backup")]
