@@ -333,6 +333,10 @@ planted_bugs! {
     RunRepeatedCommands,
     /// A store votes before the fence of its recovery.
     VoteBeforeTheFence,
+    /// A get joins a batch whose Accept was sent before the get began.
+    JoinASentBatch,
+    /// A proposer keeps its round into the next stage of a layout change.
+    KeepRoundAcrossStages,
 }
 
 #[cfg(feature = "failpoints")]

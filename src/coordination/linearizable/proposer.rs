@@ -22,7 +22,7 @@ use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
-use crate::register::{Outcome, Proposal, Register, Round, Voters};
+use crate::register::{Outcome, Proposal, Register, Round, Stage, Voters};
 use crate::replica::{Action, ReplicaError};
 use crate::ring::Target;
 use crate::time::WallTime;
@@ -77,7 +77,7 @@ impl<C> Proposer<'_, C> {
             emptied.filter(|_| !failpoints::is_planted(PlantedBug::KeepRoundAfterTruncate)).unwrap_or_default();
         let now = self.now;
         let own = self.round(target);
-        let won = own.won.filter(|(_, stage)| *stage == voters.stage && own.prepared >= earliest);
+        let won = own.won.filter(|(_, stage)| is_current(*stage, voters) && own.prepared >= earliest);
         if won.is_none() && !own.is_preparing && now >= own.not_before.max(earliest) {
             self.prepare(target, voters);
         }
@@ -129,7 +129,7 @@ impl<C> Proposer<'_, C> {
             return;
         };
         let voters = self.voters(target);
-        let Some((round, _)) = self.round(target).won.filter(|(_, stage)| *stage == voters.stage) else {
+        let Some((round, _)) = self.round(target).won.filter(|(_, stage)| is_current(*stage, &voters)) else {
             return requests.into_iter().for_each(|request| self.dispatch(request));
         };
         let rest = requests.split_off(requests.len().min(BATCH_MAX));
@@ -184,10 +184,24 @@ impl<C> Proposer<'_, C> {
                 for (mut request, outcome) in batch.requests.into_iter().zip(batch.outcomes) {
                     self.finish(&mut request, outcome, poll);
                 }
+                if failpoints::is_planted(PlantedBug::JoinASentBatch) {
+                    self.answer_queued_gets(poll);
+                }
                 return self.next_batch(&poll.target);
             }
         }
         self.propose(poll.target.clone(), poll.voters.clone(), batch);
+    }
+
+    fn answer_queued_gets(&mut self, poll: &Poll) {
+        let Some(AcceptorRequest::Accept(record)) = &poll.request else {
+            return;
+        };
+        let mut queue = self.state().queues.remove(&poll.target.stored).unwrap_or_default();
+        for request in queue.iter_mut().filter(|request| !request.operation.is_write()) {
+            self.read(record, request).into_iter().for_each(|outcome| self.finish(request, Ok(outcome), poll));
+        }
+        self.state().queues.insert(poll.target.stored.clone(), queue);
     }
 
     /// The queued requests stay behind the repeats, whose dedup entries they could evict.
@@ -236,6 +250,11 @@ impl<C> Proposer<'_, C> {
         };
         self.reply(request, reply);
     }
+}
+
+/// A round belongs to the stage of its Prepare.
+fn is_current(stage: Stage, voters: &Voters) -> bool {
+    stage == voters.stage || failpoints::is_planted(PlantedBug::KeepRoundAcrossStages)
 }
 
 fn new_batch<C>(round: Round, requests: Vec<Box<Request<C>>>) -> Batch<C> {

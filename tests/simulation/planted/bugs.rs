@@ -186,4 +186,6 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::CountALostStore, 72),
     (PlantedBug::TrustAStart, 326),
     (PlantedBug::VoteBeforeTheFence, 1),
+    (PlantedBug::JoinASentBatch, 1),
+    (PlantedBug::KeepRoundAcrossStages, 1),
 ];
