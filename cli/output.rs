@@ -116,6 +116,7 @@ pub fn clear(format: Option<Format>) -> io::Result<()> {
         Ok(())
     }
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,6 @@
 //! Requests for the node itself: status, counters, buckets, ring, lists of keys.
 
 mod backup;
-
 mod commit;
 mod layout;
 mod list;
