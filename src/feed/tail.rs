@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use bytes::Bytes;
+
 use super::block::{self, Entry};
 use super::cursor::Cursor;
 use super::excerpt::Excerpt;
@@ -53,7 +55,10 @@ impl Tail {
     pub fn extend(&mut self, mut reply: Changes, poll: u64, bytes_max: usize) -> bool {
         let mut entries = Vec::new();
         let bytes: usize = reply.blocks.iter().map(|(.., block)| block.len()).sum();
-        let is_read = reply.blocks.drain(..).all(|block| block::read(block, |entry| entries.push(entry)).is_some());
+        // A block is a slice of its link's read buffer, all of which the entries would keep alive.
+        let is_read = reply.blocks.drain(..).all(|(log, last, block)| {
+            block::read((log, last, Bytes::copy_from_slice(&block)), |entry| entries.push(entry)).is_some()
+        });
         if !is_read || reply.is_behind || !reply.logs.iter().map(|log| log.id).eq(self.log().map(|log| log.id)) {
             *self = Self::after(reply);
             return true;
@@ -106,5 +111,34 @@ impl Chunk {
     fn entries_of(&self, scope: &Scope) -> impl Iterator<Item = &Entry> {
         let entries = &self.entries[self.entries.partition_point(|entry| entry.key < scope.keys.prefix)..];
         entries.iter().take_while(|entry| scope.spans(&entry.key)).filter(|entry| scope.contains(&entry.key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::feed::block::Arrival;
+    use crate::layout::View;
+    use crate::version::{LogId, Record};
+
+    #[test]
+    fn a_tail_keeps_no_read_buffer_alive() {
+        let mut block = block::begin(1, 1);
+        block::append(&mut block, b"key", &Record::new().encode(), Arrival::Own, false);
+        let buffer = Bytes::from(block);
+        let reply = || Changes {
+            view: View::default(),
+            lacking: Vec::new(),
+            time: 1,
+            current: LogId(1),
+            logs: vec![LogEnd { id: LogId(1), complete: 256, last: 256 }],
+            blocks: vec![(0, 256, buffer.clone())],
+            rest: Bytes::new(),
+            is_whole: true,
+            is_behind: false,
+        };
+        let mut tail = Tail::after(reply());
+        tail.extend(reply(), 0, 1 << 20);
+        assert!(tail.chunks[0].entries.len() == 1 && buffer.is_unique());
     }
 }
