@@ -150,7 +150,7 @@ fn table_of(hash: u64) -> usize {
     hash as usize % TABLES
 }
 
-/// Records above this length are shared with requests rather than copied: copying would cost more than it saves.
+/// Records above this length are shared with the requests that read them: a copy for each would cost more than it saves.
 const COPIED_LEN_MAX: usize = 4096;
 
 /// The memory overhead of an entry: its slots in the hash table and the CLOCK queue, which may both be half empty.
@@ -198,7 +198,8 @@ impl CacheEntry {
     pub(super) fn set(&mut self, key: &StoredKey, record: &Bytes) {
         let (key, is_shared) = (&key.as_bytes()[..], record.len() > COPIED_LEN_MAX);
         self.bytes = [key, if is_shared { &[] } else { record }].concat().into();
-        self.shared = is_shared.then(|| Box::new(record.clone()));
+        // The record may be a slice of a much larger read buffer, which the cache's size would not count.
+        self.shared = is_shared.then(|| Box::new(Bytes::copy_from_slice(record)));
         self.key_len = key.len() as u32;
     }
 
@@ -291,6 +292,13 @@ mod tests {
         cache.insert(&key(0), &Bytes::from_static(b"old"));
         cache.insert(&key(0), &Bytes::from(vec![0; 10_000]));
         assert_eq!(cache.get(&key(0)), None);
+    }
+
+    #[test]
+    fn a_cached_record_keeps_no_read_buffer_alive() {
+        let (mut cache, buffer) = (RecordCache::new(1 << 20, 7), Bytes::from(vec![1; 1 << 16]));
+        cache.insert(&key(0), &buffer.slice(..2 * COPIED_LEN_MAX));
+        assert!(cache.get(&key(0)).is_some() && buffer.is_unique());
     }
 
     #[test]
