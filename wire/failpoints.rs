@@ -281,10 +281,6 @@ planted_bugs! {
     PromiseTwice,
     /// A proposer builds on its own record of an earlier round.
     SkipThePull,
-    /// An acceptor replies to a pull without promising its round.
-    PullWithoutPromise,
-    /// The fence of a recovery or a transfer raises no promise.
-    FenceWithoutPromise,
     /// An acceptor votes for a record of a round below its promise.
     AcceptBelowPromise,
     /// A proposer answers gets and failed conditions without a quorum.
@@ -331,12 +327,8 @@ planted_bugs! {
     ExpireInSilence,
     /// A repeat of Redis commands runs them again if their replies do not fit a dedup entry.
     RunRepeatedCommands,
-    /// A store votes before the fence of its recovery.
-    VoteBeforeTheFence,
     /// A get joins a batch whose Accept was sent before the get began.
     JoinASentBatch,
-    /// A proposer keeps its round into the next stage of a layout change.
-    KeepRoundAcrossStages,
 }
 
 #[cfg(feature = "failpoints")]

@@ -177,7 +177,7 @@ impl Promises {
 
     /// Whether an Accept is stored as a vote. Before its fence, the store may have forgotten a higher promise.
     pub(crate) fn may_vote(&self, slice: SliceId) -> bool {
-        *self.recovery(slice) != Recovery::Due || failpoints::is_planted(PlantedBug::VoteBeforeTheFence)
+        *self.recovery(slice) != Recovery::Due
     }
 
     /// Whether a stored vote still counts.

@@ -68,7 +68,7 @@ impl<A: Clone> Replica<A> {
         let promises = &mut self.pipeline.promises;
         rounds.retain(|(slice, _)| check_stage(ring, node, *slice, stage).is_ok() && promises.serves(*slice, stage));
         for (slice, round) in &mut rounds {
-            if *round > Round(0) && !failpoints::is_planted(PlantedBug::FenceWithoutPromise) {
+            if *round > Round(0) {
                 promises.raise(*slice, *round, stage);
             }
             *round = promises.round(*slice);
@@ -145,9 +145,7 @@ impl<A: Clone> Replica<A> {
             }
             AcceptorRequest::Pull(round, known) => {
                 self.refuse_unless(round >= promised, slice)?;
-                if !failpoints::is_planted(PlantedBug::PullWithoutPromise) {
-                    self.pipeline.promises.raise(slice, round, stage);
-                }
+                self.pipeline.promises.raise(slice, round, stage);
                 self.holds(slice, found, Some(known))
             }
         };

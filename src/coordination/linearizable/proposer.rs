@@ -22,7 +22,7 @@ use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
-use crate::register::{Outcome, Proposal, Register, Round, Stage, Voters};
+use crate::register::{Outcome, Proposal, Register, Round, Voters};
 use crate::replica::{Action, ReplicaError};
 use crate::ring::Target;
 use crate::time::WallTime;
@@ -77,7 +77,7 @@ impl<C> Proposer<'_, C> {
             emptied.filter(|_| !failpoints::is_planted(PlantedBug::KeepRoundAfterTruncate)).unwrap_or_default();
         let now = self.now;
         let own = self.round(target);
-        let won = own.won.filter(|(_, stage)| is_current(*stage, voters) && own.prepared >= earliest);
+        let won = own.won.filter(|(_, stage)| *stage == voters.stage && own.prepared >= earliest);
         if won.is_none() && !own.is_preparing && now >= own.not_before.max(earliest) {
             self.prepare(target, voters);
         }
@@ -129,7 +129,7 @@ impl<C> Proposer<'_, C> {
             return;
         };
         let voters = self.voters(target);
-        let Some((round, _)) = self.round(target).won.filter(|(_, stage)| is_current(*stage, &voters)) else {
+        let Some((round, _)) = self.round(target).won.filter(|(_, stage)| *stage == voters.stage) else {
             return requests.into_iter().for_each(|request| self.dispatch(request));
         };
         let rest = requests.split_off(requests.len().min(BATCH_MAX));
@@ -250,11 +250,6 @@ impl<C> Proposer<'_, C> {
         };
         self.reply(request, reply);
     }
-}
-
-/// A round belongs to the stage of its Prepare.
-fn is_current(stage: Stage, voters: &Voters) -> bool {
-    stage == voters.stage || failpoints::is_planted(PlantedBug::KeepRoundAcrossStages)
 }
 
 fn new_batch<C>(round: Round, requests: Vec<Box<Request<C>>>) -> Batch<C> {

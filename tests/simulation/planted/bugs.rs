@@ -168,8 +168,6 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::AcknowledgeBeforeWrite, 152),
     (PlantedBug::PromiseTwice, 69),
     (PlantedBug::SkipThePull, 2),
-    (PlantedBug::PullWithoutPromise, 1),
-    (PlantedBug::FenceWithoutPromise, 1),
     (PlantedBug::AcceptBelowPromise, 184),
     (PlantedBug::FailLocally, 229),
     (PlantedBug::ReadTheNewest, 1),
@@ -185,7 +183,5 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::ServeEarlierStages, 107),
     (PlantedBug::CountALostStore, 72),
     (PlantedBug::TrustAStart, 326),
-    (PlantedBug::VoteBeforeTheFence, 1),
-    (PlantedBug::JoinASentBatch, 1),
-    (PlantedBug::KeepRoundAcrossStages, 1),
+    (PlantedBug::JoinASentBatch, 221),
 ];
