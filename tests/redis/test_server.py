@@ -88,7 +88,7 @@ def test_a_transaction_over_the_limit_of_its_replies_changes_nothing(connect):
     client = connect()
     assert client(["SET", "wide", "x" * MIB]) == "OK"
     replies = client.pipeline("MULTI", "APPEND wide a", *["GET wide"] * 40, "APPEND wide b", "EXEC")[-1]
-    assert all("over the limit" in reply for reply in replies)
+    assert all("over their limit" in reply for reply in replies)
     assert {len(reply) for reply in client.pipeline(*["GET wide"] * 40)} == {MIB}
 
 
