@@ -81,10 +81,18 @@ impl SizeEstimator {
         let keys = sample.keys_in(leaves);
         self.samples.truncate(if is_whole { 0 } else { SAMPLES_MAX - 1 });
         self.samples.push_front(sample);
-        let sum = |count: fn(&SizeSample) -> u64| self.samples.iter().map(count).sum::<u64>() as f64;
-        let mean_bytes = sum(|sample| sample.bytes) / sum(|sample| sample.keys).max(1.0);
-        (keys.round() as u64, (keys * mean_bytes).round() as u64)
+        // One sample may have met a rare large value, but two in a row show that the values have grown.
+        let older = mean_bytes(self.samples.iter().skip(2));
+        if self.samples.iter().take(2).all(|sample| mean_bytes([sample]) > 2.0 * older) {
+            self.samples.truncate(2);
+        }
+        (keys.round() as u64, (keys * mean_bytes(&self.samples)).round() as u64)
     }
+}
+
+fn mean_bytes<'a>(samples: impl IntoIterator<Item = &'a SizeSample>) -> f64 {
+    let (keys, bytes) = samples.into_iter().fold((0, 0), |(keys, bytes), own| (keys + own.keys, bytes + own.bytes));
+    bytes as f64 / keys.max(1) as f64
 }
 
 #[cfg(test)]
@@ -92,12 +100,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_large_value_counts_for_all_samples_and_then_ages_out() {
+    fn one_large_sample_is_averaged_and_two_in_a_row_replace_the_older_samples() {
         let mut estimator = SizeEstimator::default();
         let mut add =
             |bytes, is_whole| estimator.estimate(SizeSample { leaves: 1.0, keys: 10, bytes }, is_whole, 100.0);
         let bytes = (0..25).map(|round| add(if round == 12 { 1300 } else { 100 }, false).1).collect::<Vec<_>>();
         assert_eq!((bytes[11], bytes[12], bytes[23], bytes[24]), (10_000, 20_000, 20_000, 10_000));
+        assert_eq!([add(1300, false).1, add(1300, false).1], [20_000, 130_000]);
         assert_eq!(add(5, true), (1000, 500));
     }
 }
