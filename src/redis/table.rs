@@ -162,6 +162,10 @@ impl Call {
         self.arguments.first().filter(|_| self.arguments.len() == 1 && self.name() == "set")
     }
 
+    pub fn arguments_len(&self) -> usize {
+        self.arguments.iter().map(Bytes::len).sum()
+    }
+
     /// Whether the call needs neither the value nor its type.
     pub fn needs_only_head(&self) -> bool {
         matches!(self.name(), "exists" | "ttl" | "pttl" | "expiretime" | "pexpiretime")
@@ -169,8 +173,8 @@ impl Call {
 
     /// Whether the call may take more disk space. A full disk refuses no other call.
     pub fn may_grow(&self) -> bool {
-        let frees = ["del", "expire", "srem", "spop", "renew", "extend"].iter().any(|word| self.name().contains(word));
-        self.command.effect != Read && !frees
+        let adds_nothing = ["del", "expire", "getex", "persist", "srem", "spop", "renew", "extend"];
+        self.command.effect != Read && !adds_nothing.iter().any(|word| self.name().contains(word))
     }
 
     /// A failed command changes nothing.

@@ -168,7 +168,8 @@ fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) 
     let (has_changed, next) = (key.is_changed, key.into_value());
     // The replies wait for the quorum, beside those of many other keys, so a small value must not give large replies.
     let values_len: usize = current.iter().chain(&next).map(|own| own.value.len()).sum();
-    if replies.as_ref().is_some_and(|replies| replies.len() > REPLIES_LEN_FREE + 128 * calls.len() + 4 * values_len) {
+    let calls_len: usize = calls.iter().map(|call| 32 + call.arguments_len()).sum();
+    if replies.as_ref().is_some_and(|replies| replies.len() > REPLIES_LEN_FREE + 4 * (values_len + calls_len)) {
         return refused();
     }
     *current = next;

@@ -90,6 +90,7 @@ def test_a_bucket_over_its_quota_refuses_puts_until_keys_are_deleted(nodes, clie
 
     assert [str(reply)[:3] for reply in redis.pipeline("HLEN hash", "HSET hash c 3")] == ["2", "OOM"]
     assert redis.pipeline("HGET hash a", "HDEL hash a", "EXPIRE hash 1000", "DEL hash") == [b"1", 1, 1, 1]
+    assert redis("GETEX missing EX 100") == "$-1"
     assert small.delete("large")
     until(lambda: redis("SET more 1") == "OK")
 

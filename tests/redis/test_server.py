@@ -214,3 +214,5 @@ def test_a_small_value_gives_no_large_replies_beside_a_write(connect):
     assert client("EXISTS sampled") == 0
     added, members = client.pipeline(*commands)
     assert (added, len(members)) == (1, 1000)
+    value = bytes(300_000)
+    assert client.pipeline("MULTI", ["SET", "brief", value], "GET brief", "DEL brief", "EXEC")[-1] == ["OK", value, 1]
