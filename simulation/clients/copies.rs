@@ -25,6 +25,12 @@ const WATCHED: &str = "watched";
 /// Short enough for tombstone GC to end within a run.
 const RETENTION: Duration = secs(60);
 
+/// The key with the number n is first written at n times this interval, or later.
+const KEY_INTERVAL_MS: u64 = 400;
+
+/// The keys of [`WATCHED`] that a watch with `from_now` follows.
+const FROM_NOW_PREFIX: &str = "c";
+
 type Shared = Rc<RefCell<BucketCopy>>;
 
 /// Writes to [`WATCHED`] and follows all buckets, until the other clients are done. The copies outlive a crash.
@@ -32,11 +38,13 @@ pub async fn keep_copies(cluster: Cluster, features: Features, TypedLoad(load): 
     if cluster.history.borrow().copies.is_empty() {
         let has_wrong_clocks = [FaultKind::ClockJump, FaultKind::LongClockError].map(Feature::Fault);
         let has_wrong_clocks = has_wrong_clocks.into_iter().any(|fault| features.has(fault));
-        let watched = [("", 1), ("b", 1), ("", 2), ("a0", 1)].map(|(prefix, shares)| (WATCHED, prefix, shares));
+        let watched = [("", 1), ("b", 1), ("", 2), ("a0", 1), (FROM_NOW_PREFIX, 1)]
+            .map(|(prefix, shares)| (WATCHED, prefix, shares));
         let typed = load.buckets.iter().map(|bucket| (bucket.name(), "", 1));
         let copies = watched.into_iter().chain(typed).map(|(bucket, prefix, shares)| {
             let shares = vec![Default::default(); shares];
-            Rc::new(RefCell::new(BucketCopy { bucket, prefix, has_wrong_clocks, shares }))
+            let is_from_now = prefix == FROM_NOW_PREFIX;
+            Rc::new(RefCell::new(BucketCopy { bucket, prefix, has_wrong_clocks, is_from_now, shares }))
         });
         cluster.history.borrow_mut().copies = copies.collect();
     }
@@ -77,7 +85,7 @@ async fn write(cluster: &Cluster, until: Duration, ttl: Option<Duration>) {
         }
         let bucket = client.bucket(WATCHED);
         for _ in 0..6 {
-            let number = (cluster.now().as_millis() as u64 / 400).saturating_sub(dice.below(3));
+            let number = (cluster.now().as_millis() as u64 / KEY_INTERVAL_MS).saturating_sub(dice.below(3));
             let key = format!("{}{number}", dice.pick(&["a", "b", "c"]));
             let value = cluster.now().as_micros().to_string();
             // Any outcome is allowed: the copies are compared with the bucket, and not with the writes.
@@ -116,10 +124,11 @@ async fn read(
     limit: u32,
     wait: Duration,
 ) -> Result<bool, Error> {
-    let BucketCopy { bucket, prefix, has_wrong_clocks, shares } = copy.borrow().clone();
+    let BucketCopy { bucket, prefix, has_wrong_clocks, is_from_now, shares } = copy.borrow().clone();
     let began = cluster.now();
     let watch = client.bucket(bucket).watch().share(index as u16, shares.len() as u16);
     let watch = if prefix.len() > 1 { watch.key(prefix) } else { watch.prefix(prefix) };
+    let watch = if is_from_now { watch.from_now() } else { watch };
     let mut watch = watch.cursor(shares[index].cursor.clone()).limit(limit).heartbeat(wait).outage_max(Duration::ZERO);
     let outcome = watch.next().await;
     match outcome.as_ref().err().and_then(Error::refusal) {
@@ -145,6 +154,9 @@ async fn read(
     let share = &mut copy.borrow_mut().shares[index];
     if changes.is_caught_up || share.cursor.is_empty() {
         share.caught_up = began;
+    }
+    if share.cursor.is_empty() {
+        share.started = cluster.now();
     }
     share.cursor = changes.cursor;
     for event in changes.events {
@@ -191,7 +203,15 @@ async fn difference(cluster: &Cluster, client: &Client, copy: &Shared) -> Result
     stored.retain(|key, _| if prefix.len() > 1 { key == prefix } else { key.starts_with(prefix.as_bytes()) });
     let copied: BTreeMap<_, _> = copy.borrow().shares.iter().flat_map(|share| share.keys.clone()).collect();
     let different = stored.keys().chain(copied.keys()).filter(|key| stored.get(*key) != copied.get(*key));
+    let BucketCopy { is_from_now, shares, .. } = &*copy.borrow();
+    let different = different.filter(|key| !is_from_now || earliest_write(key) > shares[0].started);
     Ok(different.map(|key| format!("{key:?} is {:?}, not {:?}", copied.get(key), stored.get(key))).collect())
+}
+
+/// The time before which nothing writes a key of [`WATCHED`].
+fn earliest_write(key: &[u8]) -> Duration {
+    let number: u64 = String::from_utf8_lossy(&key[1..]).parse().expect("a letter and a number");
+    millis(number * KEY_INTERVAL_MS)
 }
 
 async fn contents(bucket: &Bucket) -> Result<BTreeMap<Bytes, Vec<Bytes>>, Error> {

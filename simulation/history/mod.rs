@@ -271,6 +271,8 @@ pub(crate) struct BucketCopy {
     pub prefix: &'static str,
     /// Whether a cursor may seem older than it is.
     pub has_wrong_clocks: bool,
+    /// Whether the watch leaves out the keys that exist at its first batch.
+    pub is_from_now: bool,
     pub shares: Vec<ShareCopy>,
 }
 
@@ -279,4 +281,6 @@ pub(crate) struct ShareCopy {
     pub keys: BTreeMap<Bytes, Vec<Bytes>>,
     pub cursor: Bytes,
     pub caught_up: Duration,
+    /// When the first batch arrived.
+    pub started: Duration,
 }
