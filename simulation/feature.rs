@@ -170,6 +170,14 @@ impl Features {
         lacks_buckets
     }
 
+    /// Only the keys of a workload limit the faults that destroy: without any, all disks could be wiped at once.
+    pub(crate) fn need_keys(&mut self) {
+        let destroys = self.0.iter().any(|feature| matches!(feature, Fault(kind) if kind.destroys()));
+        if destroys && self.need_buckets() {
+            self.0.insert(Values);
+        }
+    }
+
     /// Removes the features that lack another feature, or exclude another.
     fn resolve(&mut self) {
         if self.need_buckets() {

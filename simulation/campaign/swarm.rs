@@ -40,10 +40,12 @@ pub fn simulation(seed: u64) -> Simulation {
     simulation_with(seed, &Features::draw(seed))
 }
 
-/// The run of a seed with these features, except for commands that would have no bucket.
+/// The run of a seed with these features, without commands that would have no bucket, and with
+/// `Values` if disks are destroyed and no other workload writes.
 pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     let features = &mut features.clone();
     features.need_buckets();
+    features.need_keys();
     let simulation = cluster(seed, features).named("mix").at_most(secs(300));
     let mix = faults(seed, features, simulation.all_nodes());
     let (until, founding) = (mix.ends(), simulation.nodes);

@@ -62,11 +62,13 @@ fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
     let chosen = std::env::var("CARTWHEEL_BUG").ok().and_then(|name| PlantedBug::of_name(&name));
     for (bug, by) in BUGS.iter().filter(|(bug, _)| chosen.is_none_or(|c| c == *bug)) {
         plant(Some(*bug));
-
-        let red = (1..=SEEDS_MAX).find_map(|seed| Some((seed, red(by, seed)?)));
+        let first_red = (1..=SEEDS_MAX).find_map(|seed| Some((seed, red(by, seed)?)));
         plant(None);
-        match red {
+        match first_red {
             Some((seed, report)) => {
+                // The suite `simulation` runs the scenarios without a bug, but not these selections of features.
+                let control = if matches!(by, In(_)) { None } else { red(by, seed) };
+                assert!(control.is_none(), "seed {seed} is red without {bug:?}: {:?}", control.as_ref().map(told));
                 println!("{bug:?}: seed {seed} of {}", told(&report));
                 shown.extend(report.violations.iter().map(kind));
             }
