@@ -329,6 +329,8 @@ planted_bugs! {
     RunRepeatedCommands,
     /// A get joins a batch whose Accept was sent before the get began.
     JoinASentBatch,
+    /// A transfer is complete after an exchange with one old owner.
+    TransferFromOneOwner,
 }
 
 #[cfg(feature = "failpoints")]

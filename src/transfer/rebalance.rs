@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::Move;
+use crate::failpoints::{self, PlantedBug};
 use crate::layout::{Phase, View};
 use crate::membership::MemberList;
 use crate::message::hello::RebuildState;
@@ -111,6 +112,9 @@ impl Rebalance {
         let merged = self.merged.get(&moved.slice);
         let merged = |owner: &NodeId| merged.and_then(|merged| merged.get(owner)).copied();
         let whole = moved.from.iter().filter(|owner| merged(owner) == Some(true));
+        if failpoints::is_planted(PlantedBug::TransferFromOneOwner) {
+            return whole.count() > 0;
+        }
         let w = ring.least_w(moved.slice, &moved.from);
         let mut from = moved.from.iter();
         let all = from.all(|owner| list.is_lost(*owner) || merged(owner).is_some());

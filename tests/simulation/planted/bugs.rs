@@ -29,6 +29,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::VerifyByTheMidpoint, Showing("Expired", &[Cache, Expiry, Fault(LongOutage), Fault(LongClockError)])),
     (PlantedBug::IgnoreDedupEntries, Showing("NotLinearizable", &[Registers, Fault(Hold), Fault(Break)])),
     (PlantedBug::KeepRoundAfterTruncate, Showing("NotLinearizable", &[Registers, Truncations])),
+    (PlantedBug::TransferFromOneOwner, In(cases::bulk_transfers::from_diverged_owners)),
     (PlantedBug::TrustTheFirstLog, Only(&[Feeds, Fault(Wipe)])),
     (PlantedBug::ReportWithoutTheWrite, Only(&[Feeds, Fault(Hold)])),
     (PlantedBug::PurgeWithinRetention, In(cases::feeds::every_disk_is_replaced)),
