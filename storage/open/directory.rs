@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,6 +13,9 @@ use cartwheel::store::{Batch, Family, Identity, OLDEST_STORE_FORMAT, STORE_FORMA
 use crate::OpenError;
 use crate::commit::journal::{self, Journal};
 use crate::engine::Engine;
+
+/// The mode of a new data directory, whose files have values and password hashes.
+const OWNER_ONLY: u32 = 0o700;
 
 /// The file that is locked while the store is open. RocksDB's own lock reports a conflict only as error text, and does
 /// not cover the time before the database exists.
@@ -59,7 +63,7 @@ impl Drop for Lock {
 /// Creates the directory if necessary, and locks it.
 pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
     let failed = |source| OpenError::Io { path: path.to_owned(), source };
-    create(path).map_err(failed)?;
+    create(path, OWNER_ONLY).map_err(failed)?;
     let lock = lock(path)?;
     match foreign_file(path).map_err(failed)? {
         None => Ok(lock),
@@ -69,13 +73,14 @@ pub(crate) fn take(path: &Path) -> Result<Lock, OpenError> {
 
 /// Creates a directory and syncs every changed parent directory. Otherwise a power cut could lose the new directory,
 /// including the synced files inside.
-fn create(path: &Path) -> io::Result<()> {
+fn create(path: &Path, mode: u32) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
     let parent = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-    create(parent)?;
-    match fs::create_dir(path) {
+    // The parents may be shared with other users, so only the umask restricts them.
+    create(parent, 0o777)?;
+    match fs::DirBuilder::new().mode(mode).create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         _ => File::open(parent)?.sync_all(),
     }
@@ -182,4 +187,19 @@ pub(crate) fn check(path: &Path) -> Result<(), OpenError> {
 pub(crate) fn record(path: &Path) -> Result<(), OpenError> {
     let path = path.join(format!("{PREFIX}{STORE_FORMAT}"));
     File::create(&path).map(drop).map_err(|source| OpenError::Io { path, source })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn only_the_owner_can_enter_a_new_data_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("data/node-1");
+        take(&path).unwrap();
+        assert_eq!(fs::metadata(path).unwrap().permissions().mode() & 0o077, 0);
+    }
 }
