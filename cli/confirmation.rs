@@ -1,4 +1,4 @@
-//! Confirmation of a command that deletes many keys.
+//! Confirmation of a command that can't be undone.
 
 use std::io::{self, IsTerminal};
 
@@ -16,8 +16,8 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    /// Asks the user to type the bucket's name, unless --yes is given. `effect` says what the command deletes.
-    pub fn ask(self, effect: &str, bucket: &str) -> Result<(), UsageError> {
+    /// Asks the user to type `word`, unless --yes is given. `effect` follows "this would".
+    pub fn ask(self, effect: &str, word: &str) -> Result<(), UsageError> {
         if self.yes {
             return Ok(());
         }
@@ -25,10 +25,10 @@ impl Confirmation {
             let effect = effect.to_owned();
             return Err(UsageError::NeedsConfirmation { effect });
         }
-        output::note(&format!("This deletes {effect}, and can't be undone. Type the bucket's name to confirm:"));
+        output::note(&format!("This would {effect}, and can't be undone. Type `{word}` to confirm:"));
         let mut answer = String::new();
         match io::stdin().read_line(&mut answer) {
-            Ok(_) if answer.trim() == bucket => Ok(()),
+            Ok(_) if answer.trim() == word => Ok(()),
             _ => Err(UsageError::NotConfirmed),
         }
     }

@@ -171,10 +171,10 @@ impl Action {
         match self {
             Self::Update(update) if update.changes() == BucketUpdate::default() => Err(UsageError::EmptyUpdate),
             Self::Truncate(Doomed { name, confirmation }) => {
-                confirmation.ask(&format!("all keys of the bucket {name}"), name)
+                confirmation.ask(&format!("delete all keys of the bucket {name}"), name)
             }
             Self::Delete(Doomed { name, confirmation }) => {
-                confirmation.ask(&format!("the bucket {name} with all its keys"), name)
+                confirmation.ask(&format!("delete the bucket {name} with all its keys"), name)
             }
             _ => Ok(()),
         }

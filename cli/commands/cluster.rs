@@ -17,6 +17,7 @@ use cartwheel_client::{Client, Error};
 use clap::{Args, Subcommand};
 
 use self::history::history_as_text;
+use crate::confirmation::Confirmation;
 use crate::connection::{self, Target};
 use crate::error::failure::Failure;
 use crate::error::usage::UsageError;
@@ -90,7 +91,7 @@ enum Action {
     ///
     /// Until then the features of that version are refused, and any node can be rolled back. Afterwards an older program
     /// refuses to start. Every node has to be up.
-    Upgrade,
+    Upgrade(Confirmation),
 }
 
 #[derive(Debug, Args)]
@@ -195,6 +196,10 @@ impl Cluster {
             Some(Command::Running(action)) => action,
             None => Action::Status,
         };
+        if let Action::Upgrade(confirmation) = action {
+            confirmation
+                .ask("activate the newest cluster version, after which no node can be rolled back", "upgrade")?;
+        }
         connection::block_on(async {
             let client = target.connect().await?;
             let show = async |cluster: ClusterDescription| show(target, &client, cluster, format).await;
@@ -215,7 +220,7 @@ impl Cluster {
                     show_plan(&client, &plan, format).await
                 }
                 Action::Commit(commit) => commit.run(target, &client, format).await,
-                Action::Upgrade => {
+                Action::Upgrade(_) => {
                     let cluster = client.upgrade_cluster().await?;
                     if format != Some(Format::Json) {
                         output::line(&format!("Version {} is active.", cluster.version))?;

@@ -67,7 +67,7 @@ impl Delete {
             return Err(UsageError::EmptyPrefix.into());
         }
         let (name, shown) = (&self.bucket, output::readable(prefix));
-        self.confirmation.ask(&format!("all keys of the bucket {name} that begin with {shown}"), name)?;
+        self.confirmation.ask(&format!("delete all keys of the bucket {name} that begin with {shown}"), name)?;
         let deleted = connection::block_on(async {
             let bucket = target.connect().await?.bucket(name);
             delete_keys(&bucket, bucket.scan().prefix(prefix).keys(), &self.options).await

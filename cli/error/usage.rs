@@ -30,9 +30,9 @@ pub enum UsageError {
          or another --bucket"
     )]
     LongValues { len: usize, limit: u32, bucket: String },
-    #[error("this would delete {effect}: confirm it on a terminal, or pass --yes")]
+    #[error("this would {effect}: confirm it on a terminal, or pass --yes")]
     NeedsConfirmation { effect: String },
-    #[error("that is not the bucket's name: nothing was deleted")]
+    #[error("the answer does not confirm the command: nothing was changed")]
     NotConfirmed,
     #[error("the prefix is empty: to delete all keys, use `cartwheel bucket truncate`")]
     EmptyPrefix,

@@ -190,5 +190,6 @@ async fn the_command_line_has_the_plain_operations() {
     assert_eq!(on("set add sets k a b -o json").await.json()["found"], 0);
     on("set contains sets k a").await.ok();
     on("set contains sets k c").await.failed(1);
-    on("cluster upgrade").await.ok();
+    assert!(on("cluster upgrade").await.failed(2).contains("--yes"));
+    on("cluster upgrade --yes").await.ok();
 }
