@@ -3,6 +3,7 @@
 use std::env;
 use std::ffi::{OsStr, OsString};
 
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel_storage::Library;
 use clap::error::ErrorKind;
 use clap::{Command as Words, CommandFactory, FromArgMatches, Parser};
@@ -34,7 +35,11 @@ impl Arguments {
             Ok(matches) => matches,
             // The RocksDB version is looked up only for `--version`: other commands need not start RocksDB.
             Err(error) if error.kind() == ErrorKind::DisplayVersion => {
-                let version = format!("{}\n{}", env!("CARGO_PKG_VERSION"), Library::in_use());
+                let version = format!(
+                    "{}\ncluster versions {PROTOCOL_VERSIONS}\n{}",
+                    env!("CARGO_PKG_VERSION"),
+                    Library::in_use()
+                );
                 command.clone().version(&*version.leak()).get_matches_from(words)
             }
             Err(error) => error.exit(),

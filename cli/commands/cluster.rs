@@ -321,7 +321,7 @@ async fn show(
     Ok(output::show(format, &cluster, cluster_as_text)?)
 }
 
-const HEADINGS: [&str; 9] = ["node", "state", "up", "clients", "nodes", "zone", "capacity", "epoch", "version"];
+const HEADINGS: [&str; 9] = ["node", "state", "up", "clients", "nodes", "zone", "capacity", "epoch", "speaks"];
 
 fn cluster_as_text(cluster: &ClusterDescription) -> String {
     let mut table = output::table(&HEADINGS);

@@ -6,7 +6,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use cartwheel::message::client::RequestError;
+use cartwheel_actors::node::StartError;
 use cartwheel_backup::BackupError;
+use cartwheel_storage::OpenError;
 use serde_json::json;
 
 use super::advice;
@@ -129,6 +131,10 @@ impl Failure {
             Self::Configuration(_) | Self::TlsFiles(_) | Self::Tls(_) | Self::Usage(_) | Self::Journal(_) => {
                 FailureKind::Usage
             }
+            // The wrong program is installed, so systemd must not start it again.
+            Self::Serve(
+                ServeError::Start(StartError::Version { .. }) | ServeError::Store(OpenError::UnknownFormat { .. }),
+            ) => FailureKind::Usage,
             // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
             Self::NoElement { .. } => FailureKind::NotFound,
