@@ -4,12 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use cartwheel::message::client::{HotKeys, HotKeysDescription};
+use cartwheel::node::NodeId;
 use cartwheel_client::Client;
 use clap::Args;
 use serde::Serialize;
 
 use crate::connection::{self, Target};
 use crate::error::failure::{Failure, FailureKind};
+use crate::members::NodeReply;
 use crate::output::{self, Format};
 use crate::policy::policy;
 use crate::{members, whole_number};
@@ -17,7 +19,7 @@ use crate::{members, whole_number};
 /// Show the hottest keys
 ///
 /// Every node samples the requests of its clients for one second. Needs the role read on all buckets. With -o json:
-/// {"keys":[{"bucket":…,"key":…,"reads_per_second":…,"writes_per_second":…}]}.
+/// {"keys":[{"bucket":…,"key":…,"reads_per_second":…,"writes_per_second":…}],"missing_nodes":[…]}.
 #[derive(Debug, Args)]
 pub struct Top {
     /// Show only the keys of this bucket
@@ -33,6 +35,8 @@ pub struct Top {
 #[derive(Serialize)]
 struct Report {
     keys: Vec<Row>,
+    /// The nodes that did not reply, so that the rates lack their clients' requests.
+    missing_nodes: Vec<NodeId>,
 }
 
 #[derive(Default, Serialize)]
@@ -64,17 +68,16 @@ impl Top {
         if self.watch {
             output::clear(format)?;
         }
-        for member in &members {
-            member.error.iter().for_each(|error| output::note(&format!("{}: {error}", member.node)));
-        }
+        members.iter().filter_map(NodeReply::silence).for_each(|line| output::note(&line));
+        let missing_nodes = members.iter().filter(|member| member.reply.is_none()).map(|member| member.node).collect();
         let samples: Vec<_> = members.into_iter().filter_map(|member| member.reply).collect();
         if samples.is_empty() {
             return Err(Failure::Shown(FailureKind::Refused));
         }
-        Ok(output::show(format, &self.report(&samples), as_text)?)
+        Ok(output::show(format, &Report { keys: self.hottest(&samples), missing_nodes }, as_text)?)
     }
 
-    fn report(&self, samples: &[HotKeysDescription]) -> Report {
+    fn hottest(&self, samples: &[HotKeysDescription]) -> Vec<Row> {
         let mut rows = BTreeMap::new();
         for sample in samples {
             let rate = |count: u64| (count as f64 * 1000.0 / sample.sampled_ms.max(1) as f64).round() as u64;
@@ -88,7 +91,7 @@ impl Top {
         let mut keys: Vec<_> = rows.into_values().collect();
         keys.sort_by_key(|row| Reverse(row.reads_per_second + row.writes_per_second));
         keys.truncate(self.limit.into());
-        Report { keys }
+        keys
     }
 }
 

@@ -149,6 +149,13 @@ def test_top_names_the_hottest_key(nodes, client):
     eventually(check)
 
 
+def test_top_names_a_node_that_does_not_reply(tmp_path, monkeypatch):
+    monkeypatch.setenv("CARTWHEEL", str(PROGRAM))
+    with LocalCluster(tmp_path, settings=SETTINGS) as nodes:
+        nodes.kill(3)
+        assert json.loads(nodes.run("top", "--timeout=60s", "-o", "json"))["missing_nodes"] == [3]
+
+
 def test_large_values_are_estimated_exactly_and_a_renewal_passes_the_quota(nodes, client):
     large = client.create_bucket("large", linearizable=True)
     for number in range(10):
