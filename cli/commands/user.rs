@@ -88,19 +88,34 @@ impl User {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         // Prompt before connecting: a blocked thread would not serve the connections.
         target.credentials.builder().map(drop)?;
-        let change = self.command.unwrap_or(Command::List).change()?;
+        let command = self.command.unwrap_or(Command::List);
+        let granted = command.granted_bucket();
+        let change = command.change()?;
         let users = connection::block_on(async {
             let client = target.connect().await?;
-            Ok(match change {
+            let users = match change {
                 Some((name, change)) => client.change_user(&name, change).await?,
                 None => client.users().await?,
-            })
+            };
+            if let Some(name) = granted
+                && client.buckets().await.is_ok_and(|buckets| buckets.iter().all(|bucket| bucket.name != name))
+            {
+                output::note(&format!("There is no bucket {name:?}: the role applies once that bucket is created."));
+            }
+            Ok(users)
         })?;
         Ok(output::show(format, &users, |users| as_text(users))?)
     }
 }
 
 impl Command {
+    fn granted_bucket(&self) -> Option<String> {
+        match self {
+            Self::Add { bucket, .. } | Self::Grant { bucket, .. } => bucket.clone().filter(|name| name != ALL_BUCKETS),
+            _ => None,
+        }
+    }
+
     fn change(self) -> Result<Option<(String, UserEdit)>, Failure> {
         let (change, name) = match self {
             Self::List => return Ok(None),
