@@ -160,7 +160,7 @@ impl Gateway {
         if !counts.contains_key(&command) {
             tracing::warn!(
                 command,
-                "a Redis client has sent a command that is not supported; later ones are only counted"
+                "a Redis command is unknown, or not supported with its arguments; later ones are only counted"
             );
         }
         *counts.entry(command).or_default() += 1;
