@@ -19,7 +19,8 @@ use crate::{members, whole_number};
 /// Show the hottest keys
 ///
 /// Every node samples the requests of its clients for one second. Needs the role read on all buckets. With -o json:
-/// {"keys":[{"bucket":…,"key":…,"reads_per_second":…,"writes_per_second":…}],"missing_nodes":[…]}.
+/// {"keys":[{"bucket":…,"key":…,"reads_per_second":…,"writes_per_second":…}],
+/// "missing_nodes":[…]}.
 #[derive(Debug, Args)]
 pub struct Top {
     /// Show only the keys of this bucket
