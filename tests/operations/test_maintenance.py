@@ -122,6 +122,13 @@ def test_the_log_and_the_check_name_a_missing_file(cluster):
     assert_serves(cluster)
 
 
+@pytest.mark.parametrize("mark", ["cartwheel.version-99", "cartwheel.format-99"])
+def test_a_program_that_is_too_old_exits_so_that_systemd_gives_up(site, mark):
+    site.run(f"cartwheel cluster init --tls db-1 db-2 db-3\nmkdir -p /var/lib/cartwheel/node-1; touch $_/{mark}")
+    refused = site.attempt("cartwheel serve --config node-1/cartwheel.toml")
+    assert (refused.returncode, " 99" in refused.stderr) == (2, True), refused.stderr
+
+
 def test_jobs_and_repair(cluster):
     cluster.follow(OPERATIONS, "pause-or-throttle-background-jobs")
     cluster.follow(OPERATIONS, "repair-anti-entropy")

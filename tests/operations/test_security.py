@@ -12,6 +12,13 @@ def assert_refused(site, command, reason):
     eventually(check)
 
 
+def test_a_role_on_a_missing_bucket_gets_a_note(cluster):
+    typo = cluster.attempt("cartwheel user add typist --certificate --role read --bucket defalut")
+    corrected = cluster.attempt("cartwheel user grant typist read --bucket default; cartwheel user delete typist")
+    assert (typo.returncode, 'no bucket "defalut"' in typo.stderr) == (0, True)
+    assert (corrected.returncode, corrected.stderr) == (0, "")
+
+
 def test_users_get_and_lose_their_roles_in_the_audit_log(cluster):
     with_certificate, with_password, changes, rotation = blocks(SECURITY, "users-and-roles")
     ada = "--tls trust --user ada --password-file ada.password"

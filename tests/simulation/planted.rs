@@ -66,8 +66,8 @@ fn every_planted_bug_is_found_and_all_of_them_show_every_violation() {
         plant(None);
         match first_red {
             Some((seed, report)) => {
-                // The suite `simulation` runs the scenarios without a bug, but not these selections of features.
-                let control = if matches!(by, In(_)) { None } else { red(by, seed) };
+                // The suite `simulation` runs seed 1 of each scenario without a bug.
+                let control = if matches!(by, In(_)) && seed == 1 { None } else { red(by, seed) };
                 assert!(control.is_none(), "seed {seed} is red without {bug:?}: {:?}", control.as_ref().map(told));
                 println!("{bug:?}: seed {seed} of {}", told(&report));
                 shown.extend(report.violations.iter().map(kind));
