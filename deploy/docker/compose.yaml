@@ -20,7 +20,7 @@ x-node: &node
     nofile: 262144
   # A decommissioned node exits with 0, and stays stopped.
   restart: on-failure
-  # A drain takes up to listen.drain_ms and 18 s, and then the node closes its store.
+  # A drain takes up to listen.drain_ms and 24 s, and then the node closes its store.
   stop_grace_period: 2m
   healthcheck:
     test: [CMD, curl, -fsS, --cacert, /etc/cartwheel/ca.crt, "https://localhost:7402/health/ready"]
