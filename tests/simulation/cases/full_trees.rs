@@ -8,9 +8,18 @@ use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, secs};
 /// By seed: the keys of a slice, and one in how many changes. From 8192 keys on leaves count as long.
 const SHAPES: [(usize, usize); 4] = [(9000, 12), (4000, 10), (4000, 50), (3000, 2)];
 
-/// Node 3 is down during the changes, and gets no hints. In the end each node is read alone.
 pub fn simulation(seed: u64) -> Simulation {
     let (keys, step) = SHAPES[seed as usize % SHAPES.len()];
+    with_changes(seed, keys, step, "new")
+}
+
+/// The changed records fill several replies of one pull.
+pub fn with_large_values(seed: u64) -> Simulation {
+    with_changes(seed, 200, 1, "n".repeat(16_000).leak())
+}
+
+/// Node 3 is down during the changes, and gets no hints. In the end each node is read alone.
+fn with_changes(seed: u64, keys: usize, step: usize, new: &'static str) -> Simulation {
     Simulation::from_seed(seed)
         .named("full trees")
         .configure(|config| {
@@ -19,13 +28,13 @@ pub fn simulation(seed: u64) -> Simulation {
             config.repair.interval_ms = 1000;
             config.repair.scrub_bytes_per_second = 1;
         })
-        .client("alice", move |cluster| alice(cluster, keys, step))
+        .client("alice", move |cluster| alice(cluster, keys, step, new))
         .at(secs(15), Fault::Kill(vec![3]))
         .at(secs(25), Fault::Restart(vec![3]))
         .at_most(secs(200))
 }
 
-async fn alice(cluster: Cluster, keys: usize, step: usize) -> ClientResult {
+async fn alice(cluster: Cluster, keys: usize, step: usize, new: &'static str) -> ClientResult {
     let bucket = async |node| cluster.client_of([node], 4).await.unrecorded().bucket("carts");
     let (carts, all) = (bucket(1).await, Vec::from_iter(0..keys));
     cluster.until(secs(2)).await;
@@ -36,7 +45,7 @@ async fn alice(cluster: Cluster, keys: usize, step: usize) -> ClientResult {
     cluster.until(secs(16)).await;
     let value = |number| match (number % step, number / step % 5) {
         (0, 0) => None,
-        (0, _) => Some("new"),
+        (0, _) => Some(new),
         _ => Some("old"),
     };
     write(&carts, &Vec::from_iter((0..keys).step_by(step)), value).await?;

@@ -77,7 +77,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::ReportEmptyDespiteQueue, In(cases::lost_stores::wipe_during_first_write)),
     (PlantedBug::SkipQueueInRebuild, In(cases::lost_stores::wipe_during_write)),
     (PlantedBug::OmitUnsyncedRequestIds, In(cases::power_cuts::after_read_of_first_attempt)),
-    (PlantedBug::IgnorePullCursor, In(cases::interrupted_transfers::simulation)),
+    (PlantedBug::IgnorePullCursor, In(cases::full_trees::with_large_values)),
     (PlantedBug::PullOverlappingNodes, In(cases::full_trees::simulation)),
     (PlantedBug::KeepTheDedupIds, With(&[])),
     (PlantedBug::KeepSupersededValue, In(cases::slice_clocks::old_store_after_tombstone_gc)),
