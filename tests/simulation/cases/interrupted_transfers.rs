@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::MemberChange;
-use cartwheel_client::{BucketPolicy, Client, JobChange, JobKind, JobState, NodeId, PutItem};
+use cartwheel_client::{BucketPolicy, Client, JobChange, JobKind, NodeId, PutItem};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
 
 const KEYS: u64 = 1500;
@@ -44,7 +44,8 @@ async fn operator(cluster: Cluster) -> ClientResult {
     for time in [CRASHES[0] - millis(200), CRASHES[1] - millis(200), CRASHES[1] + secs(7)] {
         cluster.until(time).await;
         let job = new.jobs().await?.jobs.remove(JobKind::Rebalance as usize);
-        copied.push(if job.state == JobState::Idle { KEYS } else { job.done });
+        // The progress of a complete copy is cleared a moment before the job is idle.
+        copied.push(if job.total == 0 { KEYS } else { job.done });
     }
     cluster.until(secs(90)).await;
     check(new).await?;
