@@ -37,3 +37,8 @@ fn a_cursor_from_before_all_change_logs_is_refused_after_a_trim() {
 fn a_watch_from_now_gets_the_write_of_a_node_that_knew_no_feed() {
     assert_clean(feeds::write_unaware_of_the_feed);
 }
+
+#[test]
+fn the_expiry_of_a_lease_is_reported_within_seconds_after_a_restart() {
+    assert_clean(feeds::lease_expires_after_a_restart);
+}

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use cartwheel::message::client::{JobChange, JobKind};
 use cartwheel_client::{
-    BucketPolicy, BucketUpdate, Client, Error, EventKind, MemberChange, MemberState, NodeId, RequestError, Watch,
+    BucketPolicy, BucketUpdate, Client, ConflictRule, Error, EventKind, MemberChange, MemberState, NodeId,
+    RequestError, Watch,
 };
-use cartwheel_simulation::{Cluster, Fault, Simulation, links, secs};
+use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};
 
 async fn client_of(cluster: &Cluster, nodes: &[u64]) -> Client {
     cluster.client_of(nodes.iter().copied(), 4).await.unrecorded().clone()
@@ -224,4 +225,26 @@ pub fn cursor_from_the_future(seed: u64) -> Simulation {
     let simulation =
         (1..=3).fold(simulation, |own, node| own.at(secs(6), Fault::CopyDisk(node)).at(secs(9), Fault::RollBack(node)));
     simulation.at(secs(10), Fault::Restart(vec![1, 2, 3]))
+}
+
+/// The lease is from an earlier round, so its new proposer lets it last a little longer than the index of expiries says.
+pub fn lease_expires_after_a_restart(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        cluster.until(secs(3)).await;
+        let (name, conflict) = ("locks".into(), ConflictRule::Linearizable);
+        let policy = BucketPolicy { name, conflict, feed_retention_ms: 60_000, ..BucketPolicy::default_bucket(3) };
+        client.create_bucket(policy).await?;
+        // Spread over the interval between two passes of the job `gc`.
+        for key in 0..5 {
+            client.bucket("locks").put(key.to_string(), "held").ttl(secs(8) + millis(200 * key)).await?;
+        }
+        let mut watch = client.bucket("locks").watch().heartbeat(Duration::ZERO);
+        assert_eq!(events(&mut watch).await?.len(), 5);
+        cluster.until(secs(17)).await;
+        expect(&cluster, &mut watch, &["expire 0", "expire 1", "expire 2", "expire 3", "expire 4"]).await;
+        Ok(())
+    };
+    let simulation = Simulation::from_seed(seed).client("reader", reader);
+    simulation.at(secs(6), Fault::Crash(vec![1, 2, 3])).at(secs(7), Fault::Restart(vec![1, 2, 3]))
 }
