@@ -30,7 +30,9 @@ impl Replacements {
     pub(super) fn note(&mut self, key: &BucketKey, stored: &StoredKey, record: &Record) {
         // A truncated bucket keeps its name, but its keys have new stored forms.
         let of_key = self.0.entry((key.clone(), stored.clone())).or_default();
-        let (history, live): (_, Vec<_>) = (record.history().clone(), record.dots().collect());
+        // Under last-writer-wins, a value that expires leaves its dot to a tombstone.
+        let live: Vec<_> = record.live().flat_map(|version| version.dots()).collect();
+        let history = record.history().clone();
         of_key.live.retain(|dot| !history.contains(*dot));
         of_key.live.extend(record.live().map(|version| version.dot));
         of_key.records.push((history, live));
