@@ -116,7 +116,7 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
         }
     }
     if let Some(lost) = lost.filter(is_listed) {
-        change(lost, MemberState::Removed).await;
+        remove(cluster, client, lost).await;
     } else if seen.cluster.view.phase != Phase::Stable {
         let is_half_cancelled =
             waited > CANCEL_AGAIN_AFTER && newcomer.is_none() && cluster.history.borrow().may_have_cancelled;
@@ -130,5 +130,17 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
         if change(node, MemberState::Active).await.is_some() {
             commit().await;
         }
+    }
+}
+
+/// Force-removes a destroyed node. While another owner is rebuilding, a linearizable bucket needs `--accept-data-loss`.
+/// The checkers excuse no loss for it: the faults leave a copy of each record.
+async fn remove(cluster: &Cluster, client: &Client, node: NodeId) {
+    let removed = client.change_member(MemberChange { node, state: MemberState::Removed }).await;
+    let loses_majority = removed.as_ref().is_err_and(|error| error.to_string().contains("lose a majority"));
+    cluster.command("command: recovery of members", &format!("{node} Removed"), removed);
+    if loses_majority {
+        let removed = client.stage_layout(StagedChange::RemoveWithData { node }).await;
+        cluster.command("command: recovery of members", &format!("{node} Removed with its data"), removed);
     }
 }
