@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::thread::available_parallelism;
 
 use cartwheel_simulation::campaign::{campaign, simulation_with};
-use cartwheel_simulation::{Feature, Features, Simulation};
+use cartwheel_simulation::{Feature, Features, Report, Simulation};
 use clap::Parser;
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -77,7 +77,13 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
     let bar = progress_bar(arguments.runs);
     let threads = arguments.jobs.unwrap_or(cores);
     let seeds = arguments.from..arguments.from.saturating_add(arguments.runs);
-    let totals = campaign(seeds, threads, |seed| arguments.simulation(seed), |_| bar.inc(1));
+    let done = |report: &Report| {
+        if !report.is_clean() {
+            bar.suspend(|| eprintln!("seed {} has failed: `make sim SEED={0}` replays it", report.seed));
+        }
+        bar.inc(1);
+    };
+    let totals = campaign(seeds, threads, |seed| arguments.simulation(seed), done);
     bar.finish_and_clear();
     let summary = Summary::new(&totals, arguments.only.is_empty() && arguments.without.is_empty());
     write!(io::stdout(), "{summary}")?;
