@@ -124,7 +124,7 @@ async fn read(
     limit: u32,
     wait: Duration,
 ) -> Result<bool, Error> {
-    let BucketCopy { bucket, prefix, has_wrong_clocks, is_from_now, shares } = copy.borrow().clone();
+    let BucketCopy { bucket, prefix, is_from_now, shares, .. } = copy.borrow().clone();
     let began = cluster.now();
     let watch = client.bucket(bucket).watch().share(index as u16, shares.len() as u16);
     let watch = if prefix.len() > 1 { watch.key(prefix) } else { watch.prefix(prefix) };
@@ -137,11 +137,7 @@ async fn read(
             client.update_bucket(bucket, update).await?;
         }
         Some(RequestError::StaleCursor { cause }) => {
-            let empties = |command: &Command| command.empties.is_some_and(|emptied| emptied.name() == bucket);
-            let is_emptied = cause.contains("truncation") && cluster.history.borrow().commands.iter().any(empties);
-            let blames_age = cause.contains("the feed's retention is") || cause.contains("older than the change log");
-            let is_old = has_wrong_clocks || cluster.now() > shares[index].caught_up + RETENTION - secs(10);
-            if !(is_emptied || is_old && blames_age) {
+            if !is_stale(cluster, &copy.borrow(), index, cause) {
                 cluster.fail(format!("the cursor of {bucket} {cause}"));
             }
             cluster.happened("a watch that had to read all again");
@@ -156,7 +152,7 @@ async fn read(
         share.caught_up = began;
     }
     if share.cursor.is_empty() {
-        share.started = cluster.now();
+        (share.asked, share.started) = (began, cluster.now());
     }
     share.cursor = changes.cursor;
     for event in changes.events {
@@ -166,6 +162,21 @@ async fn read(
     }
     share.keys.retain(|_, values| !values.is_empty());
     Ok(changes.is_caught_up)
+}
+
+/// Whether the cause for which a node refuses a cursor has happened in this run.
+fn is_stale(cluster: &Cluster, copy: &BucketCopy, index: usize, cause: &str) -> bool {
+    let (history, share) = (cluster.history.borrow(), &copy.shares[index]);
+    if cause.contains("truncation") {
+        let empties = |command: &Command| command.empties.is_some_and(|emptied| emptied.name() == copy.bucket);
+        history.commands.iter().any(empties)
+    } else if cause.contains("from the future") {
+        // A majority of three owners.
+        history.rolled_back.values().filter(|at| **at >= share.asked).count() >= 2
+    } else {
+        let blames_age = cause.contains("the feed's retention is") || cause.contains("older than the change log");
+        blames_age && (copy.has_wrong_clocks || cluster.now() > share.caught_up + RETENTION - secs(10))
+    }
 }
 
 fn values(object: &Object) -> Vec<Bytes> {

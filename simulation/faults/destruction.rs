@@ -70,6 +70,7 @@ impl FaultInjector {
             } else {
                 self.ledger.note_undetected_loss(node, held, sim.elapsed())
             }
+            self.history.borrow_mut().rolled_back.insert(node, sim.elapsed());
             let what = "a store that was rolled back";
             self.history.borrow_mut().happened(what);
         }

@@ -88,6 +88,8 @@ pub struct History {
     pub keys: BTreeSet<BucketKey>,
     /// The nodes that were destroyed, or have heard that they were force-removed: they never serve again.
     pub lost: BTreeSet<u64>,
+    /// When each node's store was last replaced by a copy.
+    pub rolled_back: BTreeMap<u64, Duration>,
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.
@@ -281,6 +283,7 @@ pub(crate) struct ShareCopy {
     pub keys: BTreeMap<Bytes, Vec<Bytes>>,
     pub cursor: Bytes,
     pub caught_up: Duration,
-    /// When the first batch arrived.
+    /// When the first batch was asked for, and when it arrived.
+    pub asked: Duration,
     pub started: Duration,
 }
