@@ -155,6 +155,8 @@ impl GroupCommit {
             return Ok(());
         }
         let (_, mut writes) = self.open.replace((group + 1, redis::pipe()));
-        writes.cmd("WAITAOF").arg(&[1, 1, 0]).exec_async(connection).await
+        // A replica reports a sync only when it is asked again, or after a second. `WAIT` is the first request
+        // (`findings/valkey-lone-waitaof-takes-a-second.sh`).
+        writes.cmd("WAIT").arg(&[1, 0]).cmd("WAITAOF").arg(&[1, 1, 0]).exec_async(connection).await
     }
 }
