@@ -8,6 +8,7 @@ use cartwheel::background::{Delivered, StepReport};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::replica::Action;
+use cartwheel::ring::Target;
 use cartwheel::store::{Family, Range, index, successor};
 use cartwheel::time::WallTime;
 use futures::future::join_all;
@@ -24,13 +25,15 @@ const PASSES_PER_FULL_ONE: u32 = 30;
 /// A step deletes this many times as many records as the throttle allows deliveries: it needs no other node.
 const RECORDS_PER_DELIVERY: usize = 4;
 
+/// The most ranges that wait for a retry. The next full pass finds the others.
+const RETRIES_MAX: usize = 256;
+
 pub async fn expire(node: Arc<NodeContext>) {
     let mut scan = Scan::default();
     for pass in (0..PASSES_PER_FULL_ONE).cycle() {
         tokio::time::sleep(PASS_INTERVAL).await;
         if pass == 0 {
-            let start = index::expiry_entry(WallTime(0), &[]);
-            scan = Scan { oldest: start.clone(), next: start };
+            scan = Scan { next: index::expiry_entry(WallTime(0), &[]), retries: Vec::new() };
         }
         // A restore ends by comparing the stored records with its backup.
         if node.ring().restoring().is_none()
@@ -42,13 +45,24 @@ pub async fn expire(node: Arc<NodeContext>) {
     }
 }
 
-/// The positions in the index of expiries at which a pass begins.
+/// The progress in the index of expiries since the last full pass.
 #[derive(Default)]
 struct Scan {
-    /// The first entry that may have outlasted a pass, as that of a register does until its proposer deletes the value.
-    oldest: Bytes,
     /// The first entry that no pass has read.
     next: Bytes,
+    /// The ranges with registers, and their ages in passes. Only its proposer expires a register, which takes longer
+    /// after a failover (CONSENSUS.md), so these ranges are read again with exponential backoff.
+    retries: Vec<(Entries, u32)>,
+}
+
+/// A range of the index of expiries.
+type Entries = std::ops::Range<Bytes>;
+
+/// The result of a step, which expires the first entries of a range.
+struct Step {
+    /// The position after these entries.
+    next: Bytes,
+    registers: Option<Entries>,
 }
 
 struct ExpiryPass<'a> {
@@ -59,66 +73,67 @@ struct ExpiryPass<'a> {
 }
 
 impl ExpiryPass<'_> {
-    /// Expires all entries that have become due, and retries one step of the earlier entries.
     async fn run(mut self, scan: &mut Scan) -> Result<(), RequestError> {
         let until = index::expiry_entry(self.now, &[]);
         // The clocks of a majority may have been ahead.
-        let passed = scan.next.clone().min(until.clone());
-        scan.next = passed.clone();
-        // Most passes find nothing, and need no permit.
-        while self.first(&scan.next, &until).await?.is_some() {
-            let Some(next) = self.step(&scan.next, &until).await? else {
-                return Ok(());
-            };
+        scan.next = scan.next.clone().min(until.clone());
+        let earlier = std::mem::take(&mut scan.retries);
+        while let Some(Step { next, registers }) = self.step(&(scan.next.clone()..until.clone())).await? {
             scan.next = next;
+            let has_room = earlier.len() + scan.retries.len() < RETRIES_MAX;
+            scan.retries.extend(registers.filter(|_| has_room).map(|entries| (entries, 1)));
         }
-        scan.oldest = self.first(&scan.oldest, &passed).await?.unwrap_or(passed.clone());
-        if scan.oldest < passed {
-            self.step(&scan.oldest, &passed).await?;
+        for (entries, age) in earlier {
+            if !age.is_power_of_two() || self.step(&entries).await?.is_some() {
+                scan.retries.push((entries, age + 1));
+            }
         }
         Ok(())
     }
 
-    async fn first(&self, from: &Bytes, until: &Bytes) -> Result<Option<Bytes>, RequestError> {
-        Ok(self.read(from, until, 1).await?.pop())
-    }
-
-    async fn read(&self, from: &Bytes, until: &Bytes, entries_max: usize) -> Result<Vec<Bytes>, RequestError> {
-        if from >= until {
-            return Ok(Vec::new());
+    /// `None` if the range is empty, or the job is paused.
+    async fn step(&mut self, range: &Entries) -> Result<Option<Step>, RequestError> {
+        // Most passes find nothing, and need no permit.
+        if self.read(range, 1).await?.is_empty() {
+            return Ok(None);
         }
-        let range = Range::of_records(from.clone(), until.clone(), entries_max, RANGE_BYTES_MAX);
-        let read = self.node.reader.read(Range { family: Family::Index, ..range }).await?;
-        Ok(read.entries.into_iter().map(|(entry, _)| entry).collect())
-    }
-
-    /// Expires the first entries of a range. Returns the position after these entries; `None` without a permit.
-    async fn step(&mut self, from: &Bytes, until: &Bytes) -> Result<Option<Bytes>, RequestError> {
         let Ok(permit) = self.node.scheduler.admit(JobKind::Gc).await else {
             return Ok(None);
         };
-        let entries = self.read(from, until, RECORDS_PER_DELIVERY * usize::from(permit.grant.size)).await?;
-        let delivered = self.expire(&entries).await;
+        let entries = self.read(range, RECORDS_PER_DELIVERY * usize::from(permit.grant.size)).await?;
+        let (records, now) = (LocalRecords(self.node), self.now);
+        let (mut actions, mut registers) = (Vec::new(), Vec::new());
+        for (entry, (due, key)) in entries.iter().filter_map(|entry| Some((entry, index::parse_expiry_entry(entry)?))) {
+            let Some(target) = records.local_target(key) else { continue };
+            if self.is_own_register(&target) {
+                registers.push((entry, target.clone()));
+            }
+            actions.push((target, Action::Expire { due, now }));
+        }
+        let touches = registers.iter().map(|(_, target)| records.touch(target));
+        self.has_proposers = self.has_proposers && tokio::time::timeout(PASS_INTERVAL, join_all(touches)).await.is_ok();
+        let delivered = records.execute(actions).await;
         permit.finish(StepReport {
             outcome: Delivered { tried: delivered, delivered },
             bytes: entries.iter().map(|entry| entry.len() as u64).sum(),
             delay_factor: 1,
             ..StepReport::default()
         });
-        Ok(Some(entries.last().map_or_else(|| from.clone(), |last| successor(last))))
+        let ends = registers.first().zip(registers.last());
+        Ok(Some(Step {
+            next: entries.last().map_or_else(|| range.start.clone(), |last| successor(last)),
+            registers: ends.map(|((first, _), (last, _))| Bytes::clone(first)..successor(last)),
+        }))
     }
 
-    async fn expire(&mut self, entries: &[Bytes]) -> u32 {
-        let (records, now) = (LocalRecords(self.node), self.now);
-        let due = entries.iter().filter_map(index::parse_expiry_entry);
-        let actions: Vec<_> =
-            due.filter_map(|(due, key)| Some((records.local_target(key)?, Action::Expire { due, now }))).collect();
-        let registers = actions
-            .iter()
-            .map(|(target, _)| target)
-            .filter(|target| target.bucket.is_linearizable() && target.bucket.id == target.stored.bucket());
-        let touches = registers.map(|target| records.touch(target));
-        self.has_proposers = self.has_proposers && tokio::time::timeout(PASS_INTERVAL, join_all(touches)).await.is_ok();
-        records.execute(actions).await
+    fn is_own_register(&self, target: &Target) -> bool {
+        let is_register = target.bucket.is_linearizable() && target.bucket.id == target.stored.bucket();
+        is_register && target.owners().contains(&self.node.node)
+    }
+
+    async fn read(&self, entries: &Entries, entries_max: usize) -> Result<Vec<Bytes>, RequestError> {
+        let range = Range::of_records(entries.start.clone(), entries.end.clone(), entries_max, RANGE_BYTES_MAX);
+        let read = self.node.reader.read(Range { family: Family::Index, ..range }).await?;
+        Ok(read.entries.into_iter().map(|(entry, _)| entry).collect())
     }
 }
