@@ -171,7 +171,7 @@ fn is_stale(cluster: &Cluster, copy: &BucketCopy, index: usize, cause: &str) -> 
         let empties = |command: &Command| command.empties.is_some_and(|emptied| emptied.name() == copy.bucket);
         history.commands.iter().any(empties)
     } else if cause.contains("from the future") {
-        // A majority of three owners.
+        // A majority of three owners takes two nodes.
         history.rolled_back.values().filter(|at| **at >= share.asked).count() >= 2
     } else {
         let blames_age = cause.contains("the feed's retention is") || cause.contains("older than the change log");

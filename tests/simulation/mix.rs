@@ -23,7 +23,7 @@ const NOT_MIXED: &[(&str, &str)] = &[
     ("Operation::MergeIncrements", "the command line drives a salvage: tests/process/salvage.rs"),
     ("Operation::Commands", "nodes send it for the clients of their Redis port"),
     ("LayoutCommit.without", "it gives up acknowledged writes: lost_majorities.rs"),
-    ("StagedChange::RemoveWithData", "it gives up acknowledged writes: operator_faults.rs"),
+    ("StagedChange::RemoveWithData", "only a few runs in a thousand need it: operator_faults.rs"),
     ("MemberState::Joining", "the state of a new node, which no command sets"),
     ("UserChange.change.Add.password", "passwords are hashed on a thread, which no seed decides"),
     ("UserEdit::Password", "as the password of a new user"),
