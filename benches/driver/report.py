@@ -13,7 +13,7 @@ SMALL_VALUE_BYTES = 100
 
 STORES = {
     "old": ("Cartwheel, old build", "#e69f00"),
-    "new": ("Cartwheel, new build", "#0072b2"),
+    "new": ("Cartwheel", "#0072b2"),
     "valkey": ("Valkey, a new replica", "#009e73"),
 }
 WIDTH, BAR_WIDTH, ROW_HEIGHT, GAP = 760, 210, 14, 12

@@ -124,10 +124,10 @@ def run(build: Build, data: Data, options: Namespace, parent: Path, results: Res
             Series(cluster, data, options, results).run(scenarios)
 
 
-def large_puts(old: Build, new: Build, seconds: int, parent: Path, results: Results) -> None:
-    totals = {old: Result(0, 0, 0), new: Result(0, 0, 0)}
+def large_puts(builds: list[Build], seconds: int, parent: Path, results: Results) -> None:
+    totals = {build: Result(0, 0, 0) for build in builds}
     # In this order, a machine that becomes steadily slower is equally slow for both.
-    for build in (old, new, new, old):
+    for build in (*builds, *reversed(builds)):
         total = totals[build]
         # Each turn has a new cluster, so that no build pays for the compactions of the other.
         with running(build, parent) as cluster:
