@@ -38,6 +38,7 @@ def write(client, redis):
     tags.set("post").add(b"rust", b"dynamo", b"removed")
     hits.counter("home").add(50)
     bookings.put("room", b"ada", if_version=0)
+    bookings.put("lease", b"holder", expires_at=FAR)
     bookings.counter("guests").add(8, bound=10)
     assert redis.pipeline("HSET hash a 1 b 2", "SADD set x", "SET string text") == [2, 1, "OK"]
 
@@ -64,6 +65,7 @@ def check(client, redis):
     assert sorted(tags.set("post").elements()) == [b"dynamo", b"rust"]
     assert hits.counter("home").get() == 42
     assert bookings.get("room").value() == b"ada"
+    assert bookings.get("lease").siblings[0].expires_at == FAR
     assert redis.pipeline("HMGET hash a b", "SMEMBERS set", "GET string") == [[b"1", b"2"], [b"x"], b"text"]
 
     watched = set()

@@ -12,9 +12,10 @@ from pathlib import Path
 sys.path += [str(Path(__file__).resolve().parents[2] / path) for path in ("clients/python/src", "tests/redis")]
 
 import contents
+from cluster import Cluster
 from node import GOLDEN, HERE, ORIGINAL_ID, PASSWORD, Node
 
-PARTS = ["data", "context", "backup", "encrypted-backup", "backup.key", "export", "golden"]
+PARTS = ["data", "cluster", "context", "cursor", "backup", "encrypted-backup", "backup.key", "export", "golden"]
 
 
 def fill(node):
@@ -22,6 +23,8 @@ def fill(node):
         contents.write(client, redis)
         node.run("user add ada --role read --bucket carts", stdin=PASSWORD)
         node.run("backup create backup")
+        cursor = next(batch.cursor for batch in client.bucket("carts").watch(heartbeat=0) if batch.is_caught_up)
+        (node.directory / "cursor").write_bytes(cursor)
     with node.serving() as process, node.client() as client:
         contents.write_more(client)
         (node.directory / "context").write_bytes(client.bucket("carts").get("siblings").context)
@@ -34,6 +37,17 @@ def fill(node):
         # A crash leaves a write-ahead log to replay.
         process.kill()
     shutil.copytree(GOLDEN, node.directory / "golden", ignore=shutil.ignore_patterns("*.rs", "examples", "protocol"))
+
+
+def leave_a_hint(cluster):
+    """Node 3 misses a write, which anti-entropy won't bring."""
+    with cluster.serving(1), cluster.serving(2):
+        with cluster.serving(3):
+            cluster.until(1, "health")
+            cluster.until(1, "jobs pause repair")
+            cluster.until(3, "jobs", lambda output: "paused" in output)
+        cluster.until(1, "put default hinted value")
+        cluster.until_hints("hints")
 
 
 def portable(member):
@@ -49,6 +63,7 @@ if len(sys.argv) != 2:
     sys.exit(__doc__)
 with tempfile.TemporaryDirectory() as folder:
     fill(Node(Path(folder), ORIGINAL_ID))
+    leave_a_hint(Cluster(Path(folder) / "cluster"))
     with tarfile.open(HERE / f"{sys.argv[1]}.tar.xz", "x:xz") as archive:
         for part in PARTS:
             archive.add(Path(folder) / part, part, filter=portable)

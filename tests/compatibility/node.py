@@ -13,6 +13,7 @@ from wire import Connection
 HERE = Path(__file__).resolve().parent
 GOLDEN = HERE.parent / "golden"
 PROGRAM = Path(os.environ.get("CARTWHEEL", HERE.parents[1] / "target/debug/cartwheel")).resolve()
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CARTWHEEL")}
 PATIENCE = 120
 PASSWORD = "the password of ada"
 ORIGINAL_ID, OTHER_ID = "10" * 16, "20" * 16
@@ -36,13 +37,12 @@ class Node:
     def __init__(self, directory, cluster_id):
         self.directory, self.port = directory, free_port()
         self.endpoint = f"127.0.0.1:{self.port}"
-        self.env = {name: value for name, value in os.environ.items() if not name.startswith("CARTWHEEL")}
         (directory / "node.toml").write_text(CONFIG.format(id=cluster_id, port=self.port, bridge=self.port + 1))
         for command in ("ca", "node 1 127.0.0.1", "client admin"):
             self.run(f"cert {command}")
 
     def run(self, command, stdin="", check=True):
-        env = self.env | {"CARTWHEEL_ENDPOINTS": self.endpoint, "CARTWHEEL_TLS": "admin"}
+        env = ENVIRONMENT | {"CARTWHEEL_ENDPOINTS": self.endpoint, "CARTWHEEL_TLS": "admin"}
         streams = {"input": stdin, "capture_output": True, "text": True}
         done = subprocess.run([PROGRAM, *command.split()], cwd=self.directory, env=env, timeout=PATIENCE, **streams)
         assert not check or done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
@@ -53,7 +53,7 @@ class Node:
         """Yields the node's process, once the cluster is healthy."""
         flags = [] if (self.directory / "data").exists() else ["--bootstrap"]
         command = [PROGRAM, "serve", "--config=node.toml", "--stop-on-stdin-close", *flags]
-        with subprocess.Popen(command, cwd=self.directory, env=self.env, stdin=subprocess.PIPE) as process:
+        with subprocess.Popen(command, cwd=self.directory, env=ENVIRONMENT, stdin=subprocess.PIPE) as process:
             deadline = time.monotonic() + PATIENCE
             while (health := self.run("health", check=False)).returncode != 0:
                 assert process.poll() is None and time.monotonic() < deadline, health

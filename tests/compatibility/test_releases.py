@@ -4,9 +4,10 @@ import re
 import tarfile
 
 import pytest
-from cartwheel_client import Forbidden
+from cartwheel_client import Forbidden, StaleCursor
 
 import contents
+from cluster import Cluster
 from node import GOLDEN, HERE, ORIGINAL_ID, OTHER_ID, PASSWORD, Node
 
 RELEASES = ["1.0"]
@@ -48,6 +49,25 @@ def test_a_node_starts_on_the_data_directory_and_accepts_an_old_context(release)
         check_users(node)
         client.bucket("carts").put("siblings", b"merged", context=(release / "context").read_bytes())
         assert client.bucket("carts").get("siblings").values == [b"merged"]
+
+
+def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release):
+    node = Node(release, ORIGINAL_ID)
+    with node.serving(), node.client() as client:
+        watch = client.bucket("carts").watch(cursor=(release / "cursor").read_bytes(), heartbeat=0)
+        try:
+            assert [event.key for event in next(watch).events] == [b"siblings"]
+        except StaleCursor as refusal:
+            # A node checks the age last, after the seal, the format and the feed.
+            assert "s old, and the feed's retention is" in str(refusal)
+
+
+def test_a_cluster_starts_on_its_data_directories_and_delivers_an_old_hint(release):
+    cluster = Cluster(release / "cluster")
+    with cluster.serving(3):
+        with cluster.serving(1), cluster.serving(2):
+            cluster.until_hints("delivered")
+        cluster.until(3, "get default hinted -r 1", lambda output: "value" in output)
 
 
 @pytest.mark.parametrize("source", ["../backup", "../encrypted-backup --key-file ../backup.key"], ids=["plain", "key"])
