@@ -10,7 +10,7 @@ use crate::report::{COLUMNS, Column, Report};
 const COLOURS: [&str; 5] = ["#0072b2", "#56b4e9", "#e69f00", "#d55e00", "#009e73"];
 
 const PANELS_PER_ROW: usize = 3;
-const LEFT: f64 = 80.0;
+const LEFT: f64 = 90.0;
 const PANEL_WIDTH: f64 = 270.0;
 const BAR_WIDTH_MAX: f64 = 160.0;
 const BAR: f64 = 14.0;
