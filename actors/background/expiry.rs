@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::background::{Delivered, StepReport};
+use cartwheel::background::{Delivered, ExpiryEntries, ExpiryScan, StepReport};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::replica::Action;
@@ -18,23 +18,13 @@ use super::local_records::LocalRecords;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most passes begin where the last one ended, since a read of removed entries is slow until their compaction. Once in so
-/// many passes, a pass begins at the start: a record may arrive after it has expired.
-const PASSES_PER_FULL_ONE: u32 = 30;
-
 /// A step deletes this many times as many records as the throttle allows deliveries: it needs no other node.
 const RECORDS_PER_DELIVERY: usize = 4;
 
-/// The most ranges that wait for a retry. The next full pass finds the others.
-const RETRIES_MAX: usize = 256;
-
 pub async fn expire(node: Arc<NodeContext>) {
-    let mut scan = Scan::default();
-    for pass in (0..PASSES_PER_FULL_ONE).cycle() {
+    let mut scan = ExpiryScan::default();
+    loop {
         tokio::time::sleep(PASS_INTERVAL).await;
-        if pass == 0 {
-            scan = Scan { next: index::expiry_entry(WallTime(0), &[]), retries: Vec::new() };
-        }
         // A restore ends by comparing the stored records with its backup.
         if node.ring().restoring().is_none()
             && let Some(now) = node.cluster_clock.certain()
@@ -45,24 +35,11 @@ pub async fn expire(node: Arc<NodeContext>) {
     }
 }
 
-/// The progress in the index of expiries since the last full pass.
-#[derive(Default)]
-struct Scan {
-    /// The first entry that no pass has read.
-    next: Bytes,
-    /// The ranges with registers, and their ages in passes. Only its proposer expires a register, which takes longer
-    /// after a failover (CONSENSUS.md), so these ranges are read again with exponential backoff.
-    retries: Vec<(Entries, u32)>,
-}
-
-/// A range of the index of expiries.
-type Entries = std::ops::Range<Bytes>;
-
 /// The result of a step, which expires the first entries of a range.
 struct Step {
     /// The position after these entries.
     next: Bytes,
-    registers: Option<Entries>,
+    registers: Option<ExpiryEntries>,
 }
 
 struct ExpiryPass<'a> {
@@ -73,26 +50,21 @@ struct ExpiryPass<'a> {
 }
 
 impl ExpiryPass<'_> {
-    async fn run(mut self, scan: &mut Scan) -> Result<(), RequestError> {
-        let until = index::expiry_entry(self.now, &[]);
-        // The clocks of a majority may have been ahead.
-        scan.next = scan.next.clone().min(until.clone());
-        let earlier = std::mem::take(&mut scan.retries);
-        while let Some(Step { next, registers }) = self.step(&(scan.next.clone()..until.clone())).await? {
-            scan.next = next;
-            let has_room = earlier.len() + scan.retries.len() < RETRIES_MAX;
-            scan.retries.extend(registers.filter(|_| has_room).map(|entries| (entries, 1)));
+    async fn run(mut self, scan: &mut ExpiryScan) -> Result<(), RequestError> {
+        scan.begin_pass(self.now);
+        while let Some(Step { next, registers }) = self.step(scan.unread()).await? {
+            scan.advance(next, registers);
         }
-        for (entries, age) in earlier {
-            if !age.is_power_of_two() || self.step(&entries).await?.is_some() {
-                scan.retries.push((entries, age + 1));
+        for entries in scan.due_retries() {
+            if self.step(&entries).await?.is_none() {
+                scan.end_retries(&entries);
             }
         }
         Ok(())
     }
 
     /// `None` if the range is empty, or the job is paused.
-    async fn step(&mut self, range: &Entries) -> Result<Option<Step>, RequestError> {
+    async fn step(&mut self, range: &ExpiryEntries) -> Result<Option<Step>, RequestError> {
         // Most passes find nothing, and need no permit.
         if self.read(range, 1).await?.is_empty() {
             return Ok(None);
@@ -131,7 +103,7 @@ impl ExpiryPass<'_> {
         is_register && target.owners().contains(&self.node.node)
     }
 
-    async fn read(&self, entries: &Entries, entries_max: usize) -> Result<Vec<Bytes>, RequestError> {
+    async fn read(&self, entries: &ExpiryEntries, entries_max: usize) -> Result<Vec<Bytes>, RequestError> {
         let range = Range::of_records(entries.start.clone(), entries.end.clone(), entries_max, RANGE_BYTES_MAX);
         let read = self.node.reader.read(Range { family: Family::Index, ..range }).await?;
         Ok(read.entries.into_iter().map(|(entry, _)| entry).collect())

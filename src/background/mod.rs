@@ -1,6 +1,7 @@
 //! The scheduler and the throttle of all background jobs (the Dynamo paper, 6.5).
 
 mod concurrency;
+mod expiry_scan;
 mod job;
 mod rate;
 mod scheduler;
@@ -8,6 +9,7 @@ mod throttle;
 
 pub use concurrency::RemoteLoad;
 pub use concurrency::{ClientLoad, ConcurrencyLimit, Delivered};
+pub use expiry_scan::{ExpiryEntries, ExpiryScan};
 pub use job::JobProgress;
 pub use job::{JobSetting, JobSettings};
 pub use rate::Rate;
