@@ -70,8 +70,8 @@ test-python: setup ## run the tests in Python: client, console, documents, OpenA
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/python test
 
-sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause or WITHOUT=Panics
-	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(ONLY),--only $(ONLY)) $(if $(WITHOUT),--without $(WITHOUT))
+sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause, WITH=Feeds or WITHOUT=Panics
+	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(ONLY),--only $(ONLY)) $(if $(WITH),--with $(WITH)) $(if $(WITHOUT),--without $(WITHOUT))
 
 sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hints filters by test name
 	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)

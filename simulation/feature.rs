@@ -59,6 +59,8 @@ pub enum Feature {
     ManyPartitions,
     /// Tombstone GC is so fast that the run waits until all tombstones are purged.
     TombstoneGc,
+    /// Any write fills a generation of origins, and the faults last until generations are closed among them.
+    Generations,
     /// After the faults, an operator follows the advice of `health` until the cluster is healthy, and joins a node.
     Recovery,
     /// Read repair and anti-entropy are off.
@@ -102,7 +104,8 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 5] = [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50), (Redis, 70)];
+const LATER_CHANCES: [(Feature, u64); 6] =
+    [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50), (Redis, 70), (Generations, 8)];
 
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
@@ -183,9 +186,13 @@ impl Features {
         if self.need_buckets() {
             self.0.insert(Values);
         }
-        for (feature, needed) in
-            [(Conditions, Files), (Redis, Registers), (Cancel, LayoutChanges), (Zones, LayoutChanges)]
-        {
+        for (feature, needed) in [
+            (Conditions, Files),
+            (Redis, Registers),
+            (Cancel, LayoutChanges),
+            (Zones, LayoutChanges),
+            (Generations, TombstoneGc),
+        ] {
             if !self.has(needed) {
                 self.0.remove(&feature);
             }

@@ -300,7 +300,8 @@ fn has_hints(fault_injector: &FaultInjector, simulation: &Simulation) -> bool {
 /// Every key was read from all its owners, and every node knows the same members.
 fn compare(fault_injector: &FaultInjector) {
     compare_owners(fault_injector, "at the end");
-    (1..=fault_injector.history.borrow().nodes).for_each(|node| fault_injector.check_store(node));
+    let nodes = fault_injector.history.borrow().nodes;
+    (1..=nodes).for_each(|node| fault_injector.check_store(node));
     if !fault_injector.members.agree() {
         fault_injector.trace.fail("the member lists differ at the end".to_owned());
     }

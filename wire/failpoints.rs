@@ -213,6 +213,10 @@ planted_bugs! {
     ConfirmAnyLeaf,
     /// A merge discards a version from a closed origin, but lets that version's history supersede a live value.
     TrustAClosedOrigin,
+    /// A node draws origins of the generation in its store, which may be an old copy, before a peer has confirmed it.
+    TrustAStoredGeneration,
+    /// A merge keeps a deleted value of a closed generation, since a recent write in its record replaces a live value.
+    SpareAClosedGeneration,
     /// A store that has lost its write-ahead logs keeps the slice clocks that cover the lost records.
     KeepClocksWithoutLogs,
     /// Later writes evict the dedup id of a retried write as if the write had not been retried.

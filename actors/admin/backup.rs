@@ -1,6 +1,7 @@
 //! Requests of backup and restore for the cluster metadata, and for records that are longer than a frame.
 
 use std::future::ready;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::message::client::BackupEnd;
@@ -11,23 +12,28 @@ use cartwheel::store::Durability;
 use tokio::sync::mpsc;
 
 use super::MetadataAdmin;
-use crate::bridge::Router;
+use crate::bridge::{Envelope, Router};
+use crate::runtime::StoreRebuild;
 use crate::shard::Requester;
 
 #[derive(Clone)]
-pub struct BackupAdmin(pub MetadataAdmin);
+pub struct BackupAdmin(pub MetadataAdmin, pub Arc<StoreRebuild>);
 
 impl BackupAdmin {
     pub fn routes(self, router: &mut Router) {
         let ring = self.0.layouts.ring.clone();
         router.route(move |_: MetadataExport| ready(Ok(ring.current().export_metadata())));
         let own = self.clone();
-        router.route_command(move |begin, envelope| Self(own.0.on_behalf_of(&envelope)).begin(begin, envelope.wait));
+        router.route_command(move |begin, envelope| own.on_behalf_of(&envelope).begin(begin, envelope.wait));
         let own = self.clone();
-        router.route_command(move |end, envelope| Self(own.0.on_behalf_of(&envelope)).end(end, envelope.wait));
+        router.route_command(move |end, envelope| own.on_behalf_of(&envelope).end(end, envelope.wait));
         let own = self.clone();
-        router.route_command(move |BackupEnd {}, envelope| Self(own.0.on_behalf_of(&envelope)).record(envelope.wait));
+        router.route_command(move |BackupEnd {}, envelope| own.on_behalf_of(&envelope).record(envelope.wait));
         router.route(move |merge| self.clone().merge(merge));
+    }
+
+    fn on_behalf_of(&self, envelope: &Envelope) -> Self {
+        Self(self.0.on_behalf_of(envelope), Arc::clone(&self.1))
     }
 
     async fn record(self, wait: Duration) -> Result<(), RequestError> {
@@ -38,7 +44,8 @@ impl BackupAdmin {
 
     async fn begin(self, begin: RestoreBegin, wait: Duration) -> Result<(), RequestError> {
         self.0.refresh("restores").await?;
-        let revised = self.0.revise(wait, |ring| ring.with_restore(&begin));
+        let generation = self.1.stored_generation();
+        let revised = self.0.revise(wait, |ring| ring.with_restore(&begin, generation));
         revised.await.map(drop)
     }
 

@@ -69,6 +69,7 @@ pub struct StatusAdmin {
     pub watches: Arc<SharedStats<OutcomeCounters>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
+    pub slice_clock_origins: Snapshot<u64>,
     /// The rebuild of the store.
     pub rebuild: Arc<StoreRebuild>,
     pub extensions: Vec<Inspection>,
@@ -215,6 +216,7 @@ impl StatusAdmin {
             coordinators,
             replicas,
             scrubbed: **self.scrubbed.read(),
+            slice_clock_origins: **self.slice_clock_origins.read(),
             disk: self.disk(),
             lists: *self.lists.lock(),
             watches: *self.watches.lock(),

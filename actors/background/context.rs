@@ -48,6 +48,8 @@ pub struct NodeContext {
 pub struct Published {
     /// From `GcActor`: the GC watermark per slice. Tombstones at or below the watermark can be purged.
     pub gc_watermark: Snapshot<SliceClocks>,
+    /// From `GcActor`: the origins in the longest slice clock.
+    pub slice_clock_origins: Snapshot<u64>,
     /// From `TransferActor`: the old owners that this node has transferred slices from.
     pub rebalance: Snapshot<Rebalance>,
     /// From cleanup: the newest stable epoch in which this node was fully drained; 0 while records remain.

@@ -230,7 +230,7 @@ impl Exchanges<'_> {
         let roots = TreeRoots { owner: self.0.node, age, complete_as_of };
         let call = self.0.peers.call_within(peer, roots, REPLY_TIMEOUT);
         let there: TreeRootsRead = call.await?;
-        self.0.rebuild.heard(peer, there.state);
+        self.0.rebuild.heard(peer, there.state, there.generation);
         let slices = self.0.ring().slices_of(self.0.node, self.0.node);
         let read = self.0.shards.read_slices(&slices).await?;
         let origins = read.iter().map(|read| read.origin).collect();

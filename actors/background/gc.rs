@@ -61,7 +61,7 @@ pub(super) struct Collect {
 impl GcActor {
     pub fn new(node: Arc<NodeContext>) -> Self {
         let grace = Duration::from_millis(node.config.max_write_age_ms.into());
-        let collector = Collector::new(node.node, grace);
+        let collector = Collector::new(node.node, grace, node.config.generation_origins);
         Self { node, collector }
     }
 
@@ -110,12 +110,18 @@ impl Handler<ExchangeEnded> for GcActor {
 
     fn handle(&mut self, ended: ExchangeEnded, _: &mut Self::Context) {
         let ring = self.follow();
+        let origins = ended.exchanged.own.values().map(|clock| clock.dots().len() as u64);
+        self.node.published.slice_clock_origins.replace(origins.max().unwrap_or(0));
         if self.node.is_paused(JobKind::Gc) || ring.restoring().is_some() {
             return;
         }
         if let Some(round) = self.collector.exchanged(&ring, ended.peer, ended.began, ended.exchanged) {
             Exchanges(&self.node).join_clocks(&round.closed, &round.own_origins);
             self.node.published.gc_watermark.replace(round.watermark);
+            self.node.shards.forget_origins(round.oldest_open);
+            if let Some(generation) = round.next_generation {
+                self.node.rebuild.begin_generation(generation);
+            }
         }
         self.report_wait();
     }

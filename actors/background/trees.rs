@@ -53,8 +53,9 @@ impl Trees<'_> {
                 stands_in.push(slice);
             }
         }
+        let rebuild = &self.0.rebuild;
         Ok(TreeRootsRead::new(
-            (as_of, self.0.rebuild.state().since(was_rebuilding), ring.layout().view()),
+            (as_of, rebuild.state().since(was_rebuilding), ring.layout().view(), rebuild.stored_generation()),
             origins_digest,
             origins,
             slices,
@@ -89,7 +90,7 @@ impl Trees<'_> {
     /// A digest of the shards' origins, which changes whenever this node may have lost a record.
     pub(super) fn origins_digest(self) -> u64 {
         let origins = self.0.shards.replica_states.iter().map(|state| state.origin());
-        origins.fold(0, |sum, origin| sum.wrapping_add(origin.0))
+        origins.fold(0, |sum, origin| sum.wrapping_add(origin.nonce()))
     }
 
     /// Clears the dirty slices that were marked for an owner before a given time. A slice marked concurrently may be

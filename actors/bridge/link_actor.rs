@@ -195,6 +195,7 @@ impl LinkTask {
                 settings: own.settings.clone(),
                 state: self.parts.rebuild.state(),
                 remembered: self.parts.rebuild.remembered(self.link.peer),
+                generation: self.parts.rebuild.stored_generation(),
             },
             login: None,
         };
@@ -218,7 +219,7 @@ impl LinkTask {
             return Err(LinkError::WrongNode { wanted, found });
         }
         let rebuild = &self.parts.rebuild;
-        rebuild.heard(welcome.node, welcome.state);
+        rebuild.heard(welcome.node, welcome.state, welcome.generation);
         rebuild.check_age(welcome.node, welcome.remembered);
         Ok(welcome)
     }

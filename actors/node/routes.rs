@@ -54,7 +54,7 @@ impl Routes<'_> {
             passwords: self.auth.passwords.clone(),
         }
         .routes(&mut router);
-        BackupAdmin(metadata.clone()).routes(&mut router);
+        BackupAdmin(metadata.clone(), Arc::clone(&self.background.rebuild)).routes(&mut router);
         metadata.routes(&mut router);
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);
@@ -156,6 +156,7 @@ impl Routes<'_> {
             tls: self.options.runtime.tls.clone(),
             rebuild: Arc::clone(&self.background.rebuild),
             scrubbed: self.background.published.scrubbed.clone(),
+            slice_clock_origins: self.background.published.slice_clock_origins.clone(),
             extensions: self.extensions.inspections(&self.options.runtime.shards),
         }
     }

@@ -1,7 +1,7 @@
 //! The rebuild state of the store, shared by all code that serves reads or learns the state of the peers' stores.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
@@ -14,6 +14,7 @@ use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, SliceId, StoreAge, StoreError};
 use cartwheel::transfer::{Completeness, SliceState, StoreState};
+use cartwheel::version::Generation;
 
 use super::{Locked, Runtime, Snapshot, read_metadata};
 
@@ -32,6 +33,8 @@ pub struct StoreRebuild {
     completeness: Arc<Locked<Completeness>>,
     /// A lock-free copy of the rebuild flag, for the shards to read. The copy is written only under the lock.
     is_rebuilding: AtomicBool,
+    /// A like copy of the generation of new origins.
+    generation: AtomicU16,
     /// Whether the store had a record at the start, or a record was queued since.
     has_records: AtomicBool,
 }
@@ -55,6 +58,7 @@ impl StoreRebuild {
             ring: ring.clone(),
 
             is_rebuilding: AtomicBool::new(completeness.is_rebuilding()),
+            generation: AtomicU16::new(completeness.generation().0),
             has_records: AtomicBool::new(has_records),
             completeness: Arc::new(Locked::new(completeness)),
         })
@@ -129,8 +133,26 @@ impl StoreRebuild {
     }
 
     /// Notes that a peer has connected.
-    pub fn heard(&self, peer: NodeId, state: RebuildState) {
-        self.completeness.lock().progress.heard(peer, state);
+    pub fn heard(&self, peer: NodeId, state: RebuildState, generation: Generation) {
+        self.change(|store| {
+            store.progress.heard(peer, state);
+            store.hear_generation(generation, state);
+        });
+    }
+
+    /// The generation of new origins.
+    pub fn generation(&self) -> Generation {
+        Generation(self.generation.load(Ordering::Relaxed))
+    }
+
+    /// The generation that this node reports to its peers.
+    pub fn stored_generation(&self) -> Generation {
+        self.completeness.lock().store_state.generation
+    }
+
+    /// Begins a generation. The next exchange saves it, and the peers learn it from their exchanges.
+    pub fn begin_generation(&self, generation: Generation) {
+        self.change(|store| store.store_state.generation = store.store_state.generation.max(generation));
     }
 
     /// Records the force-removed members, so that a rebuild does not wait for those members.
@@ -216,6 +238,7 @@ impl StoreRebuild {
         let mut completeness = self.completeness.lock();
         let outcome = change(&mut completeness);
         self.is_rebuilding.store(completeness.is_rebuilding(), Ordering::Relaxed);
+        self.generation.store(completeness.generation().0, Ordering::Relaxed);
         outcome
     }
 }

@@ -148,11 +148,11 @@ async fn shake_hands(
     };
     match peer_kind {
         PeerKind::Client(_) => Handshake::Client(reader, caller, welcome(None)),
-        PeerKind::Node { node: peer, incarnation, address, state, remembered, .. } => {
+        PeerKind::Node { node: peer, incarnation, address, state, remembered, generation, .. } => {
             match check_duplicate(services, peer, incarnation, address).await {
                 Err(error) => Handshake::Refused(reader, refusal(error)),
                 Ok(()) => {
-                    services.rebuild.heard(peer, state);
+                    services.rebuild.heard(peer, state, generation);
                     // Check for a rollback of the store before this node serves any read from this peer.
                     services.rebuild.check_age(peer, remembered);
                     Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
@@ -239,6 +239,7 @@ fn welcome(services: &Services, peer: Option<NodeId>, version: u16) -> Welcome {
         time_unverified: services.cluster_clock.verified().is_none(),
         state: services.rebuild.state(),
         remembered: peer.and_then(|peer| services.rebuild.remembered(peer)),
+        generation: services.rebuild.stored_generation(),
     }
 }
 

@@ -170,12 +170,13 @@ impl ReplicaActor {
         }
     }
 
-    /// Refreshes the time, the disk usage, the hint quota, the GC watermark and the feeds for a burst.
+    /// Refreshes the time, the disk usage, the hint quota, the generation, the GC watermark and the feeds for a burst.
     fn update(&mut self) {
         let now = self.parts.runtime.clock.wall();
         let disk = self.parts.runtime.store.disk_usage();
         self.machine.update_disk(disk);
         self.machine.update_rebuild(self.parts.rebuild.is_rebuilding());
+        self.machine.update_generation(self.parts.rebuild.generation());
         match DiskUsage::reaches(disk, DiskPressure::Low) {
             Some(_) => self.machine.update_hints(now, &Arc::default()),
             None => self.machine.update_hints(now, &self.parts.hint_quota.read()),

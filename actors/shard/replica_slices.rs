@@ -10,10 +10,11 @@ use cartwheel::message::client::RequestError;
 use cartwheel::node::ShardId;
 use cartwheel::replica::{Effect, Replica};
 use cartwheel::store::{Batch, DirtySlice, SliceId};
-use cartwheel::version::Origin;
+use cartwheel::version::{Generation, Origin};
 
 use super::dispatcher::ShardDispatcher;
 use super::replica::{ReplicaActor, Requester};
+use crate::runtime::post;
 
 /// A replica, as a background job sees it for one step.
 pub(crate) struct AtReplica<'a> {
@@ -33,6 +34,8 @@ impl<T: 'static> Handler<Run<T>> for ReplicaActor {
     type Result = Option<T>;
 
     fn handle(&mut self, Run(run): Run<T>, _: &mut Self::Context) -> Option<T> {
+        // An idle shard must enter a new generation too: its origin would keep the old generations open.
+        self.machine.update_generation(self.parts.rebuild.generation());
         let at = AtReplica { shard: self.parts.shard, machine: &mut self.machine, effects: &mut self.effects };
         let result = self.startup.is_none().then(|| run(at))?;
         self.flush();
@@ -42,7 +45,7 @@ impl<T: 'static> Handler<Run<T>> for ReplicaActor {
 
 /// A consistent snapshot of slices.
 pub struct SlicesRead {
-    /// The origin of the shard's next dot. If the origin changes later, the shard may have lost a record.
+    /// The origin of the shard's next dot. If its nonce changes later, the shard may have lost a record.
     pub origin: Origin,
     /// Each slice with its Merkle root hash and its slice clock.
     pub slices: Vec<(SliceId, Option<Sum>, SliceClock)>,
@@ -82,6 +85,13 @@ impl ShardDispatcher {
     /// Writes entries that belong to no record, unless the first replica is starting.
     pub async fn write_entries(&self, entries: Batch) {
         let _ = self.replicas[0].send(Run(Box::new(|at| at.machine.write_entries(entries, at.effects)))).await;
+    }
+
+    /// Makes the replicas forget this node's origins of closed generations. A replica that is starting does so later.
+    pub fn forget_origins(&self, oldest_open: Generation) {
+        for replica in self.replicas.iter() {
+            post(replica, Run(Box::new(move |at| at.machine.forget_origins(oldest_open, at.effects))));
+        }
     }
 
     /// Reads the root hashes and clocks of slices, shard by shard.

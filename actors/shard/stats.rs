@@ -85,7 +85,7 @@ impl ReplicaState {
         self.has_unwritten.store(has_unwritten, Ordering::SeqCst);
     }
 
-    /// The origin of the next dot, which changes whenever the replica may have lost a record.
+    /// The origin of the next dot, whose nonce changes whenever the replica may have lost a record.
     pub fn origin(&self) -> Origin {
         Origin(self.origin.load(Ordering::SeqCst))
     }

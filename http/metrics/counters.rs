@@ -22,7 +22,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 30] = [
+pub const METRICS: [Metric; 31] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
@@ -172,6 +172,12 @@ pub const METRICS: [Metric; 30] = [
         help: "Origins created: one per shard start, and one for each record that a shard may have lost.",
         kind: MetricType::Counter,
         samples: |node| one(node.replicas.origins),
+    },
+    Metric {
+        name: "slice_clock_origins",
+        help: "Origins in the longest slice clock.",
+        kind: MetricType::Gauge,
+        samples: |node| one(node.slice_clock_origins),
     },
     Metric {
         name: "actor_restarts",

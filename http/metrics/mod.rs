@@ -90,6 +90,7 @@ mod tests {
             coordinators,
             replicas: ReplicaCounters::default(),
             scrubbed: None,
+            slice_clock_origins: 0,
             disk: Some(DiskUsage { data_bytes: 300, free_bytes: 700, reserve_bytes: 100 }),
             lists: OutcomeCounters::default(),
             watches: OutcomeCounters::default(),

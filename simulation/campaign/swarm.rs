@@ -35,6 +35,11 @@ const WORK_AGAIN: Duration = secs(2);
 /// The time in which origins are closed, and all tombstones and dedup ids are purged.
 const SETTLING: Duration = secs(180);
 
+/// Closing the first generation takes six GC rounds, so such runs are long, and their faults and writes are sparse.
+const LONG_RUN: Duration = secs(150);
+const LONG_PAUSE_MAX: Duration = secs(8);
+const LONG_SHIFTS_EVERY: Duration = secs(10);
+
 /// The run of a seed with the features that the seed draws.
 pub fn simulation(seed: u64) -> Simulation {
     simulation_with(seed, &Features::draw(seed))
@@ -46,7 +51,8 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     let features = &mut features.clone();
     features.need_buckets();
     features.need_keys();
-    let simulation = cluster(seed, features).named("mix").at_most(secs(300));
+    let longer = if features.has(Feature::Generations) { LONG_RUN } else { Duration::ZERO };
+    let simulation = cluster(seed, features).named("mix").at_most(secs(300) + longer);
     let mix = faults(seed, features, simulation.all_nodes());
     let (until, founding) = (mix.ends(), simulation.nodes);
     let mut simulation = simulation.faults(mix);
@@ -89,6 +95,7 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
     let (has_gc, gossips_fast) = (features.has(Feature::TombstoneGc), needs_a_spare || dice.one_in(2));
     let has_redis = features.has(Feature::Redis);
     let has_http = features.has(Feature::Http);
+    let has_generations = features.has(Feature::Generations);
     let mut simulation = Simulation::from_seed(seed)
         .nodes(nodes)
         .joining(needs_a_spare.into())
@@ -111,6 +118,9 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
                 config.repair.interval_ms = REPAIR_INTERVAL_MS;
                 config.repair.max_write_age_ms = MAX_WRITE_AGE_MS;
             }
+            if has_generations {
+                config.repair.generation_origins = 0;
+            }
         });
     simulation.alone = alone;
     simulation.settles_within = has_gc.then_some(SETTLING);
@@ -125,6 +135,9 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
         .panics(features.has(Feature::Panics))
         .until(secs(*dice.pick(&[10, 20, 20, 30])))
         .pause_max(millis(*dice.pick(&[700, 1_500, 1_500, 4_000])));
+    if features.has(Feature::Generations) {
+        mix = mix.until(LONG_RUN).pause_max(LONG_PAUSE_MAX);
+    }
     for kind in FaultKind::ALL {
         // Every weight is drawn, so that a run without one feature keeps the rates of the others.
         let weight = dice.between(1, 9);
@@ -142,6 +155,11 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
 /// When the clients work: during the faults, and again once tombstones are purged.
 fn shifts(until: Duration, features: &Features) -> Vec<Range<Duration>> {
     let again = features.has(Feature::TombstoneGc).then_some(until + REST..until + REST + WORK_AGAIN);
+    if features.has(Feature::Generations) {
+        let starts = (2..).map(|shift| LONG_SHIFTS_EVERY * shift).take_while(|start| *start < until);
+        let later = starts.map(|start| start..start + WORK_AGAIN);
+        return iter::once(secs(0)..LONG_SHIFTS_EVERY).chain(later).chain(again).collect();
+    }
     iter::once(secs(0)..until).chain(again).collect()
 }
 /// Quorums that meet each other, as n, r and w. A write needs two owners at least: what destroys

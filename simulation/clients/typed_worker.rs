@@ -396,7 +396,7 @@ impl TypedLoad {
             has_http: features.has(Feature::Http),
             has_redis: features.has(Feature::Redis),
             has_conditions: features.has(Feature::Conditions),
-            rest_ms_max: *dice.pick(&[30, 100, 300]),
+            rest_ms_max: *dice.pick(if features.has(Feature::Generations) { &[1_000] } else { &[30, 100, 300] }),
             until,
         })
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel::key::BucketId;
 use cartwheel::layout::LayoutState;
 use cartwheel::store::StoredKey;
-use cartwheel::version::{Dot, History, Record};
+use cartwheel::version::{Dot, Generation, History, Record};
 
 use super::FaultInjector;
 use crate::cluster::name;
@@ -75,6 +75,9 @@ impl FaultInjector {
                 continue;
             };
             let clock = clocks.of(stored.slice());
+            if clock.oldest_open() > Generation(0) {
+                self.history.borrow_mut().happened("a store with a closed generation");
+            }
             // A closed origin also covers writes that no store has kept.
             let is_claimed = |dot: Dot| clock.covers(dot) && clock.up_to(dot.origin) < u64::MAX;
             let is_lacking = |dot: Dot| !record.history().contains(dot) && !of_key.was_replaced(dot);

@@ -266,6 +266,7 @@ mod tests {
             settings,
             state: RebuildState::Complete,
             remembered: None,
+            generation: Default::default(),
         }
     }
 

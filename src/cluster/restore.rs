@@ -1,11 +1,13 @@
 //! The cluster metadata in a backup, and the metadata revisions that begin and end a restore (decision 80).
 
 use crate::bucket::{Bucket, is_plain_name};
+use crate::gc::closable_before;
 use crate::layout::{Epoch, Metadata};
 use crate::limits::{BUCKETS_MAX, N_MAX};
 use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin};
 use crate::ring::Ring;
 use crate::time::WallTime;
+use crate::version::Generation;
 
 impl Ring {
     pub fn export_metadata(&self) -> ExportedMetadata {
@@ -36,8 +38,9 @@ impl Ring {
         self.restoring().map_or(Ok(()), |backup| Err(RequestError::Restoring { backup: backup.clone() }))
     }
 
-    /// The layout with the buckets and users of a backup; `None` if the layout has them already.
-    pub fn with_restore(&self, begin: &RestoreBegin) -> Result<Option<Epoch>, RequestError> {
+    /// The layout with the buckets and users of a backup; `None` if the layout has them already. `generation` is
+    /// the current generation of origins.
+    pub fn with_restore(&self, begin: &RestoreBegin, generation: Generation) -> Result<Option<Epoch>, RequestError> {
         let epoch = &self.layout.state().epoch;
         let mut next = epoch.metadata.clone();
         let refuse = |cause| Err(RequestError::LayoutRefused { cause });
@@ -50,6 +53,10 @@ impl Ring {
             }
             Some(other) if other != begin.backup => {
                 return refuse(format!("the restore of the backup {other} is unfinished: resume it"));
+            }
+            // The records of a backup keep their origins, and owners discard the values of closed generations.
+            None if closable_before(generation) > Generation(0) => {
+                return refuse("this cluster has been in use: restore into a new cluster".to_owned());
             }
             _ => {}
         }
@@ -139,12 +146,12 @@ mod tests {
     #[test]
     fn a_restore_keeps_bucket_ids_and_existing_users_and_refuses_requests_until_it_ends() {
         let new = new_cluster();
-        let ring = after(&new, new.with_restore(&begin("one", 7)).unwrap());
+        let ring = after(&new, new.with_restore(&begin("one", 7), Generation(1)).unwrap());
         assert_eq!(ring.bucket("carts").unwrap().id, BucketId(7));
         assert_eq!(ring.users().get("admin"), new.users().get("admin"));
         assert!(ring.users().get("shop").unwrap().password.is_some());
         assert_eq!(ring.check_not_restoring(), Err(RequestError::Restoring { backup: "one".to_owned() }));
-        assert_eq!(ring.with_restore(&begin("one", 7)), Ok(None));
+        assert_eq!(ring.with_restore(&begin("one", 7), Generation(1)), Ok(None));
         assert_eq!(ring.without_restore("other"), None);
         let ring = after(&ring, ring.without_restore("one"));
         assert_eq!(ring.check_not_restoring(), Ok(()));
@@ -153,9 +160,15 @@ mod tests {
     #[test]
     fn a_running_restore_refuses_another_backup_and_a_conflicting_bucket_id() {
         let new = new_cluster();
-        let ring = after(&new, new.with_restore(&begin("one", 7)).unwrap());
-        let refusal = |backup, id| ring.with_restore(&begin(backup, id)).unwrap_err();
+        let ring = after(&new, new.with_restore(&begin("one", 7), Generation(1)).unwrap());
+        let refusal = |backup, id| ring.with_restore(&begin(backup, id), Generation(1)).unwrap_err();
         assert!(matches!(refusal("other", 7), RequestError::LayoutRefused { .. }));
         assert!(matches!(refusal("one", 8), RequestError::BucketExists { .. }));
+    }
+
+    #[test]
+    fn a_cluster_that_may_have_closed_a_generation_refuses_a_restore() {
+        let refusal = new_cluster().with_restore(&begin("one", 7), Generation(2)).unwrap_err();
+        assert!(refusal.to_string().contains("restore into a new cluster"), "{refusal}");
     }
 }

@@ -260,6 +260,14 @@ pub struct RepairSection {
     pub slow_request_ms: u32,
     /// The longest delay after a rebalance step, as a multiple of the step's duration.
     pub rebalance_delay_factor: u32,
+    /// The origins for each owner of a slice that fill a generation. Not a setting: only tests lower it.
+    #[doc(hidden)]
+    #[serde(skip, default = "generation_origins")]
+    pub generation_origins: u16,
+}
+
+fn generation_origins() -> u16 {
+    crate::gc::GENERATION_ORIGINS
 }
 
 /// The timestamps of last-writer-wins buckets.

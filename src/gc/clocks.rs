@@ -22,7 +22,7 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::ShardId;
 use crate::store::{Batch, Family, SliceId};
 use crate::util::UnorderedMap;
-use crate::version::{Dot, History, Origin};
+use crate::version::{Dot, Generation, History, Origin, VersionVector};
 
 /// The writes that a shard has processed in each slice that its node owns.
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ pub struct Clocks {
     shard: ShardId,
     shards: u16,
     /// The last dot that this shard has minted from each origin. The writes of all earlier dots are stored as well.
-    own: SliceClock,
+    own: VersionVector,
     /// The last dots that any shard of the node had minted before this start.
     earlier: Vec<(ShardId, u16, Dot)>,
     /// The origins from which this shard has minted a dot in any batch so far.
@@ -59,7 +59,7 @@ struct Entry {
 /// The changes that batches make to the clocks.
 #[derive(Debug, Default)]
 pub struct ClockChange {
-    own: SliceClock,
+    own: VersionVector,
     slices: Vec<(SliceId, Entry)>,
 }
 
@@ -121,6 +121,11 @@ impl Clocks {
         joined.is_some_and(|joined| joined.covers(dot)) || self.own(slice).any(covers)
     }
 
+    /// The oldest generation that the clock of a slice has not closed.
+    pub fn oldest_open(&self, slice: SliceId) -> Generation {
+        self.slices.get(&slice).map_or_else(Generation::default, |entry| entry.joined.oldest_open())
+    }
+
     /// The whole clock of a slice.
     pub fn of(&self, slice: SliceId) -> SliceClock {
         let entry = self.slices.get(&slice);
@@ -133,15 +138,13 @@ impl Clocks {
     pub fn claims(&self, slice: SliceId, history: &History) -> bool {
         let newest = self.changed.get(&slice).or(self.pending.get(&slice)).or(self.slices.get(&slice));
         let is_lost = |origin: &&Origin| newest.is_some_and(|entry| entry.lost.contains(*origin));
-        let own = self.origins.iter().filter(|origin| !is_lost(origin)).copied();
-        let joined = newest.into_iter().flat_map(|entry| entry.joined.dots());
-        let mut origins = own.chain(joined.map(|dot| dot.origin));
-        origins.any(|origin| history.knows(origin))
+        let mut own = self.origins.iter().filter(|origin| !is_lost(origin));
+        own.any(|origin| history.knows(*origin)) || newest.is_some_and(|entry| entry.joined.shares_origin(history))
     }
 
     /// Notes that the open batch has the record of a newly minted dot.
     pub fn minted(&mut self, dot: Dot) {
-        debug_assert!(!self.own.covers(dot), "the clock covers {dot} before it is written");
+        debug_assert!(self.own.get(dot.origin) < Some(dot.counter), "the clock covers {dot} before it is written");
         debug_assert!(
             self.minted.is_none_or(|last| last.origin != dot.origin || last.counter < dot.counter),
             "{dot} is minted after {:?}",
@@ -149,7 +152,7 @@ impl Clocks {
         );
         self.minted = Some(dot);
         if failpoints::is_planted(PlantedBug::AdvanceClockBeforeWrite) {
-            self.own.cover(dot);
+            self.own.raise(dot);
         }
         self.origins.insert(dot.origin);
     }
@@ -173,6 +176,21 @@ impl Clocks {
         self.changed.insert(slice, entry);
     }
 
+    /// Forgets this node's origins of the generations before `oldest_open`, which the clocks of all its slices have
+    /// closed. Returns the deletions of their stored entries.
+    pub fn forget_before(&mut self, oldest_open: Generation) -> Batch {
+        let is_closed = |origin: Origin| origin.generation() < oldest_open;
+        let own = self.own.dots().map(|dot| (self.shard, self.shards, dot));
+        let mut deletions = Batch::new();
+        for (shard, shards, dot) in own.chain(self.earlier.iter().copied()).filter(|(.., dot)| is_closed(dot.origin)) {
+            deletions.delete(Family::Meta, ClockKey::Own(shard, shards, dot.origin).to_bytes());
+        }
+        self.own.retain(|dot| !is_closed(dot.origin));
+        self.earlier.retain(|(.., dot)| !is_closed(dot.origin));
+        self.origins.retain(|origin| !is_closed(*origin));
+        deletions
+    }
+
     /// Whether a synced batch would advance any clock.
     pub fn are_behind(&self) -> bool {
         self.minted.is_some() || !self.changed.is_empty() || !self.written.is_empty()
@@ -180,12 +198,12 @@ impl Clocks {
 
     /// Adds the changed clock entries to the batch of the records.
     pub fn write(&mut self, batch: &mut Batch) -> ClockChange {
-        let mut own = SliceClock::default();
+        let mut own = VersionVector::default();
         if let Some(dot) = self.minted.take() {
             let key = ClockKey::Own(self.shard, self.shards, dot.origin).to_bytes();
             let counter = Bytes::copy_from_slice(&dot.counter.to_be_bytes());
             batch.put(Family::Meta, key, counter);
-            own.cover(dot);
+            own.raise(dot);
         }
         let slices: Vec<_> = std::mem::take(&mut self.changed).into_iter().collect();
         for (slice, entry) in &slices {
@@ -198,13 +216,13 @@ impl Clocks {
 
     /// Notes the clock changes of a committed batch. They take effect once this batch or a later batch is synced.
     pub fn committed(&mut self, change: ClockChange, is_synced: bool) {
-        self.written.own.join(&change.own);
+        change.own.dots().for_each(|dot| self.written.own.raise(dot));
         self.written.slices.extend(change.slices);
         if !is_synced {
             return;
         }
         let written = std::mem::take(&mut self.written);
-        self.own.join(&written.own);
+        written.own.dots().for_each(|dot| self.own.raise(dot));
         for (slice, written) in written.slices {
             if self.pending.get(&slice) == Some(&written) {
                 self.pending.remove(&slice);

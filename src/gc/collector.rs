@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::generations::next_if_full;
 use super::{GcRounds, OriginClosing, SliceClocks};
 use crate::layout::View;
 use crate::membership::MemberList;
@@ -10,7 +11,7 @@ use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::time::Moment;
-use crate::version::Origin;
+use crate::version::{Generation, Origin};
 
 /// The most origins that are queued for closing between two GC rounds. A later scrub pass finds the others again.
 const AWAITED_ORIGINS_MAX: usize = 256;
@@ -19,6 +20,7 @@ const AWAITED_ORIGINS_MAX: usize = 256;
 pub struct Collector {
     node: NodeId,
     grace: Duration,
+    generation_origins: u16,
     /// The layout view and the peers for which the GC rounds are valid.
     following: Option<(View, Vec<NodeId>)>,
     pub rounds: GcRounds,
@@ -33,16 +35,22 @@ pub struct GcRound {
     pub watermark: SliceClocks,
     /// Clocks that cover all dots of the origins that are closed now.
     pub closed: SliceClocks,
-    /// The origins of this node's shards. `closed` is valid only while these origins stay the same.
+    /// The origins of this node's shards. `closed` is valid only while their nonces stay the same.
     pub own_origins: Vec<Origin>,
+    /// The oldest generation that is open in any slice of this node.
+    pub oldest_open: Generation,
+    /// The generation that the cluster should begin, if the current generation is full.
+    pub next_generation: Option<Generation>,
 }
 
 impl Collector {
-    /// `grace` is the maximum write age, our `gc_grace`.
-    pub fn new(node: NodeId, grace: Duration) -> Self {
+    /// `grace` is the maximum write age, our `gc_grace`. `generation_origins` origins for each owner of a slice fill a
+    /// generation.
+    pub fn new(node: NodeId, grace: Duration, generation_origins: u16) -> Self {
         Self {
             node,
             grace,
+            generation_origins,
             following: None,
             rounds: GcRounds::new(grace, []),
             closing: OriginClosing::default(),
@@ -78,9 +86,13 @@ impl Collector {
         }
         self.closing.exchanged(&exchanged);
         let own_origins = exchanged.own_origins.clone();
+        let oldest_open = exchanged.own.values().map(|clock| clock.oldest_open()).min().unwrap_or_default();
         let others = |slice| ring.other_owners(slice, self.node);
         let watermark = self.rounds.exchanged(peer, began, exchanged, &others)?;
         let awaited = std::mem::take(&mut self.awaited);
-        Some(GcRound { closed: self.closing.round_ended(&watermark, &awaited), watermark, own_origins })
+        let closed = self.closing.round_ended(&watermark, &awaited);
+        let current = own_origins.iter().map(|origin| origin.generation()).max();
+        let next_generation = current.and_then(|current| next_if_full(current, &watermark, self.generation_origins));
+        Some(GcRound { watermark, closed, own_origins, oldest_open, next_generation })
     }
 }

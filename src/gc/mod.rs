@@ -5,6 +5,7 @@
 
 mod clocks;
 mod collector;
+mod generations;
 mod origins;
 mod slice_clock;
 mod tombstones;
@@ -13,6 +14,7 @@ mod watermark;
 pub use clocks::ClockKey;
 pub use clocks::{ClockChange, Clocks};
 pub use collector::{Collector, GcRound};
+pub use generations::{GENERATION_ORIGINS, closable_before};
 pub use origins::OriginClosing;
 pub use slice_clock::SliceClock;
 pub(crate) use tombstones::is_below_watermark;

@@ -10,41 +10,69 @@
 //! A clock covers the writes that an owner has coordinated, but neither the writes of a fallback nor writes that their
 //! coordinator lost in a power failure. Each step above is a whole round of [`GcRounds`](super::GcRounds), which begins
 //! by waiting for the maximum write age, so no message outlasts a step.
+//!
+//! The same steps close all origins of the old generations at once, which bounds the clocks (decision 45).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::generations::closable_before;
 use super::{SliceClock, SliceClocks};
 use crate::failpoints::{self, PlantedBug};
 use crate::repair::Exchanged;
 use crate::store::SliceId;
-use crate::version::{Dot, Origin};
+use crate::version::{Dot, Generation, Origin};
 
 /// The number of GC rounds that an origin must pass before it is closed.
 const ROUNDS: u8 = 3;
 
+/// The origins that one sequence of GC rounds closes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Closable {
+    Origin(Origin),
+    GenerationsBefore(Generation),
+}
+
+impl Closable {
+    /// Whether an origin that a shard uses keeps these origins open.
+    fn is_blocked_by(self, in_use: Origin) -> bool {
+        match self {
+            Self::Origin(origin) => origin == in_use,
+            Self::GenerationsBefore(oldest_open) => closable_before(in_use.generation()) < oldest_open,
+        }
+    }
+
+    fn close_in(self, clock: &mut SliceClock) {
+        match self {
+            Self::Origin(origin) => clock.cover(Dot { origin, counter: u64::MAX }),
+            Self::GenerationsBefore(oldest_open) => clock.close_before(oldest_open),
+        }
+    }
+}
+
 /// The origins that will be closed.
 #[derive(Debug, Default)]
 pub struct OriginClosing {
-    /// The origins of this node's shards. If these origins change, a shard may have lost a record.
+    /// The origins of this node's shards. If their nonces change, a shard may have lost a record.
     own: Vec<Origin>,
     /// The number of GC rounds that each origin has passed, by slice.
-    passed: BTreeMap<(SliceId, Origin), u8>,
+    passed: BTreeMap<(SliceId, Closable), u8>,
 }
 
 impl OriginClosing {
     /// Notes a finished exchange. An origin stays open while a shard uses it. An origin also stays open in each slice
     /// for which the peer holds records as a fallback, or has records that this node lacks.
     pub fn exchanged(&mut self, exchanged: &Exchanged) {
-        if self.own != exchanged.own_origins {
-            self.own.clone_from(&exchanged.own_origins);
+        let nonce = |origin: &Origin| origin.nonce();
+        if !self.own.iter().map(nonce).eq(exchanged.own_origins.iter().map(nonce)) {
             self.passed.clear();
         }
+        self.own.clone_from(&exchanged.own_origins);
         if failpoints::is_planted(PlantedBug::CloseOriginInUse) {
             return;
         }
-        let in_use: BTreeSet<_> = self.own.iter().chain(&exchanged.origins).copied().collect();
-        self.passed.retain(|(_, origin), _| !in_use.contains(origin));
+        let in_use = || self.own.iter().chain(&exchanged.origins);
+        self.passed.retain(|(_, closable), _| !in_use().any(|origin| closable.is_blocked_by(*origin)));
         let Exchanged { clocks, complete, .. } = exchanged;
         for ((slice, _), passed) in &mut self.passed {
             let lacks = clocks.contains_key(slice) && !complete.contains_key(slice);
@@ -60,18 +88,19 @@ impl OriginClosing {
     /// Closes an origin in all slices, even if only one slice waits: the clocks stay equal, and are sent only once.
     pub fn round_ended(&mut self, slices: &SliceClocks, awaited: &BTreeSet<Origin>) -> SliceClocks {
         let mut closed: BTreeMap<SliceId, SliceClock> = BTreeMap::new();
-        self.passed.retain(|&(slice, origin), passed| {
+        self.passed.retain(|&(slice, closable), passed| {
             *passed = if slices.contains_key(&slice) { *passed + 1 } else { 0 };
             let is_closed = *passed >= ROUNDS;
             if is_closed {
-                let counter = u64::MAX;
-                closed.entry(slice).or_default().cover(Dot { origin, counter });
+                closable.close_in(closed.entry(slice).or_default());
             }
             !is_closed
         });
-        for origin in awaited {
-            for slice in slices.keys() {
-                self.passed.entry((*slice, *origin)).or_default();
+        let oldest_open = self.own.iter().map(|origin| closable_before(origin.generation())).min().unwrap_or_default();
+        for (slice, clock) in slices {
+            let generations = (clock.oldest_open() < oldest_open).then_some(Closable::GenerationsBefore(oldest_open));
+            for closable in awaited.iter().copied().map(Closable::Origin).chain(generations) {
+                self.passed.entry((*slice, closable)).or_default();
             }
         }
         closed.into_iter().map(|(slice, clock)| (slice, Arc::new(clock))).collect()
@@ -85,18 +114,22 @@ mod tests {
 
     const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
 
+    fn origin(nonce: u64) -> Origin {
+        Origin::new(nonce, Generation(0))
+    }
+
     fn exchanged(own: u64, peer: u64) -> Exchanged {
-        Exchanged { own_origins: vec![Origin(own)], origins: vec![Origin(peer)], ..Exchanged::default() }
+        Exchanged { own_origins: vec![origin(own)], origins: vec![origin(peer)], ..Exchanged::default() }
     }
 
     /// The number of rounds until an origin is closed, of ten in which these slices pass.
-    fn rounds(closing: &mut OriginClosing, origin: u64, exchanged: &Exchanged, passes: bool) -> Option<u64> {
+    fn rounds(closing: &mut OriginClosing, nonce: u64, exchanged: &Exchanged, passes: bool) -> Option<u64> {
         let slices = SliceClocks::from([(SLICE, Arc::default())]);
         let slices = if passes { slices } else { SliceClocks::new() };
         (0..10).find(|_| {
             closing.exchanged(exchanged);
-            let closed = closing.round_ended(&slices, &BTreeSet::from([Origin(origin)]));
-            closed.get(&SLICE).is_some_and(|clock| clock.covers(Dot { origin: Origin(origin), counter: 1 << 60 }))
+            let closed = closing.round_ended(&slices, &BTreeSet::from([origin(nonce)]));
+            closed.get(&SLICE).is_some_and(|clock| clock.covers(Dot { origin: origin(nonce), counter: 1 << 60 }))
         })
     }
 
@@ -110,10 +143,32 @@ mod tests {
         assert_eq!(rounds(&mut closing, 7, &exchanged(1, 2), false), None);
     }
 
+    /// The oldest open generation after each of six rounds, in which this node and its peer use these generations.
+    fn oldest_open(generations: impl Fn(u16) -> (u16, u16)) -> Vec<u16> {
+        let (mut closing, slices) = (OriginClosing::default(), SliceClocks::from([(SLICE, Arc::default())]));
+        let round = |round| {
+            let (own, peer) = generations(round);
+            let (own, peer) = (Origin::new(1, Generation(own)), Origin::new(2, Generation(peer)));
+            closing.exchanged(&Exchanged { own_origins: vec![own], origins: vec![peer], ..Exchanged::default() });
+            closing.round_ended(&slices, &BTreeSet::new()).get(&SLICE).map_or(0, |clock| clock.oldest_open().0)
+        };
+        (0..6).map(round).collect()
+    }
+
+    #[test]
+    fn generations_are_closed_three_gc_rounds_after_every_node_is_two_generations_further() {
+        assert_eq!(oldest_open(|_| (5, 5))[..4], [0, 0, 0, 4]);
+        assert_eq!(oldest_open(|round| (5 + round, 5 + round)), [0, 0, 0, 4, 5, 6]);
+        let unknown = Generation::UNKNOWN.0;
+        for held_up in [(1, 1), (5, 4), (5, unknown), (unknown, 5)] {
+            assert_eq!(oldest_open(|_| held_up), [0; 6], "{held_up:?}");
+        }
+    }
+
     #[test]
     fn closing_an_origin_restarts_when_the_node_may_have_lost_a_record() {
         let (mut closing, slices) = (OriginClosing::default(), SliceClocks::from([(SLICE, Arc::default())]));
-        let awaited = BTreeSet::from([Origin(7)]);
+        let awaited = BTreeSet::from([origin(7)]);
         for own in 1..20 {
             closing.exchanged(&exchanged(own / 3, 90));
             assert_eq!(closing.round_ended(&slices, &awaited), SliceClocks::new());

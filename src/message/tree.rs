@@ -14,7 +14,7 @@ use crate::node::NodeId;
 use crate::repair::SetSums;
 use crate::store::{SliceId, StoreAge};
 use crate::time::WallTime;
-use crate::version::Origin;
+use crate::version::{Generation, Origin};
 
 /// Reads the Merkle root hashes and the clocks of all slices that both the sender and the receiver own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +39,8 @@ pub struct TreeRootsRead {
     pub state: RebuildState,
     /// The node's epoch and phase just before the hashes were read.
     pub view: View,
+    /// The newest generation of origins that the node knows.
+    pub generation: Generation,
     /// A digest of the shards' origins, which changes whenever the node may have lost a record.
     pub origins_digest: u64,
     /// The origin under which each shard of the node will issue its next dot.

@@ -14,12 +14,12 @@ use crate::message::hello::RebuildState;
 use crate::message::tree::{TreeChildrenRead, TreeRootsRead};
 use crate::store::SliceId;
 use crate::time::WallTime;
-use crate::version::Origin;
+use crate::version::{Generation, Origin};
 
 impl TreeRootsRead {
     /// Builds a reply with the root sum and the clock of each of these slices.
     pub fn new(
-        (as_of, state, view): (WallTime, RebuildState, View),
+        (as_of, state, view, generation): (WallTime, RebuildState, View, Generation),
         origins_digest: u64,
         origins: Vec<Origin>,
         slices: Vec<(SliceId, Option<Sum>, SliceClock)>,
@@ -30,7 +30,7 @@ impl TreeRootsRead {
             let sum = sum.map(|sum| (sum.short(), sum.records));
             (slice, sum, number(clock, &mut clocks))
         });
-        Self { as_of, state, view, origins_digest, origins, slices: slices.collect(), clocks, stands_in }
+        Self { as_of, state, view, generation, origins_digest, origins, slices: slices.collect(), clocks, stands_in }
     }
 }
 
@@ -41,7 +41,7 @@ pub struct Exchange {
     /// Changes when the peer may have lost a record, so that the peer's clocks may cover writes that the peer lacks.
     pub origins_digest: u64,
     pub descent: Descent,
-    /// The origins of this node's shards. If these origins change, a shard may have lost a record.
+    /// The origins of this node's shards. If their nonces change, a shard may have lost a record.
     pub own_origins: Vec<Origin>,
     /// Whether the peer stored its queued writes before replying. A peer does that when the sender is rebuilding.
     pub includes_queued: bool,

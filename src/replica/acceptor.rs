@@ -86,7 +86,7 @@ impl<A: Clone> Replica<A> {
         now: Moment,
         effects: &mut Effects<A>,
     ) -> bool {
-        let counts = origin == self.origin();
+        let counts = origin.nonce() == self.origin().nonce();
         for fenced in fences.into_iter().filter(|_| counts) {
             self.pipeline.promises.fenced(purpose, fenced, now);
         }

@@ -29,7 +29,7 @@ use crate::store::{
     Batch, Completion, DirtySlice, DiskUsage, Durability, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
 };
 use crate::time::WallTime;
-use crate::version::{ConflictRule, ContextSecret, Origin, Record};
+use crate::version::{ConflictRule, ContextSecret, Generation, Origin, Record};
 
 /// One shard's replica. `A` is the handle of a command's sender.
 #[derive(Debug)]
@@ -74,8 +74,21 @@ impl<A: Clone> Replica<A> {
     /// Joins a peer's slice clocks after all of the peer's records in those slices are merged; call [`Self::flush`]
     /// next. Does nothing if the shard has drawn a new origin since, as it may have lost a merged record.
     pub fn join_clocks(&mut self, origin: Origin, clocks: &[(SliceId, Arc<SliceClock>)], effects: &mut Vec<Effect<A>>) {
-        if self.failed.is_none() && origin == self.origin() {
+        if self.failed.is_none() && origin.nonce() == self.origin().nonce() {
             self.pipeline.join_clocks(clocks, effects);
+        }
+    }
+
+    /// Sets the generation of the next dots. It must be [`Generation::UNKNOWN`] until a peer has confirmed it.
+    pub fn update_generation(&mut self, generation: Generation) {
+        self.policy.enter(generation);
+    }
+
+    /// Forgets this node's origins of closed generations; call [`Self::flush`] next.
+    pub fn forget_origins(&mut self, oldest_open: Generation, effects: &mut Vec<Effect<A>>) {
+        let deletions = self.pipeline.clocks.forget_before(oldest_open);
+        if !deletions.is_empty() {
+            self.write_entries(deletions, effects);
         }
     }
 

@@ -9,7 +9,7 @@ use super::command::Command;
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::{Clocks, SliceClock};
 use crate::store::SliceId;
-use crate::version::{ConflictRule, Dot, Losses, Record, RecordError};
+use crate::version::{ConflictRule, Dot, Generation, Losses, Record, RecordError};
 
 /// The dots that the local replica has processed in one slice.
 pub(super) struct Processed<'a>(Option<(&'a Clocks, SliceId)>);
@@ -29,6 +29,10 @@ impl<'a> Processed<'a> {
 
     pub(super) fn covers(&self, dot: Dot) -> bool {
         self.0.is_some_and(|(clocks, slice)| clocks.covers(slice, dot))
+    }
+
+    fn oldest_open(&self) -> Generation {
+        self.0.map_or_else(Generation::default, |(clocks, slice)| clocks.oldest_open(slice))
     }
 
     /// Whether a dot is at or below the slice's GC watermark: every owner has processed it.
@@ -69,8 +73,10 @@ pub(super) fn merge(
     let mut record = local.map_or_else(|| Ok(Record::new()), Record::decode_unchecked)?;
     let mut other = Record::decode(incoming)?;
     // Compare the records before either record drops a version.
-    let (replaces_ours, replaces_theirs) = (other.replaces(&record), record.replaces(&other));
-    let is_stale = other.drop_obsolete(&record, |dot| proves_obsolete(|dot| ours.covers(dot), dot, replaces_ours));
+    let ours_spares = Sparing::of(&other, &record, |dot| ours.covers(dot), || ours.oldest_open());
+    let theirs =
+        theirs.map(|clock| (clock, Sparing::of(&record, &other, |dot| clock.covers(dot), || clock.oldest_open())));
+    let is_stale = other.drop_obsolete(&record, |dot| ours_spares.proves_obsolete(|dot| ours.covers(dot), dot));
     if local.is_none() {
         let is_known = other.is_purgeable(|dot| ours.covers(dot));
         let record = if is_stale { other.encode() } else { incoming.clone() };
@@ -78,8 +84,8 @@ pub(super) fn merge(
     }
     let ended = record.ended_writes(|dot| ours.has_ended(dot));
     other.settle(|dot| ours.has_taken(&record, dot));
-    if let Some(theirs) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepSupersededValue)) {
-        record.drop_obsolete(&other, |dot| proves_obsolete(|dot| theirs.covers(dot), dot, replaces_theirs));
+    if let Some((theirs, sparing)) = theirs.filter(|_| !failpoints::is_planted(PlantedBug::KeepSupersededValue)) {
+        record.drop_obsolete(&other, |dot| sparing.proves_obsolete(|dot| theirs.covers(dot), dot));
         record.settle(|dot| theirs.covers(dot) && !other.history().knows(dot.origin));
     }
     let losses = record.merge(&other, rule);
@@ -91,14 +97,39 @@ pub(super) fn merge(
     Ok((Some(record.encode()), losses))
 }
 
-/// Whether the clock of an owner that lacks a version proves the version obsolete.
+/// The versions of a record that an owner's clock covers, and yet does not prove obsolete.
 ///
 /// The clock of a closed origin also covers writes that no owner received. An owner that still has the value replaced
 /// by such a write has not processed the write; dropping the write's version would lose both values (decision 69).
-fn proves_obsolete(covers: impl Fn(Dot) -> bool, dot: Dot, replaces_a_value: bool) -> bool {
-    let is_closed = || covers(Dot { counter: u64::MAX, ..dot });
-    let trusts = failpoints::is_planted(PlantedBug::TrustAClosedOrigin);
-    covers(dot) && (trusts || !replaces_a_value || !is_closed())
+struct Sparing {
+    /// Closed origins of this generation and later ones are spared; `None` if no version is spared.
+    from: Option<Generation>,
+}
+
+impl Sparing {
+    /// `owner` is the record of the owner whose clock is described by `covers` and `oldest_open`.
+    fn of(record: &Record, owner: &Record, covers: impl Fn(Dot) -> bool, oldest_open: impl Fn() -> Generation) -> Self {
+        if !record.replaces(owner) || failpoints::is_planted(PlantedBug::TrustAClosedOrigin) {
+            return Self { from: None };
+        }
+        // The deleted values of an old copy are in closed generations too. They stay obsolete if the owner's value can
+        // be gone for another cause: a recent write that the owner lacks, or an expiry.
+        let oldest_open = oldest_open();
+        let is_old = |dot: Dot| dot.origin.generation() <= oldest_open;
+        let has_other_cause = || {
+            !record.history().is_within(|dot| is_old(dot) || owner.history().contains(dot) || covers(dot))
+                || record.replaced_of(owner).all(|version| version.expiry().is_some())
+        };
+        let is_planted = failpoints::is_planted(PlantedBug::SpareAClosedGeneration);
+        let drops_closed = oldest_open > Generation(0) && !is_planted && has_other_cause();
+        Self { from: Some(if drops_closed { oldest_open } else { Generation(0) }) }
+    }
+
+    /// Whether the clock of an owner that lacks a version proves the version obsolete.
+    fn proves_obsolete(&self, covers: impl Fn(Dot) -> bool, dot: Dot) -> bool {
+        let may_spare = self.from.is_some_and(|from| dot.origin.generation() >= from);
+        covers(dot) && !(may_spare && covers(Dot { counter: u64::MAX, ..dot }))
+    }
 }
 
 #[cfg(test)]
@@ -107,6 +138,7 @@ mod tests {
     use crate::key::PartitionId;
     use crate::node::ShardId;
     use crate::store::Batch;
+    use crate::time::WallTime;
     use crate::version::Extras;
     use crate::version::{Context, Origin, RequestId, Stamp, Value, Version};
 
@@ -221,5 +253,50 @@ mod tests {
             assert_eq!(at_home.versions(), update.versions());
             assert_eq!(merged(None, &update, (closed, None), rule), None);
         }
+    }
+
+    /// A record with these live values and replaced writes. Each number is the generation of a write's origin.
+    fn of_generations(live: &[u16], replaced: &[u16], expiry: Option<WallTime>) -> Record {
+        let dot = |generation: &u16| Dot { origin: Origin::new(1, Generation(*generation)), counter: 1 };
+        let mut record = Record::new();
+        for generation in live {
+            let mut version =
+                Version { dot: dot(generation), ..value(u64::from(*generation) + 1).versions()[0].clone() };
+            version.extras.expires_ms = expiry.map_or(0, |expiry| expiry.0);
+            let mut own = Record::new();
+            own.write(version, ConflictRule::Siblings);
+            record.merge(&own, ConflictRule::Siblings);
+        }
+        replaced.iter().for_each(|generation| record.see(dot(generation)));
+        record
+    }
+
+    /// The live values after an owner that has closed the generations before 5 has met an old copy, in either direction.
+    fn after_meeting(owner: &Record, copy: &Record) -> Vec<u16> {
+        let (mut closed, mut clocks) = (SliceClock::default(), Clocks::new(ShardId(0), 1));
+        closed.close_before(Generation(5));
+        clocks.join(SLICE, &closed);
+        let change = clocks.write(&mut Batch::new());
+        clocks.committed(change, true);
+        let live = |local: &Record, incoming: &Record, ours, theirs| {
+            let merged =
+                merge(ConflictRule::Siblings, Some(&local.encode()), &incoming.encode(), &ours, theirs, |_, _| {});
+            let record = Record::decode(&merged.unwrap().0.unwrap()).unwrap();
+            Vec::from_iter(record.versions().iter().map(|version| version.dot.origin.generation().0))
+        };
+        let at_the_owner = live(owner, copy, Processed(Some((&clocks, SLICE))), None);
+        assert_eq!(live(copy, owner, Processed(None), Some(&closed)), at_the_owner);
+        at_the_owner
+    }
+
+    #[test]
+    fn a_closed_generation_is_spared_only_if_nothing_else_explains_a_replaced_value() {
+        let record = |live, replaced| of_generations(live, replaced, None);
+        // Write 2 had timed out, and has replaced value 1; the recent sibling 7 is known to both sides.
+        assert_eq!(after_meeting(&record(&[1], &[]), &record(&[2], &[1])), [2]);
+        assert_eq!(after_meeting(&record(&[1, 7], &[]), &record(&[2, 7], &[1])), [2, 7]);
+        // Value 2 was deleted, and value 1 is replaced by the recent write 7, or has expired.
+        assert_eq!(after_meeting(&record(&[1], &[]), &record(&[2, 7], &[1])), [7]);
+        assert_eq!(after_meeting(&of_generations(&[1], &[], Some(WallTime(9))), &record(&[2], &[1])), [0; 0]);
     }
 }

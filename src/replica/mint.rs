@@ -3,7 +3,7 @@
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::node::ShardId;
-use crate::version::{ContextError, Dot, History, Origin};
+use crate::version::{ContextError, Dot, Generation, History, Origin};
 
 /// The shard's origin and its counter. The counter lives in memory only, so every restart of the shard draws a new
 /// origin.
@@ -14,13 +14,15 @@ pub(super) struct Mint {
 }
 
 impl Mint {
-    pub(super) fn new(entropy: &mut dyn Entropy, shard: ShardId) -> Self {
-        let origin = if failpoints::is_planted(PlantedBug::ReuseAnOrigin) {
-            Origin(u64::from(shard.0) + 1)
-        } else {
-            Origin(entropy.next_u64())
-        };
-        Self { origin, counter: 0 }
+    pub(super) fn new(entropy: &mut dyn Entropy, shard: ShardId, generation: Generation) -> Self {
+        let reuses = failpoints::is_planted(PlantedBug::ReuseAnOrigin);
+        let nonce = if reuses { u64::from(shard.0) + 1 } else { entropy.next_u64() };
+        Self { origin: Origin::new(nonce, generation), counter: 0 }
+    }
+
+    /// Keeps the nonce: no record was lost, so exchanges, fences and the closing of origins stay valid.
+    pub(super) fn enter(&mut self, generation: Generation) {
+        self.origin = Origin::new(self.origin.nonce(), generation);
     }
 
     pub(super) fn origin(&self) -> Origin {

@@ -30,7 +30,7 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
-use crate::version::{ConflictRule, ContextSecret, DedupIds, Digest, Dot, Losses, Origin, Record, Stamp};
+use crate::version::{ConflictRule, ContextSecret, DedupIds, Digest, Dot, Generation, Losses, Origin, Record, Stamp};
 
 /// The replica's response to a command.
 pub(super) enum Decision<'a> {
@@ -80,7 +80,7 @@ impl Policy {
         Self {
             shard,
             secret,
-            mint: Mint::new(entropy, shard),
+            mint: Mint::new(entropy, shard, Generation::UNKNOWN),
             finished: FinishedRequests::seeded(entropy.next_u64()),
             corrupt_keys: BTreeSet::new(),
             pruning: Pruning::default(),
@@ -180,9 +180,13 @@ impl Policy {
 
     /// Draws a new origin before the next dot.
     pub(super) fn renew_origin(&mut self, entropy: &mut dyn Entropy) {
-        self.mint = Mint::new(entropy, self.shard);
+        self.mint = Mint::new(entropy, self.shard, self.origin().generation());
         self.finished.clear();
         self.counters.origins += 1;
+    }
+
+    pub(super) fn enter(&mut self, generation: Generation) {
+        self.mint.enter(generation);
     }
 
     /// Purges a tombstone, or prunes a live record's dedup ids, unless the record has changed since it was found at or

@@ -7,10 +7,13 @@
 //! ```
 
 use super::{Rebuild, SliceState, StoreState};
+use crate::failpoints::{self, PlantedBug};
+use crate::message::hello::RebuildState;
 use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::store::{SliceId, StoreAge};
+use crate::version::Generation;
 
 /// The store state and the progress of the rebuild. When data loss is detected, both change together.
 #[derive(Debug)]
@@ -21,6 +24,8 @@ pub struct Completeness {
     /// Which records of the other owners the rebuild has merged so far.
     pub progress: Rebuild,
     is_rebuilding: bool,
+    /// Whether a complete store has reported its generation since the start. This store may be an old copy.
+    has_heard_generation: bool,
 }
 
 impl Completeness {
@@ -30,12 +35,24 @@ impl Completeness {
         if store_state.has_lost {
             progress.begin();
         }
-        Self { node, is_rebuilding: !store_state.is_complete, store_state, progress }
+        Self { node, is_rebuilding: !store_state.is_complete, store_state, progress, has_heard_generation: false }
     }
 
     /// Whether the store started empty or was rolled back, and has not been saved as complete since.
     pub fn is_rebuilding(&self) -> bool {
         self.is_rebuilding
+    }
+
+    /// The generation of new origins. Dots of a closed generation would be discarded, so a node never guesses.
+    pub fn generation(&self) -> Generation {
+        let is_known = self.has_heard_generation || failpoints::is_planted(PlantedBug::TrustAStoredGeneration);
+        if is_known { self.store_state.generation } else { Generation::UNKNOWN }
+    }
+
+    /// Notes the generation that a peer knows, and the state of that peer's store.
+    pub fn hear_generation(&mut self, generation: Generation, state: RebuildState) {
+        self.store_state.generation = self.store_state.generation.max(generation);
+        self.has_heard_generation |= state == RebuildState::Complete;
     }
 
     /// Checks the age that a peer remembers of this store. Returns whether the rebuild has to start over.

@@ -21,6 +21,7 @@ use crate::limits::STARTS_KEPT_MAX;
 use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
+use crate::version::Generation;
 
 /// The saved state of a store. An empty store has no saved state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +34,8 @@ pub struct StoreState {
     pub lost_vote_after: u64,
     /// The last deleted bucket whose records, and those of all buckets deleted before it, the store has discarded.
     pub swept: Option<BucketId>,
+    /// The newest generation of origins that the node has heard of.
+    pub generation: Generation,
     /// The last age that the store reached in each recent run of the node, with the current run last.
     starts: Vec<StoreAge>,
     /// Earlier stores of this node that peers have reported. Each report has caused a rebuild of this store.

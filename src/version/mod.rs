@@ -31,7 +31,7 @@ mod sealed_cursor;
 mod successor;
 
 pub use cartwheel_wire::version::{
-    Attributes, ConflictRule, ContextError, Dot, Issued, Origin, RequestId, SecretDigest, Stamp, write_id,
+    Attributes, ConflictRule, ContextError, Dot, Generation, Issued, Origin, RequestId, SecretDigest, Stamp, write_id,
 };
 pub use context::{Context, ContextSecret};
 pub use dedup_ids::{DedupIds, EndedWrites};

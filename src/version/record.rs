@@ -250,7 +250,7 @@ impl Record {
     }
 
     /// The versions of another record that this record has seen and no longer holds.
-    pub(super) fn replaced_of<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Version> {
+    pub(crate) fn replaced_of<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Version> {
         let mut live = LiveDots::of(self);
         let versions = other.versions.iter();
         versions.filter(move |version| version.dots().any(|dot| !live.contains(dot) && self.history.contains(dot)))

@@ -52,7 +52,11 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
         Feature::Fault(kind) => *kind == FaultKind::Destroy,
         feature => !matches!(
             feature,
-            Feature::HintsAlone | Feature::ReadRepairAlone | Feature::AntiEntropyAlone | Feature::ManyPartitions
+            Feature::HintsAlone
+                | Feature::ReadRepairAlone
+                | Feature::AntiEntropyAlone
+                | Feature::ManyPartitions
+                | Feature::Generations
         ),
     };
     let all: Features = Feature::all().filter(is_wanted).collect();

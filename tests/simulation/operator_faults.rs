@@ -15,6 +15,17 @@ fn an_old_data_directory_with_closed_origins_erases_no_write() {
 }
 
 #[test]
+fn slice_clocks_stay_bounded_through_restarts() {
+    holds(cases::generations::many_restarts);
+}
+
+#[test]
+fn an_old_data_directory_of_a_closed_generation_resurrects_nothing_and_loses_no_new_write() {
+    holds(cases::generations::old_copy_writes_alone);
+    holds(cases::generations::old_copy_replaces_a_value);
+}
+
+#[test]
 fn a_store_that_lost_its_write_ahead_logs_erases_no_write() {
     holds(cases::returning_stores::without_write_ahead_logs);
 }

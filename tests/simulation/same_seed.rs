@@ -15,7 +15,7 @@ const TRACE_FILE: &str = "CARTWHEEL_TRACE_FILE";
 /// A run with every workload, command and fault that doesn't make it long.
 fn busy(seed: u64) -> Simulation {
     use Feature::*;
-    let left_out = [HintsAlone, ReadRepairAlone, AntiEntropyAlone, ManyPartitions, TombstoneGc];
+    let left_out = [HintsAlone, ReadRepairAlone, AntiEntropyAlone, ManyPartitions, TombstoneGc, Generations];
     let is_wanted =
         |feature: &Feature| !left_out.contains(feature) && !matches!(feature, Fault(kind) if kind.is_lasting());
     simulation_with(seed, &Feature::all().filter(is_wanted).collect())

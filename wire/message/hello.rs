@@ -6,6 +6,7 @@ use super::client::Login;
 use crate::fixed_settings::FixedSettings;
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
+use crate::version::Generation;
 
 /// The protocol versions that this build speaks. A release that changes a message raises `max`, and keeps `min` for as
 /// long as rolling upgrades need the old version.
@@ -73,6 +74,8 @@ pub enum PeerKind {
         state: RebuildState,
         /// The last age of the receiver's store that the sender has seen.
         remembered: Option<StoreAge>,
+        /// The newest generation of origins that the sender knows.
+        generation: Generation,
     },
 }
 
@@ -94,6 +97,8 @@ pub struct Welcome {
     pub state: RebuildState,
     /// The last age of the receiver's store that the sender has seen; `None` for a client.
     pub remembered: Option<StoreAge>,
+    /// The newest generation of origins that the sender knows.
+    pub generation: Generation,
     /// The cluster time in milliseconds since 1970, from which clients stamp their writes.
     pub time_ms: u64,
     /// True if no majority of the clocks has agreed on `time_ms`.

@@ -31,6 +31,9 @@ struct Arguments {
     /// draws its own.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Feature>,
+    /// Features to add to every run, such as a rare one.
+    #[arg(long, value_delimiter = ',')]
+    with: Vec<Feature>,
     /// Features to leave out, such as those that a failed seed may not need.
     #[arg(long, value_delimiter = ',')]
     without: Vec<Feature>,
@@ -55,7 +58,8 @@ fn main() -> ExitCode {
 impl Arguments {
     fn simulation(&self, seed: u64) -> Simulation {
         let features = if self.only.is_empty() { Features::draw(seed) } else { self.only.iter().copied().collect() };
-        simulation_with(seed, &features.iter().filter(|feature| !self.without.contains(feature)).collect())
+        let features = features.iter().chain(self.with.iter().copied());
+        simulation_with(seed, &features.filter(|feature| !self.without.contains(feature)).collect())
     }
 }
 

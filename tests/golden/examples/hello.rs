@@ -5,7 +5,7 @@ use cartwheel::message::client::{Login, Password};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::store::StoreAge;
-use cartwheel::version::SecretDigest;
+use cartwheel::version::{Generation, SecretDigest};
 
 use super::{Example, reply, request};
 
@@ -37,6 +37,7 @@ pub fn examples() -> Vec<Example> {
                 frame_limit: 10 * 1024 * 1024,
                 state: RebuildState::Complete,
                 remembered: None,
+                generation: Default::default(),
                 time_unverified: false,
             },
         ),
@@ -67,6 +68,7 @@ fn node() -> PeerKind {
         },
         state: RebuildState::Partial,
         remembered: Some(AGE),
+        generation: Generation(4),
     }
 }
 

@@ -163,6 +163,7 @@ fn counters() -> CountersDescription {
             overloaded: 7,
         },
         scrubbed: Some(ScrubCounters { records: 100, bytes: 20_000, tombstones: 3, dedup_ids: 5, dedup_id_bytes: 40 }),
+        slice_clock_origins: 12,
         disk: Some(disk()),
         lists: outcomes(50),
         watches: outcomes(60),

@@ -14,7 +14,7 @@ use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::SetSums;
 use cartwheel::store::{SliceId, StoreAge};
 use cartwheel::time::WallTime;
-use cartwheel::version::{Dot, Origin};
+use cartwheel::version::{Dot, Generation, Origin};
 
 use super::{Example, reply, request};
 
@@ -29,6 +29,7 @@ pub fn examples() -> Vec<Example> {
     let children = TreeChildren { nodes: vec![TreeNode::root(SLICE)] };
     let mut clock = SliceClock::default();
     clock.cover(Dot { origin: Origin(7), counter: 9 });
+    clock.close_before(Generation(3));
     vec![
         request("of the slices that node 3 owns as well", roots),
         reply::<TreeRoots>(
@@ -37,6 +38,7 @@ pub fn examples() -> Vec<Example> {
                 as_of: WallTime(1_800_000_000_500),
                 state: RebuildState::Complete,
                 view: View { epoch: 1, phase: Phase::Stable },
+                generation: Generation(4),
                 origins_digest: 5,
                 origins: vec![Origin(7), Origin(8)],
                 clocks: vec![clock.clone()],

@@ -18,6 +18,7 @@ pub mod feeds;
 pub mod flood;
 pub mod full_disks;
 pub mod full_trees;
+pub mod generations;
 pub mod hints;
 pub mod interleavings;
 pub mod interrupted_transfers;

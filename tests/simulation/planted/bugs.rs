@@ -68,6 +68,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::EvictRetriedDedupIds, In(cases::retries::value_on_busy_key)),
     (PlantedBug::KeepClocksWithoutLogs, In(cases::returning_stores::without_write_ahead_logs)),
     (PlantedBug::TrustAClosedOrigin, In(cases::returning_stores::with_closed_origins)),
+    (PlantedBug::TrustAStoredGeneration, In(cases::generations::old_copy_writes_alone)),
+    (PlantedBug::SpareAClosedGeneration, In(cases::generations::old_copy_replaces_a_value)),
     (PlantedBug::ConfirmAnyLeaf, With(&[])),
     (PlantedBug::TrustAReplacedStore, In(cases::lost_stores::replaced_store_returns)),
     (PlantedBug::AcceptLateForward, In(cases::retries::stalled_forward)),

@@ -280,6 +280,8 @@ pub struct CountersDescription {
     pub replicas: ReplicaCounters,
     /// The contents of the node's store; `None` until the scrub has completed one pass.
     pub scrubbed: Option<ScrubCounters>,
+    /// The origins in the node's longest slice clock, as of its last anti-entropy exchange.
+    pub slice_clock_origins: u64,
     /// The size of the node's store and the free space; `None` for a store without a disk.
     pub disk: Option<DiskUsage>,
     /// The list requests of clients, by outcome.
