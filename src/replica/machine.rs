@@ -191,11 +191,6 @@ impl<A: Clone> Replica<A> {
         self.pipeline.ticket()
     }
 
-    /// Draws a new origin before the next dot.
-    pub fn renew_origin(&mut self, entropy: &mut dyn Entropy) {
-        self.policy.renew_origin(entropy);
-    }
-
     /// Prefetches the data for these commands into the CPU cache. Changes no state.
     pub fn prefetch(&self, commands: &[Command<A>]) {
         self.pipeline.prefetch(commands);
