@@ -149,3 +149,22 @@ fn a_clock_key_round_trips() {
         assert!(from < &stored[..] && &stored[..] < until);
     }
 }
+
+#[test]
+fn forgetting_closed_generations_drops_own_origins_of_this_run_and_earlier_runs() {
+    let slice = SliceId { partition: PartitionId(0), n: 3 };
+    let dot = |nonce, generation| Dot { origin: Origin::new(nonce, Generation(generation)), counter: 1 };
+    let key = |dot: Dot| ClockKey::Own(ShardId(0), 1, dot.origin).to_bytes();
+    let stored = [dot(1, 1), dot(2, 2)].map(|dot| (key(dot), Bytes::copy_from_slice(&1u64.to_be_bytes())));
+    let mut clocks = Clocks::new(ShardId(0), 1).load(&stored).unwrap();
+    for minted in [dot(3, 1), dot(4, Generation::UNKNOWN.0)] {
+        clocks.minted(minted);
+        let change = clocks.write(&mut Batch::new());
+        clocks.committed(change, true);
+    }
+    let mut deletions = Batch::new();
+    [dot(3, 1), dot(1, 1)].into_iter().for_each(|dot| deletions.delete(Family::Meta, key(dot)));
+    assert_eq!(format!("{:?}", clocks.forget_before(Generation(2))), format!("{deletions:?}"));
+    assert_eq!(Vec::from_iter(clocks.of(slice).dots()), [dot(2, 2), dot(4, Generation::UNKNOWN.0)]);
+    assert_eq!(clocks.origins.len(), 2);
+}
