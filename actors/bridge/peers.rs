@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::limits::LINKS_PER_PEER_MAX;
-use cartwheel::message::{Message, Sender, decode, decode_exact, encode_as};
+use cartwheel::message::{Message, Sender, TableEntry, decode, decode_exact, encode_as};
 use cartwheel::node::{NodeId, ShardId};
 
 use super::call_error::CallError;
@@ -88,8 +88,12 @@ impl Peers {
         let link = self.link(node).ok_or(CallError::Unreachable { peer: node })?;
         let body: Bytes = link.call(M::KIND, encode_as(M::KIND, &message), wait).await?;
         // This node would store or pass on a layout or a member without the fields that it does not know.
-        let is_internal = M::KIND.entry().is_some_and(|entry| entry.sender == Sender::Node);
-        if is_internal { decode_exact(M::KIND, &body) } else { decode(M::KIND, &body) }.map_err(CallError::Malformed)
+        let reply = if const { matches!(M::KIND.entry(), Some(TableEntry { sender: Sender::Node, .. })) } {
+            decode_exact(M::KIND, &body)
+        } else {
+            decode(M::KIND, &body)
+        };
+        reply.map_err(CallError::Malformed)
     }
 }
 

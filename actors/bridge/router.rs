@@ -176,7 +176,9 @@ where
     }
 
     fn encoded(&self, kind: Kind, body: Bytes, envelope: Envelope) -> Reply<Bytes> {
-        let decoded = if kind.has_named_fields() { decode_exact::<M>(kind, &body) } else { decode(kind, &body) };
+        // With `const`, only one decoder is compiled for each message.
+        let decoded =
+            if const { M::KIND.has_named_fields() } { decode_exact::<M>(kind, &body) } else { decode(kind, &body) };
         match decoded {
             Ok(message) => {
                 let len = Some(body.len());

@@ -46,9 +46,11 @@ struct Exact<T>(T);
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Exact<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut unknown = None;
-        let value = serde_ignored::deserialize(deserializer, |path| {
+        // The closure has another type for each `T`, which would compile the decoders of all nested types again.
+        let note: &mut dyn FnMut(serde_ignored::Path<'_>) = &mut |path| {
             unknown.get_or_insert_with(|| path.to_string());
-        })?;
+        };
+        let value = serde_ignored::deserialize(deserializer, note)?;
         match unknown {
             Some(path) => Err(unknown_field(path)),
             None => Ok(Self(value)),

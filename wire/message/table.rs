@@ -132,14 +132,15 @@ impl Kind {
     pub const FIRST_OF_EXTENSIONS: Self = Self(0x8000);
 
     /// The kind's row; `None` if the kind is unknown or belongs to an extension.
-    pub fn entry(self) -> Option<&'static TableEntry> {
-        let row = *ROWS.get(usize::from(self.0))?;
-        TABLE.get(usize::from(row))
+    pub const fn entry(self) -> Option<&'static TableEntry> {
+        let kind = self.0 as usize;
+        let row = if kind < ROWS.len() { ROWS[kind] as usize } else { TABLE.len() };
+        if row < TABLE.len() { Some(&TABLE[row]) } else { None }
     }
 
     /// Whether the kind's structs are encoded as maps with field names.
-    pub fn has_named_fields(self) -> bool {
-        self.entry().is_some_and(|entry| entry.encoding == Encoding::Map)
+    pub const fn has_named_fields(self) -> bool {
+        matches!(self.entry(), Some(TableEntry { encoding: Encoding::Map, .. }))
     }
 
     /// Whether the kind belongs to an extension.
