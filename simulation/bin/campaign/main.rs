@@ -61,6 +61,16 @@ impl Arguments {
         let features = features.iter().chain(self.with.iter().copied());
         simulation_with(seed, &features.filter(|feature| !self.without.contains(feature)).collect())
     }
+
+    /// The command that repeats one run of this campaign.
+    fn replay(&self, seed: u64) -> String {
+        let lists = [("ONLY", &self.only), ("WITH", &self.with), ("WITHOUT", &self.without)];
+        let lists = lists.into_iter().filter(|(_, features)| !features.is_empty());
+        lists.fold(format!("make sim SEED={seed}"), |command, (name, features)| {
+            let features: Vec<_> = features.iter().map(Feature::to_string).collect();
+            format!("{command} {name}={}", features.join(","))
+        })
+    }
 }
 
 /// Tells of one seed, free of the machine's time: two of them can be compared.
@@ -83,7 +93,9 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
     let seeds = arguments.from..arguments.from.saturating_add(arguments.runs);
     let done = |report: &Report| {
         if !report.is_clean() {
-            bar.suspend(|| eprintln!("seed {} has failed: `make sim SEED={0}` replays it", report.seed));
+            bar.suspend(|| {
+                eprintln!("seed {} has failed: `{}` replays it", report.seed, arguments.replay(report.seed))
+            });
         }
         bar.inc(1);
     };
