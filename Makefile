@@ -21,8 +21,8 @@ STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR
 FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
-# run. The planted bugs and the build of the ratchet use one core, so other checks run beside them.
-CHECKS := demo test fmt-check lint+ratchet doc planted+sim-short
+# run. Many tests wait, and the planted bugs use the idle cores meanwhile.
+CHECKS := demo test+planted fmt-check+sim-short+lint+ratchet+doc
 
 .PHONY: help demo setup tools install release dist measure test test-python test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
@@ -81,7 +81,8 @@ sim-short: setup ## simulate the first seeds of the random mix, with the test bu
 
 planted: setup ## check that a test catches each planted bug
 	cargo test $(TESTED) --test process planted:: -- --ignored
-	cargo test $(TESTED) --test simulation_planted
+	cargo test $(TESTED) --test simulation_planted --no-run
+	nice -n 19 cargo test $(TESTED) --test simulation_planted
 
 flips: setup ## flip bits on one node's disk, and check that the corruption does not spread: RUNS=200 FROM=0
 	CARTWHEEL_FLIPS=$(or $(RUNS),200) CARTWHEEL_FLIPS_FROM=$(or $(FROM),0) cargo test $(TESTED) --test process flipped_bytes -- --nocapture
