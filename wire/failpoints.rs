@@ -215,6 +215,10 @@ planted_bugs! {
     TrustAClosedOrigin,
     /// A node draws origins of the generation in its store, which may be an old copy, before a peer has confirmed it.
     TrustAStoredGeneration,
+    /// A node without peers confirms its own generation at once, although its cluster may have grown since.
+    ConfirmGenerationAtOnce,
+    /// A node without peers closes generations without saving its current generation.
+    LoseGenerationAtRestart,
     /// A merge keeps a deleted value of a closed generation, since a recent write in its record replaces a live value.
     SpareAClosedGeneration,
     /// A store that has lost its write-ahead logs keeps the slice clocks that cover the lost records.

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 use cartwheel::admission::{ConnectionLimits, ListenerKind};
 use cartwheel::config::{Config, is_loopback_by_name};
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::gc::confirms_own_generation;
 use cartwheel::layout::LayoutState;
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::membership::{Bootstrap, BootstrapError, StartAs, StartFacts};
@@ -150,6 +152,9 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     if start_as == StartAs::Returning {
         parts.wait_for_layout().await;
     }
+    if start_as == StartAs::Member {
+        parts.confirm_generation_alone().await;
+    }
     parts.buckets.fetch_all(BUCKETS_TIMEOUT).await;
     parts.start_clock_watch().await;
     let _ = tokio::time::timeout(BUCKETS_TIMEOUT, parts.wait_for_peers()).await;
@@ -200,6 +205,31 @@ impl NodeParts {
         }
     }
 
+    /// Confirms the generation of a single-node cluster, where no peer can (REPLICATION.md, "Slice clocks and GC").
+    async fn confirm_generation_alone(&self) {
+        let (config, rebuild) = (&self.options.config, &self.services.rebuild);
+        let is_alone = || self.background.exchange_peers(&self.ring.current()).is_empty();
+        // The save counts this start, as the first exchange with a peer would.
+        if !is_alone() || self.background.save_store_state().await.is_err() {
+            return;
+        }
+        let start = rebuild.completeness().lock().store_state.age().map_or(0, |age| age.start);
+        if !confirms_own_generation(start, config.repair.generation_origins) {
+            return;
+        }
+        // The store may be a copy from before the cluster grew. Each member then connects within this time: an attempt
+        // that began before this start, the backoff, and another attempt.
+        let wait = millis(config.links.connect_timeout_ms) * 2 + millis(config.links.reconnect_max_ms);
+        if !failpoints::is_planted(PlantedBug::ConfirmGenerationAtOnce) {
+            let wait_ms = wait.as_millis();
+            tracing::info!(wait_ms, "this node has no peers: waiting for any member to connect before serving clients");
+            tokio::time::sleep(wait).await;
+        }
+        if is_alone() {
+            rebuild.confirm_own_generation();
+        }
+    }
+
     fn accept(&self, listener: Box<dyn Listener>, listener_kind: ListenerKind) {
         let clients = &self.options.config.clients;
         let connections_max = match listener_kind {
@@ -214,6 +244,7 @@ impl NodeParts {
 fn millis(millis: u32) -> Duration {
     Duration::from_millis(u64::from(millis))
 }
+
 // The start of a cluster's only founding member, if that node's store is not marked complete (decision 73).
 
 /// The interval at which the layout is polled.

@@ -140,6 +140,12 @@ impl StoreRebuild {
         });
     }
 
+    /// Takes this store's word for the generation, in a cluster that has no other store.
+    pub fn confirm_own_generation(&self) {
+        let state = self.state();
+        self.change(|store| store.hear_generation(store.store_state.generation, state));
+    }
+
     /// The generation of new origins.
     pub fn generation(&self) -> Generation {
         Generation(self.generation.load(Ordering::Relaxed))

@@ -12,6 +12,16 @@ use crate::version::Generation;
 /// The origins for each owner of a slice that fill a generation: at most as many rolling restarts.
 pub const GENERATION_ORIGINS: u16 = 12;
 
+/// The origins of the unknown generation that a single-node cluster may collect, in full generations.
+const UNKNOWN_GENERATIONS_MAX: u64 = 8;
+
+/// Whether a node without peers confirms its own generation at the start with this number, counted from 1.
+///
+/// The confirmation delays the start, and is weaker than a peer's, so a node does without it while its clocks are short.
+pub fn confirms_own_generation(start: u64, origins_per_owner: u16) -> bool {
+    start > UNKNOWN_GENERATIONS_MAX * u64::from(origins_per_owner.max(1))
+}
+
 /// The oldest generation that stays open while a shard uses `in_use`.
 ///
 /// The previous generation stays open too: it is the margin for nodes that are restored from recent copies together.

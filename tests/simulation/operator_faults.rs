@@ -20,6 +20,21 @@ fn slice_clocks_stay_bounded_through_restarts() {
 }
 
 #[test]
+fn slice_clocks_stay_bounded_through_power_cuts_of_all_nodes() {
+    holds(cases::generations::many_power_cuts);
+}
+
+#[test]
+fn slice_clocks_stay_bounded_through_restarts_of_a_single_node() {
+    holds(cases::generations::many_restarts_alone);
+}
+
+#[test]
+fn a_data_directory_from_before_the_cluster_grew_loses_no_new_write() {
+    holds(cases::generations::old_copy_of_a_single_node);
+}
+
+#[test]
 fn an_old_data_directory_of_a_closed_generation_resurrects_nothing_and_loses_no_new_write() {
     holds(cases::generations::old_copy_writes_alone);
     holds(cases::generations::old_copy_replaces_a_value);

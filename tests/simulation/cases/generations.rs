@@ -1,8 +1,12 @@
 //! Generations of origins, which keep slice clocks short without forgetting a delete.
 
+use std::time::Duration;
+
 use cartwheel::config::Config;
+use cartwheel::membership::MemberState;
+use cartwheel::node::NodeId;
 use cartwheel_client::{JobChange, JobKind};
-use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, change_member, links, millis, secs};
 
 const RESTARTS: u64 = 36;
 
@@ -32,6 +36,89 @@ pub fn many_restarts(seed: u64) -> Simulation {
     (0..RESTARTS).map(restarted_at).fold(simulation, |simulation, at| {
         simulation.at(at, Fault::Kill(vec![3])).at(at + millis(100), Fault::Restart(vec![3]))
     })
+}
+
+/// All nodes lose power again and again. Node 1 is back first, and gets a write before any peer is up.
+pub fn many_power_cuts(seed: u64) -> Simulation {
+    let cut_at = |cut: u64| secs(3 + 7 * cut);
+    let simulation = short_generations(seed).named("many power cuts").client("alice", move |cluster| async move {
+        for cut in 0..8 {
+            cluster.until(cut_at(cut) + secs(1)).await;
+            let (carts, key) = (cluster.client_of([1], 0).await.bucket(), format!("cart-{cut}"));
+            if carts.put(&key, "milk").await.is_ok() {
+                cluster.fail("the write has not met node 1 alone");
+            }
+            cluster.until(cut_at(cut) + secs(4)).await;
+            carts.put(&key, "eggs").await?;
+        }
+        expect_origins(&cluster, cut_at(9), 1).await
+    });
+    (0..8).map(cut_at).fold(simulation, |simulation, at| {
+        let simulation = simulation.at(at, Fault::Crash(vec![1, 2, 3])).at(at + millis(100), Fault::Restart(vec![1]));
+        simulation.at(at + secs(3), Fault::Restart(vec![2, 3]))
+    })
+}
+
+/// The only node restarts again and again, and replaces a value in each of its runs. Then a node joins, which would
+/// discard the writes of a closed generation.
+pub fn many_restarts_alone(seed: u64) -> Simulation {
+    let restarted_at = |restart: u64| secs(3 + 10 * restart);
+    let simulation = short_generations(seed).named("many restarts of a single node").nodes(1).joining(1);
+    let simulation = simulation.client("alice", move |cluster| async move {
+        for restart in 0..20 {
+            cluster.until(restarted_at(restart) + secs(5)).await;
+            let carts = cluster.client_of([1], 4).await.bucket();
+            let cart = carts.get("cart").await?;
+            carts.put("cart", format!("milk-{restart}")).context(&cart.context).await?;
+        }
+        // Starts 2 to 8 have the unknown generation, and the last generation with a write is open.
+        expect_origins(&cluster, restarted_at(21), 7 + 1).await?;
+        change_member(&cluster, NodeId(2), MemberState::Active).await;
+        cluster.client_of([1], 4).await.bucket().put("new", "eggs").await?;
+        Ok(())
+    });
+    let simulation = simulation.at(secs(0), Fault::Crash(vec![2])).at(restarted_at(21), Fault::Restart(vec![2]));
+    (0..20).map(restarted_at).fold(simulation, restart_node_1)
+}
+
+/// The only node is copied after many starts. The cluster grows and closes the generation of the copy, and then node 1
+/// starts from the copy, which knows no peer.
+pub fn old_copy_of_a_single_node(seed: u64) -> Simulation {
+    let simulation = short_generations(seed).named("an old copy of a single node").nodes(1).joining(2);
+    let simulation = simulation.configure(|config| {
+        close_every_generation(config);
+        config.gossip.round_ms = 100;
+    });
+    let simulation = simulation.client("alice", |cluster| async move {
+        cluster.until(secs(12)).await;
+        for node in [2, 3] {
+            change_member(&cluster, NodeId(node), MemberState::Active).await;
+        }
+        let carts = cluster.client_of([2], 4).await.bucket();
+        while cluster.now() < secs(40) {
+            carts.put(format!("cart-{}", cluster.now().as_secs()), "milk").await?;
+            cluster.sleep(secs(1)).await;
+        }
+        cluster.until(millis(50_100)).await;
+        cluster.client_of([1], 8).await.bucket().put("new", "eggs").await?;
+        cluster.until(secs(62)).await;
+        if carts.get("new").r(3).strict().await?.is_absent() {
+            cluster.fail("the write of the old copy is lost");
+        }
+        Ok(())
+    });
+    let away = links(&[1], &[2, 3]);
+    (1..=8)
+        .map(|restart| millis(500 * restart))
+        .fold(simulation, restart_node_1)
+        .at(secs(0), Fault::Crash(vec![2, 3]))
+        .at(secs(9), Fault::CopyDisk(1))
+        .at(secs(10), Fault::Restart(vec![2, 3]))
+        // Stands for the backoff of the peers.
+        .at(secs(49), Fault::Cut(away.clone()))
+        .at(millis(49_500), Fault::RollBack(1))
+        .at(secs(50), Fault::Restart(vec![1]))
+        .at(secs(51), Fault::Mend(away))
 }
 
 /// Node 3 starts from an old copy, and takes a write while it is cut off.
@@ -69,13 +156,7 @@ pub fn old_copy_replaces_a_value(seed: u64) -> Simulation {
 
 /// Node 3 is copied, and rolled back at second 36. By then a value of the copy is deleted, and its generation closed.
 fn old_copy(seed: u64) -> Simulation {
-    Simulation::from_seed(seed)
-        .shards(1)
-        .step(millis(8))
-        .configure(|config| {
-            fast_gc(config);
-            config.repair.generation_origins = 0;
-        })
+    short_generations(seed)
         .client("alice", |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
             cluster.until(millis(1_200)).await;
@@ -86,12 +167,8 @@ fn old_copy(seed: u64) -> Simulation {
                 cluster.until(secs(second)).await;
                 carts.put(format!("cart-{second}"), "milk").await?;
             }
-            cluster.until(secs(33)).await;
             // Only the last generation with writes is open, so the origin of the deleted value has no entry.
-            let origins = longest_clock(&cluster, 1).await?;
-            if origins != 1 {
-                cluster.fail(format!("a slice clock has {origins} origins"));
-            }
+            expect_origins(&cluster, secs(33), 1).await?;
             cluster.until(secs(60)).await;
             let found = carts.get("deleted").r(3).context(&deleted.context).await?;
             if found.values.iter().any(|value| value.bytes == "milk") {
@@ -102,6 +179,28 @@ fn old_copy(seed: u64) -> Simulation {
         .at(millis(1_700), Fault::CopyDisk(3))
         .at(secs(36), Fault::RollBack(3))
         .at(secs(37), Fault::Restart(vec![3]))
+}
+
+fn short_generations(seed: u64) -> Simulation {
+    Simulation::from_seed(seed).shards(1).step(millis(8)).at_most(secs(300)).configure(close_every_generation)
+}
+
+fn close_every_generation(config: &mut Config) {
+    fast_gc(config);
+    config.repair.generation_origins = 0;
+}
+
+fn restart_node_1(simulation: Simulation, at: Duration) -> Simulation {
+    simulation.at(at, Fault::Crash(vec![1])).at(at + millis(100), Fault::Restart(vec![1]))
+}
+
+async fn expect_origins(cluster: &Cluster, at: Duration, expected: u64) -> ClientResult {
+    cluster.until(at).await;
+    let origins = longest_clock(cluster, 1).await?;
+    if origins != expected {
+        cluster.fail(format!("a slice clock has {origins} origins, not {expected}"));
+    }
+    Ok(())
 }
 
 async fn longest_clock(cluster: &Cluster, node: u64) -> Result<u64, cartwheel_client::Error> {

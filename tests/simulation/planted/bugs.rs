@@ -69,6 +69,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::KeepClocksWithoutLogs, In(cases::returning_stores::without_write_ahead_logs)),
     (PlantedBug::TrustAClosedOrigin, In(cases::returning_stores::with_closed_origins)),
     (PlantedBug::TrustAStoredGeneration, In(cases::generations::old_copy_writes_alone)),
+    (PlantedBug::ConfirmGenerationAtOnce, In(cases::generations::old_copy_of_a_single_node)),
+    (PlantedBug::LoseGenerationAtRestart, In(cases::generations::many_restarts_alone)),
     (PlantedBug::SpareAClosedGeneration, In(cases::generations::old_copy_replaces_a_value)),
     (PlantedBug::ConfirmAnyLeaf, With(&[])),
     (PlantedBug::TrustAReplacedStore, In(cases::lost_stores::replaced_store_returns)),
