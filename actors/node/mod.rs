@@ -214,15 +214,15 @@ impl NodeParts {
             return;
         }
         let start = rebuild.completeness().lock().store_state.age().map_or(0, |age| age.start);
-        if !confirms_own_generation(start, config.repair.generation_origins) {
+        if !confirms_own_generation(start, config.seeds().next().is_some(), config.repair.generation_origins) {
             return;
         }
-        // The store may be a copy from before the cluster grew. Each member then connects within this time: an attempt
-        // that began before this start, the backoff, and another attempt.
+        // The store may be a copy from before the cluster grew. A member with the same settings needs this time to
+        // connect: an attempt that began before this start, the backoff, and another attempt.
         let wait = millis(config.links.connect_timeout_ms) * 2 + millis(config.links.reconnect_max_ms);
         if !failpoints::is_planted(PlantedBug::ConfirmGenerationAtOnce) {
             let wait_ms = wait.as_millis();
-            tracing::info!(wait_ms, "this node has no peers: waiting for any member to connect before serving clients");
+            tracing::info!(wait_ms, "this single node serves clients after a short wait for unknown members");
             tokio::time::sleep(wait).await;
         }
         if is_alone() {

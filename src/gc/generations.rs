@@ -18,8 +18,9 @@ const UNKNOWN_GENERATIONS_MAX: u64 = 8;
 /// Whether a node without peers confirms its own generation at the start with this number, counted from 1.
 ///
 /// The confirmation delays the start, and is weaker than a peer's, so a node does without it while its clocks are short.
-pub fn confirms_own_generation(start: u64, origins_per_owner: u16) -> bool {
-    start > UNKNOWN_GENERATIONS_MAX * u64::from(origins_per_owner.max(1))
+/// A seed is a sign that the cluster has other members.
+pub fn confirms_own_generation(start: u64, has_seed: bool, origins_per_owner: u16) -> bool {
+    !has_seed && start > UNKNOWN_GENERATIONS_MAX * u64::from(origins_per_owner.max(1))
 }
 
 /// The oldest generation that stays open while a shard uses `in_use`.
@@ -58,6 +59,12 @@ mod tests {
         }
         let clocks = SliceClocks::from([(SliceId { partition: PartitionId(0), n: 3 }, clock.into())]);
         next_if_full(Generation(current), &clocks, 2).map(|next| next.0)
+    }
+
+    #[test]
+    fn a_single_node_confirms_its_generation_after_96_starts_unless_it_has_a_seed() {
+        let confirms = |start, has_seed| confirms_own_generation(start, has_seed, GENERATION_ORIGINS);
+        assert_eq!([confirms(96, false), confirms(97, false), confirms(97, true)], [false, true, false]);
     }
 
     #[test]
