@@ -61,5 +61,5 @@ mod shard;
 pub mod supervision;
 
 pub use admin::HostFacts;
-pub use cluster::Members;
+pub use cluster::{Members, reason_of_refusal};
 pub use server::{Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, Slot, Vitals};

@@ -213,10 +213,10 @@ planted_bugs! {
     ConfirmAnyLeaf,
     /// A merge discards a version from a closed origin, but lets that version's history supersede a live value.
     TrustAClosedOrigin,
-    /// A node draws origins of the generation in its store, which may be an old copy, before a peer has confirmed it.
+    /// A node takes the generation in its store, which may be an old copy, for confirmed.
     TrustAStoredGeneration,
-    /// A node without peers confirms its own generation at once, although its cluster may have grown since.
-    ConfirmGenerationAtOnce,
+    /// A rolled-back store rejoins its cluster although one side has closed generations that the other side has used.
+    AdmitAnOutdatedStore,
     /// A node without peers closes generations without saving its current generation.
     LoseGenerationAtRestart,
     /// A merge keeps a deleted value of a closed generation, since a recent write in its record replaces a live value.

@@ -106,7 +106,7 @@ impl NodeContext {
         self.shards.ring.read().job_settings().of(kind).is_paused
     }
 
-    pub(crate) fn exchange_peers(&self, ring: &Ring) -> Vec<NodeId> {
+    pub(super) fn exchange_peers(&self, ring: &Ring) -> Vec<NodeId> {
         ring.exchange_peers(self.node, self.members.current().list())
     }
 
@@ -117,7 +117,7 @@ impl NodeContext {
     }
 
     /// Saves the store state (rebuild progress and store ages) durably.
-    pub(crate) async fn save_store_state(&self) -> Result<(), RequestError> {
+    pub(super) async fn save_store_state(&self) -> Result<(), RequestError> {
         let saved = self.ring_actor.send(SaveStoreState).await;
         saved.unwrap_or(Err(RequestError::Restarted { node: self.node }))
     }

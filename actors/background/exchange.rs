@@ -24,7 +24,7 @@ use cartwheel::repair::{Ended, Exchange, ExchangeStats, Exchanged, Found, PullEr
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId};
 use cartwheel::time::WallTime;
 use cartwheel::transfer::{PageError, Rebalance};
-use cartwheel::version::{Generation, Origin};
+use cartwheel::version::Origin;
 
 use super::NodeContext;
 use super::record_pulls::Pulled;
@@ -242,11 +242,6 @@ impl Exchanges<'_> {
 
     /// The result of an exchange on a node without peers: the clocks of all its slices.
     async fn alone(self) -> Result<Exchanged, RequestError> {
-        // After a restart no peer would tell this node that its saved generation is closed.
-        let may_close = self.0.rebuild.generation() != Generation::UNKNOWN;
-        if may_close && !failpoints::is_planted(PlantedBug::LoseGenerationAtRestart) {
-            self.0.save_store_state().await?;
-        }
         let ring = self.0.ring();
         let slices = ring.slices_of(self.0.node, self.0.node);
         let read = self.0.shards.read_slices(&slices).await?;

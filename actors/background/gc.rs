@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt, Context, Handler, Message, ResponseActFuture, ResponseFuture, Supervised, WrapFuture,
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, ResponseActFuture, ResponseFuture, Supervised,
+    WrapFuture,
 };
 use bytes::Bytes;
 use cartwheel::background::{Delivered, StepReport};
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::tombstone_wait;
 use cartwheel::gc::{Collector, KeptTombstone, SliceClocks};
 use cartwheel::limits::RANGE_BYTES_MAX;
@@ -26,7 +28,8 @@ use super::context::NodeContext;
 use super::exchange::Exchanges;
 use super::local_records::LocalRecords;
 use crate::bridge::Call;
-use actix::AsyncContext;
+use crate::cluster::SaveStoreState;
+use crate::runtime::post;
 
 /// The scrub waits for each purge, and a throttled GC must not stop it.
 const ADMISSION_TIMEOUT: Duration = Duration::from_millis(500);
@@ -121,6 +124,10 @@ impl Handler<ExchangeEnded> for GcActor {
             self.node.shards.forget_origins(round.oldest_open);
             if let Some(generation) = round.next_generation {
                 self.node.rebuild.begin_generation(generation);
+                // A single node has no exchange that would save the generation.
+                if !failpoints::is_planted(PlantedBug::LoseGenerationAtRestart) {
+                    post(&self.node.ring_actor, SaveStoreState);
+                }
             }
         }
         self.report_wait();

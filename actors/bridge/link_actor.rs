@@ -16,6 +16,7 @@ use cartwheel::message::register::AcceptorBatch;
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
 use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
+use cartwheel::transfer::OutdatedStore;
 use tokio::io::ReadHalf;
 
 use super::call_error::CallError;
@@ -44,6 +45,8 @@ pub struct LinkParts {
     pub peer_connections: Arc<PeerConnections>,
     /// Called when a peer reports that this node was force-removed.
     pub force_removed: OnForceRemoved,
+    /// Called when a peer proves that the store is outdated.
+    pub outdated: Arc<dyn Fn(&OutdatedStore) + Send + Sync>,
     /// Whether a peer has left the cluster, so that its certificate is no longer trusted.
     pub is_revoked: Arc<dyn Fn(NodeId) -> bool + Send + Sync>,
     /// Called when another live process has the id of this node.
@@ -111,6 +114,8 @@ enum LinkError {
     #[error("no byte received for {0:?} although requests are outstanding")]
     Silent(Duration),
     #[error(transparent)]
+    Outdated(#[from] OutdatedStore),
+    #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
     Answer(#[from] DecodeError),
@@ -144,6 +149,7 @@ impl LinkTask {
                 LinkError::Refused(error @ RequestError::ForceRemoved { .. }) => {
                     (self.parts.force_removed)(self.link.peer, error);
                 }
+                LinkError::Outdated(outdated) => (self.parts.outdated)(outdated),
                 _ => {}
             }
             // Log a refusal even if the outage was logged: a peer that comes back up may refuse this node.
@@ -218,9 +224,7 @@ impl LinkTask {
             let (wanted, found) = (self.link.peer, welcome.node);
             return Err(LinkError::WrongNode { wanted, found });
         }
-        let rebuild = &self.parts.rebuild;
-        rebuild.heard(welcome.node, welcome.state, welcome.generation);
-        rebuild.check_age(welcome.node, welcome.remembered);
+        self.parts.rebuild.meet(welcome.node, welcome.state, welcome.generation, welcome.remembered)?;
         Ok(welcome)
     }
 

@@ -8,12 +8,13 @@ mod layout_sync;
 mod members;
 mod phases;
 mod proposer;
+mod refused_store;
 mod ring;
 
 pub use clock_watch::ClockWatch;
 pub use clock_watch::ClusterClock;
 pub use decommission::Decommission;
-pub use force_removed::{ForceRemoved, reason_of_loss};
+pub use force_removed::ForceRemoved;
 pub use gossip::first_gossip;
 pub use gossip::{GossipActor, GossipParts};
 pub use layout_sync::KnownBuckets;
@@ -21,6 +22,7 @@ pub use layout_sync::{AskForBuckets, LayoutSource, LayoutSyncActor, SyncBuckets}
 pub use members::Members;
 pub use phases::Phases;
 pub use proposer::{Proposer, VOTE_TIMEOUT};
+pub use refused_store::{StoreRefusal, reason_of_refusal};
 pub use ring::FollowChosen;
 pub use ring::first_ring;
 pub use ring::{Follow, RingActor, SaveStoreState};

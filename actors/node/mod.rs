@@ -14,8 +14,6 @@ use std::time::Duration;
 
 use cartwheel::admission::{ConnectionLimits, ListenerKind};
 use cartwheel::config::{Config, is_loopback_by_name};
-use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::gc::confirms_own_generation;
 use cartwheel::layout::LayoutState;
 use cartwheel::limits::BRIDGE_CONNECTIONS_MAX;
 use cartwheel::membership::{Bootstrap, BootstrapError, StartAs, StartFacts};
@@ -23,7 +21,7 @@ use cartwheel::message::hello::VersionRange;
 use cartwheel::node::StoreId;
 
 use crate::HostFacts;
-use crate::cluster::{Decommission, Members, SaveStoreState, reason_of_loss};
+use crate::cluster::{Decommission, Members, SaveStoreState, reason_of_refusal};
 use crate::extension::{Extension, Registered};
 use crate::runtime::read_metadata;
 use crate::runtime::{Listener, Runtime};
@@ -119,8 +117,8 @@ const GATEWAY_REQUESTS_MAX: usize = 1024;
 
 /// Starts a node on the caller's event loop. That event loop must keep running.
 pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
-    if let Some(reason) = reason_of_loss(&*options.runtime.store)? {
-        return Err(StartError::ForceRemoved(reason));
+    if let Some(reason) = reason_of_refusal(&*options.runtime.store)? {
+        return Err(StartError::RefusedStore(reason));
     }
     let (stored, spoken) =
         (read_metadata(&*options.runtime.store, LayoutState::KEY, "layout", LayoutState::parse)?, options.versions);
@@ -151,9 +149,6 @@ pub async fn start(options: NodeOptions) -> Result<Node, StartError> {
     parts.accept(bridge, ListenerKind::Bridge);
     if start_as == StartAs::Returning {
         parts.wait_for_layout().await;
-    }
-    if start_as == StartAs::Member {
-        parts.confirm_generation_alone().await;
     }
     parts.buckets.fetch_all(BUCKETS_TIMEOUT).await;
     parts.start_clock_watch().await;
@@ -202,31 +197,6 @@ impl NodeParts {
         let is_awaited = |peer| is_linked(peer) && !self.services.peer_connections.has_connected(peer);
         while self.ring.read().is_in_epoch(self.peers.own()) && self.peers.nodes().any(is_awaited) {
             tokio::time::sleep(LOOK_PAUSE).await;
-        }
-    }
-
-    /// Confirms the generation of a single-node cluster, where no peer can (REPLICATION.md, "Slice clocks and GC").
-    async fn confirm_generation_alone(&self) {
-        let (config, rebuild) = (&self.options.config, &self.services.rebuild);
-        let is_alone = || self.background.exchange_peers(&self.ring.current()).is_empty();
-        // The save counts this start, as the first exchange with a peer would.
-        if !is_alone() || self.background.save_store_state().await.is_err() {
-            return;
-        }
-        let start = rebuild.completeness().lock().store_state.age().map_or(0, |age| age.start);
-        if !confirms_own_generation(start, config.seeds().next().is_some(), config.repair.generation_origins) {
-            return;
-        }
-        // The store may be a copy from before the cluster grew. A member with the same settings needs this time to
-        // connect: an attempt that began before this start, the backoff, and another attempt.
-        let wait = millis(config.links.connect_timeout_ms) * 2 + millis(config.links.reconnect_max_ms);
-        if !failpoints::is_planted(PlantedBug::ConfirmGenerationAtOnce) {
-            let wait_ms = wait.as_millis();
-            tracing::info!(wait_ms, "this single node serves clients after a short wait for unknown members");
-            tokio::time::sleep(wait).await;
-        }
-        if is_alone() {
-            rebuild.confirm_own_generation();
         }
     }
 

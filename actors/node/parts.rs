@@ -25,7 +25,7 @@ use crate::bridge::{
 };
 use crate::cluster::{
     ClusterClock, ForceRemoved, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor,
-    first_gossip, first_ring,
+    StoreRefusal, first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Observers, Registered};
 use crate::frames::ByteBudget;
@@ -130,6 +130,7 @@ impl NodeParts {
             identity,
             cluster_clock: routes.cluster_clock,
             rebuild,
+            store_refusal: StoreRefusal { ring_actor: mailboxes.ring.address(), fatal: Arc::clone(&options.fatal) },
             record_life: millis(config.repair.max_write_age_ms) / 3,
             shards,
             router: peers.handle_locally(router),
@@ -311,9 +312,9 @@ pub enum StartError {
     /// The node may not found a cluster.
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
-    /// The node was force-removed.
+    /// The node was force-removed, or its store is an outdated copy.
     #[error("{0}")]
-    ForceRemoved(String),
+    RefusedStore(String),
     #[error(
         "cluster version {active} is active, and this program speaks versions {spoken}: start a program that speaks version {active}"
     )]
@@ -380,15 +381,16 @@ impl NodeParts {
             ring: self.ring.clone(),
             members: self.members.clone(),
             rebuild: Arc::clone(&self.services.rebuild),
-            ring_actor: self.buckets.ring_actor.clone(),
-            fatal: Arc::clone(&self.options.fatal),
+            refusal: self.services.store_refusal.clone(),
         }
     }
 
     fn link_parts(&self) -> LinkParts {
         let coordinators = self.services.shards.coordinators.iter().cloned();
         let (ring, members, has_tls) = (self.ring.clone(), self.members.clone(), self.services.auth.is_on);
+        let refusal = self.services.store_refusal.clone();
         LinkParts {
+            outdated: Arc::new(move |outdated| refusal.refuse(outdated.to_string())),
             is_revoked: Arc::new(move |peer| has_tls && ring.read().has_left(peer, members.current().list())),
             rebuild: Arc::clone(&self.services.rebuild),
             runtime: self.options.runtime.clone(),

@@ -13,8 +13,8 @@ use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, SliceId, StoreAge, StoreError};
-use cartwheel::transfer::{Completeness, SliceState, StoreState};
-use cartwheel::version::Generation;
+use cartwheel::transfer::{Completeness, OutdatedStore, SliceState, StoreState};
+use cartwheel::version::{Generation, GenerationTag};
 
 use super::{Locked, Runtime, Snapshot, read_metadata};
 
@@ -104,7 +104,7 @@ impl StoreRebuild {
     }
 
     /// Starts a rebuild if the store was rolled back, judging by the store age that a peer remembers.
-    pub fn check_age(&self, peer: NodeId, remembered: Option<StoreAge>) {
+    fn check_age(&self, peer: NodeId, remembered: Option<StoreAge>) {
         let trusts = failpoints::is_planted(PlantedBug::TrustRestoredStore);
         let Some(remembered) = remembered.filter(|_| !trusts) else {
             return;
@@ -132,7 +132,22 @@ impl StoreRebuild {
         if self.has_records.load(Ordering::Relaxed) { RebuildState::Partial } else { RebuildState::Empty }
     }
 
-    /// Notes that a peer has connected.
+    /// Notes what a peer tells in its handshake, before this node serves any read from that peer. An outdated store
+    /// learns nothing, and must not be connected to the peer.
+    pub fn meet(
+        &self,
+        peer: NodeId,
+        state: RebuildState,
+        generation: Generation,
+        remembered: Option<StoreAge>,
+    ) -> Result<(), OutdatedStore> {
+        self.completeness.lock().check_outdated(generation, remembered)?;
+        self.heard(peer, state, generation);
+        self.check_age(peer, remembered);
+        Ok(())
+    }
+
+    /// Notes the state of a peer's store, and the generation that the peer knows.
     pub fn heard(&self, peer: NodeId, state: RebuildState, generation: Generation) {
         self.change(|store| {
             store.progress.heard(peer, state);
@@ -140,15 +155,9 @@ impl StoreRebuild {
         });
     }
 
-    /// Takes this store's word for the generation, in a cluster that has no other store.
-    pub fn confirm_own_generation(&self) {
-        let state = self.state();
-        self.change(|store| store.hear_generation(store.store_state.generation, state));
-    }
-
     /// The generation of new origins.
-    pub fn generation(&self) -> Generation {
-        Generation(self.generation.load(Ordering::Relaxed))
+    pub fn generation(&self) -> GenerationTag {
+        GenerationTag(self.generation.load(Ordering::Relaxed))
     }
 
     /// The generation that this node reports to its peers.
@@ -156,7 +165,7 @@ impl StoreRebuild {
         self.completeness.lock().store_state.generation
     }
 
-    /// Begins a generation. The next exchange saves it, and the peers learn it from their exchanges.
+    /// Begins a generation. The peers learn it from their exchanges.
     pub fn begin_generation(&self, generation: Generation) {
         self.change(|store| store.store_state.generation = store.store_state.generation.max(generation));
     }

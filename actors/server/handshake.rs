@@ -149,15 +149,14 @@ async fn shake_hands(
     match peer_kind {
         PeerKind::Client(_) => Handshake::Client(reader, caller, welcome(None)),
         PeerKind::Node { node: peer, incarnation, address, state, remembered, generation, .. } => {
-            match check_duplicate(services, peer, incarnation, address).await {
-                Err(error) => Handshake::Refused(reader, refusal(error)),
-                Ok(()) => {
-                    services.rebuild.heard(peer, state, generation);
-                    // Check for a rollback of the store before this node serves any read from this peer.
-                    services.rebuild.check_age(peer, remembered);
-                    Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
-                }
+            if let Err(error) = check_duplicate(services, peer, incarnation, address).await {
+                return Handshake::Refused(reader, refusal(error));
             }
+            if let Err(outdated) = services.rebuild.meet(peer, state, generation, remembered) {
+                services.store_refusal.refuse(outdated.to_string());
+                return Handshake::Refused(reader, refusal(stopping(services.identity.node)));
+            }
+            Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
         }
     }
 }

@@ -22,7 +22,7 @@ use cartwheel::version::ContextSecret;
 use super::drain::Drain;
 use crate::bridge::Envelope;
 use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers, Router};
-use crate::cluster::{ClusterClock, LayoutSyncActor, Members, SyncBuckets};
+use crate::cluster::{ClusterClock, LayoutSyncActor, Members, StoreRefusal, SyncBuckets};
 use crate::frames::ByteBudget;
 use crate::runtime::tls::{Accepted, Tls};
 use crate::runtime::{StoreRebuild, Stream, post};
@@ -40,6 +40,7 @@ pub struct Services {
     pub drain: Arc<Drain>,
     /// Whether the store is rebuilding, and may lack acknowledged writes.
     pub rebuild: Arc<StoreRebuild>,
+    pub store_refusal: StoreRefusal,
     /// The longest time that a record may be in flight between two nodes.
     pub record_life: Duration,
     /// The shards: coordinators and replicas.

@@ -14,6 +14,7 @@ use cartwheel::membership::MemberState;
 use cartwheel::message::client::{Founding, MetadataExport};
 use cartwheel::store::{Family, StoredKey, successor};
 use cartwheel_actors::extension::Extension;
+use cartwheel_actors::reason_of_refusal;
 use cartwheel_client::Client;
 use cartwheel_storage::{holds_store, is_open};
 use clap::{Args, ValueHint};
@@ -28,7 +29,7 @@ use crate::output::{self, Format};
 use crate::policy::policy;
 use offer::{Offered, Offers};
 
-/// Recover values from the disk of a force-removed node
+/// Recover values from the disk of a force-removed node, or from an outdated copy
 ///
 /// Run it on that node's machine, with the node stopped, as an admin.
 /// It prints a line for each key with values that the cluster
@@ -68,6 +69,9 @@ impl Salvage {
         let ((buckets, deleted), mut report) = (store.buckets()?, Report::new(format));
         connection::block_on(async {
             let mut offers = self.connect(target, &config).await?;
+            if self.write && !store.is_refused()? {
+                check_lost(&offers.client, &config).await?;
+            }
             offers.deleted.extend(deleted);
             for partition in (0..=u16::MAX).take(config.ring.partitions as usize) {
                 self.offer_partition((&store, &buckets), partition, &offers, &mut report).await?;
@@ -89,9 +93,6 @@ impl Salvage {
     async fn connect(&self, target: &Target, config: &Config) -> Result<Offers, Failure> {
         let client = target.builder(&target.endpoints)?.cluster(config.cluster.id).build().await?;
         check_secret(&client, config).await?;
-        if self.write {
-            check_lost(&client, config).await?;
-        }
         let buckets = match &self.bucket {
             Some(name) => vec![policy(&client, name).await?],
             None => client.buckets().await?,
@@ -196,6 +197,12 @@ impl<'a> LostStore<'a> {
         }
         let store = NodeStore::open(config, memory, &[], OPEN_FILES_MAX, accept_lost_writes)?;
         Ok(Self { store, path })
+    }
+
+    /// Whether no node can start with this store again.
+    fn is_refused(&self) -> Result<bool, Failure> {
+        let reason = reason_of_refusal(&*self.store.shared());
+        reason.map(|reason| reason.is_some()).map_err(|cause| refused(self.path, cause))
     }
 
     /// The lost node's own bucket list: after a network partition, the cluster may use an id for another bucket.

@@ -155,7 +155,7 @@ async fn run(around: NodeEnvironment) -> turmoil::Result {
     let http = HttpServer::start(&options, memory).await?;
     let (config, runtime) = (options.config.clone(), options.runtime.clone());
     let started = match start(options).await {
-        Err(StartError::ForceRemoved(reason)) => {
+        Err(StartError::RefusedStore(reason)) => {
             around.exited_nodes.add(around.node, &reason);
             return std::future::pending().await;
         }

@@ -16,6 +16,9 @@ const STORE_FAILED: &str = "the store failed to ";
 /// What a node says that ends because the others have gone on without it.
 const FORCE_REMOVED: &str = "was force-removed";
 
+/// What a node says that ends because its store is too old a copy.
+const OUTDATED: &str = "is an outdated copy";
+
 /// How long a node that gave up stays down, at most, in milliseconds.
 const DOWN_MS_MAX: u64 = 1_000;
 
@@ -62,6 +65,9 @@ impl FaultInjector {
             self.history.borrow_mut().lost.insert(node);
             self.history.borrow_mut().happened("a lost node that has ended");
             return end_process(sim, &self.wires, &name(node));
+        }
+        if reason.contains(OUTDATED) && self.history.borrow().rolled_back.contains_key(&node) {
+            return self.kill(sim, node);
         }
         if reason == DRAINED {
             self.history.borrow_mut().happened("a node that has drained");

@@ -10,6 +10,7 @@ use crate::membership::{Member, MemberList};
 use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::{ClusterId, NodeId};
 use crate::store::{Batch, Family, Identity, IdentityError, StoreError};
+use crate::transfer::StoreState;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReidentifyError {
@@ -56,6 +57,8 @@ pub fn reidentify(
         vote.1.values_mut().for_each(|epoch| readdress_epoch(epoch, config));
         put(VOTE_KEY, encode_stored(&vote));
     }
+    // The new cluster has no peer that has gone on without this store.
+    batch.delete(Family::Meta, Bytes::from_static(StoreState::REFUSAL_KEY));
     Ok(batch)
 }
 

@@ -14,7 +14,7 @@ mod watermark;
 pub use clocks::ClockKey;
 pub use clocks::{ClockChange, Clocks};
 pub use collector::{Collector, GcRound};
-pub use generations::{GENERATION_ORIGINS, closable_before, confirms_own_generation};
+pub use generations::{GENERATION_ORIGINS, closable_before};
 pub use origins::OriginClosing;
 pub use slice_clock::SliceClock;
 pub(crate) use tombstones::is_below_watermark;

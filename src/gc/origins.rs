@@ -38,7 +38,7 @@ impl Closable {
     fn is_blocked_by(self, in_use: Origin) -> bool {
         match self {
             Self::Origin(origin) => origin == in_use,
-            Self::GenerationsBefore(oldest_open) => closable_before(in_use.generation()) < oldest_open,
+            Self::GenerationsBefore(oldest_open) => closable_before(in_use.tag().drawn_in()) < oldest_open,
         }
     }
 
@@ -96,7 +96,8 @@ impl OriginClosing {
             }
             !is_closed
         });
-        let oldest_open = self.own.iter().map(|origin| closable_before(origin.generation())).min().unwrap_or_default();
+        let oldest_open =
+            self.own.iter().map(|origin| closable_before(origin.tag().drawn_in())).min().unwrap_or_default();
         for (slice, clock) in slices {
             let generations = (clock.oldest_open() < oldest_open).then_some(Closable::GenerationsBefore(oldest_open));
             for closable in awaited.iter().copied().map(Closable::Origin).chain(generations) {
@@ -111,6 +112,7 @@ impl OriginClosing {
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::version::GenerationTag;
 
     const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
 
@@ -148,7 +150,7 @@ mod tests {
         let (mut closing, slices) = (OriginClosing::default(), SliceClocks::from([(SLICE, Arc::default())]));
         let round = |round| {
             let (own, peer) = generations(round);
-            let (own, peer) = (Origin::new(1, Generation(own)), Origin::new(2, Generation(peer)));
+            let (own, peer) = (Origin::new(1, GenerationTag(own)), Origin::new(2, GenerationTag(peer)));
             closing.exchanged(&Exchanged { own_origins: vec![own], origins: vec![peer], ..Exchanged::default() });
             closing.round_ended(&slices, &BTreeSet::new()).get(&SLICE).map_or(0, |clock| clock.oldest_open().0)
         };
@@ -159,8 +161,9 @@ mod tests {
     fn generations_are_closed_three_gc_rounds_after_every_node_is_two_generations_further() {
         assert_eq!(oldest_open(|_| (5, 5))[..4], [0, 0, 0, 4]);
         assert_eq!(oldest_open(|round| (5 + round, 5 + round)), [0, 0, 0, 4, 5, 6]);
-        let unknown = Generation::UNKNOWN.0;
-        for held_up in [(1, 1), (5, 4), (5, unknown), (unknown, 5)] {
+        let (unknown, provisional) = (GenerationTag::UNKNOWN.0, |number| Generation(number).provisional().0);
+        assert_eq!(oldest_open(|_| (provisional(5), provisional(5)))[..4], [0, 0, 0, 4]);
+        for held_up in [(1, 1), (5, 4), (5, provisional(4)), (5, unknown), (unknown, 5)] {
             assert_eq!(oldest_open(|_| held_up), [0; 6], "{held_up:?}");
         }
     }

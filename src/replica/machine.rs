@@ -29,7 +29,7 @@ use crate::store::{
     Batch, Completion, DirtySlice, DiskUsage, Durability, Family, Peek, ReplicaStore, SliceId, StoreError, Ticket,
 };
 use crate::time::WallTime;
-use crate::version::{ConflictRule, ContextSecret, Generation, Origin, Record};
+use crate::version::{ConflictRule, ContextSecret, Generation, GenerationTag, Origin, Record};
 
 /// One shard's replica. `A` is the handle of a command's sender.
 #[derive(Debug)]
@@ -79,8 +79,8 @@ impl<A: Clone> Replica<A> {
         }
     }
 
-    /// Sets the generation of the next dots. It must be [`Generation::UNKNOWN`] until a peer has confirmed it.
-    pub fn update_generation(&mut self, generation: Generation) {
+    /// Sets the generation of the next dots. A tag that was replaced must not return: its origin may be closed.
+    pub fn update_generation(&mut self, generation: GenerationTag) {
         self.policy.enter(generation);
     }
 

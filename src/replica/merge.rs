@@ -115,7 +115,8 @@ impl Sparing {
         // The deleted values of an old copy are in closed generations too. They stay obsolete if the owner's value can
         // be gone for another cause: a recent write that the owner lacks, or an expiry.
         let oldest_open = oldest_open();
-        let is_old = |dot: Dot| dot.origin.generation() <= oldest_open;
+        // An unconfirmed origin may be in use now, whatever its generation.
+        let is_old = |dot: Dot| dot.origin.tag().is_confirmed() && dot.origin.generation() <= oldest_open;
         let has_other_cause = || {
             !record.history().is_within(|dot| is_old(dot) || owner.history().contains(dot) || covers(dot))
                 || record.replaced_of(owner).all(|version| version.expiry().is_some())
@@ -140,7 +141,7 @@ mod tests {
     use crate::store::Batch;
     use crate::time::WallTime;
     use crate::version::Extras;
-    use crate::version::{Context, Origin, RequestId, Stamp, Value, Version};
+    use crate::version::{Context, GenerationTag, Origin, RequestId, Stamp, Value, Version};
 
     const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
 
@@ -255,9 +256,9 @@ mod tests {
         }
     }
 
-    /// A record with these live values and replaced writes. Each number is the generation of a write's origin.
+    /// A record with these live values and replaced writes. Each number is the generation tag of a write's origin.
     fn of_generations(live: &[u16], replaced: &[u16], expiry: Option<WallTime>) -> Record {
-        let dot = |generation: &u16| Dot { origin: Origin::new(1, Generation(*generation)), counter: 1 };
+        let dot = |generation: &u16| Dot { origin: Origin::new(1, GenerationTag(*generation)), counter: 1 };
         let mut record = Record::new();
         for generation in live {
             let mut version =
@@ -271,10 +272,10 @@ mod tests {
         record
     }
 
-    /// The live values after an owner that has closed the generations before 5 has met an old copy, in either direction.
+    /// The live values after an owner that has closed the generations before 8 has met an old copy, in either direction.
     fn after_meeting(owner: &Record, copy: &Record) -> Vec<u16> {
         let (mut closed, mut clocks) = (SliceClock::default(), Clocks::new(ShardId(0), 1));
-        closed.close_before(Generation(5));
+        closed.close_before(Generation(8));
         clocks.join(SLICE, &closed);
         let change = clocks.write(&mut Batch::new());
         clocks.committed(change, true);
@@ -282,7 +283,7 @@ mod tests {
             let merged =
                 merge(ConflictRule::Siblings, Some(&local.encode()), &incoming.encode(), &ours, theirs, |_, _| {});
             let record = Record::decode(&merged.unwrap().0.unwrap()).unwrap();
-            Vec::from_iter(record.versions().iter().map(|version| version.dot.origin.generation().0))
+            Vec::from_iter(record.versions().iter().map(|version| version.dot.origin.tag().0))
         };
         let at_the_owner = live(owner, copy, Processed(Some((&clocks, SLICE))), None);
         assert_eq!(live(copy, owner, Processed(None), Some(&closed)), at_the_owner);
@@ -291,12 +292,14 @@ mod tests {
 
     #[test]
     fn a_closed_generation_is_spared_only_if_nothing_else_explains_a_replaced_value() {
-        let record = |live, replaced| of_generations(live, replaced, None);
-        // Write 2 had timed out, and has replaced value 1; the recent sibling 7 is known to both sides.
+        let record = |live: &[u16], replaced: &[u16]| of_generations(live, replaced, None);
+        // Write 2 had timed out, and has replaced value 1; the recent sibling 9 is known to both sides.
         assert_eq!(after_meeting(&record(&[1], &[]), &record(&[2], &[1])), [2]);
-        assert_eq!(after_meeting(&record(&[1, 7], &[]), &record(&[2, 7], &[1])), [2, 7]);
-        // Value 2 was deleted, and value 1 is replaced by the recent write 7, or has expired.
-        assert_eq!(after_meeting(&record(&[1], &[]), &record(&[2, 7], &[1])), [7]);
+        assert_eq!(after_meeting(&record(&[1, 9], &[]), &record(&[2, 9], &[1])), [2, 9]);
+        // Value 2 was deleted, and value 1 is replaced by the recent write 9, or has expired.
+        assert_eq!(after_meeting(&record(&[1], &[]), &record(&[2, 9], &[1])), [9]);
+        let provisional = Generation(0).provisional().0;
+        assert_eq!(after_meeting(&record(&[1], &[]), &record(&[2, provisional], &[1])), [provisional]);
         assert_eq!(after_meeting(&of_generations(&[1], &[], Some(WallTime(9))), &record(&[2], &[1])), [0; 0]);
     }
 }

@@ -3,7 +3,7 @@
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::node::ShardId;
-use crate::version::{ContextError, Dot, Generation, History, Origin};
+use crate::version::{ContextError, Dot, GenerationTag, History, Origin};
 
 /// The shard's origin and its counter. The counter lives in memory only, so every restart of the shard draws a new
 /// origin.
@@ -14,14 +14,14 @@ pub(super) struct Mint {
 }
 
 impl Mint {
-    pub(super) fn new(entropy: &mut dyn Entropy, shard: ShardId, generation: Generation) -> Self {
+    pub(super) fn new(entropy: &mut dyn Entropy, shard: ShardId, generation: GenerationTag) -> Self {
         let reuses = failpoints::is_planted(PlantedBug::ReuseAnOrigin);
         let nonce = if reuses { u64::from(shard.0) + 1 } else { entropy.next_u64() };
         Self { origin: Origin::new(nonce, generation), counter: 0 }
     }
 
     /// Keeps the nonce: no record was lost, so exchanges, fences and the closing of origins stay valid.
-    pub(super) fn enter(&mut self, generation: Generation) {
+    pub(super) fn enter(&mut self, generation: GenerationTag) {
         self.origin = Origin::new(self.origin.nonce(), generation);
     }
 

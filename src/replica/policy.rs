@@ -30,7 +30,9 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
-use crate::version::{ConflictRule, ContextSecret, DedupIds, Digest, Dot, Generation, Losses, Origin, Record, Stamp};
+use crate::version::{
+    ConflictRule, ContextSecret, DedupIds, Digest, Dot, GenerationTag, Losses, Origin, Record, Stamp,
+};
 
 /// The replica's response to a command.
 pub(super) enum Decision<'a> {
@@ -80,7 +82,7 @@ impl Policy {
         Self {
             shard,
             secret,
-            mint: Mint::new(entropy, shard, Generation::UNKNOWN),
+            mint: Mint::new(entropy, shard, GenerationTag::UNKNOWN),
             finished: FinishedRequests::seeded(entropy.next_u64()),
             corrupt_keys: BTreeSet::new(),
             pruning: Pruning::default(),
@@ -180,12 +182,12 @@ impl Policy {
 
     /// Draws a new origin before the next dot.
     pub(super) fn renew_origin(&mut self, entropy: &mut dyn Entropy) {
-        self.mint = Mint::new(entropy, self.shard, self.origin().generation());
+        self.mint = Mint::new(entropy, self.shard, self.origin().tag());
         self.finished.clear();
         self.counters.origins += 1;
     }
 
-    pub(super) fn enter(&mut self, generation: Generation) {
+    pub(super) fn enter(&mut self, generation: GenerationTag) {
         self.mint.enter(generation);
     }
 

@@ -8,12 +8,13 @@
 
 use super::{Rebuild, SliceState, StoreState};
 use crate::failpoints::{self, PlantedBug};
+use crate::gc::closable_before;
 use crate::message::hello::RebuildState;
 use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::ring::Ring;
 use crate::store::{SliceId, StoreAge};
-use crate::version::Generation;
+use crate::version::{Generation, GenerationTag};
 
 /// The store state and the progress of the rebuild. When data loss is detected, both change together.
 #[derive(Debug)]
@@ -26,6 +27,23 @@ pub struct Completeness {
     is_rebuilding: bool,
     /// Whether a complete store has reported its generation since the start. This store may be an old copy.
     has_heard_generation: bool,
+    /// Whether the store was complete at the start, so that it has a generation of its own.
+    began_complete: bool,
+    /// The generation of a complete store at its start, until a peer that remembers the store finds no rollback.
+    unverified: Option<Generation>,
+}
+
+/// A rolled-back store whose exchanges could discard acknowledged writes, on its own node or on the other owners.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the data directory of {node} is an outdated copy, of generation {} while the cluster is at generation {}: move it away, start the node with an empty directory, and recover the writes that only the copy has with `cartwheel salvage --data`",
+    stored.0,
+    current.0
+)]
+pub struct OutdatedStore {
+    node: NodeId,
+    stored: Generation,
+    current: Generation,
 }
 
 impl Completeness {
@@ -35,7 +53,17 @@ impl Completeness {
         if store_state.has_lost {
             progress.begin();
         }
-        Self { node, is_rebuilding: !store_state.is_complete, store_state, progress, has_heard_generation: false }
+        let began_complete = store_state.is_complete;
+        let unverified = began_complete.then_some(store_state.generation);
+        Self {
+            node,
+            is_rebuilding: !began_complete,
+            store_state,
+            progress,
+            has_heard_generation: false,
+            began_complete,
+            unverified,
+        }
     }
 
     /// Whether the store started empty or was rolled back, and has not been saved as complete since.
@@ -43,10 +71,35 @@ impl Completeness {
         self.is_rebuilding
     }
 
-    /// The generation of new origins. Dots of a closed generation would be discarded, so a node never guesses.
-    pub fn generation(&self) -> Generation {
-        let is_known = self.has_heard_generation || failpoints::is_planted(PlantedBug::TrustAStoredGeneration);
-        if is_known { self.store_state.generation } else { Generation::UNKNOWN }
+    /// The generation of new origins. Until a peer confirms it, the cluster may have closed the stored generation.
+    pub fn generation(&self) -> GenerationTag {
+        let stored = self.store_state.generation;
+        if self.has_heard_generation || failpoints::is_planted(PlantedBug::TrustAStoredGeneration) {
+            return stored.into();
+        }
+        if self.began_complete { stored.provisional() } else { GenerationTag::UNKNOWN }
+    }
+
+    /// Refuses an outdated store, given the generation that a peer knows and the age that the peer remembers of this
+    /// store. Call this before [`check`](Self::check), which records the rollback.
+    pub fn check_outdated(&mut self, current: Generation, remembered: Option<StoreAge>) -> Result<(), OutdatedStore> {
+        let (Some(began_in), Some(remembered)) = (self.unverified, remembered) else {
+            return Ok(());
+        };
+        if !self.store_state.clone().check(remembered) {
+            self.unverified = None;
+            return Ok(());
+        }
+        // A copy from before the cluster grew counts generations by itself. It may have written in any of them, and its
+        // slice clocks may have closed the generations that the cluster still uses.
+        let is_lone = !self.store_state.knows_peers();
+        let first_written = if is_lone { Generation(0) } else { began_in };
+        let has_closed = is_lone && closable_before(self.store_state.generation) > Generation(0);
+        let may_be_closed = first_written.provisional().closes_with() < closable_before(current);
+        if (has_closed || may_be_closed) && !failpoints::is_planted(PlantedBug::AdmitAnOutdatedStore) {
+            return Err(OutdatedStore { node: self.node, stored: began_in, current });
+        }
+        Ok(())
     }
 
     /// Notes the generation that a peer knows, and the state of that peer's store.
@@ -145,6 +198,59 @@ mod tests {
 
     fn find_loss(store: &mut Completeness) {
         assert!(store.check(store_state(2).age().unwrap()));
+    }
+
+    fn restarted_alone_in(generation: u16) -> Completeness {
+        let mut store_state = store_state(1);
+        (store_state.is_complete, store_state.generation) = (true, Generation(generation));
+        Completeness::new(NODE, store_state)
+    }
+
+    fn restarted_in(generation: u16) -> Completeness {
+        let mut store = restarted_alone_in(generation);
+        store.store_state.hear(NodeId(2), store_state(9).age().unwrap());
+        store
+    }
+
+    /// Whether the store is refused by a peer of this generation that remembers the store with this id.
+    fn is_refused(store: &mut Completeness, current: u16, remembered: u64) -> bool {
+        store.check_outdated(Generation(current), store_state(remembered).age()).is_err()
+    }
+
+    #[test]
+    fn only_a_peer_with_a_complete_store_confirms_the_generation() {
+        let unconfirmed = [(restarted_in(3), Generation(4).provisional()), (merged(), GenerationTag::UNKNOWN)];
+        for (mut store, tag) in unconfirmed {
+            store.hear_generation(Generation(4), RebuildState::Partial);
+            store.complete(&ring());
+            assert_eq!(store.generation(), tag);
+            store.hear_generation(Generation(2), RebuildState::Complete);
+            assert_eq!(store.generation(), Generation(4).into());
+        }
+    }
+
+    #[test]
+    fn a_store_is_outdated_only_if_it_was_rolled_back_by_ten_generations() {
+        assert!(is_refused(&mut restarted_in(3), 13, 2));
+        assert!(!is_refused(&mut restarted_in(3), 12, 2));
+        assert!(!is_refused(&mut restarted_in(3), 13, 1));
+        assert!(!is_refused(&mut merged(), 13, 2), "an empty store uses the unknown generation");
+    }
+
+    #[test]
+    fn only_a_peer_that_remembers_the_store_ends_the_check_for_an_outdated_store() {
+        let mut store = restarted_in(3);
+        assert_eq!(store.check_outdated(Generation(13), None), Ok(()));
+        store.hear_generation(Generation(13), RebuildState::Complete);
+        assert!(is_refused(&mut store, 13, 2));
+        assert!(!is_refused(&mut store, 13, 1) && !is_refused(&mut store, 13, 2));
+    }
+
+    #[test]
+    fn a_copy_from_before_the_cluster_grew_is_outdated_once_it_may_have_closed_a_generation() {
+        let is_outdated = |(stored, current)| is_refused(&mut restarted_alone_in(stored), current, 2);
+        assert_eq!([(1, 0), (1, 9), (1, 10), (2, 0)].map(is_outdated), [false, false, true, true]);
+        assert!(!is_refused(&mut restarted_alone_in(20), 20, 1));
     }
 
     #[test]

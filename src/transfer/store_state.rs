@@ -48,6 +48,9 @@ impl StoreState {
     /// The key of the store state in the column family of node metadata.
     pub const KEY: &'static [u8] = b"store-mark";
 
+    /// The key of the reason why no node may start with the store: the node was force-removed, or the store is outdated.
+    pub const REFUSAL_KEY: &'static [u8] = b"declared-lost";
+
     pub fn to_bytes(&self) -> Bytes {
         encode_stored(self)
     }
@@ -85,6 +88,11 @@ impl StoreState {
     /// The last known age of a peer's store.
     pub fn of(&self, peer: NodeId) -> Option<StoreAge> {
         self.peers.get(&peer).copied()
+    }
+
+    /// Whether any peer has ever begun an exchange with this store.
+    pub fn knows_peers(&self) -> bool {
+        !self.peers.is_empty()
     }
 
     /// Notes the age of a peer's store. Returns whether the age has changed. A late request never lowers the age:

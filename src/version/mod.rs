@@ -31,7 +31,8 @@ mod sealed_cursor;
 mod successor;
 
 pub use cartwheel_wire::version::{
-    Attributes, ConflictRule, ContextError, Dot, Generation, Issued, Origin, RequestId, SecretDigest, Stamp, write_id,
+    Attributes, ConflictRule, ContextError, Dot, Generation, GenerationTag, Issued, Origin, RequestId, SecretDigest,
+    Stamp, write_id,
 };
 pub use context::{Context, ContextSecret};
 pub use dedup_ids::{DedupIds, EndedWrites};

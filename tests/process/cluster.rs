@@ -36,7 +36,7 @@ impl Cluster {
     }
 
     /// Waits until no store is new: a new one may refuse reads once another node is killed.
-    async fn all_marked(&self) {
+    pub async fn all_marked(&self) {
         let began = Instant::now();
         for node in 1..=NODES {
             let client = self.client_of(node).await;

@@ -104,11 +104,15 @@ impl Raw {
     }
 
     pub async fn ask(&mut self, kind: Kind, body: Bytes) -> Result<Bytes, RequestError> {
+        self.send(kind, body).await;
+        self.reply().await
+    }
+
+    pub async fn send(&mut self, kind: Kind, body: Bytes) {
         let mut bytes = BytesMut::new();
         Frame { kind, flags: Flags::REQUEST, call: 1, remaining_ms: 0, body }.encode(&mut bytes);
         self.0.write.write_all(&bytes).await.unwrap();
         self.0.write.flush().await.unwrap();
-        self.reply().await
     }
 
     pub async fn reply(&mut self) -> Result<Bytes, RequestError> {

@@ -41,6 +41,12 @@ fn an_old_data_directory_of_a_closed_generation_resurrects_nothing_and_loses_no_
 }
 
 #[test]
+fn a_data_directory_whose_return_would_discard_writes_is_refused() {
+    holds(cases::generations::outdated_copy);
+    holds(cases::generations::copy_that_runs_ahead);
+}
+
+#[test]
 fn a_store_that_lost_its_write_ahead_logs_erases_no_write() {
     holds(cases::returning_stores::without_write_ahead_logs);
 }

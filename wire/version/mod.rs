@@ -1,5 +1,6 @@
 //! The parts of a version that clients see.
 
+mod generation;
 pub mod write_id;
 
 use std::fmt;
@@ -9,9 +10,11 @@ use serde::{Deserialize, Serialize};
 use crate::limits::{CONTEXT_LEN_MAX, CONTEXT_LEN_MIN};
 use crate::time::WallTime;
 
+pub use generation::{Generation, GenerationTag};
+
 /// The random id under which a shard numbers its writes. A shard picks a new origin at every start, and whenever the
 /// shard may have lost a record that carries one of the shard's dots. The id is a random nonce of 48 bits, followed by
-/// a [`Generation`].
+/// a [`GenerationTag`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
@@ -19,8 +22,8 @@ pub struct Origin(pub u64);
 
 impl Origin {
     /// Keeps the low 48 bits of `nonce`.
-    pub fn new(nonce: u64, generation: Generation) -> Self {
-        Self(nonce << u16::BITS | u64::from(generation.0))
+    pub fn new(nonce: u64, tag: impl Into<GenerationTag>) -> Self {
+        Self(nonce << u16::BITS | u64::from(tag.into().0))
     }
 
     /// The random part, which changes whenever the shard may have lost a record.
@@ -28,19 +31,14 @@ impl Origin {
         self.0 >> u16::BITS
     }
 
-    pub fn generation(self) -> Generation {
-        Generation(self.0 as u16)
+    pub fn tag(self) -> GenerationTag {
+        GenerationTag(self.0 as u16)
     }
-}
 
-/// A counter of the cluster that groups origins by age, so that one entry of a slice clock can cover all old origins.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Generation(pub u16);
-
-impl Generation {
-    /// The generation of a node that no peer has told the cluster's generation yet. It is never closed.
-    pub const UNKNOWN: Self = Self(u16::MAX);
+    /// The generation whose closing closes this origin.
+    pub fn generation(self) -> Generation {
+        self.tag().closes_with()
+    }
 }
 
 impl fmt::Debug for Origin {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cartwheel::config::Config;
 use cartwheel::membership::MemberState;
 use cartwheel::node::NodeId;
+use cartwheel::version::GenerationTag;
 use cartwheel_client::{JobChange, JobKind};
 use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, change_member, links, millis, secs};
 
@@ -38,22 +39,21 @@ pub fn many_restarts(seed: u64) -> Simulation {
     })
 }
 
-/// All nodes lose power again and again. Node 1 is back first, and gets a write before any peer is up.
+/// The provisional origins that stay open, if each generation has one.
+const PROVISIONAL_ORIGINS: u64 = GenerationTag::PROVISIONAL_GRACE as u64 + 1;
+
+/// All nodes lose power again and again. Node 1 is back first, and takes a write before any peer is up.
 pub fn many_power_cuts(seed: u64) -> Simulation {
     let cut_at = |cut: u64| secs(3 + 7 * cut);
     let simulation = short_generations(seed).named("many power cuts").client("alice", move |cluster| async move {
-        for cut in 0..8 {
+        for cut in 0..14 {
             cluster.until(cut_at(cut) + secs(1)).await;
-            let (carts, key) = (cluster.client_of([1], 0).await.bucket(), format!("cart-{cut}"));
-            if carts.put(&key, "milk").await.is_ok() {
-                cluster.fail("the write has not met node 1 alone");
-            }
-            cluster.until(cut_at(cut) + secs(4)).await;
-            carts.put(&key, "eggs").await?;
+            let carts = cluster.client_of([1], 0).await.bucket();
+            carts.put(format!("cart-{cut}"), "milk").w(1).await?;
         }
-        expect_origins(&cluster, cut_at(9), 1).await
+        expect_origins(&cluster, cut_at(15), PROVISIONAL_ORIGINS).await
     });
-    (0..8).map(cut_at).fold(simulation, |simulation, at| {
+    (0..14).map(cut_at).fold(simulation, |simulation, at| {
         let simulation = simulation.at(at, Fault::Crash(vec![1, 2, 3])).at(at + millis(100), Fault::Restart(vec![1]));
         simulation.at(at + secs(3), Fault::Restart(vec![2, 3]))
     })
@@ -62,17 +62,16 @@ pub fn many_power_cuts(seed: u64) -> Simulation {
 /// The only node restarts again and again, and replaces a value in each of its runs. Then a node joins, which would
 /// discard the writes of a closed generation.
 pub fn many_restarts_alone(seed: u64) -> Simulation {
-    let restarted_at = |restart: u64| secs(3 + 10 * restart);
+    let restarted_at = |restart: u64| secs(3 + 5 * restart);
     let simulation = short_generations(seed).named("many restarts of a single node").nodes(1).joining(1);
     let simulation = simulation.client("alice", move |cluster| async move {
         for restart in 0..20 {
-            cluster.until(restarted_at(restart) + secs(5)).await;
+            cluster.until(restarted_at(restart) + secs(1)).await;
             let carts = cluster.client_of([1], 4).await.bucket();
             let cart = carts.get("cart").await?;
             carts.put("cart", format!("milk-{restart}")).context(&cart.context).await?;
         }
-        // Starts 2 to 8 have the unknown generation, and the last generation with a write is open.
-        expect_origins(&cluster, restarted_at(21), 7 + 1).await?;
+        expect_origins(&cluster, restarted_at(21), PROVISIONAL_ORIGINS).await?;
         change_member(&cluster, NodeId(2), MemberState::Active).await;
         cluster.client_of([1], 4).await.bucket().put("new", "eggs").await?;
         Ok(())
@@ -81,50 +80,68 @@ pub fn many_restarts_alone(seed: u64) -> Simulation {
     (0..20).map(restarted_at).fold(simulation, restart_node_1)
 }
 
-/// The only node is copied after many starts. The cluster grows and closes the generation of the copy, and then node 1
-/// starts from the copy, which knows no peer.
+/// The cluster closes the generation of a copy from before it grew. The copy takes a write before a member reaches it.
 pub fn old_copy_of_a_single_node(seed: u64) -> Simulation {
-    let simulation = short_generations(seed).named("an old copy of a single node").nodes(1).joining(2);
-    let simulation = simulation.configure(|config| {
-        close_every_generation(config);
-        config.gossip.round_ms = 100;
-    });
-    let simulation = simulation.client("alice", |cluster| async move {
-        cluster.until(secs(12)).await;
-        for node in [2, 3] {
-            change_member(&cluster, NodeId(node), MemberState::Active).await;
-        }
-        let carts = cluster.client_of([2], 4).await.bucket();
-        while cluster.now() < secs(40) {
-            carts.put(format!("cart-{}", cluster.now().as_secs()), "milk").await?;
-            cluster.sleep(secs(1)).await;
-        }
-        cluster.until(millis(50_100)).await;
+    let simulation = grown_cluster(seed, 6).named("an old copy of a single node");
+    let simulation = simulation.client("bob", |cluster| async move {
+        cluster.until(millis(40_100)).await;
         cluster.client_of([1], 8).await.bucket().put("new", "eggs").await?;
-        cluster.until(secs(62)).await;
-        if carts.get("new").r(3).strict().await?.is_absent() {
+        cluster.until(secs(52)).await;
+        if cluster.client_of([2], 4).await.bucket().get("new").r(3).strict().await?.is_absent() {
             cluster.fail("the write of the old copy is lost");
         }
         Ok(())
     });
-    let away = links(&[1], &[2, 3]);
-    (1..=8)
-        .map(|restart| millis(500 * restart))
-        .fold(simulation, restart_node_1)
+    simulation.at(secs(41), Fault::Mend(links(&[1], &[2, 3])))
+}
+
+/// A copy from before the cluster grew runs alone until it has closed the generation of the cluster's values.
+pub fn copy_that_runs_ahead(seed: u64) -> Simulation {
+    let simulation = grown_cluster(seed, 1).named("a copy that runs ahead").client("bob", |cluster| async move {
+        cluster.until(millis(40_100)).await;
+        let carts = cluster.client_of([1], 8).await.unrecorded().bucket("default");
+        for second in 41..51 {
+            cluster.until(secs(second)).await;
+            carts.put(format!("own-{second}"), "eggs").await?;
+        }
+        Ok(())
+    });
+    let simulation = simulation.at(secs(56), Fault::Mend(links(&[1], &[2, 3])));
+    simulation.at(secs(64), Fault::Wipe(1)).at(millis(64_100), Fault::Restart(vec![1]))
+}
+
+/// The only node is copied, two nodes join, and each later write begins a generation. At second 40 node 1 starts from
+/// the copy, which knows no peer, and is cut off.
+fn grown_cluster(seed: u64, later_writes: u64) -> Simulation {
+    let simulation = short_generations(seed).nodes(1).joining(2).configure(|config| {
+        close_every_generation(config);
+        config.gossip.round_ms = 100;
+    });
+    let simulation = simulation.client("alice", move |cluster| async move {
+        cluster.until(secs(4)).await;
+        for node in [2, 3] {
+            change_member(&cluster, NodeId(node), MemberState::Active).await;
+        }
+        let carts = cluster.client_of([2], 4).await.bucket();
+        for cart in 0..later_writes {
+            carts.put(format!("cart-{cart}"), "milk").await?;
+            cluster.sleep(secs(2)).await;
+        }
+        Ok(())
+    });
+    simulation
         .at(secs(0), Fault::Crash(vec![2, 3]))
-        .at(secs(9), Fault::CopyDisk(1))
-        .at(secs(10), Fault::Restart(vec![2, 3]))
-        // Stands for the backoff of the peers.
-        .at(secs(49), Fault::Cut(away.clone()))
-        .at(millis(49_500), Fault::RollBack(1))
-        .at(secs(50), Fault::Restart(vec![1]))
-        .at(secs(51), Fault::Mend(away))
+        .at(secs(1), Fault::CopyDisk(1))
+        .at(secs(2), Fault::Restart(vec![2, 3]))
+        .at(secs(39), Fault::Cut(links(&[1], &[2, 3])))
+        .at(millis(39_500), Fault::RollBack(1))
+        .at(secs(40), Fault::Restart(vec![1]))
 }
 
 /// Node 3 starts from an old copy, and takes a write while it is cut off.
 pub fn old_copy_writes_alone(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
-    old_copy(seed)
+    old_copy(seed, 6)
         .named("an old copy that writes alone")
         .client("bob", |cluster| async move {
             cluster.until(secs(44)).await;
@@ -140,9 +157,36 @@ pub fn old_copy_writes_alone(seed: u64) -> Simulation {
         .at(secs(46), Fault::Mend(away))
 }
 
+/// As [`old_copy_writes_alone`], but the copy is so old that the owners would discard its write. The node must stop and
+/// keep the write for a salvage, until the operator gives it an empty directory.
+pub fn outdated_copy(seed: u64) -> Simulation {
+    let away = links(&[3], &[1, 2]);
+    old_copy(seed, 22)
+        .named("an outdated copy")
+        .client("bob", |cluster| async move {
+            cluster.until(secs(44)).await;
+            cluster.client_of([3], 4).await.unrecorded().bucket("default").put("new", "eggs").w(1).await?;
+            for second in [49, 53] {
+                cluster.until(secs(second)).await;
+                if tokio::time::timeout(secs(1), cluster.client_of([3], 0)).await.is_ok() {
+                    cluster.fail(format!("the outdated copy serves at second {second}"));
+                }
+            }
+            Ok(())
+        })
+        .at(millis(35_900), Fault::Cut(away.clone()))
+        .at(secs(46), Fault::Mend(away.clone()))
+        // Without a peer, only the store itself can refuse this start.
+        .at(millis(50_100), Fault::Cut(away.clone()))
+        .at(millis(50_200), Fault::Restart(vec![3]))
+        .at(secs(55), Fault::Mend(away))
+        .at(secs(55), Fault::Wipe(3))
+        .at(millis(55_100), Fault::Restart(vec![3]))
+}
+
 /// Node 3 starts from an old copy, and replaces the new value of the deleted key before its rebuild.
 pub fn old_copy_replaces_a_value(seed: u64) -> Simulation {
-    old_copy(seed).named("an old copy that replaces a value").client("bob", |cluster| async move {
+    old_copy(seed, 6).named("an old copy that replaces a value").client("bob", |cluster| async move {
         cluster.until(secs(34)).await;
         let first = cluster.client_of([1], 4).await;
         let put = first.bucket().put("deleted", "eggs").await?;
@@ -155,15 +199,16 @@ pub fn old_copy_replaces_a_value(seed: u64) -> Simulation {
 }
 
 /// Node 3 is copied, and rolled back at second 36. By then a value of the copy is deleted, and its generation closed.
-fn old_copy(seed: u64) -> Simulation {
+/// Each of the later writes begins at most one generation.
+fn old_copy(seed: u64, later_writes: u64) -> Simulation {
     short_generations(seed)
-        .client("alice", |cluster| async move {
+        .client("alice", move |cluster| async move {
             let carts = cluster.client_of([1], 4).await.bucket();
             cluster.until(millis(1_200)).await;
             let put = carts.put("deleted", "milk").w(3).await?;
             cluster.until(secs(2)).await;
             let deleted = carts.delete("deleted", put.context).await?;
-            for second in 3..25 {
+            for second in 3..3 + later_writes {
                 cluster.until(secs(second)).await;
                 carts.put(format!("cart-{second}"), "milk").await?;
             }
