@@ -53,6 +53,8 @@ pub enum Feature {
     Cancel,
     /// Four or five founding members instead of three, so that there are fallbacks.
     Fallbacks,
+    /// One founding member instead of three. With layout changes, a second node replaces or joins the first.
+    SingleNode,
     /// Nodes have zones.
     Zones,
     /// The default of 256 partitions instead of a few.
@@ -104,8 +106,8 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 6] =
-    [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50), (Redis, 70), (Generations, 8)];
+const LATER_CHANCES: [(Feature, u64); 7] =
+    [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50), (Redis, 70), (Generations, 8), (SingleNode, 8)];
 
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
@@ -181,8 +183,32 @@ impl Features {
         }
     }
 
+    /// Whether the checks need a majority of right clocks: for expiry, and for the versions of a register after a
+    /// truncation.
+    pub(crate) fn needs_right_time(&self) -> bool {
+        self.has(Expiry) || self.has(Registers) && (self.has(Truncations) || self.has(BucketDeletions))
+    }
+
+    /// A single node has no peer that would repair its records, outvote its clock, or refuse its duplicate.
+    pub(crate) fn spare_a_single_node(&mut self) {
+        use FaultKind::*;
+        if !self.has(SingleNode) {
+            return;
+        }
+        // Once a tombstone with a stamp from the future is purged, the stamps of its key fall, which the checker forbids.
+        let needs_right_time = self.needs_right_time() || self.has(TombstoneGc) && self.has(Values);
+        self.0.retain(|feature| match feature {
+            Fault(ClockJump | ClockDrift | LongClockError) => !needs_right_time,
+            Fault(FailWrite | FailSync) => true,
+            Fault(StartDuplicate) | Fallbacks => false,
+            Fault(kind) => !kind.destroys(),
+            _ => true,
+        });
+    }
+
     /// Removes the features that lack another feature, or exclude another.
     fn resolve(&mut self) {
+        self.spare_a_single_node();
         if self.need_buckets() {
             self.0.insert(Values);
         }

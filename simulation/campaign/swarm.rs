@@ -49,9 +49,10 @@ pub fn simulation(seed: u64) -> Simulation {
 /// `Values` if disks are destroyed and no other workload writes.
 pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     let features = &mut features.clone();
+    features.spare_a_single_node();
     features.need_buckets();
     features.need_keys();
-    let longer = if features.has(Feature::Generations) { LONG_RUN } else { Duration::ZERO };
+    let longer = long_run(features).unwrap_or_default();
     let simulation = cluster(seed, features).named("mix").at_most(secs(300) + longer);
     let mix = faults(seed, features, simulation.all_nodes());
     let (until, founding) = (mix.ends(), simulation.nodes);
@@ -80,6 +81,12 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     simulation.client("operator", move |cluster| operate(cluster, features, typed, until))
 }
 
+/// For how long the faults of a run with generations last. The origins of a single node are provisional, and close later.
+fn long_run(features: &Features) -> Option<Duration> {
+    let factor = if features.has(Feature::SingleNode) { 3 } else { 1 };
+    features.has(Feature::Generations).then_some(LONG_RUN * factor)
+}
+
 fn cluster(seed: u64, features: &Features) -> Simulation {
     let mut dice = Dice::new(seed, "cluster");
     let alone = [
@@ -88,7 +95,8 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
         (Feature::AntiEntropyAlone, Alone::AntiEntropy),
     ];
     let alone = alone.into_iter().find_map(|(feature, alone)| features.has(feature).then_some(alone));
-    let nodes = if features.has(Feature::Fallbacks) { 4 + dice.below(2) } else { 3 };
+    let fewest = if features.has(Feature::SingleNode) { 1 } else { 3 };
+    let nodes = if features.has(Feature::Fallbacks) { 4 + dice.below(2) } else { fewest };
     let needs_a_spare = features.has(Feature::LayoutChanges) || features.has(Feature::Fault(FaultKind::Destroy));
     // With few partitions, some hold several keys, and a listing takes no more than its share of a run.
     let partitions = if features.has(Feature::ManyPartitions) { 256 } else { 1 << dice.between(1, 6) };
@@ -135,21 +143,15 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
         .panics(features.has(Feature::Panics))
         .until(secs(*dice.pick(&[10, 20, 20, 30])))
         .pause_max(millis(*dice.pick(&[700, 1_500, 1_500, 4_000])));
-    if features.has(Feature::Generations) {
-        mix = mix.until(LONG_RUN).pause_max(LONG_PAUSE_MAX);
+    if let Some(length) = long_run(features) {
+        mix = mix.until(length).pause_max(LONG_PAUSE_MAX);
     }
     for kind in FaultKind::ALL {
         // Every weight is drawn, so that a run without one feature keeps the rates of the others.
         let weight = dice.between(1, 9);
         mix = mix.weight(kind, if features.has(Feature::Fault(kind)) { weight } else { 0 });
     }
-    // Expiry follows the majority of the clocks, and so do the versions of a register after a truncation.
-    let empties = features.has(Feature::Truncations) || features.has(Feature::BucketDeletions);
-    if features.has(Feature::Expiry) || features.has(Feature::Registers) && empties {
-        mix.only_clock_of(dice.between(1, nodes + 1))
-    } else {
-        mix
-    }
+    if features.needs_right_time() { mix.only_clock_of(dice.between(1, nodes + 1)) } else { mix }
 }
 
 /// When the clients work: during the faults, and again once tombstones are purged.
@@ -180,11 +182,13 @@ pub fn policies(seed: u64, nodes: u64) -> Vec<Bucket> {
         durability: BucketDurability::Buffered,
         ..drawn("quick", &mut dice, nodes)
     };
+    // What a power cut may take depends on the number of copies.
+    let quick = if nodes == 1 { Bucket { n: 1, r: 1.into(), w: 1.into(), ..quick } } else { quick };
     vec![other, latest, quick]
 }
 
 fn drawn(name: &str, dice: &mut Dice, nodes: u64) -> Bucket {
-    let fit: Vec<_> = QUORUMS.iter().filter(|(n, ..)| u64::from(*n) <= nodes).collect();
+    let fit: Vec<_> = QUORUMS.iter().filter(|(n, ..)| u64::from(*n) <= nodes.max(3)).collect();
     let at = usize::try_from(dice.below(fit.len() as u64)).unwrap_or(0);
     let (n, r, w) = *fit[at];
     Bucket { strict: dice.one_in(2), name: name.to_owned(), r: r.into(), w: w.into(), ..Bucket::default_bucket(n) }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cartwheel::message::client::StatusDescription;
-use cartwheel_client::{Error, Page};
+use cartwheel_client::{Error, Page, QuorumKind};
 use futures::future::join_all;
 use futures::stream::TryStreamExt;
 
@@ -137,7 +137,7 @@ impl Auditor {
 
     /// The names of what a key holds, asked of all its owners.
     async fn read(&self, client: &RecordedClient, key: &BucketKey) -> Option<BTreeSet<String>> {
-        let get = of_all_owners(client, key, self.cluster.nodes)?;
+        let get = of_all_owners(client, key)?;
         get.names().await.ok().map(BTreeSet::from_iter)
     }
 
@@ -188,12 +188,9 @@ impl Auditor {
     }
 }
 
-/// A read of all owners of a key, in a cluster of so many nodes.
-fn of_all_owners(client: &RecordedClient, key: &BucketKey, nodes: u64) -> Option<RecordedGet> {
-    let bucket = client.known(&key.bucket)?;
-    let n = bucket.policy().n.min(u8::try_from(nodes).unwrap_or(u8::MAX));
-    let get = bucket.get(&*key.key).r(n);
-    Some(get.strict().timeout(PATIENCE))
+fn of_all_owners(client: &RecordedClient, key: &BucketKey) -> Option<RecordedGet> {
+    let get = client.known(&key.bucket)?.get(&*key.key);
+    Some(get.r(QuorumKind::All).strict().timeout(PATIENCE))
 }
 
 /// Reads every key from all its owners again and again, so that what was damaged is healed.
@@ -202,7 +199,7 @@ pub async fn heal_always(auditor: Auditor) -> ClientResult {
     let healer = auditor.cluster.observer(1..=nodes).await;
     while !auditor.cluster.progress.is_audit_due() {
         for key in auditor.keys() {
-            if let Some(get) = of_all_owners(&healer, &key, nodes) {
+            if let Some(get) = of_all_owners(&healer, &key) {
                 // Whether it could be read is not its concern.
                 let _ = get.before_hints_are_delivered().names().await;
             }

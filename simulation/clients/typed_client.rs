@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::message::client::{Condition, Explain, ExplainStep, RequestError};
-use cartwheel_client::{Bucket, Client, Context, Error, Written};
+use cartwheel_client::{Bucket, Client, Context, Error, QuorumKind, Written};
 use futures::TryStreamExt;
 
 use super::cluster::Cluster;
@@ -65,7 +65,7 @@ impl TypedClient {
         let get = match sees {
             Sees::Nothing => get,
             Sees::StrictWrites => get.strict(),
-            Sees::Everything => get.strict().r(3),
+            Sees::Everything => get.strict().r(QuorumKind::All),
         };
         let (span, object) = self.timed(get).await;
         let object = object.inspect_err(|error| self.cluster.note(&format!("get {key}: {error}"))).ok()?;

@@ -57,6 +57,7 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
                 | Feature::AntiEntropyAlone
                 | Feature::ManyPartitions
                 | Feature::Generations
+                | Feature::SingleNode
         ),
     };
     let all: Features = Feature::all().filter(is_wanted).collect();

@@ -69,7 +69,7 @@ impl Recorder {
 /// Whether an operation asks as many owners as its bucket does, or more.
 pub(super) fn is_enough(asked: QuorumKind, own: QuorumKind) -> bool {
     match (asked, own) {
-        (QuorumKind::Count(0), _) | (QuorumKind::Each, QuorumKind::Local) => true,
+        (QuorumKind::Count(0) | QuorumKind::All, _) | (QuorumKind::Each, QuorumKind::Local) => true,
         (QuorumKind::Count(asked), QuorumKind::Count(own)) => asked >= own,
         (asked, own) => asked == own,
     }
