@@ -205,7 +205,7 @@ impl Simulation {
         self
     }
 
-    /// The nodes that may end because the others have gone on without them.
+    /// The nodes that may end because the others have gone on without them: by a force-removal, or past an outdated copy.
     pub fn may_lose(mut self, nodes: impl Into<Vec<u64>>) -> Self {
         self.may_lose = nodes.into();
         self

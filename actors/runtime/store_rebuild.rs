@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::key::BucketId;
+use cartwheel::layout::LayoutState;
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RebuildStatus;
 use cartwheel::message::hello::RebuildState;
@@ -49,7 +50,11 @@ impl StoreRebuild {
     ) -> Result<Self, StoreError> {
         let (store, key) = (&*runtime.store, StoreState::KEY);
         let store_state = read_metadata(store, key, "store state", StoreState::parse)?.unwrap_or_default();
-        let completeness = Completeness::new(node, store_state.started(id, incarnation));
+        // The ring has only the configured layout so far.
+        let layout = read_metadata(store, LayoutState::KEY, "layout", LayoutState::parse)?;
+        let epoch = layout.map_or_else(|| ring.read().layout().state().epoch.clone(), |layout| layout.epoch);
+        let members = Vec::from_iter(epoch.members.iter().map(|member| member.node));
+        let completeness = Completeness::new(node, store_state.started(id, incarnation), &members);
         // Tolerate a scan error: a damaged first SST file must not keep the node from starting.
         let first = store.scan(Family::Objects, &[], &[u8::MAX; 4], 1);
         let has_records = !first.is_ok_and(|first| first.is_empty());

@@ -31,7 +31,7 @@ use offer::{Offered, Offers};
 
 /// Recover values from the disk of a force-removed node, or from an outdated copy
 ///
-/// Run it on that node's machine, with the node stopped, as an admin.
+/// Run it on that node's machine, as an admin, while no node uses the directory.
 /// It prints a line for each key with values that the cluster
 /// lacks, and writes nothing to the cluster without --write. Review the lines first: the cluster purges tombstones and
 /// the history of replaced values within minutes, so some of these values may have been removed on purpose. Deletes

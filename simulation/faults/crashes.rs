@@ -66,7 +66,7 @@ impl FaultInjector {
             self.history.borrow_mut().happened("a lost node that has ended");
             return end_process(sim, &self.wires, &name(node));
         }
-        if reason.contains(OUTDATED) && self.history.borrow().rolled_back.contains_key(&node) {
+        if reason.contains(OUTDATED) && self.may_lose.contains(&node) {
             return self.kill(sim, node);
         }
         if reason == DRAINED {

@@ -31,24 +31,28 @@ pub struct Completeness {
     began_complete: bool,
     /// The generation of a complete store at its start, until a peer that remembers the store finds no rollback.
     unverified: Option<Generation>,
+    /// Whether the node was the only member of its layout at the start.
+    was_single: bool,
 }
 
 /// A rolled-back store whose exchanges could discard acknowledged writes, on its own node or on the other owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the data directory of {node} is an outdated copy, of generation {} while the cluster is at generation {}: move it away, start the node with an empty directory, and recover the writes that only the copy has with `cartwheel salvage --data`",
+    "the data directory of {node} is an outdated copy: it has generation {}{}, and a peer has generation {}. Keep the directory: if the other nodes have the data, rebuild {node} from an empty directory and salvage the copy, or else reidentify the copy (\"An outdated copy\" in OPERATIONS.md)",
     stored.0,
+    if *was_single { " of a single-node cluster that has since got other members" } else { "" },
     current.0
 )]
 pub struct OutdatedStore {
     node: NodeId,
     stored: Generation,
+    was_single: bool,
     current: Generation,
 }
 
 impl Completeness {
-    /// `store_state` is the state on the node's disk.
-    pub fn new(node: NodeId, store_state: StoreState) -> Self {
+    /// `store_state` is the state on the node's disk, and `members` are those of the layout with which the node starts.
+    pub fn new(node: NodeId, store_state: StoreState, members: &[NodeId]) -> Self {
         let mut progress = Rebuild::new(node);
         if store_state.has_lost {
             progress.begin();
@@ -63,6 +67,7 @@ impl Completeness {
             has_heard_generation: false,
             began_complete,
             unverified,
+            was_single: members == [node],
         }
     }
 
@@ -90,14 +95,14 @@ impl Completeness {
             self.unverified = None;
             return Ok(());
         }
-        // A copy from before the cluster grew counts generations by itself. It may have written in any of them, and its
+        // A copy of a single-node cluster counts generations by itself. It may have written in any of them, and its
         // slice clocks may have closed the generations that the cluster still uses.
-        let is_lone = !self.store_state.knows_peers();
-        let first_written = if is_lone { Generation(0) } else { began_in };
-        let has_closed = is_lone && closable_before(self.store_state.generation) > Generation(0);
+        let was_single = self.was_single;
+        let first_written = if was_single { Generation(0) } else { began_in };
+        let has_closed = was_single && closable_before(self.store_state.generation) > Generation(0);
         let may_be_closed = first_written.provisional().closes_with() < closable_before(current);
         if (has_closed || may_be_closed) && !failpoints::is_planted(PlantedBug::AdmitAnOutdatedStore) {
-            return Err(OutdatedStore { node: self.node, stored: began_in, current });
+            return Err(OutdatedStore { node: self.node, stored: began_in, was_single, current });
         }
         Ok(())
     }
@@ -166,6 +171,7 @@ mod tests {
     use crate::node::{IncarnationId, StoreId};
 
     const NODE: NodeId = NodeId(1);
+    const MEMBERS: [NodeId; 3] = [NODE, NodeId(2), NodeId(3)];
 
     fn ring() -> Ring {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
@@ -190,7 +196,7 @@ mod tests {
 
     /// A new store that has merged the records of both other owners.
     fn merged() -> Completeness {
-        let mut store = Completeness::new(NODE, store_state(1));
+        let mut store = Completeness::new(NODE, store_state(1), &MEMBERS);
         assert!(!store.complete(&ring()));
         merge_all(&mut store);
         store
@@ -200,16 +206,14 @@ mod tests {
         assert!(store.check(store_state(2).age().unwrap()));
     }
 
-    fn restarted_alone_in(generation: u16) -> Completeness {
+    fn restarted_with(members: &[NodeId], generation: u16) -> Completeness {
         let mut store_state = store_state(1);
         (store_state.is_complete, store_state.generation) = (true, Generation(generation));
-        Completeness::new(NODE, store_state)
+        Completeness::new(NODE, store_state, members)
     }
 
     fn restarted_in(generation: u16) -> Completeness {
-        let mut store = restarted_alone_in(generation);
-        store.store_state.hear(NodeId(2), store_state(9).age().unwrap());
-        store
+        restarted_with(&MEMBERS, generation)
     }
 
     /// Whether the store is refused by a peer of this generation that remembers the store with this id.
@@ -247,10 +251,10 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_from_before_the_cluster_grew_is_outdated_once_it_may_have_closed_a_generation() {
-        let is_outdated = |(stored, current)| is_refused(&mut restarted_alone_in(stored), current, 2);
+    fn a_copy_of_a_single_node_cluster_is_outdated_once_it_may_have_closed_a_generation() {
+        let is_outdated = |(stored, current)| is_refused(&mut restarted_with(&[NODE], stored), current, 2);
         assert_eq!([(1, 0), (1, 9), (1, 10), (2, 0)].map(is_outdated), [false, false, true, true]);
-        assert!(!is_refused(&mut restarted_alone_in(20), 20, 1));
+        assert!(!is_refused(&mut restarted_with(&[NODE], 20), 20, 1));
     }
 
     #[test]

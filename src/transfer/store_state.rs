@@ -90,11 +90,6 @@ impl StoreState {
         self.peers.get(&peer).copied()
     }
 
-    /// Whether any peer has ever begun an exchange with this store.
-    pub fn knows_peers(&self) -> bool {
-        !self.peers.is_empty()
-    }
-
     /// Notes the age of a peer's store. Returns whether the age has changed. A late request never lowers the age:
     /// otherwise the restore of a backup taken between the two ages would go undetected.
     pub fn hear(&mut self, peer: NodeId, age: StoreAge) -> bool {

@@ -116,7 +116,7 @@ async fn an_outdated_copy_is_refused_and_can_be_salvaged_after_the_rebuild() {
     replace(&cluster.client_of(3).await, &[("default", "alone")], "lost", 1).await;
     let _connection = greet_from_generation_10(&cluster).await;
     assert_ne!(cluster.ends(3).await, Some(0));
-    assert!(cluster.logged(3).contains("an outdated copy, of generation 0 while the cluster is at generation 10"));
+    assert!(cluster.logged(3).contains("an outdated copy: it has generation 0, and a peer has generation 10"));
     cluster.start_node(3);
     assert!(!cluster.serves_or_ends(3).await);
 

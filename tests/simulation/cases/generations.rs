@@ -97,21 +97,22 @@ pub fn old_copy_of_a_single_node(seed: u64) -> Simulation {
 
 /// A copy from before the cluster grew runs alone until it has closed the generation of the cluster's values.
 pub fn copy_that_runs_ahead(seed: u64) -> Simulation {
-    let simulation = grown_cluster(seed, 1).named("a copy that runs ahead").client("bob", |cluster| async move {
-        cluster.until(millis(40_100)).await;
-        let carts = cluster.client_of([1], 8).await.unrecorded().bucket("default");
-        for second in 41..51 {
-            cluster.until(secs(second)).await;
-            carts.put(format!("own-{second}"), "eggs").await?;
-        }
-        Ok(())
-    });
+    let simulation =
+        grown_cluster(seed, 1).named("a copy that runs ahead").may_lose([1]).client("bob", |cluster| async move {
+            cluster.until(millis(40_100)).await;
+            let carts = cluster.client_of([1], 8).await.unrecorded().bucket("default");
+            for second in 41..51 {
+                cluster.until(secs(second)).await;
+                carts.put(format!("own-{second}"), "eggs").await?;
+            }
+            Ok(())
+        });
     let simulation = simulation.at(secs(56), Fault::Mend(links(&[1], &[2, 3])));
     simulation.at(secs(64), Fault::Wipe(1)).at(millis(64_100), Fault::Restart(vec![1]))
 }
 
-/// The only node is copied, two nodes join, and each later write begins a generation. At second 40 node 1 starts from
-/// the copy, which knows no peer, and is cut off.
+/// The only member is copied while two nodes wait, they join, and each later write begins a generation. At second 40 node 1 starts from
+/// the copy, and is cut off.
 fn grown_cluster(seed: u64, later_writes: u64) -> Simulation {
     let simulation = short_generations(seed).nodes(1).joining(2).configure(|config| {
         close_every_generation(config);
@@ -130,9 +131,7 @@ fn grown_cluster(seed: u64, later_writes: u64) -> Simulation {
         Ok(())
     });
     simulation
-        .at(secs(0), Fault::Crash(vec![2, 3]))
-        .at(secs(1), Fault::CopyDisk(1))
-        .at(secs(2), Fault::Restart(vec![2, 3]))
+        .at(secs(3), Fault::CopyDisk(1))
         .at(secs(39), Fault::Cut(links(&[1], &[2, 3])))
         .at(millis(39_500), Fault::RollBack(1))
         .at(secs(40), Fault::Restart(vec![1]))
@@ -163,6 +162,7 @@ pub fn outdated_copy(seed: u64) -> Simulation {
     let away = links(&[3], &[1, 2]);
     old_copy(seed, 22)
         .named("an outdated copy")
+        .may_lose([3])
         .client("bob", |cluster| async move {
             cluster.until(secs(44)).await;
             cluster.client_of([3], 4).await.unrecorded().bucket("default").put("new", "eggs").w(1).await?;
