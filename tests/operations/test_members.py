@@ -52,3 +52,15 @@ def test_a_dead_node_is_removed_and_salvaged(site):
 
     (salvage,) = blocks(OPERATIONS, "salvage-data-from-a-force-removed-node")
     eventually(lambda: site.run(salvage.replace("/etc/", f"{site.machine(2)}/etc/")))
+
+
+def test_the_keys_that_only_an_old_directory_has_are_listed_after_the_rebuild(site):
+    site.create_cluster()
+    site.run("cartwheel bucket create carts --n 1 -r 1 -w 1")
+    site.run("for key in $(seq 30); do cartwheel put carts cart:$key milk; done")
+    site.follow(OPERATIONS, "replace-a-disk-rebuild")
+    site.await_health()
+
+    (salvage,) = blocks(OPERATIONS, "an-outdated-copy")
+    listed = eventually(lambda: site.run(salvage.replace("/etc/", f"{site.machine(3)}/etc/")))
+    assert "0 present, 1 missing, 0 written" in listed
