@@ -1,4 +1,4 @@
-//! Shuts down for good a node whose store the cluster can't take back. Its records stay on disk for a salvage.
+//! Permanently shuts down a force-removed node, or a node with an outdated store. The records stay for a salvage.
 
 use std::convert::Infallible;
 use std::sync::Arc;
