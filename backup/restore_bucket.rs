@@ -51,6 +51,8 @@ pub async fn restore_bucket(
     let is_new = !check_target(target.client, &policy).await?;
     if is_new {
         target.client.create_bucket(Bucket { quota_bytes: 0, rate_limit: 0, ..policy.clone() }).await?;
+    } else if policy.is_linearizable() {
+        target.client.raise_versions(new_name).await?;
     }
     let totals = write_keys(&client, repository, &manifest, (original, &policy), options).await;
     if is_new

@@ -4,6 +4,9 @@
 //! most half the round trip (Cristian: "Probabilistic Clock Synchronization", Distributed Computing 3, 1989). No single
 //! clock is authoritative: a time is *verified* if the clocks of a majority of the members agree on it. From its last
 //! verified time a node goes on by its monotonic clock, so neither a lost majority nor a jump of its wall clock moves it.
+//!
+//! The monotonic clock stands still while a machine is suspended, and a node can't tell that from a jump of its wall
+//! clock. No time is therefore verified while the two local clocks disagree about how much time has passed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,12 +18,20 @@ use crate::time::{Moment, WallTime};
 
 /// A reading with a longer round trip is ignored: its uncertainty would let a wrong clock agree with a right one.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+/// The time between two rounds of measurements. In this time a clock drifts by far less than the allowed offset.
+const VERIFIED_INTERVAL: Duration = Duration::from_secs(3);
+/// The interval until a majority verifies this node's clock. Until then, write timestamps are capped.
+const UNVERIFIED_INTERVAL: Duration = Duration::from_millis(500);
+/// Two clocks that are read one after the other, in whole milliseconds, may seem to differ by this much.
+pub(crate) const ROUNDING_MS: u64 = 5;
 
 /// One clock request to a peer, and its reply.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockExchange {
     /// Time of the request.
     pub asked: Moment,
+    /// The local wall clock at the request.
+    pub asked_wall: WallTime,
     /// Time of the reply.
     pub answered: Moment,
     /// The peer's wall clock, read between the request and the reply.
@@ -33,9 +44,19 @@ pub struct ClockExchange {
 #[derive(Clone, Debug, Default)]
 pub struct ClockOffsets {
     limit: Duration,
-    /// The cluster time at a local moment; `None` if the cluster time is the local wall clock.
-    anchor: Option<(Moment, WallTime)>,
+    /// `None` if the cluster time is the local wall clock.
+    anchor: Option<Anchor>,
     trust: Trust,
+    /// The lowest wall clock among this node and the peers that it has heard last, at a local moment.
+    lowest: Option<(Moment, WallTime)>,
+}
+
+/// The cluster time at one reading of both local clocks.
+#[derive(Clone, Copy, Debug)]
+struct Anchor {
+    moment: Moment,
+    wall: WallTime,
+    time: WallTime,
 }
 
 /// When a majority of the members has last agreed on the time.
@@ -53,7 +74,7 @@ enum Trust {
 impl ClockOffsets {
     /// The time of a node whose wall clock is right. `limit` is the largest allowed offset of the local clock.
     pub fn new(limit: Duration) -> Self {
-        Self { limit, anchor: None, trust: Trust::Now }
+        Self { limit, anchor: None, trust: Trust::Now, lowest: None }
     }
 
     /// The time of a node that has just started.
@@ -74,6 +95,13 @@ impl ClockOffsets {
         mut readings: BTreeMap<NodeId, ClockExchange>,
         (now, wall): (Moment, WallTime),
     ) -> bool {
+        // A reading from before a suspend would count as current.
+        readings.retain(|_, reading| self.clocks_agree((reading.asked, reading.asked_wall), now, wall));
+        let heard =
+            readings.values().map(|reading| reading.wall.0.saturating_add_signed(millis(now.since(reading.answered))));
+        if let Some(lowest) = heard.min() {
+            self.lowest = Some((now, WallTime(lowest.min(wall.0))));
+        }
         readings.retain(|_, reading| reading.answered.since(reading.asked) <= ROUND_TRIP_MAX.max(2 * self.limit));
         let offset_of = |node: &NodeId| match readings.get(node) {
             Some(reading) => Some(reading.offset_ms(reading.wall, now, wall)),
@@ -82,18 +110,47 @@ impl ClockOffsets {
         let offsets = sorted(members.iter().filter_map(offset_of));
         let verified =
             sorted(readings.values().filter_map(|reading| Some(reading.offset_ms(reading.verified?, now, wall))));
+        let keeps_anchor = self.anchor.is_some()
+            && (self.verified_time(now, wall).is_some() || self.trust != Trust::Never && verified.is_empty());
         let (trust, offset_ms) = match self.agreed(&offsets, members.len() / 2 + 1) {
             Some(agreed) => (Trust::Now, median(agreed)),
-            None if self.trust != Trust::Never => (Trust::Earlier, self.offset_ms(now, wall)),
+            None if keeps_anchor => {
+                self.trust = Trust::Earlier;
+                return false;
+            }
+            None if self.trust != Trust::Never && self.anchor.is_none() => (Trust::Earlier, 0),
             None if !verified.is_empty() => (Trust::Earlier, median(&verified)),
             None => (Trust::Never, median(&offsets)),
         };
-        let is_alone = members == [own];
-        if trust == Trust::Now || self.trust == Trust::Never || self.anchor.is_none() {
-            self.anchor = (!is_alone).then_some((now, WallTime(wall.0.saturating_add_signed(offset_ms))));
-        }
+        let time = WallTime(wall.0.saturating_add_signed(offset_ms));
+        self.anchor = if members == [own] { None } else { Some(Anchor { moment: now, wall, time }) };
         self.trust = trust;
         trust == Trust::Now
+    }
+
+    /// The time from the end of one round of measurements to the start of the next.
+    pub fn round_interval(&self, now: Moment, wall: WallTime) -> Duration {
+        if self.trust == Trust::Never && failpoints::is_planted(PlantedBug::SkipTheUnverifiedTime) {
+            return UNVERIFIED_INTERVAL;
+        }
+        if self.passed_time(now, wall).is_none() || self.trust == Trust::Now && self.verified_time(now, wall).is_none()
+        {
+            // Linearizable writes wait for the first reading of a peer, and leases for the first after a suspend.
+            Duration::ZERO
+        } else if self.trust == Trust::Now {
+            VERIFIED_INTERVAL
+        } else {
+            UNVERIFIED_INTERVAL
+        }
+    }
+
+    /// Whether both local clocks have advanced alike since an earlier reading, to within half the limit.
+    fn clocks_agree(&self, (then, then_wall): (Moment, WallTime), now: Moment, wall: WallTime) -> bool {
+        if failpoints::is_planted(PlantedBug::TrustTheTimeAfterASuspend) {
+            return true;
+        }
+        let expected = then_wall.0.saturating_add_signed(millis(now.since(then)));
+        expected.abs_diff(wall.0) <= (millis(self.limit) / 2).unsigned_abs().max(ROUNDING_MS)
     }
 
     /// The offsets of the majority whose clocks are closest, if they are within the limit of each other.
@@ -110,7 +167,12 @@ impl ClockOffsets {
     /// writes. A node that never had a verified time stamps writes by logical counters only.
     pub fn stamp_limit(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
         let is_trusted = self.trust == Trust::Now || failpoints::is_planted(PlantedBug::TrustALoneClock);
-        (!is_trusted).then(|| self.verified_time(now, wall).unwrap_or(WallTime::UNKNOWN))
+        match self.trust {
+            _ if is_trusted => None,
+            Trust::Never => Some(WallTime::UNKNOWN),
+            // After a suspend this time is too low, which is safe for a limit.
+            Trust::Now | Trust::Earlier => Some(self.cluster_time(now, wall)),
+        }
     }
 
     /// The local clock's offset from the cluster time, in milliseconds; positive if the local clock is behind. A jump of
@@ -121,13 +183,27 @@ impl ClockOffsets {
 
     /// The cluster time, which may be a guess.
     pub fn cluster_time(&self, now: Moment, wall: WallTime) -> WallTime {
-        let elapsed = |then| millis(now.since(then));
-        self.anchor.map_or(wall, |(then, time)| WallTime(time.0.saturating_add_signed(elapsed(then))))
+        match self.anchor {
+            Some(Anchor { moment, time, .. }) => WallTime(time.0.saturating_add_signed(millis(now.since(moment)))),
+            None => wall,
+        }
     }
 
-    /// The cluster time by which values expire; `None` if this node never had a verified time.
+    /// The cluster time by which values expire; `None` if this node never had a verified time, or its two clocks disagree
+    /// about the time since.
     pub fn verified_time(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
-        (self.trust != Trust::Never).then(|| self.cluster_time(now, wall))
+        let is_steady = self.anchor.is_none_or(|anchor| self.clocks_agree((anchor.moment, anchor.wall), now, wall));
+        (self.trust != Trust::Never && is_steady).then(|| self.cluster_time(now, wall))
+    }
+
+    /// A time that is right if the clocks are right, and that no single wrong clock puts into the future. It needs no
+    /// majority, but is `None` until the node has heard the clock of a peer.
+    pub fn passed_time(&self, now: Moment, wall: WallTime) -> Option<WallTime> {
+        if self.trust != Trust::Never {
+            return Some(self.cluster_time(now, wall));
+        }
+        let (then, lowest) = self.lowest?;
+        Some(WallTime(lowest.0.saturating_add_signed(millis(now.since(then)))))
     }
 
     /// Refuses to stamp a write if the local clock is off by more than the limit.
@@ -192,7 +268,11 @@ mod tests {
         let time = |ahead| WallTime((NOON + 1000 - round_trip_ms / 2).saturating_add_signed(ahead));
         let readings = (1..).zip(peers).map(|(peer, (ahead, verified))| {
             let (asked, answered) = (at_ms(2000 - round_trip_ms), at_ms(2000));
-            (NodeId(peer), ClockExchange { asked, answered, wall: time(*ahead), verified: verified.map(time) })
+            let asked_wall = WallTime(NOON + 1000 - round_trip_ms);
+            (
+                NodeId(peer),
+                ClockExchange { asked, asked_wall, answered, wall: time(*ahead), verified: verified.map(time) },
+            )
         });
         let members: Vec<_> = (0..members).map(NodeId).collect();
         offsets.round_ended(NodeId(0), &members, readings.collect(), (at_ms(2000), WallTime(NOON + 1000)))
@@ -264,6 +344,47 @@ mod tests {
         let (offsets, jumped) = (peers(&[0, 0], 0), WallTime(NOON + 1000 + 60_000));
         assert_eq!(offsets.offset_ms(at_ms(2000), jumped), -60_000);
         assert_eq!(offsets.cluster_time(at_ms(2000), jumped), WallTime(NOON + 1000));
+    }
+
+    /// A round of three members at 2100 ms, after a suspend of 15 s since [`peers`]. Both peers were asked at
+    /// `asked_wall`, and have replied at once.
+    fn round_after_a_suspend(offsets: &mut ClockOffsets, asked_wall: u64, peer_wall: u64) -> bool {
+        let (moment, asked_wall, wall) = (at_ms(2100), WallTime(asked_wall), WallTime(peer_wall));
+        let reading = ClockExchange { asked: moment, asked_wall, answered: moment, wall, verified: Some(wall) };
+        let readings = BTreeMap::from([(NodeId(1), reading), (NodeId(2), reading)]);
+        offsets.round_ended(NodeId(0), &[0, 1, 2].map(NodeId), readings, (moment, RESUMED))
+    }
+
+    const RESUMED: WallTime = WallTime(NOON + 1100 + 15_000);
+
+    #[test]
+    fn no_time_is_verified_after_a_suspend_until_the_clocks_are_measured_again() {
+        let mut offsets = peers(&[0, 0], 0);
+        assert_eq!(offsets.round_interval(at_ms(2100), WallTime(NOON + 1100)), VERIFIED_INTERVAL);
+        assert_eq!(offsets.verified_time(at_ms(2100), RESUMED), None);
+        assert_eq!(offsets.round_interval(at_ms(2100), RESUMED), Duration::ZERO);
+        assert!(round_after_a_suspend(&mut offsets, RESUMED.0, RESUMED.0));
+        assert_eq!(offsets.verified_time(at_ms(2100), RESUMED), Some(RESUMED));
+    }
+
+    #[test]
+    fn readings_from_before_a_suspend_verify_no_time() {
+        let mut offsets = peers(&[0, 0], 0);
+        assert!(!round_after_a_suspend(&mut offsets, NOON + 1100, NOON + 1100));
+        assert_eq!(offsets.verified_time(at_ms(2100), RESUMED), None);
+    }
+
+    #[test]
+    fn the_passed_time_needs_one_peer_and_is_the_lowest_clock_without_a_majority() {
+        let passed = |peers: &[(i64, Option<i64>)]| {
+            let mut offsets = ClockOffsets::unverified(LIMIT);
+            round(&mut offsets, 5, peers, 0);
+            offsets.passed_time(at_ms(2000), WallTime(NOON + 1000)).map(|time| signed(time.0) - signed(NOON + 1000))
+        };
+        assert_eq!(passed(&[]), None);
+        assert_eq!(passed(&[(0, None)]), Some(0));
+        assert_eq!(passed(&[(HOURS, None)]), Some(0));
+        assert_eq!(passed(&[(-HOURS, None)]), Some(-HOURS));
     }
 
     #[test]

@@ -319,8 +319,14 @@ planted_bugs! {
     CountALostStore,
     /// A store that has just started counts for the quorums of registers like a recovered store.
     TrustAStart,
-    /// A truncated bucket takes its versions from rounds that began before the truncation.
-    KeepRoundAfterTruncate,
+    /// A new or truncated bucket takes its versions from rounds that began before the bucket.
+    IgnoreTheRoundFloor,
+    /// A proposer without a verified time takes the round after its promise, however old that is.
+    SkipTheUnverifiedTime,
+    /// A node's time stays verified although its monotonic clock has stood still.
+    TrustTheTimeAfterASuspend,
+    /// A proposer ends the leases of its own round by the cluster time, which may step.
+    EndLeasesByTheClusterTime,
     /// A cursor passes a write that the log of its coordinator has missed.
     TrustTheFirstLog,
     /// The event of a logged write comes from owners that have missed the write.

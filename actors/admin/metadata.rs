@@ -234,6 +234,14 @@ impl MetadataAdmin {
                 return Ok(ring);
             };
             self.layouts.authorize(&ring)?;
+            let next = match ring.with_round_floor(next, self.layouts.cluster_clock.latest()) {
+                Ok(next) => next,
+                // The clocks may be measured in a moment.
+                Err(error) => {
+                    self.pause_or_fail(error, deadlines).await?;
+                    continue;
+                }
+            };
             match self.layouts.agree(&ring, &next, deadlines.vote).await {
                 Ok(_) => {}
                 // A member may refuse this attempt because an earlier attempt was chosen.

@@ -17,12 +17,10 @@ use futures::future::join_all;
 use crate::bridge::{Peers, Router};
 use crate::runtime::{Clock, Snapshot};
 
-/// The time between two rounds of measurements. In this time a clock drifts by far less than the allowed offset.
-const ROUND: Duration = Duration::from_secs(3);
-
-/// The interval until a majority verifies this node's clock. Until then, write timestamps are capped.
-const UNVERIFIED_ROUND: Duration = Duration::from_millis(500);
-
+/// How often the actor looks whether a round of measurements is due, as it is at once after a suspend.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The longest wait for a peer's clock. A frozen peer delays the readings of the others by this time.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone)]
 pub struct ClockWatch {
     pub peers: Peers,
@@ -46,17 +44,16 @@ impl ClockWatch {
         });
     }
 
-    /// Measures the offset of every peer once. Returns the time until the next round.
-    pub async fn round(&mut self) -> Duration {
+    /// Measures the offset of every peer once.
+    pub async fn round(&mut self) {
         let asked = self.peers.nodes().map(|peer| self.ask(peer));
         let readings = join_all(asked).await.into_iter().flatten().collect();
         let ring = self.ring.current();
         let members: Vec<_> = ring.layout().members().iter().map(|member| member.node).collect();
         let (now, wall) = (self.clock.now(), self.clock.wall());
-        let is_verified = self.offsets.round_ended(self.peers.own(), &members, readings, (now, wall));
+        self.offsets.round_ended(self.peers.own(), &members, readings, (now, wall));
         self.log_changes();
         self.snapshot.replace(Some(self.offsets.clone()));
-        if is_verified { ROUND } else { UNVERIFIED_ROUND }
     }
 
     /// Logs when writes start or stop being refused.
@@ -74,10 +71,13 @@ impl ClockWatch {
 
     async fn ask(&self, peer: NodeId) -> Option<(NodeId, ClockExchange)> {
         let asked = self.clock.now();
+        let asked_wall = self.clock.wall();
         // A peer that is down is measured again in the next round.
-        let ClockReading { wall_ms, verified_ms } = self.peers.call(peer, ClockQuery {}).await.ok()?;
+        let ClockReading { wall_ms, verified_ms } =
+            self.peers.call_within(peer, ClockQuery {}, REPLY_TIMEOUT).await.ok()?;
         let exchange = ClockExchange {
             asked,
+            asked_wall,
             answered: self.clock.now(),
             wall: WallTime(wall_ms),
             verified: verified_ms.map(WallTime),
@@ -86,10 +86,14 @@ impl ClockWatch {
     }
 
     async fn run(mut self) {
-        let mut delay = UNVERIFIED_ROUND;
+        let mut measured = self.clock.now();
         loop {
-            tokio::time::sleep(delay).await;
-            delay = self.round().await;
+            tokio::time::sleep(LOOK_EVERY).await;
+            let now = self.clock.now();
+            if now.since(measured) >= self.offsets.round_interval(now, self.clock.wall()) {
+                self.round().await;
+                measured = self.clock.now();
+            }
         }
     }
 }
@@ -132,9 +136,15 @@ impl ClusterClock {
         }
     }
 
-    /// The time by which values expire; `None` if this node never had a verified time.
+    /// The time by which values expire; `None` while this node has no verified time.
     pub fn verified(&self) -> Option<WallTime> {
         Option::as_ref(&self.offsets.read())?.verified_time(self.clock.now(), self.clock.wall())
+    }
+
+    /// A time that no node's verified time has reached; `None` while this node has no verified time.
+    pub fn latest(&self) -> Option<WallTime> {
+        let limit = Option::as_ref(&self.offsets.read())?.limit();
+        Some(WallTime(self.verified()?.0.saturating_add(limit.as_millis() as u64)))
     }
 
     pub fn feed_time(&self) -> FeedTime {

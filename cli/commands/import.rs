@@ -97,6 +97,11 @@ impl Import {
         };
         let progress = Progress::start(self.failures_max, || source.count());
         let readings = self.start(source).await?;
+        if policy.is_linearizable()
+            && let Err(error) = client.raise_versions(&self.bucket).await
+        {
+            output::note(&format!("new fencing tokens may be lower than those of the source: {error}"));
+        }
         let writer = Writer {
             bucket: client.bucket(&self.bucket),
             client: client.clone(),

@@ -84,6 +84,12 @@ impl Client {
         self.change_bucket(name, BucketEdit::Delete).await.map(drop)
     }
 
+    /// Puts all later versions and fencing tokens of a linearizable bucket above those that any bucket or cluster has
+    /// given so far, if the clocks are right. Call it before you copy keys into the bucket.
+    pub async fn raise_versions(&self, name: &str) -> Result<(), Error> {
+        self.change_bucket(name, BucketEdit::RaiseVersions).await.map(drop)
+    }
+
     async fn change_bucket(&self, name: &str, change: BucketEdit) -> Result<Vec<BucketPolicy>, Error> {
         let (name, request) = (name.to_owned(), self.command_id());
         let buckets = self.ask(&BucketChange { name, id: None, change, request }).await?.into_iter();

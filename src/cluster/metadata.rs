@@ -11,6 +11,10 @@ use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX, DELETED_B
 use crate::message::client::{BucketEdit, JobsChange, RequestError};
 use crate::node::NodeId;
 use crate::ring::Ring;
+use crate::time::WallTime;
+
+/// The least rise of the round floor. It is above the rounds since the last rise, if the clock has not passed that yet.
+const ROUND_FLOOR_STEP_MS: u64 = 50;
 
 /// The action that is needed to create a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,7 +116,7 @@ impl Ring {
         self.check_not_restoring()?;
         let (epoch, bad) = (&self.layout.state().epoch, |cause: String| RequestError::BadBucket { cause });
         let Some(bucket) = self.bucket_of(id).filter(|bucket| bucket.name == name) else {
-            let is_done = self.is_deleted(id) && !matches!(change, BucketEdit::Update(_));
+            let is_done = self.is_deleted(id) && matches!(change, BucketEdit::Truncate | BucketEdit::Delete);
             return if is_done {
                 Ok(None)
             } else {
@@ -128,6 +132,12 @@ impl Ring {
                 return Err(bad("every cluster has the bucket `default`: truncate it instead".to_owned()));
             }
             BucketEdit::Delete => None,
+            BucketEdit::RaiseVersions if bucket.is_linearizable() => {
+                return Ok(Some(
+                    epoch.revised(|metadata| metadata.round_floor_ms = metadata.round_floor_ms.saturating_add(1)),
+                ));
+            }
+            BucketEdit::RaiseVersions => return Ok(None),
         };
         if let Some(next) = &next {
             if next.key_len_max < bucket.key_len_max {
@@ -160,6 +170,25 @@ impl Ring {
             }
             metadata.buckets.extend(next);
         })))
+    }
+
+    /// `next` with a round floor above all rounds so far, if `next` has a new linearizable bucket or asks for a higher
+    /// floor (CONSENSUS.md, "Versions and expiry"). `latest` is a time that no node's clock has reached.
+    ///
+    /// Fails if the floor has to rise, and the node has no verified time.
+    pub fn with_round_floor(&self, mut next: Epoch, latest: Option<WallTime>) -> Result<Epoch, RequestError> {
+        let floor_ms = self.layout.state().epoch.metadata.round_floor_ms;
+        let is_new = |bucket: &Bucket| bucket.is_linearizable() && self.bucket_of(bucket.id).is_none();
+        if next.metadata.round_floor_ms <= floor_ms && !next.metadata.buckets.iter().any(is_new) {
+            return Ok(next);
+        }
+        let Some(WallTime(latest_ms)) = latest else {
+            let cause = "the versions of a linearizable bucket begin at the cluster time, which is not verified: \
+                         start a majority of the members, and correct their clocks";
+            return Err(RequestError::LayoutUndecided { cause: cause.to_owned() });
+        };
+        next.metadata.round_floor_ms = latest_ms.max(floor_ms.saturating_add(ROUND_FLOOR_STEP_MS));
+        Ok(next)
     }
 
     /// An id that no bucket has or had, with the bit that the fewest buckets have.
@@ -198,6 +227,7 @@ mod tests {
 
     use super::*;
     use crate::layout::{Layout, LayoutMember, LayoutState, Phase};
+    use crate::version::ConflictRule;
 
     struct Always(u64);
 
@@ -285,5 +315,26 @@ mod tests {
         assert_eq!(other.bucket_of(BucketId(1)), None);
         let none = own.with_layout(Layout::new(state.clone()));
         assert!(none.bucket("carts").is_err() && none.bucket("default").is_ok());
+    }
+
+    #[test]
+    fn a_new_linearizable_bucket_raises_the_round_floor_and_needs_a_verified_time() {
+        let next = |ring: &Ring, name: &str, conflict, latest: Option<u64>| {
+            let bucket = Bucket { name: name.to_owned(), conflict, ..Bucket::default_bucket(3) };
+            let next = ring.with_bucket(bucket, &mut Always(0)).unwrap().into_epoch().unwrap();
+            ring.with_round_floor(next, latest.map(WallTime))
+        };
+        let floor = |epoch: Result<Epoch, RequestError>| epoch.ok().map(|epoch| epoch.metadata.round_floor_ms);
+        assert_eq!(floor(next(&ring(3), "carts", ConflictRule::Siblings, None)), Some(0));
+        assert_eq!(floor(next(&ring(3), "locks", ConflictRule::Linearizable, None)), None);
+
+        let epoch = next(&ring(3), "locks", ConflictRule::Linearizable, Some(9_000)).unwrap();
+        assert_eq!(epoch.metadata.round_floor_ms, 9_000);
+        let later = ring(3).with_layout(Layout::new(LayoutState { epoch, ..ring(3).layout.state().clone() }));
+        assert_eq!(floor(next(&later, "names", ConflictRule::Linearizable, Some(8_000))), Some(9_050));
+
+        let id = later.bucket("locks").unwrap().id;
+        let raised = later.with_changed_bucket("locks", id, BucketEdit::RaiseVersions, &mut Always(0));
+        assert_eq!(floor(later.with_round_floor(raised.unwrap().unwrap(), Some(WallTime(20_000)))), Some(20_000));
     }
 }

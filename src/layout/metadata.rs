@@ -31,6 +31,9 @@ pub struct Metadata {
     pub last_backup_ms: u64,
     /// The active cluster version: the newest protocol version whose features may be used. It never falls.
     pub version: u16,
+    /// The time, in milliseconds since 1970, whose round is the lowest that a proposer of registers may use.
+    #[serde(default)]
+    pub round_floor_ms: u64,
 }
 
 impl Default for Metadata {
@@ -48,6 +51,7 @@ impl Default for Metadata {
             last_backup_ms: 0,
             // Founders of different builds must compute the same first layout.
             version: 1,
+            round_floor_ms: 0,
         }
     }
 }

@@ -23,8 +23,8 @@ const CLOCK_ROUND_MAX: u64 = 1 << (62 - SEQUENCE_BITS);
 pub struct Round(pub u64);
 
 impl Round {
-    /// The lowest round to begin at this cluster time. Versions thereby grow even where no promise survives: in a
-    /// truncated bucket, whose keys are in other slices, and in a restored cluster.
+    /// The lowest round to begin at this time. Versions thereby grow even where no promise survives: in a new bucket,
+    /// whose keys are in other slices, and in a restored cluster.
     pub fn at(time: WallTime) -> Self {
         Self((time.0.saturating_sub(FIRST_ROUND_MS) / ROUND_MS).min(CLOCK_ROUND_MAX))
     }

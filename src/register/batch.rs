@@ -19,7 +19,7 @@ pub struct Proposal {
     pub pulled: Option<Bytes>,
     /// Whether to write the record even if no operation changes it, since it has too few votes.
     pub must_write: bool,
-    /// The verified cluster time, or [`WallTime::UNKNOWN`].
+    /// The time of the round's [`LeaseClock`](super::LeaseClock), or [`WallTime::UNKNOWN`].
     pub time: WallTime,
     /// The largest difference between the cluster times of two nodes.
     pub skew_ms: u64,

@@ -140,6 +140,19 @@ async fn versions_rise_across_a_restore_a_truncation_and_an_import() {
 }
 
 #[tokio::test]
+async fn versions_rise_across_an_import_into_a_bucket_whose_rounds_are_older() {
+    let (target, bucket) = start().await;
+    bucket.put("key", "a trial").await.unwrap();
+    let (source, original) = start().await;
+    let exported = original.put("key", "holder").await.unwrap().version;
+    let place = directory();
+    let path = place.path().join("locks.jsonl").display().to_string();
+    on(&source, &format!("export locks {path}")).await.ok();
+    on(&target, &format!("import locks {path}")).await.ok();
+    assert!(bucket.get("key").await.unwrap().version > exported);
+}
+
+#[tokio::test]
 async fn the_force_removal_of_a_majority_names_the_bucket_and_a_salvage_revives_no_released_lock() {
     let mut cluster = Cluster::planned();
     for node in 1..=3 {

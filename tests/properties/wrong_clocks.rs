@@ -28,6 +28,7 @@ fn asked(own: i64, peers: &[(i64, u64, u64)]) -> ClockOffsets {
     let readings = (1..).zip(peers).map(|(peer, (error, there, back))| {
         let exchange = ClockExchange {
             asked: at_ms(0),
+            asked_wall: WallTime(NOON_MS.saturating_add_signed(own)),
             answered: at_ms(there + back),
             wall: WallTime((NOON_MS + there).saturating_add_signed(*error)),
             verified: None,

@@ -16,13 +16,13 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::dispatch::Proposer;
 use super::poll::Poll;
 use super::request::Request;
-use super::state::{Batch, OwnRound, Purpose};
+use super::state::{Batch, OwnRound, Purpose, WonRound};
 use crate::clock_offset::ClockOffsets;
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
-use crate::register::{Outcome, Proposal, Register, Round, Voters};
+use crate::register::{LeaseClock, Outcome, Proposal, Register, Round, Voters};
 use crate::replica::{Action, ReplicaError};
 use crate::ring::Target;
 use crate::time::WallTime;
@@ -62,6 +62,7 @@ impl<C> Proposer<'_, C> {
             return queue.push(request);
         }
         let Some(round) = self.won_round(&request.target, &voters) else {
+            self.prepare(&request.target, &voters);
             return self.wait(request);
         };
         let target = request.target.clone();
@@ -69,30 +70,63 @@ impl<C> Proposer<'_, C> {
         self.propose(target, voters, new_batch(round, vec![request]));
     }
 
-    /// This node's round for a key. Without one, prepares one unless it is too early.
-    fn won_round(&mut self, target: &Target, voters: &Voters) -> Option<Round> {
-        // Before a truncation the key was in another slice, whose rounds only the clock can outrank.
-        let emptied = self.machine.ring.emptied_at(target.bucket.id).map(|at| at.after(self.offset_max()));
-        let earliest =
-            emptied.filter(|_| !failpoints::is_planted(PlantedBug::KeepRoundAfterTruncate)).unwrap_or_default();
+    /// This node's round for a key, with its clock if the node has a verified time; `None` if it has no round.
+    fn won_round(&mut self, target: &Target, voters: &Voters) -> Option<WonRound> {
         let now = self.now;
+        let offset_max = self.offset_max();
+        let floor_ms = self.round_floor_ms();
+        let (_, time) = self.times();
         let own = self.round(target);
-        let won = own.won.filter(|(_, stage)| *stage == voters.stage && own.prepared >= earliest);
-        if won.is_none() && !own.is_preparing && now >= own.not_before.max(earliest) {
-            self.prepare(target, voters);
+        let won = own.won.as_mut().filter(|won| won.stage == voters.stage)?;
+        let mut is_current = own.floor_ms == floor_ms;
+        let mut clock = None;
+        if time != WallTime::UNKNOWN {
+            if failpoints::is_planted(PlantedBug::EndLeasesByTheClusterTime) {
+                won.clock = None;
+            }
+            is_current &= won.clock.get_or_insert(LeaseClock::new(now, time)).follows(now, time, offset_max);
+            clock = won.clock;
         }
-        won.map(|(round, _)| round)
+        if is_current {
+            return Some(WonRound { clock, ..*won });
+        }
+        // No rival has ended the round, so the next one needs no backoff.
+        *own = OwnRound { unfit: own.unfit.take(), ..OwnRound::default() };
+        None
     }
 
+    fn round_floor_ms(&self) -> u64 {
+        if failpoints::is_planted(PlantedBug::IgnoreTheRoundFloor) {
+            return 0;
+        }
+        self.machine.ring.layout().state().epoch.metadata.round_floor_ms
+    }
+
+    /// The time from which a new round counts, since the key may have had versions of which no promise tells. `None`
+    /// until the node has heard a peer's clock: its own clock alone could put the round years ahead.
+    fn round_time(&self, voters: &Voters) -> Option<WallTime> {
+        let (guess, verified) = self.times();
+        if failpoints::is_planted(PlantedBug::SkipTheUnverifiedTime) {
+            return Some(verified);
+        }
+        let passed = Option::as_ref(&self.machine.clocks).and_then(|clocks| clocks.passed_time(self.now, guess));
+        if passed.is_none() && voters.all().len() == 1 {
+            return Some(guess);
+        }
+        passed
+    }
+
+    /// Prepares a round for a key's slice, unless a Prepare is in flight, or it is too early.
     fn prepare(&mut self, target: &Target, voters: &Voters) {
         let now = self.now;
-        let (_, time) = self.times();
-        let metadata = &self.machine.ring.layout().state().epoch.metadata;
-        if time == WallTime::UNKNOWN && (metadata.was_restored || !metadata.deleted.is_empty()) {
-            // The key may have had versions of which no promise tells.
-            self.round(target).unfit = Some((now.after(UNFIT_FOR), RequestError::TimeUnverified));
+        let own = self.round(target);
+        if own.is_preparing || now < own.not_before {
             return;
         }
+        let Some(time) = self.round_time(voters) else {
+            return;
+        };
+        let floor_ms = self.round_floor_ms();
         let jitter = 128 + xxh3_64_with_seed(&now.as_micros().to_be_bytes(), self.machine.node.0) as u32 % 256;
         let own = self.round(target);
         own.streak = if now.since(own.prepared) < STEADY_AFTER { (own.streak + 1).min(4) } else { 0 };
@@ -100,7 +134,9 @@ impl<C> Proposer<'_, C> {
         own.prepared = now;
         own.is_preparing = true;
         own.won = None;
-        let begin = Action::Acceptor(voters.stage, AcceptorRequest::Begin(own.refused.next().max(Round::at(time))));
+        own.floor_ms = floor_ms;
+        let least = own.refused.next().max(Round::at(time.max(WallTime(floor_ms))));
+        let begin = Action::Acceptor(voters.stage, AcceptorRequest::Begin(least));
         self.machine.counters.consensus.prepares += 1;
         self.start_poll(Poll::new(target.clone(), voters.clone(), None, now), Purpose::Prepare, begin);
     }
@@ -115,7 +151,7 @@ impl<C> Proposer<'_, C> {
             operations: batch.requests.iter().map(|request| request.operation.clone()).collect(),
             pulled: batch.pulled.clone(),
             must_write: batch.must_write,
-            time: self.times().1,
+            time: batch.clock.map_or(WallTime::UNKNOWN, |clock| clock.time(self.now)),
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
         };
@@ -129,7 +165,7 @@ impl<C> Proposer<'_, C> {
             return;
         };
         let voters = self.voters(target);
-        let Some((round, _)) = self.round(target).won.filter(|(_, stage)| *stage == voters.stage) else {
+        let Some(round) = self.won_round(target, &voters) else {
             return requests.into_iter().for_each(|request| self.dispatch(request));
         };
         let rest = requests.split_off(requests.len().min(BATCH_MAX));
@@ -159,7 +195,7 @@ impl<C> Proposer<'_, C> {
         own.is_preparing = false;
         own.refused = own.refused.max(poll.refused.unwrap_or_default());
         if let (Some(AcceptorRequest::Prepare(round)), true) = (&poll.request, has_quorum) {
-            own.won = Some((*round, poll.voters.stage));
+            own.won = Some(WonRound { round: *round, stage: poll.voters.stage, clock: None });
         }
         for request in self.state().waiting.remove(&poll.target.stored.slice()).unwrap_or_default() {
             self.dispatch(request);
@@ -170,7 +206,7 @@ impl<C> Proposer<'_, C> {
         if let Some(promise) = poll.refused {
             let own = self.round(&poll.target);
             own.refused = own.refused.max(promise);
-            let has_ended = own.won.take_if(|(round, _)| *round == batch.round).is_some();
+            let has_ended = own.won.take_if(|won| won.round == batch.round).is_some();
             self.machine.counters.consensus.preemptions += u64::from(has_ended);
         }
         match (&poll.request, has_quorum) {
@@ -252,6 +288,6 @@ impl<C> Proposer<'_, C> {
     }
 }
 
-fn new_batch<C>(round: Round, requests: Vec<Box<Request<C>>>) -> Batch<C> {
-    Batch { round, requests, outcomes: Vec::new(), pulled: None, must_write: false }
+fn new_batch<C>(WonRound { round, clock, .. }: WonRound, requests: Vec<Box<Request<C>>>) -> Batch<C> {
+    Batch { round, clock, requests, outcomes: Vec::new(), pulled: None, must_write: false }
 }

@@ -10,7 +10,7 @@ use super::request::Request;
 use crate::coordination::slab::Slab;
 use crate::message::client::RequestError;
 use crate::node::{NodeId, OperationId, ShardId};
-use crate::register::{Outcome, Round, Stage};
+use crate::register::{LeaseClock, Outcome, Round, Stage};
 use crate::store::{SliceId, StoredKey};
 use crate::time::{Moment, WallTime};
 
@@ -78,6 +78,8 @@ pub(super) enum Purpose<C> {
 #[derive(Debug)]
 pub(super) struct Batch<C> {
     pub(super) round: Round,
+    /// The clock of the round; `None` without a verified time.
+    pub(super) clock: Option<LeaseClock>,
     pub(super) requests: Vec<Box<Request<C>>>,
     /// One for each request, once the replica has applied the batch.
     pub(super) outcomes: Vec<Result<Outcome, RequestError>>,
@@ -89,10 +91,12 @@ pub(super) struct Batch<C> {
 #[derive(Debug, Default)]
 pub(super) struct OwnRound {
     /// The round that a quorum has promised.
-    pub(super) won: Option<(Round, Stage)>,
+    pub(super) won: Option<WonRound>,
     pub(super) is_preparing: bool,
     /// When the last Prepare began.
     pub(super) prepared: Moment,
+    /// The round floor of the metadata when the last Prepare began.
+    pub(super) floor_ms: u64,
     /// The highest promise in a refusal.
     pub(super) refused: Round,
     /// The Prepares in quick succession, which lengthen the backoff.
@@ -100,4 +104,13 @@ pub(super) struct OwnRound {
     pub(super) not_before: Moment,
     /// Until when, and why, the local store can't propose.
     pub(super) unfit: Option<(Moment, RequestError)>,
+}
+
+/// A round of this node that a quorum has promised.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WonRound {
+    pub(super) round: Round,
+    pub(super) stage: Stage,
+    /// `None` until the node has a verified time.
+    pub(super) clock: Option<LeaseClock>,
 }

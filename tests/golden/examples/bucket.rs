@@ -22,6 +22,7 @@ pub fn examples() -> Vec<Example> {
         reply::<BucketList>("every rule", buckets.map(described).to_vec()),
         request("an update of every field", change(BucketEdit::Update(update()))),
         request("a truncation", change(BucketEdit::Truncate)),
+        request("higher versions", change(BucketEdit::RaiseVersions)),
         request("a deletion, by name alone", BucketChange { id: None, ..change(BucketEdit::Delete) }),
         reply::<BucketChange>(
             "sets and counters",

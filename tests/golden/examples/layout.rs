@@ -200,6 +200,7 @@ fn epoch() -> Epoch {
         metadata: Metadata {
             ended_feeds: vec![(cartwheel::key::BucketId(7), 1)],
             was_restored: false,
+            round_floor_ms: 1_800_000_000_500,
             deleted: vec![cartwheel::key::BucketId(9)],
             users: cartwheel::auth::Users::default(),
             restoring: None,

@@ -47,6 +47,9 @@ pub enum BucketEdit {
     /// Deletes all keys: the bucket gets a new id, and keeps its policy.
     Truncate,
     Delete,
+    /// Puts all later versions of a linearizable bucket above those that any bucket or cluster has given so far, if the
+    /// clocks are right. Other buckets have no versions, and stay as they are.
+    RaiseVersions,
 }
 
 /// The new values of the fields of [`Bucket`] that may change; `None` keeps a field.
