@@ -120,7 +120,8 @@ impl Feature {
     /// Every feature.
     pub fn all() -> impl Iterator<Item = Self> {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).map(|(feature, _)| feature);
-        drawn.chain([Recovery]).chain(ALONE).chain(FaultKind::ALL.map(Fault))
+        let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
+        drawn.chain([Recovery]).chain(ALONE).chain(faults.map(Fault))
     }
 }
 
@@ -151,6 +152,11 @@ impl Features {
                 .filter(|(_, chance)| later.below(100) < *chance && !is_alone)
                 .map(|(feature, _)| feature),
         );
+        for (kind, chance) in FaultKind::LATER {
+            if !is_alone && Dice::new(seed, &format!("{kind:?}")).below(100) < *chance {
+                own.0.insert(Fault(*kind));
+            }
+        }
         own.resolve();
         own
     }
@@ -184,9 +190,10 @@ impl Features {
     }
 
     /// Whether the checks need a majority of right clocks: for expiry, and for the versions of a register after a
-    /// truncation.
+    /// truncation or a restore.
     pub(crate) fn needs_right_time(&self) -> bool {
-        self.has(Expiry) || self.has(Registers) && (self.has(Truncations) || self.has(BucketDeletions))
+        let has_new_buckets = self.has(Truncations) || self.has(BucketDeletions) || self.has(Backups);
+        self.has(Expiry) || self.has(Registers) && has_new_buckets
     }
 
     /// A single node has no peer that would repair its records, outvote its clock, or refuse its duplicate.

@@ -14,6 +14,7 @@ use cartwheel_actors::extension::Extension;
 use toml::Table;
 use turmoil::Sim;
 
+use crate::checker;
 use crate::clients::{AUDITOR, Auditor, ClientCode, Cluster, Incarnations, heal_always};
 use crate::cluster::{
     Addresses, Configure, ExitedNodes, Machine, MemberLists, NodeEnvironment, Placement, config, live, name,
@@ -64,7 +65,9 @@ pub fn run(mut simulation: Simulation) -> Report {
     drop(fault_injector);
     let mut history = cluster.history.take();
     history.sent = cluster.tap.sent();
+    let before_rollback = checker::rewind(&mut history);
     let mut report = Report::new(simulation.name, simulation.seed, history);
+    report.violations.extend(before_rollback);
     report.trace = cluster.trace.lines();
     report.failures = cluster.trace.failures();
     report.failures.extend(panics::unplanned());
@@ -160,6 +163,7 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
         ledger: Ledger::new(placement, history.clone(), disks.clone()),
         disks,
         replacements: Replacements::default(),
+        snapshots: None,
         history,
         exited_nodes: ExitedNodes::default(),
         may_lose: simulation.may_lose.clone(),

@@ -75,6 +75,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a store that was wiped",
     "a second opening that was refused",
     "a store that was rolled back",
+    "a cluster that went back to its snapshots",
     "a node that was destroyed",
     "a cluster that was healthy after its faults",
     "a join after the faults",

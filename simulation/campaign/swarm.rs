@@ -151,6 +151,11 @@ fn faults(seed: u64, features: &Features, nodes: u64) -> Mix {
         let weight = dice.between(1, 9);
         mix = mix.weight(kind, if features.has(Feature::Fault(kind)) { weight } else { 0 });
     }
+    for (kind, _) in FaultKind::LATER {
+        if features.has(Feature::Fault(*kind)) {
+            mix = mix.weight(*kind, Dice::new(seed, &format!("rate of {kind:?}")).between(1, 9));
+        }
+    }
     if features.needs_right_time() { mix.only_clock_of(dice.between(1, nodes + 1)) } else { mix }
 }
 

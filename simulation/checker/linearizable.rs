@@ -73,15 +73,10 @@ impl Register {
             Does::Get | Does::Backup => return None,
             Does::Delete if self.value.is_none() => return (call.told == Told::Written(0, None)).then_some(self),
             Does::Delete => (None, None),
-            // A later proposer waits for twice the offset.
+            // A lease is never shorter than granted, by the true time. A later proposer waits for twice the offset.
             Does::Put(value, ttl) => (
                 Some(value.clone()),
-                ttl.map(|ttl| {
-                    (
-                        (call.asked + ttl).saturating_sub(CLOCK_OFFSET),
-                        end_of(call).saturating_add(ttl + 3 * CLOCK_OFFSET),
-                    )
-                }),
+                ttl.map(|ttl| (call.asked + ttl, end_of(call).saturating_add(ttl + 3 * CLOCK_OFFSET))),
             ),
             Does::Add(delta, bound) => {
                 let total: i64 = self.value.as_deref().unwrap_or("0").parse().ok()?;

@@ -35,6 +35,7 @@ mod lww;
 mod metadata;
 mod promise;
 mod repeated;
+mod rollback;
 mod typed;
 mod unrecorded;
 mod violation;
@@ -47,6 +48,7 @@ use cartwheel::version::ConflictRule;
 use crate::history::{Asked, BucketKey, History, Page, Read, Write};
 
 pub use linearizable::check_register;
+pub(crate) use rollback::rewind;
 pub use violation::Violation;
 
 /// All violations of a history.

@@ -179,7 +179,7 @@ impl<'a> TypedKey<'a> {
     fn violations(&self) -> Vec<Violation> {
         let reads = self.history.typed_reads.iter().filter(|read| read.key == *self.key);
         let mut violations = Vec::new();
-        for read in reads {
+        for read in reads.filter(|read| !self.history.may_be_lost(read.span)) {
             let id = match read.sees {
                 Sees::Everything => self.ids.last(self.bucket.name()),
                 _ => self.ids.of_context(self.key, &read.context),

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::time::WallTime;
 use cartwheel_backup::{
     BackupError, BackupOptions, Event, Files, Host, ItemValue, Manifest, PruneOptions, Repository, RestoreOptions,
@@ -50,7 +51,7 @@ pub(super) async fn back_up(cluster: Cluster, load: &Workload, until: Duration) 
         if let Some(manifest) = operator.create(load, &mut dice).await {
             operator.prune(&manifest, &mut dice).await;
             if dice.one_in(2) {
-                operator.restore(&manifest, *dice.pick(&load.buckets)).await;
+                operator.restore(&manifest, *dice.pick(&load.buckets), &mut dice).await;
             }
         }
     }
@@ -117,25 +118,40 @@ impl Operator<'_> {
         }
     }
 
-    async fn restore(&self, manifest: &Manifest, bucket: TypedBucket) {
+    async fn restore(&self, manifest: &Manifest, bucket: TypedBucket, dice: &mut Dice) {
         let (client, options) =
             (self.target.client, RestoreOptions { rate: None, resumes: false, is_partial: false, has_users: false });
         // A name of its own keeps a late attempt to delete an earlier copy away from this one.
         let copy = format!("{COPY}-{}", manifest.id);
+        if let Some(policy) = manifest.buckets.iter().find(|own| own.name == bucket.name())
+            && policy.is_linearizable()
+            && dice.one_in(2)
+        {
+            // The restore then finds an empty bucket.
+            let _ = client.create_bucket(Bucket { name: copy.clone(), ..policy.clone() }).await;
+        }
+        let began = self.cluster.now();
         let restore =
             cartwheel_backup::restore_bucket(&self.target, self.repository, manifest, (bucket.name(), &copy), &options);
         if self.run("command: restore of a bucket", restore).await.is_some() {
-            self.compare(manifest, bucket, &copy).await;
+            self.compare(manifest, bucket, &copy, began).await;
         }
         let _ = client.delete_bucket(&copy).await;
     }
 
-    /// A copy may lack a value that a fallback still has, but it has no other values than the backup.
-    async fn compare(&self, manifest: &Manifest, bucket: TypedBucket, copy: &str) {
+    /// A copy may lack a value that a fallback still has, but it has no other values than the backup. Its versions
+    /// are above those that the original had when the restore `began`.
+    async fn compare(&self, manifest: &Manifest, bucket: TypedBucket, copy: &str, began: Duration) {
         for (key, values) in self.values(manifest, bucket).await {
             let Ok(object) = self.target.client.bucket(copy).get(&key).strict().await else {
                 return;
             };
+            let before = self.cluster.history.borrow().highest_version(&String::from_utf8_lossy(&key), began);
+            if let Some(version @ 1..) = object.version
+                && version <= before
+            {
+                self.cluster.fail(format!("the restore has lowered the version of {key:?} from {before} to {version}"));
+            }
             let found: Vec<ItemValue> = object.values.into_iter().map(ItemValue::from).collect();
             if !found.iter().all(|own| values.iter().any(|value| value.bytes == own.bytes) || own.expires_ms != Some(0))
             {

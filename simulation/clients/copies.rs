@@ -167,7 +167,9 @@ async fn read(
 /// Whether the cause for which a node refuses a cursor has happened in this run.
 fn is_stale(cluster: &Cluster, copy: &BucketCopy, index: usize, cause: &str) -> bool {
     let (history, share) = (cluster.history.borrow(), &copy.shares[index]);
-    if cause.contains("truncation") {
+    if history.rollback.is_some_and(|rollback| share.asked <= rollback.at) {
+        true
+    } else if cause.contains("truncation") {
         let empties = |command: &Command| command.empties.is_some_and(|emptied| emptied.name() == copy.bucket);
         history.commands.iter().any(empties)
     } else if cause.contains("from the future") {

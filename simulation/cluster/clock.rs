@@ -1,4 +1,4 @@
-//! The simulated time, as nodes read it: the monotonic clock is right, the wall clock may not be.
+//! The simulated time, as nodes read it: the wall clock may be wrong, and the monotonic clock stands still in a suspend.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,6 +10,8 @@ use tokio::time::Instant;
 /// Both clocks of a simulated node.
 pub struct SimulatedClock {
     zero: Instant,
+    /// The length of the machine's suspends before `zero`.
+    suspended_before: Duration,
     wall: WallClock,
 }
 
@@ -17,13 +19,15 @@ impl SimulatedClock {
     /// A clock whose zero is now.
     pub fn new(wall: WallClock) -> Self {
         let zero = Instant::now();
-        Self { zero, wall }
+        let suspended_before = wall.suspends().total;
+        Self { zero, suspended_before, wall }
     }
 }
 
 impl Clock for SimulatedClock {
     fn now(&self) -> Moment {
-        Moment::default().after(self.zero.elapsed())
+        let suspended = self.wall.suspends().total - self.suspended_before;
+        Moment::default().after(self.zero.elapsed().saturating_sub(suspended))
     }
 
     fn wall(&self) -> WallTime {
@@ -33,9 +37,20 @@ impl Clock for SimulatedClock {
     }
 }
 
-/// How far the wall clock of a machine is off. It outlives the node.
+/// How far the wall clock of a machine is off, and for how long the machine was suspended. It outlives the node.
 #[derive(Clone, Default)]
-pub struct WallClock(Arc<Mutex<Error>>);
+pub struct WallClock {
+    error: Arc<Mutex<Error>>,
+    suspends: Arc<Mutex<Suspends>>,
+}
+
+#[derive(Default)]
+struct Suspends {
+    /// The length of those that have ended.
+    total: Duration,
+    /// When the current one began, since the epoch.
+    since: Option<Duration>,
+}
 
 #[derive(Default)]
 struct Error {
@@ -76,6 +91,23 @@ impl WallClock {
         *self.error() = Error::default();
     }
 
+    /// The machine is suspended from this time since the epoch, unless it is already.
+    pub fn suspend(&self, since_epoch: Duration) {
+        self.suspends().since.get_or_insert(since_epoch);
+    }
+
+    /// Ends a suspend, if there is one.
+    pub fn resume(&self, since_epoch: Duration) {
+        let mut suspends = self.suspends();
+        if let Some(since) = suspends.since.take() {
+            suspends.total += since_epoch - since;
+        }
+    }
+
+    fn suspends(&self) -> MutexGuard<'_, Suspends> {
+        self.suspends.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn read(&self, since_epoch: Duration) -> WallTime {
         let off_us = self.error().at(since_epoch);
         let right_us = u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX);
@@ -83,7 +115,7 @@ impl WallClock {
     }
 
     fn error(&self) -> MutexGuard<'_, Error> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.error.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -14,6 +14,7 @@ use cartwheel::store::StoredKey;
 use crate::history::BucketKey;
 
 /// What the harness knows of the ring, by itself.
+#[derive(Clone)]
 pub struct Placement {
     ring: Ring,
 }
@@ -50,7 +51,12 @@ impl Placement {
 
     /// Whether a key's bucket exists.
     pub fn has(&self, key: &BucketKey) -> bool {
-        self.ring.bucket(&key.bucket).is_ok()
+        self.has_bucket(&key.bucket)
+    }
+
+    /// Whether a bucket has this name.
+    pub fn has_bucket(&self, name: &str) -> bool {
+        self.ring.bucket(name).is_ok()
     }
 
     /// Whether a bucket has this id.

@@ -100,6 +100,12 @@ impl Disk {
         self.snapshot.swap_with_snapshot(self.store.memory())
     }
 
+    /// Replaces what it holds, and forgets its copy.
+    pub fn restore(&self, image: Image) {
+        self.store.memory().restore(image);
+        self.snapshot.0.take();
+    }
+
     /// Loses the records that were written since its copy, and keeps their leaves and clocks until the next opening.
     pub fn lose_logs(&self, partition_bits: u8) -> Result<(), StoreError> {
         let (memory, flushed) = (self.store.memory(), self.snapshot.image());

@@ -15,10 +15,10 @@ use crate::cluster::name;
 use crate::history::BucketKey;
 
 /// The records that stores were given, as far as they show what was replaced.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Replacements(BTreeMap<(BucketKey, StoredKey), OfKey>);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct OfKey {
     /// The history and the live dots of each record.
     records: Vec<(History, Vec<Dot>)>,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
+use super::snapshots::RESTORE_TIME;
 use super::{Fault, FaultInjector, disk};
 use crate::clients::drop_remaining_tasks;
 use crate::cluster::{DRAINED, name};
@@ -99,7 +100,9 @@ impl FaultInjector {
     /// Two faults may overlap, so the node may run already.
     pub(super) fn restart(&self, sim: &mut Sim<'_>, node: u64) {
         let is_lost = self.history.borrow().lost.contains(&node);
-        if !is_lost && !self.runs(sim, node) {
+        let rollback = self.history.borrow().rollback;
+        let is_being_restored = rollback.is_some_and(|rollback| sim.elapsed() < rollback.at + RESTORE_TIME);
+        if !is_lost && !is_being_restored && !self.runs(sim, node) {
             self.wires.outages().end(&name(node));
             sim.bounce(name(node));
         }

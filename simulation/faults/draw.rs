@@ -6,6 +6,7 @@ use cartwheel::store::StoreOperation;
 
 use super::machine::MachineFault;
 use super::mix::Mix;
+use super::snapshots::RESTORE_TIME;
 use super::{Fault, FaultKind, KeyChoice, Pair, Planned, links, shapes};
 use crate::dice::Dice;
 
@@ -29,6 +30,8 @@ const FAILED_READS_MAX: u64 = 3;
 
 /// The error of a clock that was set in the wrong time zone.
 const CLOCK_ERROR_MS: i64 = 7_200_000;
+/// The errors of a clock that are within the default of `lww.max_offset_ms`.
+const SKEWS_MS: [i64; 4] = [-450, -80, 80, 450];
 
 /// What an episode is drawn from.
 pub struct Drawing<'a> {
@@ -70,6 +73,9 @@ impl Drawing<'_> {
             | FaultKind::ClockJump
             | FaultKind::ClockDrift => self.slowness(kind, at),
             FaultKind::RollBack => self.roll_back(at),
+            FaultKind::RollBackAll => self.roll_back_all(),
+            FaultKind::Suspend => self.suspend(at),
+            FaultKind::ClockSkew => self.skew_clock(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
             FaultKind::Stop => vec![(at, Fault::Stop(self.node()))],
             FaultKind::Hold => {
@@ -209,6 +215,37 @@ impl Drawing<'_> {
             faults.push((again + 2 * DOWN, Fault::Restart(vec![node])));
         }
         faults
+    }
+
+    /// The snapshots may predate the first write. The nodes start one after the other, as an operator starts them.
+    fn roll_back_all(&mut self) -> Vec<Planned> {
+        let ends_ms = self.mix.ends().as_millis() as u64;
+        let copied = Duration::from_millis(self.dice.below(ends_ms / 3 + 1));
+        let back = copied + Duration::from_millis(self.dice.between(50, 51 + ends_ms / 3));
+        let mut faults = vec![(copied, Fault::CopyAllDisks), (back, Fault::RollBackAll)];
+        for node in 1..=self.nodes {
+            faults.push((back + RESTORE_TIME + self.length(), Fault::Restart(vec![node])));
+        }
+        faults
+    }
+
+    /// A suspend may outlast a lease. All machines are suspended together if they are guests of one host.
+    fn suspend(&mut self, at: Duration) -> Vec<Planned> {
+        let nodes = if self.dice.one_in(4) { (1..=self.nodes).collect() } else { vec![self.node()] };
+        let end = at + self.length() * *self.dice.pick(&[1, 1, 3]);
+        let mut faults = Vec::new();
+        for node in nodes {
+            faults.push((at, Fault::Machine(node, MachineFault::Suspend)));
+            faults.push((end, Fault::Machine(node, MachineFault::RunAgain)));
+        }
+        faults
+    }
+
+    fn skew_clock(&mut self, at: Duration) -> Vec<Planned> {
+        let node = self.mix.only_clock_of.unwrap_or_else(|| self.node());
+        let skew = MachineFault::SkewClock(*self.dice.pick(&SKEWS_MS));
+        let end = self.mix.ends().saturating_sub(self.length()).max(at);
+        vec![(at, Fault::Machine(node, skew)), (end, Fault::Machine(node, MachineFault::SetClockRight))]
     }
 
     fn crash(&mut self, nodes: Vec<u64>, at: Duration) -> Vec<Planned> {

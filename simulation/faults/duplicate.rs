@@ -18,7 +18,7 @@ const REFUSED: &str = "is running twice";
 pub struct Duplicate {
     node: u64,
     exited_nodes: ExitedNodes,
-    ended: bool,
+    pub(super) ended: bool,
 }
 
 impl FaultInjector {

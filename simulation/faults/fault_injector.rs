@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use super::duplicate::Duplicate;
 use super::ledger::{Ledger, disk};
-use super::{Fault, MachineFault, Pair, Planned, Replacements};
+use super::{Fault, MachineFault, Pair, Planned, Replacements, Snapshots};
 use crate::clients::Killer;
 use crate::cluster::{Addresses, ExitedNodes, MemberLists, NodeEnvironment};
 use crate::dice::Dice;
@@ -36,6 +36,7 @@ pub struct FaultInjector {
     pub history: SharedHistory,
     pub ledger: Ledger,
     pub replacements: Replacements,
+    pub snapshots: Option<Snapshots>,
     pub exited_nodes: ExitedNodes,
     /// The nodes that may be declared lost.
     pub may_lose: Vec<u64>,
@@ -85,7 +86,7 @@ impl FaultInjector {
         self.wires.mend();
         self.disks.iter().for_each(|disk| disk.work_again());
         for environment in &self.environments {
-            environment.machine.processor.run_again();
+            MachineFault::RunAgain.happen(&environment.machine, sim.since_epoch());
             environment.machine.clock.set_right();
         }
         (1..=self.disks.len() as u64).for_each(|node| self.restart(sim, node));
@@ -139,6 +140,8 @@ impl FaultInjector {
             Fault::Move(node) => self.move_node(sim, *node),
             Fault::CopyDisk(node) => self.disk(*node).copy(),
             Fault::RollBack(node) => self.roll_back(sim, *node),
+            Fault::CopyAllDisks => self.copy_all_disks(now),
+            Fault::RollBackAll => self.roll_back_all(sim),
             Fault::LoseLogs(node) => self.lose_logs(sim, *node),
             Fault::FreeSpace(node, per_cent) => self.disk(*node).store.leave_free(*per_cent),
             Fault::StartDuplicate(node) => self.start_duplicate(sim, *node),

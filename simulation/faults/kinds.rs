@@ -70,10 +70,20 @@ pub enum FaultKind {
     Destroy,
     /// A node drains and stops, as at SIGTERM, and starts again.
     Stop,
+    /// One machine, or all, are suspended for a while: the monotonic clock stands still, and the wall clock goes on.
+    Suspend,
+    /// Once in a run, a wall clock is off by less than `lww.max_offset_ms` until about the end of the faults.
+    ClockSkew,
+    /// Once in a run, all nodes go back to snapshots of one earlier moment.
+    RollBackAll,
 }
 
 impl FaultKind {
-    /// Every kind.
+    /// The kinds that a seed draws with dice of their own, so that a new kind leaves the others as they are. Each has
+    /// its chance in per cent.
+    pub const LATER: &[(Self, u64)] = &[(Self::Suspend, 30), (Self::ClockSkew, 25), (Self::RollBackAll, 12)];
+
+    /// The kinds that a seed draws together.
     pub const ALL: [Self; 32] = [
         Self::CrashOne,
         Self::CrashAll,
@@ -117,6 +127,6 @@ impl FaultKind {
 
     /// Whether the fault comes once in a run, whatever its weight.
     pub fn is_lasting(self) -> bool {
-        matches!(self, Self::LongOutage | Self::LongClockError | Self::Destroy)
+        matches!(self, Self::LongOutage | Self::LongClockError | Self::Destroy | Self::ClockSkew | Self::RollBackAll)
     }
 }

@@ -20,6 +20,7 @@ use crate::disk::Disk;
 use crate::history::{BucketKey, Damage, SharedHistory};
 
 /// The account of what is damaged.
+#[derive(Clone)]
 pub struct Ledger {
     placement: Placement,
     history: SharedHistory,
@@ -124,6 +125,18 @@ impl Ledger {
             *told = Some(history.damages.len());
             let until = None;
             history.damages.push(Damage { key, from, until });
+        }
+    }
+
+    /// Goes back to the account of the moment whose directories all nodes have got back.
+    pub fn roll_back(&mut self, earlier: Self, at: Duration) {
+        let later = std::mem::replace(self, earlier);
+        let mut history = self.history.borrow_mut();
+        for damage in later.open.values().filter_map(|(_, damage)| *damage) {
+            history.damages[damage].until = Some(at);
+        }
+        for damage in self.open.values().filter_map(|(_, damage)| *damage) {
+            history.damages[damage].until = None;
         }
     }
 

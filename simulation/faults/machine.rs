@@ -20,12 +20,16 @@ const TURN_MS_MAX: u64 = 40;
 pub enum MachineFault {
     /// Nothing of the node runs: its timers are late, and what arrives waits in its sockets.
     Pause,
+    /// As a pause, and its monotonic clock stands still.
+    Suspend,
     /// The node gets a turn only every so long.
     SlowDown(Duration),
     /// It runs again, and at full speed.
     RunAgain,
     /// Its wall clock jumps by so many milliseconds.
     JumpClock(i64),
+    /// Its wall clock jumps by so many milliseconds, which is within the allowed offset.
+    SkewClock(i64),
     /// Its wall clock gains so many milliseconds a second.
     DriftClock(i64),
     /// Its wall clock is right.
@@ -58,8 +62,15 @@ impl MachineFault {
         match self {
             Self::Pause => processor.pause(),
             Self::SlowDown(turn) => processor.slow_down(turn),
-            Self::RunAgain => processor.run_again(),
-            Self::JumpClock(by_ms) => clock.jump(by_ms),
+            Self::Suspend => {
+                processor.pause();
+                clock.suspend(since_epoch);
+            }
+            Self::RunAgain => {
+                processor.run_again();
+                clock.resume(since_epoch);
+            }
+            Self::JumpClock(by_ms) | Self::SkewClock(by_ms) => clock.jump(by_ms),
             Self::DriftClock(ms_per_second) => clock.drift(since_epoch, ms_per_second),
             Self::SetClockRight => clock.set_right(),
         }

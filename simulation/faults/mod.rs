@@ -17,6 +17,7 @@ mod machine;
 mod mix;
 mod plan;
 mod shapes;
+mod snapshots;
 
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ pub(crate) use ledger::{Ledger, disk};
 pub use machine::MachineFault;
 pub use mix::Mix;
 pub(crate) use plan::plan;
+pub(crate) use snapshots::Snapshots;
 
 /// Two hosts, by name.
 pub type Pair = (String, String);
@@ -94,6 +96,11 @@ pub enum Fault {
     /// and the next time it is a clone that has gone on elsewhere. It is down until it is
     /// restarted.
     RollBack(u64),
+    /// The directories of all nodes are copied in the same moment, as by a group of volume snapshots.
+    CopyAllDisks,
+    /// All nodes lose power, and get the directories of [`Fault::CopyAllDisks`] back, once in a run. They are down until
+    /// they are restarted, and at least for a second.
+    RollBackAll,
     /// A node loses power and its logs, when its records were last flushed at [`Fault::CopyDisk`], and its leaves and
     /// clocks just now. It is down until it is restarted, which accepts the loss.
     LoseLogs(u64),
@@ -178,12 +185,16 @@ impl Fault {
             Self::Move(_) => "move",
             Self::CopyDisk(_) => "copy",
             Self::RollBack(_) => "roll back",
+            Self::CopyAllDisks => "copy all",
+            Self::RollBackAll => "roll back all",
             Self::LoseLogs(_) => "lose logs",
             Self::FreeSpace(..) => "free space",
             Self::StartDuplicate(_) => "open twice",
             Self::Stop(_) => "stop",
             Self::Machine(_, MachineFault::Pause) => "pause",
             Self::Machine(_, MachineFault::SlowDown(_)) => "slow down",
+            Self::Machine(_, MachineFault::Suspend) => "suspend",
+            Self::Machine(_, MachineFault::SkewClock(_)) => "clock is skewed",
             Self::Machine(_, MachineFault::RunAgain) => "run again",
             Self::Machine(_, MachineFault::JumpClock(_)) => "clock jumps",
             Self::Machine(_, MachineFault::DriftClock(_)) => "clock drifts",
@@ -246,7 +257,7 @@ impl Fault {
             | Self::UnreadableData { node, .. } => vec![name(*node)],
             Self::CorruptUnshared { node, lacking } => vec![name(*node), name(*lacking)],
             Self::KillClient(client) => vec![client.clone()],
-            Self::Readable => Vec::new(),
+            Self::Readable | Self::CopyAllDisks | Self::RollBackAll => Vec::new(),
         }
     }
 }

@@ -46,3 +46,19 @@ pub struct UnsyncedLoss {
     /// When it was found to know it again; nothing while it does not.
     pub until: Option<Duration>,
 }
+
+/// All nodes have gone back to snapshots of one moment.
+#[derive(Clone, Copy, Debug)]
+pub struct Rollback {
+    /// When the snapshots were taken.
+    pub to: Duration,
+    /// When the nodes lost power.
+    pub at: Duration,
+}
+
+impl Rollback {
+    /// Whether an operation of that time may have met a state that is lost.
+    pub fn meets(self, asked: Duration, ended: Duration) -> bool {
+        asked <= self.at && self.to <= ended
+    }
+}

@@ -28,7 +28,7 @@ pub use bucket_key::{BucketKey, DEFAULT};
 pub(crate) use bucket_key::{NAME, name_of};
 pub use command::{Command, GRANTED_BUCKET, Setting};
 pub use damage::Damage;
-pub use damage::{LostFact, UnsyncedLoss};
+pub use damage::{LostFact, Rollback, UnsyncedLoss};
 pub use dropped_ids::DroppedIds;
 pub use json::json_lines;
 pub use operation::{Asked, Ended};
@@ -90,6 +90,8 @@ pub struct History {
     pub lost: BTreeSet<u64>,
     /// When each node's store was last replaced by a copy.
     pub rolled_back: BTreeMap<u64, Duration>,
+    /// The time that the whole cluster has lost by going back to its snapshots.
+    pub rollback: Option<Rollback>,
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.
@@ -133,6 +135,17 @@ impl History {
     /// Notes that something happened that must happen sometimes.
     pub fn happened(&mut self, what: &'static str) {
         *self.happened.entry(what).or_default() += 1;
+    }
+
+    /// Whether an operation may have met a state that a rollback of the whole cluster has lost.
+    pub(crate) fn may_be_lost(&self, span: Span) -> bool {
+        self.rollback.is_some_and(|rollback| rollback.meets(span.asked, span.ended))
+    }
+
+    /// The highest version of a register that a client has been told before a time; 0 if there is none.
+    pub(crate) fn highest_version(&self, key: &str, before: Duration) -> u64 {
+        let calls = self.register_calls.iter().filter(|call| call.key == key && call.ended < before);
+        calls.filter_map(|call| call.told.version()).max().unwrap_or(0)
     }
 
     /// Whether the newest layout has a bucket that a client has created.

@@ -7,6 +7,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::thread::available_parallelism;
 
+use cartwheel::failpoints::{PlantedBug, plant};
 use cartwheel_simulation::campaign::{campaign, simulation_with};
 use cartwheel_simulation::{Feature, Features, Report, Simulation};
 use clap::Parser;
@@ -37,13 +38,21 @@ struct Arguments {
     /// Features to leave out, such as those that a failed seed may not need.
     #[arg(long, value_delimiter = ',')]
     without: Vec<Feature>,
+    /// A bug to plant in all runs, such as `skip-the-sync`.
+    #[arg(long, value_parser = planted_bug)]
+    bug: Option<PlantedBug>,
     /// How many runs at a time; as many as there are cores unless told otherwise.
     #[arg(long)]
     jobs: Option<usize>,
 }
 
+fn planted_bug(name: &str) -> Result<PlantedBug, &'static str> {
+    PlantedBug::of_name(name).ok_or("wire/failpoints.rs has no such bug")
+}
+
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    plant(arguments.bug);
     let clean = match arguments.seed {
         Some(seed) => replay(arguments.simulation(seed)),
         None => run(&arguments),

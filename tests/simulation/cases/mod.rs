@@ -27,6 +27,7 @@ pub mod last_writers;
 pub mod late_answers;
 pub mod late_read_repair;
 pub mod layouts;
+pub mod leases;
 pub mod listings;
 pub mod lost_dots;
 pub mod lost_majorities;
