@@ -114,7 +114,7 @@ pub fn replica_put() -> ReplicaPut {
         address: Address { bucket: BucketId(0), key: key(slot) },
         record: record.clone(),
         synced: false,
-        repair: false,
+        reason: cartwheel::message::replica::PutReason::Write,
         stands_in_for: None,
     };
     ReplicaPut {

@@ -231,6 +231,8 @@ planted_bugs! {
     RebalanceOntoDeadNodes,
     /// A node takes puts and transfers however full its disk is.
     IgnoreAFullDisk,
+    /// An exhausted owner refuses every new version, also one that keeps the record's size, or that a get needs.
+    RefuseEveryNewVersion,
     /// A coordinator stamps a write on arrival, ignoring the stamp from the client.
     StampOnArrival,
     /// A node stamps writes by its own clock although no majority of the members has verified that clock.

@@ -10,17 +10,24 @@ use crate::node::{IncarnationId, StoreId};
 // ```text
 //   free space    pressure     stops
 //   < 2 reserves  low          transfers to this node, hints
-//   < 1 reserve   full         puts that this node coordinates or would count for
-//   < 1/2 reserve exhausted    every replica write that adds a value
+//   < 1 reserve   full         writes that grow a record, if this node coordinates them or would count for them
+//   < 1/2 reserve exhausted    replica writes that grow a record, unless a get needs them
+//   < the floor   below floor  every write of a new value, unless its record shrinks
 // ```
 //
-// A node serves gets and deletes however full its disk is.
+// A node serves deletes, and gets of the records that it has, however full its disk is.
 
 /// The largest default reserve: room for days of deletes, and for the writes in flight.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 
 /// The default reserve of a small file system is its size divided by this.
 const RESERVE_SHARE: u64 = 10;
+
+/// The floor is the reserve divided by this.
+const FLOOR_SHARE: u64 = 8;
+
+/// The largest floor: room for the tombstones of some hundred thousand deletes.
+const FLOOR_BYTES_MAX: u64 = 64 << 20;
 
 /// The size of a store, and the free space of its file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -42,10 +49,12 @@ pub enum DiskPressure {
     Normal,
     /// The node takes no transfers, and stores no hints.
     Low,
-    /// The node does not count for the quorum of any put.
+    /// The node does not count for the quorum of a write that grows a record.
     Full,
-    /// The node's replicas store no new value, not even for a read repair.
+    /// The node's replicas let a record grow only for a get.
     Exhausted,
+    /// The node's replicas store a new value only if its record shrinks.
+    BelowFloor,
 }
 
 impl std::fmt::Display for DiskPressure {
@@ -53,8 +62,9 @@ impl std::fmt::Display for DiskPressure {
         out.write_str(match self {
             Self::Normal => "nothing is refused",
             Self::Low => "transfers and hints stop",
-            Self::Full => "puts are refused",
-            Self::Exhausted => "puts and repairs are refused",
+            Self::Full => "puts that add data are refused",
+            Self::Exhausted => "puts and repairs that add data are refused",
+            Self::BelowFloor => "puts and repairs are refused, unless they free space",
         })
     }
 }
@@ -68,6 +78,7 @@ impl DiskUsage {
     /// The disk pressure: the lowest watermark that the free space has dropped below.
     pub fn pressure(&self) -> DiskPressure {
         match self.free_bytes {
+            free if free < (self.reserve_bytes / FLOOR_SHARE).min(FLOOR_BYTES_MAX) => DiskPressure::BelowFloor,
             free if free < self.reserve_bytes / 2 => DiskPressure::Exhausted,
             free if free < self.reserve_bytes => DiskPressure::Full,
             free if free < self.reserve_bytes.saturating_mul(2) => DiskPressure::Low,
@@ -112,9 +123,11 @@ mod tests {
     #[test]
     fn disk_pressure_stops_transfers_first_then_puts_then_repairs() {
         let at = |free_bytes| DiskUsage { data_bytes: 0, free_bytes, reserve_bytes: 100 };
-        let levels = [200, 199, 100, 99, 50, 49].map(|free| at(free).pressure());
-        use DiskPressure::{Exhausted, Full, Low, Normal};
-        assert_eq!(levels, [Normal, Low, Low, Full, Full, Exhausted]);
+        let levels = [200, 199, 100, 99, 50, 49, 12, 11].map(|free| at(free).pressure());
+        use DiskPressure::{BelowFloor, Exhausted, Full, Low, Normal};
+        assert_eq!(levels, [Normal, Low, Low, Full, Full, Exhausted, Exhausted, BelowFloor]);
+        let large = |free_bytes| DiskUsage { data_bytes: 0, free_bytes, reserve_bytes: 1 << 40 };
+        assert_eq!([large(64 << 20), large((64 << 20) - 1)].map(|disk| disk.pressure()), [Exhausted, BelowFloor]);
         assert_eq!([at(250), at(150)].map(|at| at.transfer_capacity()), [50, 0]);
     }
 }

@@ -134,7 +134,7 @@ impl PeerSession {
             match age.clone().and(target) {
                 Ok(target) => {
                     let synced = target.bucket.durability.is_synced() || item.synced;
-                    let action = Action::of_put(item.record, item.repair);
+                    let action = Action::of_put(item.record, item.reason);
                     // A non-owner stores a hint, so that handoff delivers the record to the current owners.
                     let other = target.owners().first().copied();
                     let stands_in_for = item.stands_in_for.or(other);

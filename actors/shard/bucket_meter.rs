@@ -1,4 +1,4 @@
-//! Counts the requests of this node's clients by bucket, and applies the rate limits and quotas.
+//! Counts the requests of this node's clients by bucket, and applies the rate limits.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -11,7 +11,7 @@ use cartwheel::message::client::{BucketSize, BucketUsage, ErrorKind, HotKeys, Ho
 use cartwheel::node::ShardId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::usage::{HotKeySketch, RateLimiter, check_quota};
+use cartwheel::usage::{HotKeySketch, RateLimiter};
 use tokio::time::{Instant, sleep};
 
 use crate::runtime::{Locked, Snapshot};
@@ -43,10 +43,8 @@ impl BucketMeter {
         Self { sizes: Snapshot::default(), limiters: Locked::default(), shards }
     }
 
-    /// Counts a request, and fails with `QuotaExceeded` if it must not start.
-    pub(super) fn admit(&self, shard: ShardId, bucket: &Bucket, request: &KeyRequest) -> Result<(), RequestError> {
+    pub(super) fn count(&self, shard: ShardId, bucket: &Bucket, request: &KeyRequest) {
         self.shards[shard.index()].lock().count(bucket, request);
-        if bucket.quota_bytes == 0 { Ok(()) } else { check_quota(bucket, self.size_of(bucket).1, request) }
     }
 
     pub fn take_token(&self, bucket: &Bucket, now: Moment) -> Result<(), RequestError> {

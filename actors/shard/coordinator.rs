@@ -99,6 +99,7 @@ impl CoordinatorActor {
     fn sweep(&mut self, context: &mut Context<Self>) {
         let now = self.parts.clock.now();
         *self.machine.gossip_mut() = Some(self.parts.gossip.current());
+        self.parts.meter.sizes.update(self.machine.bucket_sizes_mut());
         self.parts.ring.update(self.machine.ring_mut());
         self.machine.sweep(now, &mut self.effects);
         for (peer, health) in self.machine.peer_changes() {
@@ -132,7 +133,7 @@ impl CoordinatorActor {
             && let Ok(bucket) = self.machine.ring_mut().bucket(request.key_request.bucket())
         {
             request.client.bucket = Some(bucket.id);
-            self.parts.meter.admit(self.parts.shard, bucket, &request.key_request)?;
+            self.parts.meter.count(self.parts.shard, bucket, &request.key_request);
             if !request.client.has_token {
                 self.parts.meter.take_token(bucket, now)?;
             }

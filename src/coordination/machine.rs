@@ -1,5 +1,6 @@
 //! The coordinator of one shard: a state machine that turns requests, replies and time into effects.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,9 +22,10 @@ use super::write::Write;
 use crate::clock_offset::ClockOffsets;
 use crate::counters::{CoordinatorCounters, OutcomeCounters, RequestCounters};
 use crate::failure::Health;
+use crate::key::BucketId;
 use crate::layout::View;
 use crate::membership::Gossip;
-use crate::message::client::{ClientReply, Delete, Get, Put, RequestError};
+use crate::message::client::{BucketSize, ClientReply, Delete, Get, Put, RequestError};
 use crate::message::register::AcceptorReply;
 use crate::message::{Kind, Message};
 use crate::node::{NodeId, OperationId, ShardId};
@@ -49,6 +51,8 @@ pub struct Coordinator<C> {
     p95: ObservedP95,
     /// The heartbeats of the peers; `None` until the caller sets them.
     pub(super) gossip: Option<Arc<Gossip>>,
+    /// This node's estimates, by which it applies quotas.
+    pub(super) bucket_sizes: Arc<BTreeMap<BucketId, BucketSize>>,
     pub(super) counters: CoordinatorCounters,
 }
 
@@ -73,6 +77,7 @@ impl<C> Coordinator<C> {
             held: 0,
             peers: Peers::new(options.detector()),
             gossip: None,
+            bucket_sizes: Arc::default(),
             p95: ObservedP95::starting_at(options.hedge_max),
             counters: CoordinatorCounters::default(),
         }
@@ -91,6 +96,11 @@ impl<C> Coordinator<C> {
     /// The heartbeats of the peers. The caller keeps the heartbeats up to date.
     pub fn gossip_mut(&mut self) -> &mut Option<Arc<Gossip>> {
         &mut self.gossip
+    }
+
+    /// The estimated sizes of the buckets. The caller keeps the sizes up to date.
+    pub fn bucket_sizes_mut(&mut self) -> &mut Arc<BTreeMap<BucketId, BucketSize>> {
+        &mut self.bucket_sizes
     }
 
     /// The number of operations, including those that have already replied to their client.

@@ -39,6 +39,7 @@ mod read_reply;
 mod repair_start;
 mod replica_set;
 mod request;
+mod shortage;
 mod slab;
 mod step;
 

@@ -13,7 +13,7 @@ use crate::message::Message;
 use crate::message::client::{Get, Part, QuorumOptions, RequestError};
 use crate::node::NodeId;
 use crate::quorum::{Places, Quorum, QuorumKind, Zones};
-use crate::replica::ClientWrite;
+use crate::replica::{ClientWrite, Terms};
 use crate::ring::Target;
 use crate::time::{Moment, WallTime};
 use crate::version::{ConflictRule, Context};
@@ -145,8 +145,11 @@ impl<C> Coordinator<C> {
         if !defers && (is_owner || self.is_in_charge(&target, work.allows_fallbacks(&quorum), forwarded)) {
             let needs_silent = self.check_quorum(&target, &work, &quorum)?;
             if let Work::Write(write) | Work::ReadFirst(write) = &mut work {
-                if write.value.is_some() {
-                    self.check_disks(&target, &quorum)?;
+                if write.value.is_some()
+                    && let Some(shortage) = self.shortage(&target, quorum.write_quorum(), quorum.writes_to_fallbacks())
+                {
+                    let terms = write.terms.get_or_insert_with(|| Box::new(Terms { now: time, ..Terms::default() }));
+                    terms.shortage = Some(shortage);
                 }
                 if target.bucket.conflict == ConflictRule::Lww {
                     self.check_clock(now, wall)?;

@@ -148,7 +148,10 @@ fn stale<C>(merge: &ReadMerge, step: &Step<'_, C>) -> Places {
 
 /// Sends the merged record to an owner. Returns false if the record can't be sent.
 fn send<C>(place: usize, merge: &mut ReadMerge, step: &mut Step<'_, C>) -> bool {
-    let sent = step.send_put(place, &merge.encoded());
+    let record = merge.encoded();
+    // An exhausted owner keeps its last space for the repairs for which a client waits.
+    let sent =
+        if step.common.is_answered() { step.send_put(place, &record) } else { step.send_write_back(place, &record) };
     match &sent {
         Ok(()) => {
             merge.sent_merged(place);

@@ -18,7 +18,7 @@ use crate::layout::View;
 use crate::message::Kind;
 use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
 use crate::message::register::AcceptorItem;
-use crate::message::replica::{Address, ForwardItem, ReplicaGetItem, ReplicaPutItem};
+use crate::message::replica::{Address, ForwardItem, PutReason, ReplicaGetItem, ReplicaPutItem};
 use crate::node::{NodeId, OperationId};
 use crate::quorum::{Places, Quorum, Tally};
 use crate::replica::{Action, Command, RecordReply, ReplicaError, ReplicaReply, Summary};
@@ -208,15 +208,20 @@ impl<C> Step<'_, C> {
     }
 
     pub(super) fn send_put(&mut self, place: usize, record: &Bytes) -> Result<(), ReplicaError> {
-        self.send_record(place, record, false)
+        self.send_record(place, record, PutReason::Write)
+    }
+
+    /// Sends a record for which a get waits.
+    pub(super) fn send_write_back(&mut self, place: usize, record: &Bytes) -> Result<(), ReplicaError> {
+        self.send_record(place, record, PutReason::WriteBack)
     }
 
     /// Sends a record that may replace a corrupt one.
     pub(super) fn send_repair(&mut self, place: usize, record: &Bytes) -> Result<(), ReplicaError> {
-        self.send_record(place, record, true)
+        self.send_record(place, record, PutReason::Repair)
     }
 
-    fn send_record(&mut self, place: usize, record: &Bytes, repair: bool) -> Result<(), ReplicaError> {
+    fn send_record(&mut self, place: usize, record: &Bytes, reason: PutReason) -> Result<(), ReplicaError> {
         if self.common.puts.contains(place) {
             // Allow one put in flight per replica: credits are released only once per replica.
             return Err(ReplicaError::CreditsSpent);
@@ -224,7 +229,7 @@ impl<C> Step<'_, C> {
         let record = record.clone();
         if self.is_local(place) {
             self.common.puts.insert(place);
-            self.execute(Action::of_put(record, repair));
+            self.execute(Action::of_put(record, reason));
             return Ok(());
         }
         ReplicaError::unless_it_moves(&record)?;
@@ -239,7 +244,7 @@ impl<C> Step<'_, C> {
             address: self.common.address(),
             record,
             synced: self.common.durability() == Durability::Synced,
-            repair,
+            reason,
             stands_in_for: self.common.replica_set.stands_in_for(place),
         };
         self.effects.push(Effect::Put(owner, item));

@@ -42,11 +42,20 @@ pub enum AcceptorRequest {
     /// Reads the key for the proposer of a round. The reply has the record if that is newer than the ballot.
     Pull(Round, Ballot),
     /// Asks for a vote for this record.
-    Accept(Bytes),
+    Accept(Bytes, AcceptReason),
     /// Reads the ballot of the key, whatever the promise.
     Read,
     /// Like `Read`, with the record.
     Fetch,
+}
+
+/// Why a proposer writes a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AcceptReason {
+    /// The batch has the first attempt of a write.
+    Write,
+    /// The batch has only gets and repeats, which complete earlier writes. An exhausted disk still takes the record.
+    WriteBack,
 }
 
 /// The replies to the items of [`AcceptorBatch`]es.
@@ -76,7 +85,7 @@ pub enum AcceptorReply {
 impl AcceptorRequest {
     /// The bytes of the record in the request.
     pub fn record_len(&self) -> usize {
-        if let Self::Accept(record) = self { record.len() } else { 0 }
+        if let Self::Accept(record, _) = self { record.len() } else { 0 }
     }
 }
 

@@ -42,10 +42,40 @@ pub struct ReplicaPutItem {
     pub record: Bytes,
     /// True if the reply has to wait for the disk, whatever the bucket's durability.
     pub synced: bool,
-    /// True if the record was merged from enough other owners to replace a corrupt local record.
-    pub repair: bool,
+    pub reason: PutReason,
     /// The owner for which the receiver stores the record, as a fallback.
     pub stands_in_for: Option<NodeId>,
+}
+
+/// Why a record is sent to a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "u8", try_from = "u8")]
+pub enum PutReason {
+    /// A client's write, a hint, or a read repair for which no client waits.
+    Write = 0,
+    /// The record was merged from enough other owners to replace a corrupt local record.
+    Repair = 1,
+    /// A read repair for which a get waits. An exhausted disk still takes the record.
+    WriteBack = 2,
+}
+
+impl From<PutReason> for u8 {
+    fn from(reason: PutReason) -> Self {
+        reason as Self
+    }
+}
+
+impl TryFrom<u8> for PutReason {
+    type Error = String;
+
+    fn try_from(number: u8) -> Result<Self, String> {
+        match number {
+            0 => Ok(Self::Write),
+            1 => Ok(Self::Repair),
+            2 => Ok(Self::WriteBack),
+            _ => Err(format!("{number} is no reason for a put")),
+        }
+    }
 }
 
 /// Outcomes of the items of [`ReplicaPut`]s.

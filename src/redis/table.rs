@@ -171,12 +171,6 @@ impl Call {
         matches!(self.name(), "exists" | "ttl" | "pttl" | "expiretime" | "pexpiretime")
     }
 
-    /// Whether the call may take more disk space. A full disk refuses no other call.
-    pub fn may_grow(&self) -> bool {
-        let adds_nothing = ["del", "expire", "getex", "persist", "srem", "spop", "renew", "extend"];
-        self.command.effect != Read && !adds_nothing.iter().any(|word| self.name().contains(word))
-    }
-
     /// A failed command changes nothing.
     pub fn run(&self, key: &mut Key) -> Reply {
         let reply = key.charge(0).and_then(|()| (self.command.run)(key, &self.arguments)).unwrap_or_else(Reply::Error);

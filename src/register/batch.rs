@@ -8,6 +8,7 @@ use super::operation::{Applied, Operation, Outcome, Verdict};
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{RequestError, Sibling};
 use crate::time::WallTime;
+use crate::usage::{Growth, Shortage};
 use crate::version::{Dot, Extras, Record, RequestId, Stamp, Value, Version};
 
 /// A batch, as the proposer gives it to its own replica.
@@ -25,6 +26,8 @@ pub struct Proposal {
     pub skew_ms: u64,
     /// The age from which an attempt is refused, and so needs no dedup entry.
     pub attempt_age_ms: u64,
+    /// The lack of space for which the operations that need space are refused.
+    pub shortage: Option<Shortage>,
 }
 
 /// The replica's reply to a [`Proposal`]. No client may see an outcome before a quorum has votes for its ballot.
@@ -47,6 +50,8 @@ pub(crate) struct Register {
     entries: DedupEntries,
     /// Whether the state differs from its record.
     pub(crate) is_changed: bool,
+    /// The greatest growth among the operations that were applied.
+    pub(crate) growth: Growth,
 }
 
 impl Register {
@@ -65,7 +70,7 @@ impl Register {
             Value::Tombstone | Value::Reset(_) => None,
         };
         let version = state.try_get_u64().ok()?;
-        Some(Self { value, version, entries: DedupEntries::parse(state)?, is_changed: false })
+        Some(Self { value, version, entries: DedupEntries::parse(state)?, is_changed: false, growth: Growth::Frees })
     }
 
     /// The outcome of a get at any owner; `None` if the value may have expired, which only the proposer decides.
@@ -111,11 +116,14 @@ impl Register {
         }
     }
 
-    fn attempt(&mut self, operation: &Operation, ballot: Ballot, now: WallTime) -> Result<Outcome, RequestError> {
+    fn attempt(&mut self, operation: &Operation, ballot: Ballot, proposal: &Proposal) -> Result<Outcome, RequestError> {
         let earlier = operation.is_write().then(|| self.entries.find(operation)).flatten();
         let (verdict, version, replies) = match earlier {
             Some(earlier) => earlier,
-            None => self.check(operation, now).map(|()| self.execute(operation, ballot, now))?,
+            None => {
+                self.check(operation, proposal.time)?;
+                self.execute(operation, ballot, proposal)?
+            }
         };
         // The write makes the outcome final: no record of an earlier attempt can be chosen after it.
         if operation.is_repeat {
@@ -136,20 +144,32 @@ impl Register {
         Ok(())
     }
 
-    fn execute(&mut self, operation: &Operation, ballot: Ballot, now: WallTime) -> (Verdict, u64, Option<Bytes>) {
-        let Applied { verdict, has_changed, replies } = operation.apply(&mut self.value, self.version, now);
+    fn execute(
+        &mut self,
+        operation: &Operation,
+        ballot: Ballot,
+        proposal: &Proposal,
+    ) -> Result<(Verdict, u64, Option<Bytes>), RequestError> {
+        let mut value = self.value.clone();
+        let Applied { verdict, has_changed, replies } = operation.apply(&mut value, self.version, proposal.time);
         if !has_changed {
             // Without an entry, the delayed first attempt could succeed after its repeat has failed.
             if operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
                 self.entries.add(operation, verdict, self.version, replies.as_ref());
             }
-            return (verdict, self.version, replies);
+            return Ok((verdict, self.version, replies));
         }
+        let growth = Growth::of_values(self.value.as_ref(), value.as_ref());
+        if let Some(shortage) = &proposal.shortage {
+            shortage.check(growth)?;
+        }
+        self.growth = self.growth.max(growth);
+        self.value = value;
         let version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
         self.version = if self.value.is_some() { version } else { 0 };
         self.entries.add(operation, verdict, version, replies.as_ref());
         self.is_changed = true;
-        (verdict, version, replies)
+        Ok((verdict, version, replies))
     }
 }
 
@@ -164,7 +184,7 @@ pub(crate) fn apply(
     register.is_changed |= register.entries.forget_future(proposal.time, latest);
     let outcomes = proposal.operations.iter().zip(before.0 + 1..).map(|(operation, ballot)| {
         register.expire(proposal);
-        register.attempt(operation, Ballot(ballot), proposal.time)
+        register.attempt(operation, Ballot(ballot), proposal)
     });
     let outcomes = outcomes.collect();
     register.entries.evict(entries, proposal.time, WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms)));
@@ -175,6 +195,7 @@ pub(crate) fn apply(
 mod tests {
     use super::*;
     use crate::message::client::Expiry;
+    use crate::redis::{Environment, KeyCommand};
     use crate::register::{Change, Guard};
 
     const START_MS: u64 = 1_800_000_000_000;
@@ -191,7 +212,11 @@ mod tests {
     }
 
     fn run(register: &mut Register, round: u64, now_ms: u64, operation: Operation) -> Result<Verdict, RequestError> {
-        let proposal = Proposal {
+        run_proposal(register, &proposal(round, now_ms, operation))
+    }
+
+    fn proposal(round: u64, now_ms: u64, operation: Operation) -> Proposal {
+        Proposal {
             round: Round(round),
             operations: vec![operation],
             pulled: None,
@@ -199,8 +224,45 @@ mod tests {
             time: WallTime(START_MS + now_ms),
             skew_ms: 1_000,
             attempt_age_ms: 60_000,
-        };
-        Ok(apply(register, &proposal, Ballot::start_of(Round(round))).remove(0)?.verdict)
+            shortage: None,
+        }
+    }
+
+    fn run_proposal(register: &mut Register, proposal: &Proposal) -> Result<Verdict, RequestError> {
+        Ok(apply(register, proposal, Ballot::start_of(proposal.round)).remove(0)?.verdict)
+    }
+
+    fn command(at_ms: u64, text: &'static str) -> Operation {
+        let mut words = text.split(' ');
+        let command = KeyCommand::named(words.next().unwrap().as_bytes()).unwrap();
+        let calls = vec![command.call(words.map(Bytes::from).collect()).unwrap()];
+        let environment = Environment { value_len_max: 1_000, ..Environment::default() };
+        Operation { change: Change::Commands((calls, environment).into()), ..increment(at_ms, false) }
+    }
+
+    #[test]
+    fn a_shortage_refuses_commands_by_their_effect_and_a_refused_command_changes_nothing() {
+        let shortage = Some(Shortage::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
+        for (first, second, is_taken) in [
+            ("SET value", "GETEX EX 100", true),
+            ("SET value", "SET other", true),
+            ("SET value", "SET longer NX", true),
+            ("SET value", "APPEND s", false),
+            ("SET 8", "INCR", true),
+            ("SET 9", "INCR", false),
+            ("DEL", "SET ", false),
+            ("HSET a 1 b 2", "HDEL a", true),
+            ("HSET a 1 b 2", "HSET a 3", true),
+            ("HSET a 1 b 2", "HSET c 3", false),
+        ] {
+            let mut register = Register::default();
+            run(&mut register, 1, 1, command(1, first)).unwrap();
+            register.is_changed = false;
+            let value = register.value.clone();
+            let proposal = Proposal { shortage: shortage.clone(), ..proposal(1, 2, command(2, second)) };
+            assert_eq!(run_proposal(&mut register, &proposal).is_ok(), is_taken, "{second} after {first}");
+            assert!(is_taken || !register.is_changed && register.value == value, "{second} after {first}");
+        }
     }
 
     /// A counter at 21 whose first increment, a repeat, is evicted.

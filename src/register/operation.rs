@@ -101,13 +101,6 @@ impl Operation {
         !self.is_write() && self.stamp > ballot
     }
 
-    pub fn adds_a_value(&self) -> bool {
-        match &self.change {
-            Change::Commands(commands) => commands.0.iter().any(Call::may_grow),
-            _ => self.expiry().is_some(),
-        }
-    }
-
     fn expiry(&self) -> Option<Expiry> {
         match self.change {
             Change::Store { expiry, .. } | Change::Increment { expiry, .. } => Some(expiry),

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use super::command::{Action, Command, Effect, ReplicaReply};
+use super::disk_space;
 use super::found::Found;
 use super::machine::Replica;
 use super::merge::{self, Processed};
@@ -114,7 +115,7 @@ impl<A: Clone> Replica<A> {
         if matches!(found, Found::Corrupt) {
             return Err(AcceptorReply::Failed(ReplicaError::Corrupt));
         }
-        if let Some(disk) = super::found::refuses(self.policy.disk, &command.action, found) {
+        if let Some(disk) = disk_space::refuses_merge(self.policy.disk, command, found) {
             return Err(AcceptorReply::Failed(ReplicaError::DiskFull(disk)));
         }
         let request = match &command.action {
@@ -125,7 +126,7 @@ impl<A: Clone> Replica<A> {
         let standing = self.promises().standing(slice);
         let promised = self.promises().round(slice);
         let reply = match *request {
-            AcceptorRequest::Accept(ref record) => return self.accept(command, stage, record, found, effects),
+            AcceptorRequest::Accept(ref record, _) => return self.accept(command, stage, record, found, effects),
             AcceptorRequest::Probe => return Err(AcceptorReply::Refused(promised)),
             AcceptorRequest::Read | AcceptorRequest::Fetch => {
                 let known = (*request == AcceptorRequest::Fetch).then_some(Ballot::NONE);
@@ -241,7 +242,11 @@ impl<A: Clone> Replica<A> {
             return Ok(());
         }
         let dot = self.policy.mint.next();
+        let growth = state.growth;
         record.write(state.into_version(ballot, dot), ConflictRule::Linearizable);
+        if let Some(disk) = disk_space::refuses_proposal(self.policy.disk, growth, found, &record) {
+            return Err(AcceptorReply::Failed(ReplicaError::DiskFull(disk)));
+        }
         let clocks = &self.pipeline.clocks;
         self.policy
             .pruning

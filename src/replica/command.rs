@@ -10,10 +10,12 @@ use crate::gc::SliceClock;
 use crate::merkle::{LeafSum, Sum};
 use crate::message::client::{Condition, RequestError};
 use crate::message::register::{AcceptorReply, AcceptorRequest};
+use crate::message::replica::PutReason;
 use crate::node::{NodeId, OperationId};
 use crate::register::{Proposal, Proposed, Stage};
 use crate::store::{Durability, StoredKey, Submission, Table, Ticket};
 use crate::time::WallTime;
+use crate::usage::Shortage;
 use crate::version::{Attributes, ConflictRule, Context, Dot, Issued, Record, RequestId, Stamp};
 
 /// An action on one key. `A` is the handle of its sender.
@@ -39,6 +41,8 @@ pub enum Action {
     Write(Box<ClientWrite>),
     /// Merges another replica's record. The merge is refused if the local record is corrupt.
     Merge(Bytes),
+    /// Like `Merge`, for a read repair for which a get waits.
+    WriteBack(Bytes),
     /// Merges a record from an anti-entropy exchange, and drops the versions that the peer's clock proves obsolete.
     Exchange(Box<PulledRecord>),
     /// Purges a tombstone, or prunes a live record's dedup ids, if this clock covers the record's history.
@@ -117,7 +121,7 @@ impl<A> Command<A> {
     pub fn is_read(&self) -> bool {
         match &self.action {
             Action::Read(_) | Action::ReadWithLeaf | Action::HasProcessed(_) => true,
-            Action::Acceptor(_, request) => !matches!(request, AcceptorRequest::Accept(_)),
+            Action::Acceptor(_, request) => !matches!(request, AcceptorRequest::Accept(..)),
             _ => false,
         }
     }
@@ -159,6 +163,7 @@ impl<A> Command<A> {
             Action::Acceptor(..) | Action::Propose(..) => ReplicaReply::Acceptor(AcceptorReply::Failed(error)),
             Action::Write(_)
             | Action::Merge(_)
+            | Action::WriteBack(_)
             | Action::Exchange(_)
             | Action::Purge(_)
             | Action::Rewrite
@@ -173,12 +178,13 @@ impl<A> Command<A> {
 }
 
 impl Action {
-    /// The action for a put from another node. With `repair`, the record may replace a corrupt record.
-    pub fn of_put(record: Bytes, repair: bool) -> Self {
-        if repair {
-            return Self::Repair(record);
+    /// The action for a put from another node.
+    pub fn of_put(record: Bytes, reason: PutReason) -> Self {
+        match reason {
+            PutReason::Write => Self::Merge(record),
+            PutReason::Repair => Self::Repair(record),
+            PutReason::WriteBack => Self::WriteBack(record),
         }
-        Self::Merge(record)
     }
 }
 
@@ -202,7 +208,7 @@ pub struct ClientWrite {
     pub issued: Option<Issued>,
     /// The wall clock time, which stamps the write if the client has sent no stamp.
     pub now: WallTime,
-    /// `None` for a plain write that never expires.
+    /// `None` for a plain write that never expires, while there is space.
     pub terms: Option<Box<Terms>>,
 }
 
@@ -220,6 +226,8 @@ pub struct Terms {
     pub value_type: ValueType,
     /// The result of the read that precedes a conditional write, an add or an increment.
     pub found: Record,
+    /// The lack of space for which the write is refused if it needs space.
+    pub shortage: Option<Shortage>,
 }
 
 /// An operation on a set or a counter.

@@ -95,7 +95,13 @@ pub(super) fn adds(write: &ClientWrite, terms: &Terms) -> Vec<ClientWrite> {
         request: id_of(write, element),
         value: Some((element.clone(), None)),
         context: Context::default(),
-        terms: Some(Box::new(Terms { elements: Vec::new(), condition: None, found: Record::new(), ..*terms })),
+        terms: Some(Box::new(Terms {
+            elements: Vec::new(),
+            condition: None,
+            found: Record::new(),
+            shortage: None,
+            ..*terms
+        })),
         ..*write
     };
     terms.elements.iter().map(add).collect()

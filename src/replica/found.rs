@@ -2,11 +2,8 @@
 
 use bytes::Bytes;
 
-use super::command::Action;
 use crate::merkle::Replaced;
-use crate::message::register::AcceptorRequest;
-use crate::register::{Ballot, Operation};
-use crate::store::{DiskPressure, DiskUsage};
+use crate::register::Ballot;
 use crate::time::WallTime;
 use crate::version::{ConflictRule, Record};
 
@@ -77,26 +74,4 @@ impl Found {
     pub(super) fn is(&self, record: &Bytes) -> bool {
         matches!(self, Self::Record(found) if found == record)
     }
-}
-/// The disk usage, if the disk is too full for this action on this record.
-pub(super) fn refuses(disk: Option<DiskUsage>, action: &Action, found: &Found) -> Option<DiskUsage> {
-    let full = DiskUsage::reaches(disk, DiskPressure::Full)?;
-    let incoming = match action {
-        Action::Write(write) => return write.value.is_some().then_some(full),
-        Action::Propose(_, batch) => return batch.operations.iter().any(Operation::adds_a_value).then_some(full),
-        Action::Merge(record) | Action::Acceptor(_, AcceptorRequest::Accept(record)) => record,
-        Action::Exchange(exchanged) => &exchanged.record,
-        _ => return None,
-    };
-    DiskUsage::reaches(disk, DiskPressure::Exhausted).filter(|_| adds_a_value(incoming, found))
-}
-
-fn adds_a_value(incoming: &Bytes, found: &Found) -> bool {
-    let local = match found {
-        Found::Record(local) => Record::decode_unchecked(local).unwrap_or_default(),
-        Found::Nothing | Found::Corrupt => Record::new(),
-    };
-    let incoming = Record::decode(incoming).unwrap_or_default();
-    let mut values = incoming.live();
-    values.any(|value| !local.history().contains(value.dot))
 }

@@ -52,8 +52,8 @@ fn has_same_state(one: &Bytes, other: &Bytes) -> bool {
 /// A record keeps the feed dot of an incoming record only if both have the same state.
 fn arrival_of(action: &Action, record: &Bytes) -> Arrival {
     let (incoming, is_pulled) = match action {
-        Action::Merge(incoming) | Action::Repair(incoming) => (incoming, false),
-        Action::Acceptor(_, AcceptorRequest::Accept(incoming)) => (incoming, false),
+        Action::Merge(incoming) | Action::WriteBack(incoming) | Action::Repair(incoming) => (incoming, false),
+        Action::Acceptor(_, AcceptorRequest::Accept(incoming, _)) => (incoming, false),
         Action::Exchange(pulled) => (&pulled.record, true),
         _ => return Arrival::Own,
     };

@@ -19,6 +19,7 @@ mod cache;
 mod command;
 mod condition;
 mod data_types;
+mod disk_space;
 mod excerpt;
 mod finished;
 mod found;

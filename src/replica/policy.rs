@@ -1,7 +1,6 @@
 //! Decides the result of a read, merge, repair or write, given the current record of the key. The write pipeline, not
 //! the policy, builds the batches.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -11,14 +10,15 @@ use super::command::{
 };
 use super::condition;
 use super::data_types;
+use super::disk_space;
 use super::finished::FinishedRequests;
-use super::found::{self, Found};
+use super::found::Found;
 use super::hints::HintChange;
 use super::merge::{self, Processed};
 use super::mint::Mint;
-use super::pruning::{Last, Pruning};
+use super::pruning::Pruning;
 use super::reply::{RecordReply, ReplicaError};
-use super::write::{self, Earlier, Written, is_restamped, outranking};
+use super::write::{self, Earlier, Written, is_restamped, outranking, without_taken};
 use crate::bucket::ValueType;
 use crate::counters::ReplicaCounters;
 use crate::crdt::set;
@@ -30,9 +30,7 @@ use crate::merkle::Forest;
 use crate::message::client::RequestError;
 use crate::node::ShardId;
 use crate::store::{DiskUsage, StoredKey};
-use crate::version::{
-    ConflictRule, ContextSecret, DedupIds, Digest, Dot, GenerationTag, Losses, Origin, Record, Stamp,
-};
+use crate::version::{ConflictRule, ContextSecret, Digest, GenerationTag, Losses, Origin, Record, Stamp};
 
 /// The replica's response to a command.
 pub(super) enum Decision<'a> {
@@ -115,7 +113,7 @@ impl Policy {
         clocks: &Clocks,
         trees: &Forest,
     ) -> Decision<'a> {
-        if let Some(disk) = found::refuses(self.disk, &command.action, &found) {
+        if let Some(disk) = disk_space::refuses_merge(self.disk, command, &found) {
             return Decision::Reply(command.failure(ReplicaError::DiskFull(disk)));
         }
         match &command.action {
@@ -127,7 +125,7 @@ impl Policy {
                 let reply = self.read(None, found).with_leaf(trees.leaf_sum(&command.key));
                 Decision::ReplyOnceDurable(reply)
             }
-            Action::Merge(record) => self.merge(command, (record, None), found, clocks),
+            Action::Merge(record) | Action::WriteBack(record) => self.merge(command, (record, None), found, clocks),
             Action::Exchange(exchanged) => {
                 let PulledRecord { record, clock } = &**exchanged;
                 self.merge(command, (record, Some(clock)), found, clocks)
@@ -273,7 +271,7 @@ impl Policy {
         };
         let ours = Processed::of(command, clocks);
         let settle = |record: &mut Record, incoming: &Record| {
-            if command.rule == ConflictRule::Lww && matches!(command.action, Action::Merge(_)) {
+            if command.rule == ConflictRule::Lww && matches!(command.action, Action::Merge(_) | Action::WriteBack(_)) {
                 self.outranked = outranking(record, incoming.stamp(), |id| incoming.written_by(id).is_some());
             }
             if ours.is_owner() {
@@ -346,6 +344,10 @@ impl Policy {
         };
         match written {
             Ok((mut written, repeated)) => {
+                if let Some(refusal) = disk_space::refusal_of_write(self.disk, write, before.as_ref(), &written.record)
+                {
+                    return Decision::Reply(refusal);
+                }
                 if let Some(dot) = written.dot.filter(|_| !repeated) {
                     self.finished.remember(write.request, &command.key, (dot, written.stamp));
                 }
@@ -470,26 +472,4 @@ impl Policy {
             }
         }
     }
-}
-
-/// Returns the write without those context counters that were pruned from the record; with them, the context's dedup
-/// ids would count as newer than the record's. If all counters were pruned, drops the context's long obsolete dedup ids
-/// instead, because an empty context would turn the write into a blind write.
-fn without_taken<'a>(write: &'a ClientWrite, existing: &Record, ours: &Processed<'_>) -> Cow<'a, ClientWrite> {
-    let counters = write.context.history.covered();
-    let taken = counters.filter(|&(origin, counter)| {
-        let dot = Dot { origin, counter };
-        ours.has_taken(existing, dot)
-    });
-    let taken: Last = taken.collect();
-    if taken.is_empty() {
-        return Cow::Borrowed(write);
-    }
-    let mut write = write.clone();
-    if taken.len() == write.context.history.len() {
-        write.context.dedup_ids = DedupIds::default()
-    } else {
-        write.context.history.forget(&taken)
-    }
-    Cow::Owned(write)
 }

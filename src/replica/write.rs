@@ -1,13 +1,18 @@
 //! Applies a client's write to the record of the coordinator's own replica (rule 3).
 
+use std::borrow::Cow;
+
 use super::command::ClientWrite;
 use super::excerpt::{Excerpt, obsolete_of};
+use super::merge::Processed;
+use super::pruning::Last;
 use crate::bucket::ValueType;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ANSWER_VALUES_LEN_MAX, RECORD_LEN_MAX};
 use crate::message::client::RequestError;
 use crate::version::{
-    ConflictRule, Context, ContextSecret, Dot, EndedWrites, Extras, History, Record, RequestId, Stamp, Value, Version,
+    ConflictRule, Context, ContextSecret, DedupIds, Dot, EndedWrites, Extras, History, Record, RequestId, Stamp, Value,
+    Version,
 };
 
 /// The record after a write.
@@ -281,6 +286,32 @@ pub(super) fn outranking(record: &Record, own: Stamp, is_own: impl Fn(RequestId)
     let winner = record.versions().first()?;
     let deletes_it = winner.value == Value::Tombstone && winner.stamp == own;
     (!is_own(winner.request) && !deletes_it).then_some(winner.stamp)
+}
+
+/// Returns the write without those context counters that were pruned from the record; with them, the context's dedup
+/// ids would count as newer than the record's. If all counters were pruned, drops the context's long obsolete dedup ids
+/// instead, because an empty context would turn the write into a blind write.
+pub(super) fn without_taken<'a>(
+    write: &'a ClientWrite,
+    existing: &Record,
+    ours: &Processed<'_>,
+) -> Cow<'a, ClientWrite> {
+    let counters = write.context.history.covered();
+    let taken = counters.filter(|&(origin, counter)| {
+        let dot = Dot { origin, counter };
+        ours.has_taken(existing, dot)
+    });
+    let taken: Last = taken.collect();
+    if taken.is_empty() {
+        return Cow::Borrowed(write);
+    }
+    let mut write = write.clone();
+    if taken.len() == write.context.history.len() {
+        write.context.dedup_ids = DedupIds::default()
+    } else {
+        write.context.history.forget(&taken)
+    }
+    Cow::Owned(write)
 }
 
 #[cfg(test)]

@@ -1,9 +1,7 @@
-//! The rate limit and the quota of a bucket.
+//! The rate limit of a bucket.
 
 use crate::bucket::Bucket;
-use crate::coordination::KeyRequest;
-use crate::message::client::{Condition, Operation, Put, RequestError, Store};
-use crate::redis::Call;
+use crate::message::client::RequestError;
 use crate::time::Moment;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -31,29 +29,6 @@ impl RateLimiter {
         }
         self.refilled_ns = now_ns.saturating_add(debt_ns);
         Ok(())
-    }
-}
-
-/// Fails with `QuotaExceeded` if a request may add to a bucket whose `bytes` are over its quota.
-pub fn check_quota(bucket: &Bucket, bytes: u64, request: &KeyRequest) -> Result<(), RequestError> {
-    if bucket.is_over_quota(bytes) && may_grow(request) {
-        return Err(RequestError::QuotaExceeded { name: bucket.name.clone(), bytes, quota_bytes: bucket.quota_bytes });
-    }
-    Ok(())
-}
-
-fn may_grow(request: &KeyRequest) -> bool {
-    match request {
-        KeyRequest::Put(Put { operation: Operation::Commands { calls, .. }, .. }) => {
-            Call::decode_all(calls).is_some_and(|calls| calls.iter().any(Call::may_grow))
-        }
-        // The renewal of a lock must not fail.
-        KeyRequest::Put(Put {
-            operation: operation @ Operation::Store(Store { condition: Some(Condition::Value(old)), .. }),
-            ..
-        }) => operation.bytes() > old.len(),
-        KeyRequest::Put(_) => true,
-        KeyRequest::Get(_) | KeyRequest::Delete(_) => false,
     }
 }
 

@@ -42,18 +42,27 @@ def redis(nodes):
         yield connection
 
 
-def request(nodes, method, path, body=None):
-    address = nodes.http_urls[0].removeprefix("http://")
+def request(nodes, method, path, body=None, headers=None, node=0):
+    address = nodes.http_urls[node].removeprefix("http://")
     with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE)) as connection:
-        connection.request(method, path, body)
+        connection.request(method, path, body, headers or {})
         response = connection.getresponse()
         response.text = response.read().decode()
         return response
 
 
-def metric(nodes, name, **labels):
-    series = re.findall(rf"^cartwheel_bucket_{name}\{{(.*)\}} (.*)", request(nodes, "GET", "/metrics").text, re.M)
+def metric(nodes, name, node=0, **labels):
+    text = request(nodes, "GET", "/metrics", node=node).text
+    series = re.findall(rf"^cartwheel_bucket_{name}\{{(.*)\}} (.*)", text, re.M)
     return sum(float(value) for own, value in series if labels.items() <= set(re.findall(r'(\w+)="(.*?)"', own)))
+
+
+def is_over_quota(nodes, bucket):
+    """Whether all nodes think so: each owner applies the quota by its own estimate."""
+    return all(
+        metric(nodes, "bytes", node, bucket=bucket) > metric(nodes, "quota_bytes", node, bucket=bucket) > 0
+        for node in range(len(nodes.http_urls))
+    )
 
 
 def until(condition):
@@ -74,10 +83,11 @@ def test_a_bucket_over_its_quota_refuses_puts_until_keys_are_deleted(nodes, clie
     small = client.create_bucket("small", linearizable=True, quota_bytes=100_000)
     until(lambda: redis("HSET hash a 1 b 2") == 2)
     small.put("large", bytes(300_000))
-    until(lambda: redis("SET more 1").startswith("OOM"))
+    until(lambda: is_over_quota(nodes, "small"))
+    until(lambda: str(redis("APPEND more 1")).startswith("OOM"))
     with pytest.raises(QuotaExceeded):
-        small.put("more", b"1")
-    assert request(nodes, "PUT", "/v1/buckets/small/keys/more", b"1").status == 507
+        small.put("more", bytes(10_000))
+    assert request(nodes, "PUT", "/v1/buckets/small/keys/more", bytes(10_000)).status == 507
     client.bucket("default").put("more", b"1")
 
     def health():
@@ -92,7 +102,7 @@ def test_a_bucket_over_its_quota_refuses_puts_until_keys_are_deleted(nodes, clie
     assert redis.pipeline("HGET hash a", "HDEL hash a", "EXPIRE hash 1000", "DEL hash") == [b"1", 1, 1, 1]
     assert redis("GETEX missing EX 100") == "$-1"
     assert small.delete("large")
-    until(lambda: redis("SET more 1") == "OK")
+    until(lambda: redis("SET another 1") == "OK")
 
 
 def test_a_rate_limit_slows_only_its_own_bucket(nodes, client, redis):
@@ -163,9 +173,12 @@ def test_large_values_are_estimated_exactly_and_a_renewal_passes_the_quota(nodes
     large.put("lock", b"holder")
     nodes.run("bucket", "update", "large", "--quota=1kB", "--timeout=60s")
     until(lambda: metric(nodes, "quota_bytes", bucket="large") and metric(nodes, "bytes", bucket="large") == 1_000_010)
-    large.put("lock", b"holder", if_value=b"holder")
+    until(lambda: is_over_quota(nodes, "large"))
+    version = large.put("lock", b"holder", if_value=b"holder").version
+    renewal = request(nodes, "PUT", "/v1/buckets/large/keys/lock?ttl=1h", b"holder", {"If-Match": f'"{version}"'})
+    assert renewal.status < 300
     with pytest.raises(QuotaExceeded):
-        large.put("lock", b"a longer value", if_value=b"holder")
+        large.put("lock", bytes(1000), if_value=b"holder")
 
 
 def test_a_delete_that_reads_first_takes_one_token(nodes, client):

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::message::client::Expiry;
-use cartwheel::message::register::{AcceptorReply, AcceptorRequest};
+use cartwheel::message::register::{AcceptReason, AcceptorReply, AcceptorRequest};
 use cartwheel::register::{Ballot, Change, FencePurpose, Fenced, Operation, Proposal, Proposed, Round, Stage};
 use cartwheel::replica::{Action, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
@@ -40,6 +40,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         time: WallTime(1),
         skew_ms: 0,
         attempt_age_ms: 1,
+        shortage: None,
     };
     let ReplicaReply::Proposed(proposed) = world.execute(&key(), Action::Propose(STAGE, Box::new(proposal))).remove(0)
     else {
@@ -68,13 +69,16 @@ fn has_vote(world: &mut World) -> bool {
 fn an_acceptor_that_has_replied_to_a_pull_refuses_earlier_rounds() {
     let mut world = World::new();
     ask(&mut world, AcceptorRequest::Pull(Round(2), Ballot::NONE));
-    assert_eq!(ask(&mut world, AcceptorRequest::Accept(proposer().1)), AcceptorReply::Refused(Round(2)));
+    assert_eq!(
+        ask(&mut world, AcceptorRequest::Accept(proposer().1, AcceptReason::Write)),
+        AcceptorReply::Refused(Round(2))
+    );
 }
 
 #[test]
 fn an_accept_is_a_vote_only_after_the_recovery_fence_and_until_the_next_transfer() {
     let mut world = World::new();
-    let accept = AcceptorRequest::Accept(proposer().1);
+    let accept = AcceptorRequest::Accept(proposer().1, AcceptReason::Write);
     ask(&mut world, accept.clone());
     assert!(!has_vote(&mut world));
     fence(&mut world, FencePurpose::Recovery, 1);

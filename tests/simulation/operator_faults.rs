@@ -82,6 +82,16 @@ fn full_disks_refuse_puts_while_gets_and_deletes_go_on() {
 }
 
 #[test]
+fn exhausted_owners_complete_gets_and_take_writes_that_grow_no_record() {
+    holds(cases::full_disks::exhausted_owners);
+}
+
+#[test]
+fn a_bucket_over_its_quota_takes_the_renewal_of_a_lock_by_its_version() {
+    holds(cases::full_disks::over_a_quota);
+}
+
+#[test]
 fn a_transfer_waits_for_disk_space() {
     holds(cases::full_disks::joining_node);
 }

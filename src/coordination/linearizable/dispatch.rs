@@ -107,9 +107,6 @@ impl<C> Proposer<'_, C> {
         if quorum.write_quorum() > majority || quorum.w.is_by_zone() {
             return Err(RequestError::BadQuorum { name: "w".to_owned(), wanted: quorum.write_quorum(), n: majority });
         }
-        if operation.adds_a_value() {
-            self.machine.check_disks(target, &quorum)?;
-        }
         let (time, _) = self.times();
         let stamp = match message.issued() {
             Some(issued) => issued.stamp,
@@ -182,10 +179,8 @@ impl<C> Proposer<'_, C> {
             }
         }
         let down = RequestError::OwnersDown { required: voters.required, up: linked.len(), owners: voters.all().len() };
-        // A full disk refuses no get and no delete.
-        let proposes_anyway = own.is_some()
-            && matches!(refusal, Some(RequestError::DiskFull { .. }))
-            && !request.operation.adds_a_value();
+        // Only a proposer can tell whether a request needs space, so the last owner with a full disk proposes.
+        let proposes_anyway = own.is_some() && matches!(refusal, Some(RequestError::DiskFull { .. }));
         if proposes_anyway {
             Ok(Some(*node))
         } else if has_silent {
@@ -228,6 +223,8 @@ impl<C> Proposer<'_, C> {
             return;
         };
         match outcome {
+            // A proposer forwards by itself if another owner may have room.
+            Err(error @ RequestError::DiskFull { .. }) => self.reply(&mut request, Err(error)),
             Err(error) if error.kind() == ErrorKind::RetryElsewhere => {
                 request.refusals.push((from, error));
                 self.dispatch(request);

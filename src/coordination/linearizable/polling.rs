@@ -50,7 +50,7 @@ impl<C> Proposer<'_, C> {
         };
         let age = self.now.since(poll.began);
         let asks_all =
-            matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(_)) || age >= PROBE_AFTER;
+            matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(..)) || age >= PROBE_AFTER;
         let responsive = poll.voters.places(|owner| !self.machine.linearizable.probes.is_suspected(owner));
         let unasked = poll.voters.all().without(poll.in_flight.or(poll.replied));
         for place in unasked.and(responsive).iter().chain(unasked.without(responsive).iter()) {
@@ -117,7 +117,7 @@ impl<C> Proposer<'_, C> {
         let request = match proposed {
             Proposed::Written(record, outcomes) => {
                 batch.outcomes = outcomes;
-                poll.request = Some(AcceptorRequest::Accept(record));
+                poll.request = Some(AcceptorRequest::Accept(record, batch.accept_reason()));
                 return;
             }
             Proposed::NeedsPull(known) => AcceptorRequest::Pull(batch.round, known),

@@ -25,7 +25,9 @@ use crate::message::register::AcceptorRequest;
 use crate::register::{LeaseClock, Outcome, Proposal, Register, Round, Voters};
 use crate::replica::{Action, ReplicaError};
 use crate::ring::Target;
+use crate::store::DiskUsage;
 use crate::time::WallTime;
+use crate::usage::Shortage;
 use crate::version::Record;
 
 /// The most operations of a batch. A register has room for the dedup entries of four such batches.
@@ -154,9 +156,20 @@ impl<C> Proposer<'_, C> {
             time: batch.clock.map_or(WallTime::UNKNOWN, |clock| clock.time(self.now)),
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
+            shortage: self.shortage(&target, &voters),
         };
         let action = Action::Propose(voters.stage, Box::new(proposal));
         self.start_poll(Poll::new(target, voters, None, self.now), Purpose::Batch(batch), action);
+    }
+
+    fn shortage(&mut self, target: &Target, voters: &Voters) -> Option<Shortage> {
+        // This owner proposes on a full disk only if no other owner can.
+        if let Some((until, RequestError::DiskFull { node, free_bytes, reserve_bytes })) = self.round(target).unfit
+            && self.now < until
+        {
+            return Some(Shortage::Disk(node, DiskUsage { data_bytes: 0, free_bytes, reserve_bytes }));
+        }
+        self.machine.shortage(target, voters.required, false)
     }
 
     /// Ends the batch of a key, and proposes the requests that have queued behind it.
@@ -230,7 +243,7 @@ impl<C> Proposer<'_, C> {
     }
 
     fn answer_queued_gets(&mut self, poll: &Poll) {
-        let Some(AcceptorRequest::Accept(record)) = &poll.request else {
+        let Some(AcceptorRequest::Accept(record, _)) = &poll.request else {
             return;
         };
         let mut queue = self.state().queues.remove(&poll.target.stored).unwrap_or_default();
@@ -242,7 +255,7 @@ impl<C> Proposer<'_, C> {
 
     /// The queued requests stay behind the repeats, whose dedup entries they could evict.
     fn batch_failed(&mut self, poll: &Poll, mut batch: Batch<C>) {
-        if matches!(poll.request, Some(AcceptorRequest::Accept(_))) {
+        if matches!(poll.request, Some(AcceptorRequest::Accept(..))) {
             batch.requests.iter_mut().for_each(|request| request.doubt());
         }
         let queued = self.state().queues.remove(&poll.target.stored).unwrap_or_default();

@@ -9,6 +9,7 @@ use super::probes::Probes;
 use super::request::Request;
 use crate::coordination::slab::Slab;
 use crate::message::client::RequestError;
+use crate::message::register::AcceptReason;
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::register::{LeaseClock, Outcome, Round, Stage};
 use crate::store::{SliceId, StoredKey};
@@ -85,6 +86,17 @@ pub(super) struct Batch<C> {
     pub(super) outcomes: Vec<Result<Outcome, RequestError>>,
     pub(super) pulled: Option<Bytes>,
     pub(super) must_write: bool,
+}
+
+impl<C> Batch<C> {
+    pub(super) fn accept_reason(&self) -> AcceptReason {
+        let mut operations = self.requests.iter().map(|request| &request.operation);
+        if operations.any(|operation| operation.is_write() && !operation.is_repeat) {
+            AcceptReason::Write
+        } else {
+            AcceptReason::WriteBack
+        }
+    }
 }
 
 /// This node as the proposer of one slice.

@@ -4,7 +4,8 @@ use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::layout::View;
 use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::message::register::{
-    AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, PromisesRaise, PromisesRaised,
+    AcceptReason, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, PromisesRaise,
+    PromisesRaised,
 };
 use cartwheel::message::replica::Address;
 use cartwheel::node::OperationId;
@@ -47,9 +48,18 @@ pub fn examples() -> Vec<Example> {
     ]
 }
 
-fn requests() -> [AcceptorRequest; 7] {
+fn requests() -> [AcceptorRequest; 8] {
     use AcceptorRequest::*;
-    [Probe, Begin(Round(9)), Prepare(Round(9)), Pull(Round(9), Ballot(4)), Accept("record".into()), Read, Fetch]
+    [
+        Probe,
+        Begin(Round(9)),
+        Prepare(Round(9)),
+        Pull(Round(9), Ballot(4)),
+        Accept("record".into(), AcceptReason::Write),
+        Read,
+        Fetch,
+        Accept("record".into(), AcceptReason::WriteBack),
+    ]
 }
 
 fn replies() -> [AcceptorReply; 5] {

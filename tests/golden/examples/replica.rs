@@ -7,8 +7,9 @@ use cartwheel::merkle::LeafSum;
 use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::replica::{
-    Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, ReplicaGet, ReplicaGetItem,
-    ReplicaGot, ReplicaList, ReplicaListed, ReplicaPut, ReplicaPutItem, ReplicaScan, ReplicaScanned, ReplicaStored,
+    Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, PutReason, ReplicaGet,
+    ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaPut, ReplicaPutItem, ReplicaScan, ReplicaScanned,
+    ReplicaStored,
 };
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{RecordReply, ReplicaError, Summary};
@@ -23,26 +24,26 @@ pub fn examples() -> Vec<Example> {
 }
 
 fn puts() -> Vec<Example> {
-    let item = |slot, synced, repair, stands_in_for| ReplicaPutItem {
+    let item = |slot, synced, reason, stands_in_for| ReplicaPutItem {
         operation: operation(slot),
         address: address(),
         record: Bytes::from_static(b"an encoded record"),
         synced,
-        repair,
+        reason,
         stands_in_for,
     };
     let failed = (1..).zip(errors());
     vec![
         request(
-            "as the bucket says, synced, in place of a corrupt record, and for an owner",
+            "as the bucket says, synced for a get, in place of a corrupt record, and for an owner",
             ReplicaPut {
                 sent: WallTime(1_800_000_000_000),
                 view: VIEW,
                 items: vec![
-                    item(1, false, false, None),
-                    item(70_000, true, false, None),
-                    item(70_001, true, true, None),
-                    item(70_002, false, false, Some(NodeId(2))),
+                    item(1, false, PutReason::Write, None),
+                    item(70_000, true, PutReason::WriteBack, None),
+                    item(70_001, true, PutReason::Repair, None),
+                    item(70_002, false, PutReason::Write, Some(NodeId(2))),
                 ],
             },
         ),

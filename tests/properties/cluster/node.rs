@@ -162,7 +162,7 @@ impl Node {
         match message.body {
             Body::Put(item) => {
                 let durability = if item.synced { Durability::Synced } else { Durability::Buffered };
-                let action = Action::of_put(item.record, item.repair);
+                let action = Action::of_put(item.record, item.reason);
                 let command = Command {
                     stands_in_for: item.stands_in_for,
                     ..command((from, item.operation), durability, action, around)

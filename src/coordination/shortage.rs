@@ -1,0 +1,68 @@
+//! Whether the owners of a key lack space: by the disks that gossip reports, and by the bucket's quota.
+//!
+//! The coordinator only finds the shortage. Its replica knows the record, and so whether the write needs space.
+
+use std::cmp::Reverse;
+
+use super::machine::Coordinator;
+use crate::node::NodeId;
+use crate::ring::Target;
+use crate::store::{DiskPressure, DiskUsage};
+use crate::usage::Shortage;
+
+impl<C> Coordinator<C> {
+    /// The shortage for a write that needs `required` replicas, which may be fallbacks or not.
+    pub(super) fn shortage(&self, target: &Target, required: u8, allows_fallbacks: bool) -> Option<Shortage> {
+        if let Some((node, disk)) = self.full_disk_in_quorum(target, required, allows_fallbacks) {
+            return Some(Shortage::Disk(node, disk));
+        }
+        let bucket = &target.bucket;
+        if bucket.quota_bytes == 0 {
+            return None;
+        }
+        let bytes = self.bucket_sizes.get(&bucket.id)?.bytes;
+        if !bucket.is_over_quota(bytes) {
+            return None;
+        }
+        Some(Shortage::Quota { name: bucket.name.clone(), bytes, quota_bytes: bucket.quota_bytes })
+    }
+
+    /// The fullest disk in the quorum with the most room, if that disk is full.
+    fn full_disk_in_quorum(
+        &self,
+        target: &Target,
+        required: u8,
+        allows_fallbacks: bool,
+    ) -> Option<(NodeId, DiskUsage)> {
+        let mut full = Vec::new();
+        for owner in target.readers() {
+            // The local replica has a newer sample than gossip has. A proposer counts its own disk all the same: it
+            // would otherwise forward to owners that are just as full, and each would prepare a round.
+            if *owner == self.node && !target.bucket.is_linearizable() {
+                continue;
+            }
+            if let Some(disk) = self.full_disk_of(*owner) {
+                full.push((*owner, disk));
+            }
+        }
+        if full.is_empty() {
+            return None;
+        }
+        let mut spare = target.readers().len().saturating_sub(required.into());
+        let has_fallbacks = allows_fallbacks && target.placement.nodes.len() > target.owners().len();
+        for owner in target.readers() {
+            if !has_fallbacks && *owner != self.node && !self.peers.is_linked(*owner) {
+                // An owner that is down has no room either.
+                full.retain(|(node, _)| node != owner);
+                spare = spare.saturating_sub(1);
+            }
+        }
+        full.sort_by_key(|(_, disk)| Reverse(disk.pressure()));
+        full.get(spare).copied()
+    }
+
+    fn full_disk_of(&self, node: NodeId) -> Option<DiskUsage> {
+        let published = self.gossip.as_ref()?.list().get(node)?.published.as_ref()?;
+        DiskUsage::reaches(published.profile.low_disk, DiskPressure::Full)
+    }
+}
