@@ -71,6 +71,8 @@ pub enum Feature {
     ReadRepairAlone,
     /// Hinted handoff and read repair are off.
     AntiEntropyAlone,
+    /// A client checks that gets succeed while a majority of their key's owners is well.
+    Probes,
     /// Actors panic.
     Panics,
     /// Backups, prunes, and restores of a bucket under another name.
@@ -106,8 +108,16 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 7] =
-    [(Http, 50), (Upgrade, 30), (Registers, 65), (Feeds, 50), (Redis, 70), (Generations, 8), (SingleNode, 8)];
+const LATER_CHANCES: [(Feature, u64); 8] = [
+    (Http, 50),
+    (Upgrade, 30),
+    (Registers, 65),
+    (Feeds, 50),
+    (Redis, 70),
+    (Generations, 8),
+    (SingleNode, 8),
+    (Probes, 25),
+];
 
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
@@ -218,6 +228,9 @@ impl Features {
         self.spare_a_single_node();
         if self.need_buckets() {
             self.0.insert(Values);
+        }
+        if self.has(Fault(FaultKind::FullDisks)) {
+            self.0.insert(Probes);
         }
         for (feature, needed) in [
             (Conditions, Files),

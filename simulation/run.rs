@@ -22,7 +22,7 @@ use crate::cluster::{
 use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
 use crate::disk::Disk;
-use crate::faults::{FaultInjector, Ledger, Replacements, plan};
+use crate::faults::{FaultInjector, Ledger, Plan, Replacements, plan};
 use crate::feature::Feature;
 use crate::history::START;
 use crate::history::SharedHistory;
@@ -135,7 +135,8 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
     let mut hosts: Vec<_> = (1..=nodes).map(name).collect();
     hosts.extend(clients.iter().map(|(host, _)| host.clone()));
     let mut dice = Dice::new(seed, "saboteur");
-    let mut planned = plan(&mut dice, &simulation.mix, nodes, &hosts);
+    let Plan { faults: mut planned, mut troubles } = plan(&mut dice, &simulation.mix, nodes, &hosts);
+    troubles.note(None, &simulation.planned);
     for (at, fault) in &simulation.planned {
         match fault.names().iter().find(|name| !hosts.contains(name)) {
             Some(stranger) => cluster.trace.fail(format!("{fault:?}: no {stranger} here")),
@@ -157,6 +158,7 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
         killers: BTreeMap::new(),
         killed: BTreeSet::new(),
         planned,
+        troubles: simulation.features.has(Feature::Probes).then_some(troubles),
         dice,
         trace: cluster.trace.clone(),
         wires: cluster.wires.clone(),

@@ -77,6 +77,8 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a store that was rolled back",
     "a cluster that went back to its snapshots",
     "a node that was destroyed",
+    "a probe while only a majority of the owners was well",
+    "a probe while most owners had exhausted disks",
     "a cluster that was healthy after its faults",
     "a join after the faults",
     "an add to a set",

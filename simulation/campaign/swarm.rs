@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use cartwheel::bucket::{Bucket, BucketDurability};
 use cartwheel::version::ConflictRule;
-use futures::future::try_join;
+use futures::future::{OptionFuture, join, try_join};
 
 use crate::clients::{
-    ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies, operate, work,
+    ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies, operate, probe,
+    work,
 };
 use crate::convergence::Alone;
 use crate::dice::Dice;
@@ -78,7 +79,12 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
         simulation = simulation.client("reader", move |cluster| keep_copies(cluster, features, typed));
     }
     let features = features.clone();
-    simulation.client("operator", move |cluster| operate(cluster, features, typed, until))
+    // The prober shares the operator's host, since each host takes time at every step.
+    simulation.client("operator", async move |cluster: Cluster| -> ClientResult {
+        let probes = OptionFuture::from(features.has(Feature::Probes).then(|| probe(cluster.named("prober"))));
+        let (operated, _) = join(operate(cluster, features, typed, until), probes).await;
+        operated
+    })
 }
 
 /// For how long the faults of a run with generations last. The origins of a single node are provisional, and close later.

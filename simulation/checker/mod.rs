@@ -73,6 +73,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     violations.extend(listing::check(history, &writes));
     violations.extend(ending::check(history, &writes));
     violations.extend(history.too_few.iter().cloned().map(Violation::QuorumNotMet));
+    violations.extend(history.failed_probes.iter().cloned().map(Violation::Unavailable));
     violations.extend(history.twice.iter().cloned().map(Violation::DotReused));
     violations.extend(requests(&history.writes, &history.reads));
     violations.extend(pages(&history.pages));

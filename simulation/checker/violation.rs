@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::history::BucketKey;
+use crate::history::{BucketKey, FailedProbe};
 
 /// What a history must not show.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -200,6 +200,8 @@ pub enum Violation {
     },
     /// A write was acknowledged by fewer places, or by fewer owners, than it requires.
     QuorumNotMet(String),
+    /// No get of a key succeeded for seconds, although a majority of its owners was well.
+    Unavailable(FailedProbe),
     /// A dot names two things.
     DotReused(String),
     /// No order of the operations on a register explains their results.

@@ -13,6 +13,7 @@ mod layout_commands;
 mod many_keys;
 mod metadata_commands;
 mod operator;
+mod prober;
 mod recorded;
 mod recovery;
 mod redis_client;
@@ -30,6 +31,7 @@ pub(crate) use incarnations::{ClientCode, Incarnations, Killer, drop_remaining_t
 pub use journal::WriteJournal;
 pub use layout_commands::{change_layouts, change_member};
 pub(crate) use operator::operate;
+pub(crate) use prober::probe;
 pub use recorded::{
     RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
     RecordedPut, RecordedPutBatch,

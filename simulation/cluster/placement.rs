@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Layout, LayoutMember, LayoutState, Metadata};
+use cartwheel::layout::{Layout, LayoutMember, LayoutState, Metadata, Phase};
 use cartwheel::node::NodeId;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
@@ -81,6 +81,14 @@ impl Placement {
         let key = stored.key();
         let key = std::str::from_utf8(&key).ok()?;
         Some(BucketKey::new(&bucket.name, key))
+    }
+
+    /// The bucket and the owners of a key; `None` during a layout change, or without the bucket.
+    pub fn stable_target(&self, key: &BucketKey) -> Option<Target> {
+        if self.ring.layout().view().phase != Phase::Stable {
+            return None;
+        }
+        self.ring.locate(&key.bucket, &Bytes::copy_from_slice(key.key.as_bytes())).ok()
     }
 
     fn target(&self, key: &BucketKey) -> Target {

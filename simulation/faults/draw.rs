@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cartwheel::store::StoreOperation;
 
+use super::full_disks::full_disks;
 use super::machine::MachineFault;
 use super::mix::Mix;
 use super::snapshots::RESTORE_TIME;
@@ -74,6 +75,7 @@ impl Drawing<'_> {
             | FaultKind::ClockDrift => self.slowness(kind, at),
             FaultKind::RollBack => self.roll_back(at),
             FaultKind::RollBackAll => self.roll_back_all(),
+            FaultKind::FullDisks => full_disks(self.dice, self.nodes, self.mix.ends()),
             FaultKind::Suspend => self.suspend(at),
             FaultKind::ClockSkew => self.skew_clock(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],

@@ -8,6 +8,7 @@ use turmoil::Sim;
 
 use super::duplicate::Duplicate;
 use super::ledger::{Ledger, disk};
+use super::wellness::Troubles;
 use super::{Fault, MachineFault, Pair, Planned, Replacements, Snapshots};
 use crate::clients::Killer;
 use crate::cluster::{Addresses, ExitedNodes, MemberLists, NodeEnvironment};
@@ -43,6 +44,8 @@ pub struct FaultInjector {
     pub members: MemberLists,
     pub addresses: Addresses,
     pub planned: Vec<Planned>,
+    /// `None` in a run without probes.
+    pub troubles: Option<Troubles>,
     /// When the stores are looked into next.
     pub look_at: Duration,
     pub progress: Rc<Progress>,
@@ -98,6 +101,7 @@ impl FaultInjector {
         self.note_versions(now);
         self.note_recovered_losses(now);
         self.ledger.heal(now);
+        self.note_well_owners(now);
     }
 
     /// Follows new buckets and layouts.

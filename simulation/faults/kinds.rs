@@ -76,12 +76,15 @@ pub enum FaultKind {
     ClockSkew,
     /// Once in a run, all nodes go back to snapshots of one earlier moment.
     RollBackAll,
+    /// Once or twice in a run, one, several or all disks are below their reserve for a while.
+    FullDisks,
 }
 
 impl FaultKind {
     /// The kinds that a seed draws with dice of their own, so that a new kind leaves the others as they are. Each has
     /// its chance in per cent.
-    pub const LATER: &[(Self, u64)] = &[(Self::Suspend, 30), (Self::ClockSkew, 25), (Self::RollBackAll, 12)];
+    pub const LATER: &[(Self, u64)] =
+        &[(Self::Suspend, 30), (Self::ClockSkew, 25), (Self::RollBackAll, 12), (Self::FullDisks, 20)];
 
     /// The kinds that a seed draws together.
     pub const ALL: [Self; 32] = [
@@ -127,6 +130,14 @@ impl FaultKind {
 
     /// Whether the fault comes once in a run, whatever its weight.
     pub fn is_lasting(self) -> bool {
-        matches!(self, Self::LongOutage | Self::LongClockError | Self::Destroy | Self::ClockSkew | Self::RollBackAll)
+        matches!(
+            self,
+            Self::LongOutage
+                | Self::LongClockError
+                | Self::Destroy
+                | Self::ClockSkew
+                | Self::RollBackAll
+                | Self::FullDisks
+        )
     }
 }

@@ -9,6 +9,7 @@ mod destruction;
 mod draw;
 mod duplicate;
 mod fault_injector;
+mod full_disks;
 mod key_choice;
 mod kinds;
 mod ledger;
@@ -18,6 +19,7 @@ mod mix;
 mod plan;
 mod shapes;
 mod snapshots;
+mod wellness;
 
 use std::time::Duration;
 
@@ -32,7 +34,7 @@ pub use kinds::FaultKind;
 pub(crate) use ledger::{Ledger, disk};
 pub use machine::MachineFault;
 pub use mix::Mix;
-pub(crate) use plan::plan;
+pub(crate) use plan::{Plan, plan};
 pub(crate) use snapshots::Snapshots;
 
 /// Two hosts, by name.
@@ -112,8 +114,8 @@ pub enum Fault {
     /// The store of a node fails for good at the next such operation: the node ends, and
     /// starts again by itself.
     Fail(u64, StoreOperation),
-    /// The disk of a node has so many per cent of its reserve free: it is low below 200, full below 100, and exhausted
-    /// below 50. A later fault has to free it.
+    /// The disk of a node has so many per cent of its reserve free: it is low below 200, full below 100, exhausted
+    /// below 50, and below its floor under 12. A later fault has to free it.
     FreeSpace(u64, u64),
     /// A bit of a node's record of a key flips.
     Corrupt {

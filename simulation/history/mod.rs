@@ -6,6 +6,7 @@ mod damage;
 mod dropped_ids;
 mod json;
 mod operation;
+mod probe;
 mod read;
 mod register;
 mod span;
@@ -32,6 +33,7 @@ pub use damage::{LostFact, Rollback, UnsyncedLoss};
 pub use dropped_ids::DroppedIds;
 pub use json::json_lines;
 pub use operation::{Asked, Ended};
+pub use probe::{FailedProbe, WellOwners};
 pub use read::Read;
 pub use read::{Excerpt, Page};
 pub use register::{Does, Expects, RegisterCall, Told};
@@ -110,6 +112,10 @@ pub struct History {
     pub(crate) buffered: BTreeMap<BucketKey, BTreeMap<String, BTreeSet<Dot>>>,
     /// Writes that were acknowledged by too few places.
     pub too_few: Vec<String>,
+    /// The keys whose gets must succeed now if a majority of their owners is well. Empty in a run without probes.
+    pub(crate) well_owners: BTreeMap<BucketKey, WellOwners>,
+    /// The keys that could not be read although a majority of their owners was well.
+    pub failed_probes: Vec<FailedProbe>,
     /// Dots that named two things.
     pub twice: Vec<String>,
     /// What every key held when all was healed, read from all owners.

@@ -34,7 +34,7 @@ macro_rules! kinds_of_violations {
 
 kinds_of_violations! {
     Lost Resurrected Expired Undone Invented Missed Reappeared FalseSibling DuplicateSibling BlindPutAccepted TwoValues StaleRead WrongStamp
-    StampBehind StampAhead NotListed WronglyListed ListedTwice ListedOutOfOrder PageTooLong
+    Unavailable StampBehind StampAhead NotListed WronglyListed ListedTwice ListedOutOfOrder PageTooLong
     IncompleteElsewhere PagePastDeadline DotReused PastDeadline QuorumNotMet NotLinearizable
 }
 

@@ -67,6 +67,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::TrustALoneClock, In(cases::wrong_stamps::lone_fast_clock)),
     (PlantedBug::StampOnArrival, In(cases::wrong_stamps::paused_node)),
     (PlantedBug::IgnoreAFullDisk, In(cases::full_disks::one_owner_then_two)),
+    (PlantedBug::RefuseEveryNewVersion, Showing("Unavailable", &[Registers, Probes, Fault(FullDisks)])),
+    (PlantedBug::RefuseEveryNewVersion, In(cases::full_disks::exhausted_owners)),
     (PlantedBug::RebalanceOntoDeadNodes, In(cases::failed_rebalances::onto_dead_nodes)),
     (PlantedBug::OmitIdsOfMinorityRead, In(cases::retries::value_from_minority_read)),
     (PlantedBug::EvictRetriedDedupIds, In(cases::retries::value_on_busy_key)),
