@@ -329,6 +329,22 @@ planted_bugs! {
     TrustTheTimeAfterASuspend,
     /// A proposer ends the leases of its own round by the cluster time, which may step.
     EndLeasesByTheClusterTime,
+    /// A merge consults no slice clock, and so keeps values whose tombstones are purged.
+    IgnoreSliceClocks,
+    /// A proposer builds on a pulled record that its slice clock proves obsolete.
+    BuildOnAnObsoletePull,
+    /// A GC round ends without its last exchanges, which bring an owner the records that it has lost in a crash.
+    SkipLastGcExchanges,
+    /// A GC round does not wait for the records that are in flight.
+    SkipGcGracePeriod,
+    /// A proposer applies a write of any age, although tombstone GC may have purged its dedup entry.
+    ApplyOldWrites,
+    /// A new owner counts the votes that it has from a cancelled layout change.
+    KeepOldVotes,
+    /// A recovery needs only a majority of the owners.
+    RecoverFromAMajority,
+    /// A majority of a register's owners can be force-removed without `--accept-data-loss`.
+    ForceRemoveAMajority,
     /// A cursor passes a write that the log of its coordinator has missed.
     TrustTheFirstLog,
     /// The event of a logged write comes from owners that have missed the write.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Progress, Reports};
+use crate::failpoints::{self, PlantedBug};
 use crate::membership::MemberList;
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -76,6 +77,9 @@ impl Ring {
         };
         self.check_copies(list, node)?;
         self.check_rebuilds(list, node, rebuilding)?;
+        if failpoints::is_planted(PlantedBug::ForceRemoveAMajority) {
+            return Ok(());
+        }
         let has_started = |owner| list.get(owner).is_some_and(|member| member.published.is_some());
         let is_lost =
             |owner| has_started(node) && (owner == node || list.is_lost(owner) || rebuilding.contains(&owner));

@@ -80,6 +80,9 @@ impl GcRounds {
             && !self.candidates.is_empty()
         {
             self.step = Stage::Asking(self.peers.clone());
+            if failpoints::is_planted(PlantedBug::SkipLastGcExchanges) {
+                self.step = Stage::Exchanging(BTreeSet::new());
+            }
         }
         let candidates = &mut self.candidates;
         match &mut self.step {
@@ -105,6 +108,9 @@ impl GcRounds {
         if self.candidates.is_empty() {
             self.candidates = floors(&exchanged.own, &self.reported, others);
             self.step = Stage::Aging(began.after(self.max_write_age));
+            if failpoints::is_planted(PlantedBug::SkipGcGracePeriod) {
+                self.step = Stage::Aging(began);
+            }
         }
         gc_watermark
     }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ballot::{Round, Stage};
 use super::voters::Voters;
+use crate::failpoints::{self, PlantedBug};
 use crate::layout::Layout;
 use crate::node::NodeId;
 use crate::store::SliceId;
@@ -58,6 +59,9 @@ impl Fence {
         let progress = |slice| {
             let voters = Voters::of(layout, slice);
             let (owners, required) = match purpose {
+                FencePurpose::Recovery if failpoints::is_planted(PlantedBug::RecoverFromAMajority) => {
+                    (voters.all(), voters.required)
+                }
                 FencePurpose::Recovery => (voters.all(), u8::MAX),
                 FencePurpose::Transfer => (voters.proposers, voters.required),
             };

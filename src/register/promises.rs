@@ -182,6 +182,9 @@ impl Promises {
 
     /// Whether a stored vote still counts.
     pub(crate) fn counts_vote(&self, slice: SliceId, ballot: Ballot) -> bool {
+        if failpoints::is_planted(PlantedBug::KeepOldVotes) {
+            return true;
+        }
         ballot.round() >= self.promise(slice).votes_from
     }
 

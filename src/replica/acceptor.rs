@@ -228,6 +228,11 @@ impl<A: Clone> Replica<A> {
                 effects.push(reply(Proposed::NeedsPull(found.ballot())));
                 return Ok(());
             }
+            Some(pulled)
+                if failpoints::is_planted(PlantedBug::BuildOnAnObsoletePull) && Ballot::of(pulled) > found.ballot() =>
+            {
+                Some(pulled.clone())
+            }
             Some(pulled) if !pulled.is_empty() => self.merged(command, found, pulled)?,
             _ => found.record().cloned(),
         };

@@ -63,6 +63,9 @@ pub(super) fn merge(
     theirs: Option<&SliceClock>,
     settle: impl FnOnce(&mut Record, &Record),
 ) -> Result<(Option<Bytes>, Losses), RecordError> {
+    if failpoints::is_planted(PlantedBug::IgnoreSliceClocks) && (ours.is_owner() || theirs.is_some()) {
+        return merge(rule, local, incoming, &Processed(None), None, settle);
+    }
     if let (Some(local), None) = (local, theirs)
         && !rule.keeps_greatest_stamp()
         && let Some((dot, losses)) = Record::succeeds(incoming, local, |dot| ours.has_ended(dot))

@@ -11,6 +11,7 @@ use crate::coordination::machine::Coordinator;
 use crate::coordination::plan::options;
 use crate::coordination::request::ClientRequest;
 use crate::coordination::step::Effect;
+use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ClientReply, ErrorKind, RequestError};
 use crate::message::replica::ForwardItem;
 use crate::node::{NodeId, OperationId};
@@ -115,6 +116,10 @@ impl<C> Proposer<'_, C> {
             None => Stamp::next(time, Stamp::ZERO),
         };
         message.issue(Issued { stamp, is_final: false }, None);
+        if failpoints::is_planted(PlantedBug::ApplyOldWrites) {
+            request.operation = Operation { stamp, is_repeat, ..operation };
+            return Ok(());
+        }
         match self.machine.check_stamp(stamp, target.bucket.id, self.now, time) {
             // The client would stamp the write anew, and deduplication needs all attempts in doubt to share one stamp.
             Err(RequestError::WrongStamp { offset_ms: 1.., .. }) if is_repeat => {
