@@ -94,6 +94,48 @@ fn every_planted_bug_of_consensus_is_found_among_the_interleavings() {
     assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
 }
 
+#[test]
+fn every_directed_schedule_of_the_interleavings_is_red_with_its_bug() {
+    let _alone = PLANTING.lock();
+    let mut unnoticed = Vec::new();
+    for (bug, schedule) in bugs::OF_SCHEDULES.iter().filter(|(bug, _)| is_chosen(*bug)) {
+        for seed in 1..=SEEDS_MAX {
+            assert_eq!(schedule(seed).err(), None, "seed {seed} is red without {bug:?}");
+            plant(Some(*bug));
+            let outcome = schedule(seed);
+            plant(None);
+            match outcome {
+                Err(first) if seed == 1 => println!("{bug:?}: {first}"),
+                Err(_) => {}
+                Ok(_) => unnoticed.push((bug, seed)),
+            }
+        }
+    }
+    assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
+}
+
+#[test]
+fn every_setting_of_the_interleavings_finds_a_planted_bug() {
+    let _alone = PLANTING.lock();
+    let mut unnoticed = Vec::new();
+    for (bug, setting, from) in bugs::OF_SETTINGS.iter().filter(|(bug, ..)| is_chosen(*bug)) {
+        plant(Some(*bug));
+        let red = (*from..from + 300).find_map(|seed| cases::interleavings::run_in(*setting, seed).err());
+        plant(None);
+        println!("{bug:?}: {red:?}");
+        if red.is_none() {
+            unnoticed.push(bug);
+        }
+    }
+    assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
+}
+
+/// Whether `CARTWHEEL_BUG` names this bug, or none.
+fn is_chosen(bug: PlantedBug) -> bool {
+    let chosen = std::env::var("CARTWHEEL_BUG").ok().and_then(|name| PlantedBug::of_name(&name));
+    chosen.is_none_or(|chosen| chosen == bug)
+}
+
 /// The report of a run that shows what it must not.
 fn red(shown: &Shown, seed: u64) -> Option<Report> {
     let report = match shown {

@@ -7,6 +7,8 @@ use cartwheel_simulation::Feature::*;
 use cartwheel_simulation::{Feature, Simulation};
 
 use crate::cases;
+use crate::cases::interleavings::Setting;
+use crate::cases::interleavings::schedules::{self, Schedule};
 
 /// What shows a bug.
 pub enum Shown {
@@ -192,8 +194,30 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::CountVersions, 1),
     (PlantedBug::ExpireAtTheReader, 5),
     (PlantedBug::SkipJointQuorum, 82),
-    (PlantedBug::ServeEarlierStages, 107),
+    (PlantedBug::ServeEarlierStages, 215),
     (PlantedBug::CountALostStore, 72),
     (PlantedBug::TrustAStart, 326),
     (PlantedBug::JoinASentBatch, 221),
+];
+
+/// The bugs of consensus that need a directed schedule. Each is red with every seed.
+pub const OF_SCHEDULES: &[(PlantedBug, Schedule)] = &[
+    (PlantedBug::PurgeWithoutDownOwner, schedules::owner_misses_a_delete),
+    (PlantedBug::IgnoreSliceClocks, schedules::accept_after_a_purge),
+    (PlantedBug::IgnoreSliceClocks, schedules::old_copy_is_rebuilt_after_a_purge),
+    (PlantedBug::BuildOnAnObsoletePull, schedules::old_copy_is_pulled_after_a_purge),
+    (PlantedBug::ApplyOldWrites, schedules::repeat_after_a_purge),
+    (PlantedBug::SkipLastGcExchanges, schedules::accept_of_a_crashed_proposer),
+    (PlantedBug::SkipGcGracePeriod, schedules::copy_from_a_crashed_proposer),
+    (PlantedBug::KeepOldVotes, schedules::vote_from_a_cancelled_change),
+    (PlantedBug::RecoverFromAMajority, schedules::one_round_for_two_proposers),
+    (PlantedBug::ForceRemoveAMajority, schedules::majority_is_force_removed),
+];
+
+/// A bug for each setting of the random interleavings, with the seed at which the search begins.
+pub const OF_SETTINGS: &[(PlantedBug, Setting, u64)] = &[
+    (PlantedBug::IgnoreSliceClocks, Setting::TombstoneGc, 65),
+    (PlantedBug::SkipThePull, Setting::Cancel, 1),
+    (PlantedBug::SkipThePull, Setting::FiveOwners, 1),
+    (PlantedBug::SkipThePull, Setting::ForceRemoval, 1),
 ];

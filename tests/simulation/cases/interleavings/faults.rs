@@ -1,13 +1,13 @@
-//! Faults, a layout change, and the fences and exchanges that background jobs run for them.
+//! Faults, and the fences and exchanges with which stores recover from them.
 
-use cartwheel::layout::Phase;
 use cartwheel::message::register::PromisesRaise;
 use cartwheel::node::OperationId;
 use cartwheel::register::{Fence, FencePurpose, Fenced, Recovery, Stage, Voters};
 use cartwheel::replica::Action;
+use cartwheel_memory_store::Image;
 
-use super::node::{coordinator, id};
-use super::world::World;
+use super::node::id;
+use super::world::{Setting, World};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
@@ -19,13 +19,24 @@ pub enum Fault {
     RestartReplica,
     Wipe,
     Join,
+    Cancel,
+    ForceRemove,
+    /// A store goes back by 50 ms, which no peer notices.
     RollBack,
+    /// A store goes back by seconds, and is rebuilt.
+    RestoreOldCopy,
 }
 
 impl World {
+    /// One of the first owners, or any node once the layout changes.
+    pub fn draw_node(&mut self) -> usize {
+        let nodes = if self.newest == 0 { self.key.slice().n.into() } else { 5 };
+        self.dice.below(nodes) as usize
+    }
+
     pub fn inject(&mut self, fault: Fault) {
-        let nodes = if self.newest == 0 { 3 } else { 5 };
-        let [node, peer] = [(); 2].map(|()| self.dice.below(nodes) as usize);
+        let node = self.draw_node();
+        let peer = self.draw_node();
         match fault {
             Fault::Hold => {
                 let until = self.now_us + self.dice.below(700_000);
@@ -35,7 +46,7 @@ impl World {
                 let micros = self.dice.below(300_000);
                 self.disconnect(node, peer, micros);
             }
-            Fault::Copy => self.copy(peer, node),
+            Fault::Copy if !self.is_cut[node][peer] => self.copy(peer, node),
             Fault::Crash => self.crash(node),
             Fault::CrashAll => (0..5).for_each(|node| self.crash(node)),
             Fault::RestartReplica => {
@@ -44,29 +55,49 @@ impl World {
                 self.restart(node);
                 self.coordinate(node, |coordinator, now, effects| coordinator.on_replica_restarted(now, effects));
             }
-            Fault::Wipe if self.are_recovered() => {
-                self.nodes[node].store.wipe();
-                self.nodes[node].is_rebuilding = true;
-                self.crash(node);
+            Fault::Wipe if self.may_lose_a_store() => self.rebuild_from(node, Image::default()),
+            Fault::RestoreOldCopy => {
+                let image = self.nodes[node].store.snapshot();
+                let age_us = self.dice.below(6_000_000);
+                self.after(age_us, move |world| {
+                    if world.may_lose_a_store() {
+                        world.rebuild_from(node, image);
+                    }
+                });
             }
             Fault::RollBack => {
                 let image = self.nodes[node].store.snapshot();
                 self.after(50_000, move |world| {
-                    if world.are_recovered() {
+                    if world.may_lose_a_store() {
                         world.nodes[node].store.restore(image);
                         world.crash(node);
                     }
                 });
             }
             Fault::Join => self.change_layout(),
-            Fault::Break | Fault::Wipe => {}
+            Fault::Cancel => self.cancel_at_random(),
+            Fault::ForceRemove => self.force_remove_at_random(node),
+            Fault::Break | Fault::Copy | Fault::Wipe => {}
         }
     }
 
-    fn crash(&mut self, node: usize) {
+    /// Starts a node with a store that is known to have lost writes.
+    pub fn rebuild_from(&mut self, node: usize, image: Image) {
+        self.nodes[node].store.restore(image);
+        self.nodes[node].is_rebuilding = true;
+        self.crash(node);
+    }
+
+    pub fn crash(&mut self, node: usize) {
+        let ring = self.ring(node);
         self.nodes[node].store.crash(0);
-        self.nodes[node].coordinator = coordinator(node, self.nodes[node].starts, &self.ring(node));
+        self.nodes[node].restart_actors(node, &ring);
         self.restart(node);
+        for peer in 0..5 {
+            if self.is_cut[node][peer] {
+                self.disconnect(node, peer, 0);
+            }
+        }
     }
 
     fn restart(&mut self, node: usize) {
@@ -81,42 +112,69 @@ impl World {
         }
     }
 
+    /// Takes the records of a peer at once, for a recovery or a transfer. Returns whether the node has got them.
+    pub fn catch_up(&mut self, node: usize, peer: usize) -> bool {
+        if self.setting == Setting::Join {
+            self.copy(peer, node);
+            return true;
+        }
+        let Some(pulled) = self.pull(node, peer) else {
+            return false;
+        };
+        self.merge(pulled).is_some_and(|exchanged| !exchanged.readable.is_empty())
+    }
+
     fn recovery(&self, node: usize) -> Recovery {
         self.nodes[node].replica.promises().recovery(self.key.slice()).clone()
     }
 
-    fn votes(&self, node: usize) -> bool {
+    pub fn votes(&self, node: usize) -> bool {
         Voters::of(self.ring(node).layout(), self.key.slice()).place(id(node)).is_some()
     }
 
-    fn are_recovered(&self) -> bool {
-        (0..5)
-            .all(|node| !(self.votes(node) || self.nodes[node].is_rebuilding) || self.recovery(node) == Recovery::Done)
+    /// Whether a majority of the owners keeps its data if one more store is lost.
+    fn may_lose_a_store(&self) -> bool {
+        let mut doubtful = 0;
+        for node in 0..5 {
+            let is_doubtful = if self.members.is_lost(id(node)) {
+                !self.is_replaced(node)
+            } else {
+                (self.votes(node) || self.nodes[node].is_rebuilding) && self.recovery(node) != Recovery::Done
+            };
+            doubtful += u8::from(is_doubtful);
+        }
+        doubtful < self.key.slice().n / 2
     }
 
     /// Takes the next step of a node's recovery.
     pub fn recover(&mut self, node: usize) {
+        let stage = Stage::of(self.ring(node).layout().view());
         match self.recovery(node) {
-            _ if !self.votes(node) => {}
-            recovery if recovery.needs_fence(Stage::of(self.ring(node).layout().view()), |_| false) => {
+            _ if !self.votes(node) || self.members.is_lost(id(node)) => {}
+            recovery if recovery.needs_fence(stage, |owner| self.members.is_lost(owner)) => {
                 self.fence(node, FencePurpose::Recovery, None);
             }
             Recovery::Pulling(_, Fenced { peers, slice, .. }) => {
                 let peer = *self.dice.pick(&Vec::from_iter(peers));
                 let began = self.now();
-                self.copy(peer.0 as usize, node);
-                self.nodes[node].replica.exchanged(peer, began, [slice]);
+                if self.catch_up(node, peer.0 as usize) {
+                    self.nodes[node].replica.exchanged(peer, began, [slice]);
+                }
             }
             _ => self.nodes[node].is_rebuilding = false,
         }
     }
 
-    fn fence(&mut self, node: usize, purpose: FencePurpose, silent: Option<usize>) -> Option<Fenced> {
+    pub fn fence(&mut self, node: usize, purpose: FencePurpose, silent: Option<usize>) -> Option<Fenced> {
         let ring = self.ring(node);
         let stage = Stage::of(ring.layout().view());
-        let mut fence = Fence::new((id(node), purpose), ring.layout(), [self.key.slice()], |_| false);
+        let mut fence =
+            Fence::new((id(node), purpose), ring.layout(), [self.key.slice()], |owner| self.members.is_lost(owner));
         for _step in 0..2 {
-            for (owner, rounds) in fence.requests().into_iter().filter(|(owner, _)| Some(*owner) != silent.map(id)) {
+            for (owner, rounds) in fence.requests() {
+                if Some(owner) == silent.map(id) || self.is_cut[node][owner.0 as usize] {
+                    continue;
+                }
                 let ring = self.ring(owner.0 as usize);
                 let raise = PromisesRaise { stage, rounds };
                 let promises = self.synced(owner.0 as usize, |replica, effects| {
@@ -130,32 +188,5 @@ impl World {
         let now = self.now();
         self.synced(node, |replica, effects| replica.fenced((replica.origin(), purpose), fences.clone(), now, effects));
         fences.pop()
-    }
-
-    /// Begins the next phase, and tells some nodes of it.
-    fn change_layout(&mut self) {
-        let is_copying = self.rings[self.newest].layout().view().phase == Phase::Copying;
-        if self.newest + 1 < self.rings.len() && (!is_copying || (3..5).all(|node| self.transfer(node))) {
-            self.newest += 1;
-        }
-        for node in (0..5).filter(|node| *node >= 3 || self.dice.one_in(if *node == self.laggard { 30 } else { 2 })) {
-            self.nodes[node].view = self.newest;
-        }
-    }
-
-    /// Transfers the slice from two old owners. Returns whether the transfer is complete.
-    fn transfer(&mut self, node: usize) -> bool {
-        if !self.votes(node) {
-            return true;
-        }
-        let silent = (0..3).find(|source| self.nodes[*source].is_rebuilding).unwrap_or(self.laggard);
-        let sources = || (0..3).filter(move |source| *source != silent);
-        sources().for_each(|source| self.nodes[source].view = self.newest);
-        let is_fenced = self.fence(node, FencePurpose::Transfer, Some(silent)).is_some();
-        sources().for_each(|source| self.copy(source, node));
-        // The new owner misses the next writes.
-        let until = self.now_us + self.dice.below(1_000_000);
-        (0..3).for_each(|old| self.held_us[old][node] = until);
-        is_fenced
     }
 }
