@@ -10,7 +10,8 @@ pub fn is(argument: &[u8], option: &str) -> bool {
     argument.eq_ignore_ascii_case(option.as_bytes())
 }
 
-/// Takes only canonical text: no plus sign, no leading zero, and no `-0`.
+/// Takes only canonical text: no plus sign, no leading zero, and no `-0`. The increments of all protocols read a stored
+/// value with this function.
 pub fn integer(text: &[u8]) -> Result<i64, Failure> {
     let is_canonical = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]) && text.len() <= 20;
     is_canonical.then(|| std::str::from_utf8(text).ok()?.parse().ok()).flatten().ok_or(Failure::NO_INTEGER)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::message::client::{Expiry, Sibling};
 use crate::message::encode;
-use crate::redis::{Call, Environment, Failure, Key, Reply};
+use crate::redis::{Call, Environment, Failure, Key, Reply, integer};
 use crate::time::WallTime;
 use crate::version::{Attributes, RequestId, Stamp};
 
@@ -181,8 +181,7 @@ impl Guard {
 }
 
 fn increment(current: &mut Option<Sibling>, delta: i64, bound: Option<i64>, expires_ms: Option<u64>) -> Verdict {
-    let parsed = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
-    let Some(before) = current.as_ref().map_or(Some(0), |current| parsed(&current.value)) else {
+    let Ok(before) = current.as_ref().map_or(Ok(0), |current| integer(&current.value)) else {
         return Verdict::NotAnInteger;
     };
     let is_within = |total: &i64| bound.is_none_or(|bound| if delta < 0 { *total >= bound } else { *total <= bound });

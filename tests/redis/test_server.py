@@ -6,7 +6,7 @@ from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
-from cartwheel_client import Client
+from cartwheel_client import Client, NotAnInteger
 from cartwheel_client.testing import LocalCluster
 
 from wire import Error, eventually, port_of
@@ -178,6 +178,13 @@ def test_strings_are_ordinary_values_for_the_native_client(cluster, connect):
         assert bucket.counter("shared").add() == 42
         assert client("GETSET shared text") == b"42"
         assert bucket.get("shared").value() == b"text"
+
+
+@pytest.mark.parametrize("text", ["007", "+5", "-0"])
+def test_both_increments_refuse_the_same_texts(cluster, connect, text):
+    assert codes(connect(), f"SET odd {text}", "INCR odd") == ["OK", "ERR"]
+    with Client(cluster.endpoints) as native, pytest.raises(NotAnInteger):
+        native.bucket("redis").counter("odd").add()
 
 
 def is_frozen(cluster, node):
