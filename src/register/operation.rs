@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use std::sync::Arc;
 
-use crate::message::client::{Expiry, Sibling};
+use crate::message::client::{Expiry, RequestError, Sibling};
 use crate::message::encode;
 use crate::redis::{Call, Environment, Failure, Key, Reply, integer};
+use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::{Attributes, RequestId, Stamp};
 
@@ -94,6 +95,16 @@ impl Operation {
 
     pub fn is_write(&self) -> bool {
         self.change != Change::Nothing
+    }
+
+    /// Refuses Redis commands of a cluster version that is not active, with `VersionInactive`.
+    pub fn require_version(&self, ring: &Ring) -> Result<(), RequestError> {
+        if let Change::Commands(commands) = &self.change {
+            for call in &commands.0 {
+                ring.require_version(call.since(), call.name())?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether a get knows of a vote above this ballot. That vote could be chosen later, unless the get writes.

@@ -104,6 +104,7 @@ impl<C> Proposer<'_, C> {
             request.operation = operation;
             return Ok(());
         }
+        operation.require_version(&self.machine.ring)?;
         let majority = target.bucket.w.count().max(voters.required);
         if quorum.write_quorum() > majority || quorum.w.is_by_zone() {
             return Err(RequestError::BadQuorum { name: "w".to_owned(), wanted: quorum.write_quorum(), n: majority });
