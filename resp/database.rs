@@ -224,11 +224,14 @@ impl<'a> Database<'a> {
 
 /// Whether no call of a group was applied, for a reason that may hold for only some of the calls.
 fn is_refused_whole(outcome: &Ran) -> bool {
-    use RequestError::{DiskFull, Forbidden, QuotaExceeded, VersionInactive};
+    use RequestError::{DiskFull, Forbidden, QuotaExceeded, TimeUnverified, VersionInactive};
     match outcome {
         Ok((replies, _)) => replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK)),
         Err(error) => {
-            matches!(error, DiskFull { .. } | Forbidden { .. } | QuotaExceeded { .. } | VersionInactive { .. })
+            matches!(
+                error,
+                DiskFull { .. } | Forbidden { .. } | QuotaExceeded { .. } | TimeUnverified | VersionInactive { .. }
+            )
         }
     }
 }

@@ -60,9 +60,9 @@ mod time;
 mod trace;
 
 pub use clients::{
-    ClientResult, Cluster, RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet,
-    RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, RetryPolicy, WriteJournal, change_layouts,
-    change_member, work,
+    ClientResult, Cluster, REDIS_PORT, RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch,
+    RecordedGet, RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, RetryPolicy, WriteJournal,
+    change_layouts, change_member, work,
 };
 pub use convergence::Alone;
 pub use dice::Dice;

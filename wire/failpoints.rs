@@ -359,6 +359,8 @@ planted_bugs! {
     ExpireInSilence,
     /// A repeat of Redis commands runs them again if their replies do not fit a dedup entry.
     RunRepeatedCommands,
+    /// Every Redis command that writes needs a verified time.
+    DemandTimeForAllCommands,
     /// A get joins a batch whose Accept was sent before the get began.
     JoinASentBatch,
     /// A transfer is complete after an exchange with one old owner.

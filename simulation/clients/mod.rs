@@ -41,4 +41,4 @@ pub use work::{RetryPolicy, work};
 
 pub(crate) use copies::keep_copies;
 
-pub(crate) use redis_client::REDIS_PORT;
+pub use redis_client::REDIS_PORT;

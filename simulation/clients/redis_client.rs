@@ -9,7 +9,8 @@ use super::cluster::Cluster;
 use crate::cluster::name;
 use crate::history::{Does, Expects, RegisterCall, Told};
 
-pub(crate) const REDIS_PORT: u16 = 6379;
+/// The port for `listen.redis`.
+pub const REDIS_PORT: u16 = 6379;
 
 /// The inline command for a call; `None` if Redis has none.
 pub(super) fn command_of(RegisterCall { key, does, expects, .. }: &RegisterCall) -> Option<String> {
@@ -29,6 +30,18 @@ pub(super) fn command_of(RegisterCall { key, does, expects, .. }: &RegisterCall)
         Does::Add(delta, None) => format!("INCRBY {key} {delta}"),
         Does::Add(..) | Does::Backup => return None,
     })
+}
+
+impl Cluster {
+    /// Sends inline commands as one pipeline to the [`REDIS_PORT`] of a node, and returns
+    /// the lines of the replies. Nothing is recorded. Fails if the connection does.
+    pub async fn redis(&self, node: u64, commands: &[&str]) -> io::Result<Vec<String>> {
+        let mut wire = self.wires.connect(&self.host, &format!("{}:{REDIS_PORT}", name(node))).await?;
+        wire.write_all(format!("{}\r\nQUIT\r\n", commands.join("\r\n")).as_bytes()).await?;
+        let mut replies = String::new();
+        wire.read_to_string(&mut replies).await?;
+        Ok(replies.strip_suffix("+OK\r\n").unwrap_or(&replies).lines().map(str::to_owned).collect())
+    }
 }
 
 pub(super) async fn send(cluster: &Cluster, node: u64, does: &Does, command: &str, timeout: Duration) -> Told {

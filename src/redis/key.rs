@@ -1,5 +1,7 @@
 //! One key while commands run on it: its type, its value and its expiry.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -40,6 +42,7 @@ pub struct Key {
     pub is_changed: bool,
     /// The bytes that replies have taken, and that commands have passed over.
     pub work: usize,
+    has_read_time: Cell<bool>,
 }
 
 /// The name of a value's type, as `TYPE` gives it.
@@ -59,7 +62,7 @@ impl Type {
 
 impl Key {
     pub fn new(value: Option<Sibling>, environment: Environment) -> Self {
-        Self { value, items: None, environment, is_changed: false, work: 0 }
+        Self { value, items: None, environment, is_changed: false, work: 0, has_read_time: Cell::new(false) }
     }
 
     pub fn into_value(self) -> Option<Sibling> {
@@ -98,7 +101,13 @@ impl Key {
         self.value.take().is_some()
     }
 
+    /// Whether a command has used the time of the environment.
+    pub fn has_read_time(&self) -> bool {
+        self.has_read_time.get()
+    }
+
     pub(super) fn now_ms(&self) -> i64 {
+        self.has_read_time.set(true);
         self.environment.now.0.cast_signed()
     }
 
@@ -118,9 +127,11 @@ impl Key {
 
     /// The value, which is created empty if the key has none.
     fn changed(&mut self) -> &mut Sibling {
-        let Environment { now, ttl_ms, .. } = self.environment;
         self.is_changed = true;
-        let expires_ms = (ttl_ms > 0).then(|| now.0.saturating_add(ttl_ms));
+        let mut expires_ms = None;
+        if !self.exists() && self.environment.ttl_ms > 0 {
+            expires_ms = Some(self.now_ms().cast_unsigned().saturating_add(self.environment.ttl_ms));
+        }
         self.value.get_or_insert(Sibling { value: Bytes::new(), attributes: None, expires_ms })
     }
 

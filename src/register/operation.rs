@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use std::sync::Arc;
 
+use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{Expiry, RequestError, Sibling};
 use crate::message::encode;
 use crate::redis::{Call, Environment, Failure, Key, Reply, integer};
@@ -119,11 +120,27 @@ impl Operation {
         }
     }
 
-    /// Whether the operation sets an expiry, or depends on the expiry of `value`.
+    /// Whether `value` has an expiry, or the operation would read the time, as for a new expiry. Redis commands run on a
+    /// copy of the value to find out, so ask only while the time is unknown.
     pub(super) fn needs_time(&self, value: Option<&Sibling>) -> bool {
-        matches!(self.change, Change::Commands(_))
-            || self.expiry().is_some_and(|expiry| expiry != Expiry::Never)
-            || value.is_some_and(|old| old.expires_ms.is_some())
+        if value.is_some_and(|old| old.expires_ms.is_some()) {
+            return true;
+        }
+        match &self.change {
+            Change::Nothing | Change::Delete => false,
+            Change::Store { expiry, .. } => *expiry != Expiry::Never,
+            Change::Increment { expiry, .. } => value.is_none() && *expiry != Expiry::Never,
+            Change::Commands(commands) => {
+                if failpoints::is_planted(PlantedBug::DemandTimeForAllCommands) {
+                    return true;
+                }
+                let mut key = Key::new(value.cloned(), commands.1);
+                for call in &commands.0 {
+                    call.run(&mut key);
+                }
+                key.has_read_time()
+            }
+        }
     }
 
     /// Applies the operation to a value that has this version, and has not expired at `now`.

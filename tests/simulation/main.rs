@@ -27,6 +27,7 @@ mod mix;
 mod operator_faults;
 mod peer_states;
 mod rebalance;
+mod redis;
 mod registers;
 mod request_ids;
 mod same_seed;

@@ -34,6 +34,7 @@ pub mod lost_majorities;
 pub mod lost_stores;
 pub mod members;
 pub mod power_cuts;
+pub mod redis;
 pub mod retries;
 pub mod retry_quorum;
 pub mod returning_stores;

@@ -43,6 +43,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::KeepCursorAfterTruncate, In(cases::feeds::stale_cursors)),
     (PlantedBug::ExpireInSilence, Only(&[Feeds, Cache, Expiry])),
     (PlantedBug::RunRepeatedCommands, Showing("NotLinearizable", &[Registers, Redis, Fault(Hold), Fault(Break)])),
+    (PlantedBug::DemandTimeForAllCommands, In(cases::redis::without_agreeing_clocks)),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
     (PlantedBug::ReportLocalTotal, Only(&[Counters, Fault(Hold)])),
     (PlantedBug::ReplaceWithoutContext, Only(&[Files, Http])),

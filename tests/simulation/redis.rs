@@ -1,0 +1,9 @@
+//! The Redis port, beyond the random mix.
+
+use crate::cases::redis;
+use crate::seeds::assert_clean;
+
+#[test]
+fn only_commands_that_involve_an_expiry_need_agreeing_clocks() {
+    assert_clean(redis::without_agreeing_clocks);
+}
