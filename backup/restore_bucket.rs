@@ -43,7 +43,8 @@ pub async fn restore_bucket(
 ) -> Result<Restored, BackupError> {
     let original = bucket_in(manifest, name)?;
     let client = (target.builder)().timeout(WRITE_TIMEOUT).retries(RETRIES).build().await?;
-    let policy = Bucket { name: new_name.to_owned(), ..original.clone() };
+    // Another bucket may be that Redis database by now, and its clients must not see a half-restored bucket.
+    let policy = Bucket { name: new_name.to_owned(), redis_database: None, ..original.clone() };
     // The first check refuses before the long verification, and the second gives a current answer.
     check_target(target.client, &policy).await?;
     let of_bucket = Manifest { buckets: vec![original.clone()], ..manifest.without(|index, _| index.n != original.n) };
@@ -65,6 +66,11 @@ pub async fn restore_bucket(
             ..BucketUpdate::default()
         };
         client.update_bucket(new_name, limits).await?;
+    }
+    if is_new && let Some(number) = original.redis_database {
+        repository.note(&format!(
+            "the new bucket is no Redis database: `cartwheel bucket update {new_name} --redis-database {number}` gives it the number that it has in the backup"
+        ));
     }
     Ok(Restored { totals: totals?, gaps, users: Vec::new() })
 }

@@ -14,7 +14,7 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 19] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 20] {
     [
         ("n", policy.n.to_string()),
         ("r", policy.r.to_string()),
@@ -35,6 +35,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 19] {
         ("feed", if policy.has_feed() { Ttl(policy.feed_retention_ms).to_string() } else { "off".to_owned() }),
         ("quota", bytesize::ByteSize(policy.quota_bytes).display().iec().to_string().replace(' ', "")),
         ("rate_limit", policy.rate_limit.to_string()),
+        ("redis_database", policy.redis_database.map_or("none".to_owned(), |number| number.to_string())),
     ]
 }
 

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::cluster::{RedisDatabase, first_database};
 use cartwheel::coordination::KeyRequest;
-use cartwheel::limits::{KEY_LEN_CEILING, N_DEFAULT, REDIS_REPLY_LEN_MAX, SESSION_ANSWER_BYTES_MAX, VALUE_LEN_CEILING};
+use cartwheel::limits::{REDIS_REPLY_LEN_MAX, SESSION_ANSWER_BYTES_MAX};
 use cartwheel::message::client::{ClientReply, Expiry, Get, Got, Operation, Put, QuorumOptions, RequestError};
-use cartwheel::message::{Message, decode};
+use cartwheel::message::{Access, Message, decode};
 use cartwheel::redis::{Call, Effect, Environment, Failure, Key, Reply};
-use cartwheel::version::{ConflictRule, Issued, Stamp};
+use cartwheel::version::{Issued, Stamp};
 use cartwheel_actors::{Caller, Gateway};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
@@ -19,9 +20,6 @@ use tokio::time::{Instant, sleep};
 use crate::batch::Group;
 use crate::errors;
 use crate::output::SHARED_LEN;
-
-/// The bucket that is created at its first use.
-const DEFAULT_BUCKET: &str = "redis";
 
 /// The keys of one connection in flight.
 const KEYS_AT_ONCE: usize = 256;
@@ -35,6 +33,8 @@ pub struct Database<'a> {
     pub gateway: &'a Gateway,
     pub caller: &'a Caller,
     pub bucket: Arc<Bucket>,
+    /// False for an unwritten database, which has no keys, and whose `bucket` is only a policy.
+    pub exists: bool,
     pub deadline: Instant,
     pub is_transaction: bool,
     /// Whether a listing has taken the token of the rate limit for these calls.
@@ -57,24 +57,34 @@ pub struct Watched {
 type Ran = Result<(Vec<Reply>, Option<u64>), RequestError>;
 
 impl<'a> Database<'a> {
+    /// Only a write by a caller who may write creates the bucket of an unwritten database.
     pub async fn open(
         gateway: &'a Gateway,
         caller: &'a Caller,
-        name: &str,
+        number: u8,
+        access: Access,
         deadline: Instant,
     ) -> Result<Self, Failure> {
-        gateway.authorize(caller, Get::KIND, Some(name)).map_err(errors::of_read)?;
-        let bucket = match gateway.bucket(name, 1000).await {
-            Err(RequestError::UnknownBucket { .. }) if name == DEFAULT_BUCKET => {
-                Box::pin(gateway.provide(default_bucket(), 2500)).await
+        let mut exists = true;
+        let bucket = match gateway.database(number, 1000).await.map_err(errors::of_read)? {
+            RedisDatabase::Bucket(bucket) => bucket,
+            RedisDatabase::Missing => return Err(errors::no_database(number)),
+            RedisDatabase::Unwritten => {
+                let policy = first_database();
+                if access == Access::Write && gateway.authorize(caller, Put::KIND, Some(&policy.name)).is_ok() {
+                    Box::pin(gateway.provide(policy, 2500)).await.map_err(errors::of_read)?
+                } else {
+                    exists = false;
+                    Arc::new(policy)
+                }
             }
-            found => found,
         };
-        let bucket = bucket.map_err(errors::of_read)?;
-        if !bucket.conflict.keeps_greatest_stamp() {
-            return Err(format!("ERR the bucket {name:?} keeps siblings: a database needs a bucket with --linearizable or --conflict lww").into());
+        // An operator may have created another bucket of that name meanwhile.
+        if bucket.redis_database != Some(number) {
+            return Err(errors::no_database(number));
         }
-        Ok(Self { gateway, caller, bucket, deadline, is_transaction: false, has_token: false })
+        gateway.authorize(caller, Get::KIND, Some(&bucket.name)).map_err(errors::of_read)?;
+        Ok(Self { gateway, caller, bucket, exists, deadline, is_transaction: false, has_token: false })
     }
 
     /// The time for a request, which is never zero.
@@ -155,6 +165,10 @@ impl<'a> Database<'a> {
         let Bucket { ttl_ms, value_len_max, .. } = *self.bucket;
         let seed = u128::from_be_bytes(self.gateway.request_id().0) as u64;
         let environment = Environment { now: self.gateway.time(), ttl_ms, value_len_max, seed };
+        if !self.exists {
+            let mut work = 0;
+            return groups.map(|group| self.run_without_bucket(group, environment, &mut work)).collect();
+        }
         if !self.bucket.is_linearizable() {
             return join_all(groups.map(|group| Box::pin(self.run_on_last_writer(group, environment)))).await;
         }
@@ -183,6 +197,16 @@ impl<'a> Database<'a> {
             issued,
             expiry: None,
         })
+    }
+
+    fn run_without_bucket(&self, group: &Group, environment: Environment, work: &mut usize) -> Ran {
+        if group.writes() {
+            // The caller's role is the reason why the bucket was not created.
+            self.gateway.authorize(self.caller, Put::KIND, Some(&self.bucket.name))?;
+            return Err(RequestError::UnknownBucket { name: self.bucket.name.clone() });
+        }
+        let mut key = Key::new(None, environment);
+        Ok((group.calls.iter().map(|(_, call)| run_here(call, &mut key, work)).collect(), Some(0)))
     }
 
     /// Runs the calls here, and writes their result. The result of the allowed calls does not depend on what they read.
@@ -269,15 +293,5 @@ impl Watched {
             Ok((_, version)) => *self.version.get_or_insert(version.unwrap_or(0)) != version.unwrap_or(0),
             Err(error) => self.version.is_none() || matches!(error, RequestError::ConditionFailed { .. }),
         };
-    }
-}
-
-fn default_bucket() -> Bucket {
-    Bucket {
-        name: DEFAULT_BUCKET.to_owned(),
-        conflict: ConflictRule::Linearizable,
-        key_len_max: KEY_LEN_CEILING,
-        value_len_max: VALUE_LEN_CEILING,
-        ..Bucket::default_bucket(N_DEFAULT)
     }
 }

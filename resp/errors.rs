@@ -22,6 +22,10 @@ pub fn of_write(error: RequestError) -> Failure {
     of_read(error)
 }
 
+pub fn no_database(number: u8) -> Failure {
+    format!("ERR DB index is out of range: no bucket is the database {number}; run `cartwheel bucket create NAME --linearizable --redis-database {number}`, or `bucket update` with that flag").into()
+}
+
 /// Whether a request has had no effect, and may succeed a moment later, as during a start or a failover.
 pub fn is_passing(error: &RequestError, is_write: bool) -> bool {
     match error {

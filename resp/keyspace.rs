@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
+use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes, RequestError};
 use cartwheel::redis::{Failure, Glob, KeyCommand, Reply, ScanOptions, is, printable};
 use tokio::time::sleep;
@@ -34,6 +35,9 @@ impl Database<'_> {
     }
 
     async fn list(&self, from: u64, count: u32) -> Result<(Vec<Bytes>, u64), Failure> {
+        if !self.exists {
+            return Ok((Vec::new(), 0));
+        }
         loop {
             match self.gateway.list_from(self.caller, &self.bucket, (from, count), self.remaining_ms()).await {
                 Err(RequestError::RateLimited { .. }) if self.may_retry() => sleep(RETRY_PAUSE).await,
@@ -86,6 +90,12 @@ impl Database<'_> {
     pub async fn flush(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {
         if arguments.len() > 1 || !arguments.iter().all(|option| is(option, "sync") || is(option, "async")) {
             return Err(Failure::SYNTAX);
+        }
+        if !self.exists {
+            self.gateway
+                .authorize(self.caller, BucketChange::KIND, Some(&self.bucket.name))
+                .map_err(errors::of_read)?;
+            return Ok(Reply::Ok);
         }
         let truncate =
             BucketChange { name: self.bucket.name.clone(), id: None, change: BucketEdit::Truncate, request: 0 };

@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel::bucket::Bucket;
 use cartwheel::message::client::{Event, EventKind, RequestError, Watch};
 use cartwheel::redis::{Failure, Glob, Reply, printable};
 use cartwheel_actors::{Caller, Gateway};
@@ -27,12 +28,12 @@ const EVENTS: [&str; 3] = ["set", "del", "expired"];
 pub struct Subscriptions<'a> {
     /// By whether it is a pattern, and its text.
     all: BTreeMap<(bool, Bytes), Subscription>,
-    feeds: BTreeMap<usize, LocalBoxStream<'a, Result<Vec<Event>, RequestError>>>,
+    feeds: BTreeMap<u8, LocalBoxStream<'a, Result<Vec<Event>, RequestError>>>,
 }
 
 struct Subscription {
     pattern: Option<Glob>,
-    databases: Vec<usize>,
+    databases: Vec<u8>,
 }
 
 impl<'a> Subscriptions<'a> {
@@ -52,7 +53,7 @@ impl<'a> Subscriptions<'a> {
             return Err(format!("ERR a connection has at most {SUBSCRIPTIONS_MAX} subscriptions: use a pattern").into());
         }
         let pattern = Some(Glob::new(name)?).filter(|_| is_pattern);
-        let reaches = |(database, _): &(usize, &str)| {
+        let reaches = |database: &u8| {
             let space = format!("__keyspace@{database}__:");
             let mut events = EVENTS.iter().map(|event| format!("__keyevent@{database}__:{event}"));
             match &pattern {
@@ -62,16 +63,20 @@ impl<'a> Subscriptions<'a> {
                 None => name.starts_with(space.as_bytes()) || events.any(|own| own == *name),
             }
         };
-        let databases: Vec<_> = shared.config.buckets().enumerate().filter(reaches).collect();
+        let mut databases = shared.gateway.databases();
+        databases.retain(|database, _| reaches(database));
         if databases.is_empty() {
-            return Err(format!("ERR no message would come on '{}': the only channels are __keyspace@DB__:KEY, and __keyevent@DB__: with set, del or expired", printable(name)).into());
+            return Err(format!("ERR no message would come on '{}': the only channels are __keyspace@DB__:KEY, and __keyevent@DB__: with set, del or expired, for a database DB that has a bucket", printable(name)).into());
         }
         let mut feeds = BTreeMap::new();
-        for (database, bucket) in databases.iter().filter(|(database, _)| !self.feeds.contains_key(database)) {
-            feeds.insert(*database, follow(&shared.gateway, caller.clone(), bucket).await.map_err(errors::of_read)?);
+        for (database, bucket) in databases.iter().filter(|(database, _)| !self.feeds.contains_key(*database)) {
+            feeds.insert(
+                *database,
+                follow(&shared.gateway, caller.clone(), *database, bucket).await.map_err(errors::of_read)?,
+            );
         }
         self.feeds.append(&mut feeds);
-        let databases = databases.into_iter().map(|(database, _)| database).collect();
+        let databases = databases.into_keys().collect();
         self.all.insert((is_pattern, Bytes::copy_from_slice(name)), Subscription { pattern, databases });
         Ok(self.confirmation(if is_pattern { "psubscribe" } else { "subscribe" }, Some(name.clone())))
     }
@@ -124,7 +129,7 @@ impl Subscription {
 }
 
 /// The channels of an event, each with its message.
-fn published(database: usize, Event { key, kind, .. }: &Event) -> [(Bytes, Bytes); 2] {
+fn published(database: u8, Event { key, kind, .. }: &Event) -> [(Bytes, Bytes); 2] {
     let event = match kind {
         EventKind::Put => "set",
         EventKind::Delete => "del",
@@ -137,19 +142,24 @@ fn published(database: usize, Event { key, kind, .. }: &Event) -> [(Bytes, Bytes
 async fn follow<'a>(
     gateway: &'a Gateway,
     caller: Caller,
-    bucket: &str,
+    database: u8,
+    bucket: &Bucket,
 ) -> Result<LocalBoxStream<'a, Result<Vec<Event>, RequestError>>, RequestError> {
-    let first = Watch { bucket: bucket.to_owned(), from_now: true, limit: 100, ..Watch::default() };
-    let id = gateway.bucket(bucket, 1000).await?.id;
+    let first = Watch { bucket: bucket.name.clone(), from_now: true, limit: 100, ..Watch::default() };
     let cursor = gateway.ask(&caller, &first, 3000).await?.cursor;
-    let state = (gateway.clone(), caller, id, Watch { cursor, from_now: false, wait_ms: WAIT_MS, ..first });
-    let batches = stream::try_unfold(state, |(gateway, caller, mut id, mut watch)| async move {
+    let state = (gateway.clone(), caller, bucket.id, Watch { cursor, from_now: false, wait_ms: WAIT_MS, ..first });
+    let batches = stream::try_unfold(state, move |(gateway, caller, mut id, mut watch)| async move {
         // A task of its own ends the request even while the connection does not poll, so no credit waits for a slow client.
         let node = gateway.node();
         let batch = actix_rt::spawn(async move {
             let began = Instant::now();
             loop {
-                match gateway.ask(&caller, &watch, 2 * WAIT_MS).await {
+                let outcome = gateway.ask(&caller, &watch, 2 * WAIT_MS).await;
+                if gateway.databases().get(&database).is_none_or(|bucket| bucket.name != watch.bucket) {
+                    let cause = format!("the bucket {} is no longer the Redis database {database}", watch.bucket);
+                    return Err(RequestError::NotServing { node, cause });
+                }
+                match outcome {
                     Ok(batch) => {
                         return Ok(Some((
                             batch.events,

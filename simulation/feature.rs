@@ -31,7 +31,7 @@ pub enum Feature {
     Conditions,
     /// Some operations of the typed workload go over HTTP.
     Http,
-    /// Some operations on registers go over the Redis protocol.
+    /// Some operations on registers go over the Redis protocol, and operators change the number of their database.
     Redis,
     /// Nodes restart with an old or a new version, and with either of two secrets; operators run `cluster upgrade`.
     Upgrade,

@@ -27,6 +27,7 @@ pub struct Ring {
     /// When this node learned of each bucket that may have replaced a deleted or truncated bucket of the same name.
     emptied: BTreeMap<BucketId, Moment>,
     feeds: Arc<[BucketId]>,
+    databases: BTreeMap<u8, Arc<Bucket>>,
 }
 
 /// The location and policy of one key.
@@ -51,6 +52,7 @@ impl Ring {
             names: BTreeMap::new(),
             emptied: BTreeMap::new(),
             feeds: Arc::default(),
+            databases: BTreeMap::new(),
         };
         buckets.into_iter().for_each(|bucket| ring.insert(bucket));
         ring
@@ -92,13 +94,22 @@ impl Ring {
         &self.feeds
     }
 
+    /// The buckets that are Redis databases, by their numbers.
+    pub fn databases(&self) -> &BTreeMap<u8, Arc<Bucket>> {
+        &self.databases
+    }
+
     pub fn insert(&mut self, bucket: Bucket) {
         let mut feeds: Vec<_> = self.feeds.iter().copied().filter(|id| *id != bucket.id).collect();
         feeds.extend(bucket.has_feed().then_some(bucket.id));
         feeds.sort();
         self.feeds = feeds.into();
         self.names.insert(bucket.id, bucket.name.clone());
-        self.buckets.insert(bucket.name.clone(), Arc::new(bucket));
+        let bucket = Arc::new(bucket);
+        if let Some(number) = bucket.redis_database {
+            self.databases.insert(number, Arc::clone(&bucket));
+        }
+        self.buckets.insert(bucket.name.clone(), bucket);
     }
 
     pub fn layout(&self) -> &SharedLayout {

@@ -61,6 +61,10 @@ pub struct Bucket {
     /// The most requests per second that each node takes from its clients; zero for no limit.
     #[serde(default)]
     pub rate_limit: u32,
+    /// The number by which Redis clients select the bucket, which no other bucket has. Only for a linearizable or
+    /// last-writer-wins bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub redis_database: Option<u8>,
 }
 
 /// What the keys of a bucket hold.
@@ -133,6 +137,7 @@ impl Bucket {
             feed_retention_ms: 0,
             quota_bytes: 0,
             rate_limit: 0,
+            redis_database: None,
         }
     }
 
@@ -157,6 +162,9 @@ impl Bucket {
         }
         if self.value_type != ValueType::Bytes && self.conflict != ConflictRule::Siblings {
             return Err(BucketError::Conflict { value_type: self.value_type });
+        }
+        if self.redis_database.is_some() && !self.conflict.keeps_greatest_stamp() {
+            return Err(BucketError::DatabaseWithSiblings);
         }
         check_range("key_len_max", self.key_len_max, limits::KEY_LEN_CEILING)?;
         check_range("value_len_max", self.value_len_max, limits::VALUE_LEN_CEILING)?;
@@ -308,6 +316,8 @@ pub enum BucketError {
     BufferedFeed,
     #[error("a feed retention of {ms} ms is outside 10 seconds to 366 days")]
     FeedRetention { ms: u64 },
+    #[error("a Redis database can't keep siblings: use a linearizable or last-writer-wins bucket")]
+    DatabaseWithSiblings,
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit { name: &'static str, value: u32, limit: u32 },

@@ -361,6 +361,8 @@ planted_bugs! {
     RunRepeatedCommands,
     /// Every Redis command that writes needs a verified time.
     DemandTimeForAllCommands,
+    /// A bucket gets the number of a Redis database while some node still serves another bucket under that number.
+    ReuseDatabaseAtOnce,
     /// A get joins a batch whose Accept was sent before the get began.
     JoinASentBatch,
     /// A transfer is complete after an exchange with one old owner.

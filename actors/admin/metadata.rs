@@ -1,5 +1,6 @@
 //! Requests for the cluster metadata: buckets and job settings.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -228,6 +229,8 @@ impl MetadataAdmin {
         deadlines: Deadlines,
         next: impl Fn(&Ring) -> Result<Option<Epoch>, RequestError>,
     ) -> Result<Arc<Ring>, RequestError> {
+        // A second check of one revision could refuse a proposal that is about to be chosen.
+        let mut saved_by_all = None;
         loop {
             let ring = self.layouts.ring.current();
             let Some(next) = next(&ring)? else {
@@ -242,6 +245,12 @@ impl MetadataAdmin {
                     continue;
                 }
             };
+            if let Some(number) = ring.reused_database(&next)
+                && saved_by_all != Some(next.after)
+            {
+                self.retire_database(&ring, number).await?;
+                saved_by_all = Some(next.after);
+            }
             match self.layouts.agree(&ring, &next, deadlines.vote).await {
                 Ok(_) => {}
                 // A member may refuse this attempt because an earlier attempt was chosen.
@@ -251,6 +260,28 @@ impl MetadataAdmin {
                 Err(error) => self.pause_or_fail(error, deadlines).await?,
             }
         }
+    }
+
+    /// Makes sure that no node serves the former bucket of a Redis database: every node must save this layout.
+    async fn retire_database(&self, ring: &Ring, number: u8) -> Result<(), RequestError> {
+        if failpoints::is_planted(PlantedBug::ReuseDatabaseAtOnce) {
+            return Ok(());
+        }
+        let saved = self.push(ring).await;
+        let mut silent = Vec::new();
+        for member in self.layouts.describe().members {
+            if !member.is_gone() && !saved.contains(&member.node) {
+                silent.push(member.node.to_string());
+            }
+        }
+        if silent.is_empty() {
+            return Ok(());
+        }
+        let cause = format!(
+            "{} did not reply, and may still serve the former bucket of the Redis database {number}: try again once every node is up or removed, or choose a new number",
+            silent.join(", ")
+        );
+        Err(RequestError::LayoutRefused { cause })
     }
 
     /// Both are short, so that the client gets an error before its own timeout.
@@ -272,6 +303,11 @@ impl MetadataAdmin {
     /// Pushes the layout to all nodes. A majority must save the layout, or a node could tell clients that a new bucket
     /// does not exist.
     async fn tell_all(&self, ring: &Ring) -> Result<(), RequestError> {
+        ring.check_saved(&self.push(ring).await)
+    }
+
+    /// Pushes the layout to all nodes, and returns the nodes that have saved it, including this one.
+    async fn push(&self, ring: &Ring) -> BTreeSet<NodeId> {
         let peers = &self.layouts.peers;
         let pushes = peers.nodes().map(|node| async move {
             let state = ring.layout().state().clone();
@@ -279,7 +315,7 @@ impl MetadataAdmin {
             push.await.is_ok().then_some(node)
         });
         let saved = join_all(pushes).await.into_iter().flatten();
-        ring.check_saved(&saved.chain([self.layouts.node]).collect())
+        saved.chain([self.layouts.node]).collect()
     }
 }
 

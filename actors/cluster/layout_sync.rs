@@ -250,7 +250,12 @@ pub struct KnownBuckets {
 impl KnownBuckets {
     /// Returns a ring that has the bucket. A bucket is reported missing only after a majority of members has replied.
     pub async fn ring_of(&self, bucket: &str) -> Result<Arc<Ring>, RequestError> {
-        let is_unknown = || self.ring.read().bucket(bucket).is_err();
+        self.ring_with(|ring| ring.bucket(bucket).is_ok()).await
+    }
+
+    /// Returns a ring that passes the test, or else has all buckets that a majority of the members knows.
+    pub async fn ring_with(&self, is_known: impl Fn(&Ring) -> bool) -> Result<Arc<Ring>, RequestError> {
+        let is_unknown = || !is_known(&self.ring.read());
         if is_unknown()
             && let Ok(Err(error)) = self.ask.send(AskForBuckets).await
             && is_unknown()

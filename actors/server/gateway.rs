@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
+use cartwheel::cluster::RedisDatabase;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
 use cartwheel::health::BLOCKED_MS;
 use cartwheel::key::KeyHash;
@@ -212,6 +213,29 @@ impl Gateway {
             ),
         };
         asked.map_err(silent)??.bucket(name).cloned()
+    }
+
+    /// The meaning of a Redis database number. Like [`Self::bucket`], a node that knows no such bucket asks its peers.
+    pub async fn database(&self, number: u8, timeout_ms: u32) -> Result<RedisDatabase, RequestError> {
+        let shards = &self.services.shards;
+        if let Some(bucket) = shards.ring.read().databases().get(&number) {
+            return Ok(RedisDatabase::Bucket(Arc::clone(bucket)));
+        }
+        let wait = shards.time_limit(timeout_ms);
+        let asked = shards.unknown.buckets.ring_with(|ring| ring.databases().contains_key(&number));
+        let silent = |_| RequestError::NotServing {
+            node: self.node(),
+            cause: format!(
+                "it knows no Redis database {number}, and could not check with its peers within {} ms",
+                wait.as_millis()
+            ),
+        };
+        Ok(tokio::time::timeout(wait, asked).await.map_err(silent)??.database(number))
+    }
+
+    /// The Redis databases that this node knows, by their numbers.
+    pub fn databases(&self) -> BTreeMap<u8, Arc<Bucket>> {
+        self.services.shards.ring.read().databases().clone()
     }
 
     /// Logs a client in by its password, or else by its certificate. A wrong password takes a second.

@@ -6,7 +6,7 @@ use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
-use cartwheel_client::{BucketSize, BucketUpdate, Client};
+use cartwheel_client::{BucketSize, BucketUpdate, Client, DatabaseEdit};
 use cartwheel_http::Ttl;
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Serialize;
@@ -109,6 +109,9 @@ struct Create {
     /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
     #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
     feed_retention: Option<u64>,
+    /// The number, from 0 to 255, by which Redis clients select the bucket; needs --linearizable or --conflict lww
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(0, u8::MAX.into()))]
+    redis_database: Option<u8>,
     #[command(flatten)]
     limits: Limits,
 }
@@ -240,6 +243,7 @@ impl Create {
             feed_retention_ms: self.feed_retention.unwrap_or(if self.feed { FEED_RETENTION_DEFAULT_MS } else { 0 }),
             quota_bytes: self.limits.quota.unwrap_or(0),
             rate_limit: self.limits.rate_limit.unwrap_or(0),
+            redis_database: self.redis_database,
             ..default
         }
         .resolved()
@@ -332,6 +336,10 @@ pub struct Update {
     /// How long a cursor of the change feed stays valid, from 10s to 366d; turns the feed on [default: 1d]
     #[arg(long, value_name = "DURATION", value_parser = retention_ms)]
     feed_retention: Option<u64>,
+    /// The number, from 0 to 255, by which Redis clients select the bucket, or `none`. A number that a bucket has had
+    /// before needs every node up, and its clients then see other keys and locks
+    #[arg(long, value_name = "NUMBER", value_parser = database_edit)]
+    redis_database: Option<DatabaseEdit>,
     #[command(flatten)]
     limits: Limits,
 }
@@ -356,6 +364,7 @@ impl Update {
             stamp_on_arrival: self.stamp_on_arrival,
             quota_bytes: self.limits.quota,
             rate_limit: self.limits.rate_limit,
+            redis_database: self.redis_database,
         }
     }
 }
@@ -379,6 +388,13 @@ fn quota(word: &str) -> Result<u64, &'static str> {
 fn rate_limit(word: &str) -> Result<u32, &'static str> {
     let limit = word.parse().ok().filter(|limit| *limit > 0);
     limit.or((word == "none").then_some(0)).ok_or("expected requests per second from 1, or `none`")
+}
+
+fn database_edit(word: &str) -> Result<DatabaseEdit, &'static str> {
+    if word == "none" {
+        return Ok(DatabaseEdit::Remove);
+    }
+    word.parse().map(DatabaseEdit::Set).map_err(|_| "expected a number from 0 to 255, or `none`")
 }
 
 fn retention_ms(text: &str) -> Result<u64, humantime::DurationError> {

@@ -139,8 +139,8 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cartwheel_wire::membership::MemberState;
 pub use cartwheel_wire::message::Message;
 pub use cartwheel_wire::message::client::{
-    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, EventKind, Expiry, Grant, Password, Role, UserDescription,
-    UserEdit,
+    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, DatabaseEdit, EventKind, Expiry, Grant, Password, Role,
+    UserDescription, UserEdit,
 };
 pub use cartwheel_wire::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange, MemberShare,

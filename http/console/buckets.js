@@ -35,6 +35,11 @@ function feedRetention(me, { name, feed_retention_ms }) {
   return [duration(feed_retention_ms), mayRead(me, name) && [" · ", link]];
 }
 
+function kind({ value_type, ordered, redis_database }) {
+  const database = redis_database === undefined ? "" : `, Redis database ${redis_database}`;
+  return value_type + (ordered ? ", ordered" : "") + database;
+}
+
 function quota(sizes, { name, quota_bytes }) {
   if (!quota_bytes) return "none";
   const isExceeded = sizes?.some((own) => own.name === name && own.bytes > quota_bytes);
@@ -55,7 +60,7 @@ export function bucketsPage({ me, buckets, sizes, history }) {
   const rate = (field) => (bucket) => count(history.bucketRate(bucket.name, field));
   const usage = [
     { title: "Bucket", cell: link },
-    { title: "Type", cell: ({ value_type, ordered }) => value_type + (ordered ? ", ordered" : "") },
+    { title: "Type", cell: kind },
     { title: "~Keys", class: "number", cell: estimate("keys", count) },
     { title: "~Size", class: "number", cell: estimate("bytes", size) },
     { title: "Quota", class: "number", cell: (bucket) => quota(sizes, bucket) },

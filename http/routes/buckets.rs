@@ -90,6 +90,7 @@ pub struct NewBucket {
     feed_retention_ms: Option<u64>,
     quota_bytes: Option<u64>,
     rate_limit: Option<u32>,
+    redis_database: Option<u8>,
 }
 
 impl NewBucket {
@@ -116,6 +117,7 @@ impl NewBucket {
             feed_retention_ms: self.feed_retention_ms.unwrap_or(default.feed_retention_ms),
             quota_bytes: self.quota_bytes.unwrap_or(default.quota_bytes),
             rate_limit: self.rate_limit.unwrap_or(default.rate_limit),
+            redis_database: self.redis_database,
             ..default
         }
     }

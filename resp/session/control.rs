@@ -1,6 +1,8 @@
 //! The commands that wait for all earlier commands of their connection.
 
 use bytes::Bytes;
+use cartwheel::cluster::RedisDatabase;
+use cartwheel::message::Access;
 use cartwheel::message::client::{Login, Password, RequestError};
 use cartwheel::redis::{Failure, Reply, integer, is, printable};
 use cartwheel_actors::runtime::tls::Security;
@@ -26,15 +28,15 @@ impl Session<'_> {
 
     async fn reply_to(&mut self, name: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
         match (name, arguments) {
-            ("scan", _) => return self.database().await?.scan(arguments).await,
-            ("keys", [pattern]) => return self.database().await?.keys(pattern).await,
-            ("dbsize", _) => return self.database().await?.size().await,
-            ("flushdb", _) => return self.database().await?.flush(arguments).await,
+            ("scan", _) => return self.database(Access::Read).await?.scan(arguments).await,
+            ("keys", [pattern]) => return self.database(Access::Read).await?.keys(pattern).await,
+            ("dbsize", _) => return self.database(Access::Read).await?.size().await,
+            ("flushdb", _) => return self.database(Access::Read).await?.flush(arguments).await,
             ("hello", _) => return self.hello(arguments).await,
             ("auth", [_]) if self.security == Security::Plaintext => return Err(NO_PASSWORD.into()),
             ("auth", [password]) => self.log_in(b"default", password).await?,
             ("auth", [user, password]) => self.log_in(user, password).await?,
-            ("select", [number]) => self.select(number)?,
+            ("select", [number]) => self.select(number).await?,
             ("watch", _) => self.watch(arguments).await.inspect_err(|_| self.lacks_a_watch = true)?,
             _ => self.is_closing = true,
         }
@@ -91,13 +93,26 @@ impl Session<'_> {
         Ok(Reply::Map(fields.into_iter().flat_map(|(name, value)| [Reply::text(name), value]).collect()))
     }
 
-    fn select(&mut self, number: &[u8]) -> Result<(), Failure> {
-        let number = integer(number).map(usize::try_from);
-        let bucket = number.clone().ok().and_then(|number| self.shared.config.buckets().nth(number.ok()?));
-        self.lacks_a_watch |= self.watched.take_if(|_| bucket != self.bucket).is_some();
-        self.bucket = bucket;
-        let unknown = || "ERR DB index is out of range: the setting redis.databases names the buckets".into();
-        number.and(bucket.map(drop).ok_or_else(unknown)).inspect_err(|_| self.count_refusal("select"))
+    async fn select(&mut self, number: &[u8]) -> Result<(), Failure> {
+        let found = self.find_database(number).await;
+        let selected = found.as_ref().ok().copied();
+        if selected != self.database && self.watched.take().is_some() {
+            self.lacks_a_watch = true;
+        }
+        self.database = selected;
+        found.map(drop).inspect_err(|_| self.count_refusal("select"))
+    }
+
+    async fn find_database(&self, number: &[u8]) -> Result<u8, Failure> {
+        let number = u8::try_from(integer(number)?).map_err(|_| "ERR DB index is out of range")?;
+        // Every connection begins in the database 0, whether it has a bucket or not.
+        if number == 0 {
+            return Ok(0);
+        }
+        match self.shared.gateway.database(number, 1000).await.map_err(errors::of_read)? {
+            RedisDatabase::Missing => Err(errors::no_database(number)),
+            RedisDatabase::Bucket(_) | RedisDatabase::Unwritten => Ok(number),
+        }
     }
 
     async fn watch(&mut self, keys: &[Bytes]) -> Result<(), Failure> {
@@ -106,7 +121,7 @@ impl Session<'_> {
             self.count_refusal("watch");
             return Err("CROSSSLOT WATCH takes only one key: atomicity is for one key".into());
         }
-        if !self.database().await?.bucket.is_linearizable() {
+        if !self.database(Access::Read).await?.bucket.is_linearizable() {
             self.count_refusal("watch");
             return Err("ERR WATCH needs a database with a linearizable bucket".into());
         }
@@ -122,8 +137,6 @@ impl Session<'_> {
 
     /// An error ends the command.
     async fn subscribe(&mut self, names: &[Bytes], is_pattern: bool) -> Vec<Reply> {
-        // This creates the default bucket. The subscription reports its own errors.
-        let _ = self.database().await;
         let mut replies = Vec::new();
         for (name, caller) in names.iter().zip(self.caller.iter().cycle()) {
             replies

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};
+use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
-use cartwheel::redis::{Call, Failure, Reply, is, printable};
+use cartwheel::redis::{Call, Effect, Failure, Reply, is, printable};
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::tls::Security;
 use tokio::time::Instant;
@@ -39,7 +40,7 @@ pub struct Session<'a> {
     name: Option<Bytes>,
     caller: Option<Caller>,
     /// `None` after a failed `SELECT`, whose error some clients ignore.
-    bucket: Option<&'a str>,
+    database: Option<u8>,
     batch: Batch,
     deadline: Instant,
     transaction: Option<Transaction>,
@@ -68,7 +69,7 @@ impl<'a> Session<'a> {
             id: shared.next_id.fetch_add(1, Relaxed),
             name: None,
             caller: login.clone().ok(),
-            bucket: shared.config.buckets().next(),
+            database: Some(0),
             batch: Batch::default(),
             deadline: Instant::now(),
             transaction: None,
@@ -256,9 +257,9 @@ impl<'a> Session<'a> {
         }
     }
 
-    async fn database(&self) -> Result<Database<'_>, Failure> {
-        let bucket = self.bucket.ok_or("ERR no database is selected, since the last SELECT has failed")?;
-        Database::open(&self.shared.gateway, self.caller.as_ref().ok_or(NO_LOGIN)?, bucket, self.deadline).await
+    async fn database(&self, access: Access) -> Result<Database<'_>, Failure> {
+        let number = self.database.ok_or("ERR no database is selected, since the last SELECT has failed")?;
+        Database::open(&self.shared.gateway, self.caller.as_ref().ok_or(NO_LOGIN)?, number, access, self.deadline).await
     }
 
     async fn run(&mut self, calls: Vec<(Bytes, Call)>, is_transaction: bool) -> Vec<Reply> {
@@ -266,7 +267,8 @@ impl<'a> Session<'a> {
             return Vec::new();
         }
         let mut watched = self.watched.take();
-        let replies = match self.database().await {
+        let writes = calls.iter().any(|(_, call)| call.effect() != Effect::Read);
+        let replies = match self.database(if writes { Access::Write } else { Access::Read }).await {
             Ok(database) => Database { is_transaction, ..database }.run(calls, watched.as_mut()).await,
             Err(failure) => vec![Reply::Error(failure); calls.len()],
         };

@@ -111,6 +111,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "command: cancel",
     "command: inspection",
     "command: upgrade",
+    "command: Redis database",
     "a plain overwrite",
     "a plain delete",
     "a change of an expiry",

@@ -123,7 +123,6 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
             }
             if has_redis {
                 config.listen.redis = format!("0.0.0.0:{REDIS_PORT}");
-                config.redis.databases = "registers".to_owned();
             }
             if gossips_fast {
                 config.gossip.round_ms = GOSSIP_MS;

@@ -3,13 +3,14 @@
 use std::num::NonZeroU64;
 
 use cartwheel::limits::{KEY_LEN_CEILING, VALUE_LEN_MAX};
-use cartwheel::message::client::{BucketUpdate, Grant, JobChange, JobKind, RequestError, Role, UserEdit};
+use cartwheel::message::client::{BucketUpdate, DatabaseEdit, Grant, JobChange, JobKind, RequestError, Role, UserEdit};
 use cartwheel_client::{Client, Error};
 
 use super::cluster::Cluster;
 use super::typed_worker::Workload;
 use crate::dice::Dice;
-use crate::history::{Command, GRANTED_BUCKET, Setting, Span, TypedBucket};
+use crate::feature::{Feature, Features};
+use crate::history::{Command, FIRST_DATABASE, GRANTED_BUCKET, Setting, Span, TypedBucket};
 
 /// The jobs whose settings operators change in one run: few, so that the commands collide.
 const JOBS_PER_RUN: u64 = 2;
@@ -23,7 +24,13 @@ pub(super) struct MetadataCommands<'a> {
 impl MetadataCommands<'_> {
     pub(super) async fn create_bucket(&self, bucket: TypedBucket) -> bool {
         let sets = (Setting::Bucket(bucket), Some(VALUE_LEN_MAX.into()));
-        let create = self.client.create_bucket(bucket.policy(self.load.bucket_ttl));
+        let mut policy = bucket.policy(self.load.bucket_ttl);
+        // A number that a bucket has had needs all nodes, and the other workloads must not wait for them.
+        let is_first = self.cluster.history.borrow().commands.iter().all(|command| command.empties != Some(bucket));
+        if self.load.has_redis && bucket == TypedBucket::Registers && is_first {
+            policy.redis_database = Some(FIRST_DATABASE);
+        }
+        let create = self.client.create_bucket(policy);
         self.record("command: bucket create", Some(sets), None, create).await
     }
 
@@ -46,10 +53,28 @@ impl MetadataCommands<'_> {
             feed_retention_ms: None,
             quota_bytes: limits.map(|(quota, _)| quota),
             rate_limit: limits.map(|(_, rate)| rate),
+            redis_database: None,
             ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));
         self.record("command: bucket update", Some(sets), None, self.client.update_bucket(bucket.name(), update)).await;
+    }
+
+    /// Gives the registers one of few numbers, so that numbers are reused.
+    pub(super) async fn renumber_database(&self, features: &Features, dice: &mut Dice) {
+        let change = async |edit, number: Option<u8>| {
+            let update = BucketUpdate { redis_database: Some(edit), ..BucketUpdate::default() };
+            // A deletion takes the number away too, and records only that the bucket is gone.
+            let is_checked = !features.has(Feature::BucketDeletions);
+            let sets = is_checked.then_some((Setting::Database, Setting::of_database(number)));
+            let request = self.client.update_bucket(TypedBucket::Registers.name(), update);
+            self.record("command: Redis database", sets, None, request).await;
+        };
+        if dice.one_in(5) {
+            change(DatabaseEdit::Remove, None).await;
+        }
+        let number = FIRST_DATABASE + dice.below(4) as u8;
+        change(DatabaseEdit::Set(number), Some(number)).await;
     }
 
     pub(super) async fn truncate_bucket(&self, dice: &mut Dice) {

@@ -18,7 +18,7 @@ use crate::feature::{Feature, Features};
 use crate::time::{millis, secs};
 
 /// The features that are commands, each with the longest time between two of an operator's commands.
-const COMMANDS: [(Feature, Duration); 9] = [
+const COMMANDS: [(Feature, Duration); 10] = [
     (Feature::BucketUpdates, millis(600)),
     (Feature::Truncations, secs(6)),
     (Feature::BucketDeletions, secs(8)),
@@ -28,6 +28,7 @@ const COMMANDS: [(Feature, Duration); 9] = [
     (Feature::LayoutChanges, secs(2)),
     (Feature::Cancel, secs(6)),
     (Feature::Upgrade, secs(4)),
+    (Feature::Redis, secs(6)),
 ];
 
 /// The operators for each kind of command.
@@ -108,6 +109,7 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
         Feature::JobSettings => commands.change_any_job(dice).await,
         Feature::Inspection => inspect(cluster, client).await,
         Feature::Cancel => cancel().await,
+        Feature::Redis => commands.renumber_database(features, dice).await,
         Feature::Upgrade => commands.upgrade().await,
         _ => {
             // A change can be cancelled only for some rounds of gossip.

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::cluster::Cluster;
 use crate::cluster::name;
-use crate::history::{Does, Expects, RegisterCall, Told};
+use crate::history::{Does, Expects, FIRST_DATABASE, RegisterCall, Told};
 
 /// The port for `listen.redis`.
 pub const REDIS_PORT: u16 = 6379;
@@ -44,12 +44,20 @@ impl Cluster {
     }
 }
 
+/// The number that the registers have had last. A node may not know it yet.
+fn newest_database(cluster: &Cluster) -> u8 {
+    let history = cluster.history.borrow();
+    let mut buckets = history.metadata.iter().rev().flat_map(|(_, metadata)| &metadata.buckets);
+    buckets.find_map(|bucket| bucket.redis_database).unwrap_or(FIRST_DATABASE)
+}
+
 pub(super) async fn send(cluster: &Cluster, node: u64, does: &Does, command: &str, timeout: Duration) -> Told {
+    let database = newest_database(cluster);
     let mut is_sent = false;
     let exchange = async {
         let mut wire = cluster.wires.connect(&cluster.host, &format!("{}:{REDIS_PORT}", name(node))).await?;
         is_sent = true;
-        wire.write_all(format!("{command}\r\nECHO end\r\nQUIT\r\n").as_bytes()).await?;
+        wire.write_all(format!("SELECT {database}\r\n{command}\r\nECHO end\r\nQUIT\r\n").as_bytes()).await?;
         let mut replies = String::new();
         wire.read_to_string(&mut replies).await?;
         io::Result::Ok(replies)

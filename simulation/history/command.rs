@@ -22,11 +22,24 @@ pub enum Setting {
     Limit(JobKind),
     /// The active cluster version, once it has risen.
     Version,
+    /// The Redis database of the registers, unless it is [`FIRST_DATABASE`] or their bucket is missing.
+    Database,
 }
+
+/// The Redis database with which the bucket of the registers is created. A write to the database 0 would create a bucket.
+pub const FIRST_DATABASE: u8 = 1;
 
 impl Setting {
     /// The value of a bucket, user, pause or limit that does not exist.
     pub const ABSENT: Option<u64> = None;
+
+    /// The value of [`Self::Database`] for a bucket with this number; zero for a bucket without one.
+    pub fn of_database(number: Option<u8>) -> Option<u64> {
+        match number {
+            Some(FIRST_DATABASE) => Self::ABSENT,
+            number => Some(number.unwrap_or(0).into()),
+        }
+    }
 
     /// The value in this metadata. A user without a role has the value zero.
     pub fn of(self, metadata: &Metadata) -> Option<u64> {
@@ -38,6 +51,10 @@ impl Setting {
             Self::User(name) => {
                 let role = metadata.users.get(name)?.roles.get(GRANTED_BUCKET);
                 Some(role.map_or(0, |role| *role as u64 + 1))
+            }
+            Self::Database => {
+                let bucket = metadata.buckets.iter().find(|own| own.name == TypedBucket::Registers.name())?;
+                Self::of_database(bucket.redis_database)
             }
             Self::Version => Some(metadata.version.into()).filter(|version| *version > 1),
             Self::Paused(kind) => metadata.jobs.of(kind).is_paused.then_some(1),

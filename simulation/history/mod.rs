@@ -27,7 +27,7 @@ use cartwheel::version::{self, ConflictRule, Dot, Stamp};
 
 pub use bucket_key::{BucketKey, DEFAULT};
 pub(crate) use bucket_key::{NAME, name_of};
-pub use command::{Command, GRANTED_BUCKET, Setting};
+pub use command::{Command, FIRST_DATABASE, GRANTED_BUCKET, Setting};
 pub use damage::Damage;
 pub use damage::{LostFact, Rollback, UnsyncedLoss};
 pub use dropped_ids::DroppedIds;

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use crate::limits::{BUCKET_NAME_LEN_MAX, USERS_MAX};
 use crate::message::client::{
-    BucketChange, BucketCreate, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange, RequestError,
-    RestoreBegin, Scan, Tombstone, UserChange,
+    BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
+    RequestError, RestoreBegin, Scan, Tombstone, UserChange,
 };
 use crate::message::client::{MetadataExport, UserEdit, Watch};
 use crate::message::{Access, Kind, Message, decode};
@@ -19,8 +19,17 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
         List::KIND => decode(kind, body).map(|List { bucket, .. }| bucket),
         Locate::KIND => decode(kind, body).map(|Locate { bucket, .. }| bucket),
         Tombstone::KIND => decode(kind, body).map(|Tombstone { bucket, .. }| bucket),
-        BucketCreate::KIND => decode(kind, body).map(|BucketCreate { bucket, .. }| bucket.name),
-        BucketChange::KIND => decode(kind, body).map(|BucketChange { name, .. }| name),
+        // The numbers of Redis databases belong to the cluster: with one, a bucket would get the writes of other clients.
+        BucketCreate::KIND => match decode(kind, body) {
+            Ok(BucketCreate { bucket, .. }) if bucket.redis_database.is_some() => return Ok(None),
+            decoded => decoded.map(|create| create.bucket.name),
+        },
+        BucketChange::KIND => match decode(kind, body) {
+            Ok(BucketChange { change: BucketEdit::Update(update), .. }) if update.redis_database.is_some() => {
+                return Ok(None);
+            }
+            decoded => decoded.map(|change| change.name),
+        },
         Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
         Watch::KIND => decode(kind, body).map(|Watch { bucket, .. }| bucket),
         _ => return Ok(None),

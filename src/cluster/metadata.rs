@@ -84,8 +84,12 @@ impl Ring {
         if self.buckets().count() >= BUCKETS_MAX {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
+        self.check_database(&bucket)?;
         bucket.id = self.fresh_id(bucket.ordered, entropy);
-        let next = epoch.revised(|metadata| metadata.buckets.push(bucket));
+        let next = epoch.revised(|metadata| {
+            metadata.renumber(None, bucket.redis_database);
+            metadata.buckets.push(bucket);
+        });
         Ok(NewBucket::Next(Box::new(next)))
     }
 
@@ -150,8 +154,10 @@ impl Ring {
                 return Ok(None);
             }
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
+            self.check_database(next)?;
         }
         Ok(Some(epoch.revised(|metadata| {
+            metadata.renumber(bucket.redis_database, next.as_ref().and_then(|next| next.redis_database));
             metadata.buckets.retain(|bucket| bucket.id != id);
             if next.as_ref().is_none_or(|next| next.id != id)
                 && !failpoints::is_planted(PlantedBug::DropDeletedBucketIds)

@@ -2,6 +2,7 @@
 //! "Layout epochs").
 
 mod cancel;
+mod databases;
 mod decommission;
 mod force_remove;
 mod metadata;
@@ -17,6 +18,7 @@ mod upgrade;
 mod voter;
 
 pub use cancel::{CancelError, ChangeVote};
+pub use databases::{RedisDatabase, first_database};
 pub use force_remove::SurvivorsError;
 pub use metadata::{CommandId, NewBucket};
 pub use phases::{Move, Reports};

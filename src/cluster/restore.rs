@@ -75,7 +75,9 @@ impl Ring {
                 next.deleted.extend(Some(own.id).filter(|id| *id != bucket.id));
                 next.buckets.push(bucket.clone());
             } else if ring.lacks(bucket)? {
+                ring.check_database(bucket)?;
                 ring.insert(bucket.clone());
+                next.renumber(None, bucket.redis_database);
                 next.buckets.push(bucket.clone());
             }
         }

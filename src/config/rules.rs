@@ -56,8 +56,6 @@ pub enum Rule {
     Path,
     /// Text of at most this many bytes, which may be empty.
     Text(usize),
-    /// Names of buckets with commas between them.
-    Buckets,
     /// host:port.
     Address,
     /// host:port, or empty.
@@ -76,7 +74,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 56] = [
+pub(super) const RULES: [(&str, Rule); 55] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -97,7 +95,6 @@ pub(super) const RULES: [(&str, Rule); 56] = [
     ("listen.redis", Rule::AddressOrOff),
     ("listen.insecure", Rule::Flag),
     ("listen.drain_ms", Rule::Between(0, TIME_MS_MAX)),
-    ("redis.databases", Rule::Buckets),
     ("redis.multi_key_writes", Rule::Flag),
     ("tls.ca", Rule::Text(TEXT_LEN_MAX)),
     ("tls.certificate", Rule::Text(TEXT_LEN_MAX)),
@@ -162,7 +159,6 @@ impl Rule {
             (Self::AddressOrOff, Value::String(text)) => matches!(&**text, "" | "off") || is_address(text),
             (Self::Addresses, Value::String(text)) => listed(text).all(is_address),
             (Self::OneOf(words), Value::String(text)) => words.contains(&text.as_str()),
-            (Self::Buckets, Value::String(text)) => text.split(',').map(str::trim).all(crate::bucket::is_plain_name),
             (Self::Flag, Value::Boolean(_)) => true,
             (Self::Members, Value::Array(members)) => (1..=MEMBERS_MAX).contains(&members.len()),
             _ => false,
@@ -193,7 +189,6 @@ impl fmt::Display for Rule {
             Self::Text(most) => write!(out, "text of at most {most} bytes"),
             Self::Address => out.write_str("an address as host:port or [IPv6]:port, with a port from 1 to 65535"),
             Self::AddressOrEmpty => out.write_str("an address as host:port or [IPv6]:port, or empty"),
-            Self::Buckets => out.write_str("names of buckets with commas between them"),
             Self::AddressOrOff => out.write_str("an address as host:port or [IPv6]:port, off, or empty"),
             Self::Addresses => {
                 out.write_str("addresses as host:port or [IPv6]:port with commas between them, or empty")

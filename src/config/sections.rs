@@ -114,16 +114,8 @@ pub struct ListenSection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RedisSection {
-    /// The buckets of the databases from 0 on, comma-separated.
-    pub databases: String,
     /// Whether a command or transaction may write to several keys, which is not atomic.
     pub multi_key_writes: bool,
-}
-
-impl RedisSection {
-    pub fn buckets(&self) -> impl Iterator<Item = &str> {
-        self.databases.split(',').map(str::trim)
-    }
 }
 
 /// The paths of a node's PEM files: all three, or all empty.

@@ -1,5 +1,7 @@
 //! Cluster metadata: the part of a layout that operators change without moving data (decision 75).
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::auth::Users;
@@ -34,6 +36,9 @@ pub struct Metadata {
     /// The time, in milliseconds since 1970, whose round is the lowest that a proposer of registers may use.
     #[serde(default)]
     pub round_floor_ms: u64,
+    /// The numbers of Redis databases that a bucket has had, and no bucket has now.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
+    pub former_databases: BTreeSet<u8>,
 }
 
 impl Default for Metadata {
@@ -52,6 +57,7 @@ impl Default for Metadata {
             // Founders of different builds must compute the same first layout.
             version: 1,
             round_floor_ms: 0,
+            former_databases: BTreeSet::new(),
         }
     }
 }

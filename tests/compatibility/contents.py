@@ -16,7 +16,7 @@ BUCKETS = {
     "tags": {"type": "set"},
     "hits": {"type": "counter"},
     "bookings": {"linearizable": True},
-    "redis": {"linearizable": True},
+    "redis": {"linearizable": True, "redis_database": 0},
 }
 
 

@@ -18,7 +18,6 @@ from machines import PATIENCE, PROGRAM, eventually
 pytestmark = pytest.mark.xdist_group("bucket_limits")
 
 SETTINGS = {"node.shards": 2, "storage.reserve_bytes": 1 << 20, "listen.drain_ms": 0}
-SETTINGS |= {"redis.databases": "small,slow,listed"}
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +79,7 @@ def test_the_commands_of_the_guide_run(nodes):
 
 
 def test_a_bucket_over_its_quota_refuses_puts_until_keys_are_deleted(nodes, client, redis):
-    small = client.create_bucket("small", linearizable=True, quota_bytes=100_000)
+    small = client.create_bucket("small", linearizable=True, quota_bytes=100_000, redis_database=0)
     until(lambda: redis("HSET hash a 1 b 2") == 2)
     small.put("large", bytes(300_000))
     until(lambda: is_over_quota(nodes, "small"))
@@ -106,7 +105,7 @@ def test_a_bucket_over_its_quota_refuses_puts_until_keys_are_deleted(nodes, clie
 
 
 def test_a_rate_limit_slows_only_its_own_bucket(nodes, client, redis):
-    slow = client.create_bucket("slow", conflict="lww", rate_limit=2)
+    slow = client.create_bucket("slow", conflict="lww", rate_limit=2, redis_database=1)
     keys = [f"key-{number}" for number in range(200)]
     with Client(nodes.endpoints[0], timeout=60, retries=0) as impatient:
         with pytest.raises(BatchError) as batch:
@@ -128,7 +127,8 @@ def test_a_rate_limit_slows_only_its_own_bucket(nodes, client, redis):
 
 
 def test_a_page_of_redis_keys_takes_one_token(nodes, client, redis):
-    client.create_bucket("listed", conflict="lww").put_many([PutItem(str(number), b"value") for number in range(100)])
+    listed = client.create_bucket("listed", conflict="lww", redis_database=2)
+    listed.put_many([PutItem(str(number), b"value") for number in range(100)])
     nodes.run("bucket", "update", "listed", "--rate-limit=5", "--timeout=60s")
     assert redis("SELECT 2") == "OK"
     until(lambda: redis("DBSIZE") == 100)

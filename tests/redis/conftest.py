@@ -12,11 +12,11 @@ os.environ.setdefault("CARTWHEEL", str(Path(__file__).resolve().parents[2] / "ta
 
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
-    """Database 1 is last-writer-wins, 2 has a change feed and may be flushed, and 3 keeps siblings."""
-    settings = {"redis.databases": "redis,cache,fed,default", "listen.drain_ms": 0}
+    """Database 1 is last-writer-wins, and 2 has a change feed and may be flushed."""
+    settings = {"listen.drain_ms": 0}
     with LocalCluster(tmp_path_factory.mktemp("cluster"), settings=settings) as cluster:
-        cluster.create_bucket("cache", "--conflict=lww")
-        cluster.create_bucket("fed", "--linearizable", "--feed")
+        cluster.create_bucket("cache", "--conflict=lww", "--redis-database=1")
+        cluster.create_bucket("fed", "--linearizable", "--feed", "--redis-database=2")
         for node in (1, 2, 3):
             with contextlib.closing(Connection(port_of(cluster, node))) as connection:
                 eventually(lambda: connection("SET ready 1") == "OK")

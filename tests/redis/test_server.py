@@ -23,7 +23,7 @@ def codes(connection, *commands):
 def strict_node(tmp_path_factory):
     settings = {"listen.redis": "", "redis.multi_key_writes": "false", "listen.drain_ms": 0}
     with LocalCluster(tmp_path_factory.mktemp("strict"), nodes=1, tls=True, settings=settings) as node:
-        node.create_bucket("redis", "--linearizable")
+        node.create_bucket("redis", "--linearizable", "--redis-database=0")
         for user, role, bucket in (("default", "write", "redis"), ("ada", "read", "redis"), ("bob", "read", "default")):
             node.run("user", "add", user, f"--role={role}", f"--bucket={bucket}", stdin=PASSWORD)
         yield node
@@ -75,7 +75,6 @@ def test_a_last_writer_wins_database_refuses_to_read_and_then_write(connect):
     assert other("GET page") == b"1" and 500 < other("TTL page") <= 600
     assert (other("DEL page"), client("GET page")) == (1, NIL)
     assert client("SET page 1") == other("SET page 2 PXAT 1") == "OK" and client("GET page") == NIL
-    assert "siblings" in connect(database=3)("GET page")
 
 
 def test_a_last_writer_wins_database_expires_a_key_that_its_transaction_has_set(connect):

@@ -5,7 +5,9 @@ use std::thread::available_parallelism;
 
 use cartwheel::bucket::{BucketDurability, ValueType};
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::{BucketEdit, Condition, Expiry, JobChange, Operation, StagedChange, UserEdit};
+use cartwheel::message::client::{
+    BucketEdit, Condition, DatabaseEdit, Expiry, JobChange, Operation, StagedChange, UserEdit,
+};
 use cartwheel::message::{Sender, TABLE};
 use cartwheel::version::ConflictRule;
 use cartwheel_simulation::campaign::{campaign, simulation, simulation_with};
@@ -103,6 +105,7 @@ fn unsent(sent: &BTreeMap<String, bool>) -> BTreeSet<String> {
         variants::<Operation>("Put.operation"),
         variants::<Expiry>("Put.expiry"),
         variants::<BucketEdit>("BucketChange.change"),
+        variants::<DatabaseEdit>("BucketChange.change.Update.redis_database"),
         variants::<StagedChange>("LayoutStage.change"),
         variants::<MemberState>("MemberChange.state"),
         variants::<UserEdit>("UserChange.change"),

@@ -261,7 +261,7 @@ def workloads(endpoints: list[str], keys: int, protocols: dict[str, Callable[[],
         "ordered": {"ordered": True, "ttl": "30d"},
         "buffered": {"durability": "buffered", "dw": 2},
     }
-    bucket("redis", linearizable=True)
+    bucket("redis", linearizable=True, redis_database=0)
     return [
         *(Values(name, Native(bucket(name, strict=True, **policy)), keys) for name, policy in policies.items()),
         *(Values(f"registers-{name}", connect(), keys) for name, connect in protocols.items()),

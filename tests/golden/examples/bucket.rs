@@ -4,7 +4,7 @@ use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
-    HotKey, HotKeys, HotKeysDescription,
+    DatabaseEdit, HotKey, HotKeys, HotKeysDescription,
 };
 use cartwheel::quorum::QuorumKind;
 use cartwheel::version::ConflictRule;
@@ -62,6 +62,7 @@ fn update() -> BucketUpdate {
         feed_retention_ms: Some(86_400_000),
         quota_bytes: Some(1 << 30),
         rate_limit: Some(500),
+        redis_database: Some(DatabaseEdit::Set(2)),
     }
 }
 
@@ -95,7 +96,7 @@ fn carts() -> Bucket {
 }
 
 fn linearizable() -> Bucket {
-    Bucket { name: "names".to_owned(), conflict: ConflictRule::Linearizable, ..default() }
+    Bucket { name: "names".to_owned(), conflict: ConflictRule::Linearizable, redis_database: Some(1), ..default() }
 }
 
 fn locks() -> Bucket {

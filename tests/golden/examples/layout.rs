@@ -198,6 +198,7 @@ fn epoch() -> Epoch {
         candidates: vec![Candidate { node: NodeId(1), capacity: 1, zone: "rack-1".to_owned() }],
         history: vec![record()],
         metadata: Metadata {
+            former_databases: [2].into(),
             ended_feeds: vec![(cartwheel::key::BucketId(7), 1)],
             was_restored: false,
             round_floor_ms: 1_800_000_000_500,

@@ -18,14 +18,14 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
-    ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters, CountersDescription, Delete,
-    DeleteBatch, Deleted, ErrorKind, Explain, ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus, Founding,
-    FoundingDescription, Get, GetBatch, Got, Grant, Hints, HintsDescription, HintsForOwner, JobChange, JobDescription,
-    JobKind, JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
-    LayoutStage, List, Listed, Locate, Located, Login, MemberChange, MemberDescription, MemberShare, Outcomes,
-    PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, RebuildStatus, Repair,
-    RepairDescription, RepairNow, RequestError, Ring, RingDescription, Role, Scan, Scanned, ShardStatus, Sibling,
-    SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
+    ClockStatus, Cluster, ClusterDescription, ClusterMember, Condition, Counters, CountersDescription, DatabaseEdit,
+    Delete, DeleteBatch, Deleted, ErrorKind, Explain, ExplainEvent, ExplainStep, ExtensionState, ExtensionStatus,
+    Founding, FoundingDescription, Get, GetBatch, Got, Grant, Hints, HintsDescription, HintsForOwner, JobChange,
+    JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription, LayoutCancel, LayoutCommit, LayoutHistory,
+    LayoutPlan, LayoutStage, List, Listed, Locate, Located, Login, MemberChange, MemberDescription, MemberShare,
+    Outcomes, PeerRepair, PeerStatus, PlanWarning, PlannedLayout, Put, PutBatch, PutDone, QuorumOptions, RebuildStatus,
+    Repair, RepairDescription, RepairNow, RequestError, Ring, RingDescription, Role, Scan, Scanned, ShardStatus,
+    Sibling, SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::client::{
@@ -203,6 +203,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         Role,
         UserEdit,
         BucketEdit,
+        DatabaseEdit,
         Condition,
         Expiry,
         EventKind,

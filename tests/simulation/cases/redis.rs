@@ -1,6 +1,9 @@
 //! The Redis port under faults that the checkers of the mix don't judge.
 
-use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, REDIS_PORT, Simulation, millis, secs};
+use std::collections::BTreeSet;
+
+use cartwheel_client::{BucketPolicy, BucketUpdate, ConflictRule, DatabaseEdit};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, REDIS_PORT, Simulation, links, millis, secs};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -23,6 +26,54 @@ pub fn without_agreeing_clocks(seed: u64) -> Simulation {
         .at(secs(7), Fault::Restart(vec![1, 2, 3]))
         .at(secs(25), Fault::Machine(2, MachineFault::SetClockRight))
         .at(secs(25), Fault::Machine(3, MachineFault::SetClockRight))
+}
+
+/// The database 1 passes to another bucket while node 3 is cut off. With one owner a key, node 3 goes on serving its keys.
+pub fn database_of_another_bucket(seed: u64) -> Simulation {
+    let away = links(&[3], &[1, 2]);
+    simulation(seed, "a Redis database that passes to another bucket")
+        .client("alice", |cluster| async move {
+            let recorded = cluster.client_of([1], 4).await;
+            let client = recorded.unrecorded();
+            let renumber = |name, edit| {
+                client.update_bucket(name, BucketUpdate { redis_database: Some(edit), ..BucketUpdate::default() })
+            };
+            cluster.until(secs(3)).await;
+            for (name, redis_database) in [("old", Some(1)), ("new", None)] {
+                let policy = BucketPolicy {
+                    name: name.to_owned(),
+                    conflict: ConflictRule::Linearizable,
+                    redis_database,
+                    ..BucketPolicy::default_bucket(1)
+                };
+                client.create_bucket(policy).await?;
+            }
+            expect(&cluster, 3, &["SELECT 1", "SET mark 1"], &["+OK", "+OK"]).await?;
+            cluster.until(secs(7)).await;
+            renumber("old", DatabaseEdit::Remove).await?;
+            let early = renumber("new", DatabaseEdit::Set(1)).await;
+            let at_stale_node = locks_won(&cluster, 3).await?;
+            let twice = &at_stale_node & &locks_won(&cluster, 1).await?;
+            if at_stale_node.is_empty() || !twice.is_empty() {
+                return Err(format!("node 3 has granted the locks {at_stale_node:?}, and node 1 too {twice:?}").into());
+            }
+            if !early.as_ref().is_err_and(|error| error.to_string().contains("node-3 did not reply")) {
+                return Err(format!("the number was not refused for node 3: {early:?}").into());
+            }
+            cluster.until(secs(28)).await;
+            renumber("new", DatabaseEdit::Set(1)).await?;
+            expect(&cluster, 3, &["SELECT 1", "SET mark 2 NX"], &["+OK", "+OK"]).await?;
+            expect(&cluster, 2, &["SELECT 1", "INCR mark"], &["+OK", ":3"]).await
+        })
+        .at(secs(6), Fault::Cut(away.clone()))
+        .at(secs(20), Fault::Mend(away))
+}
+
+/// Asks a node for 30 locks of the database 1, and returns the numbers of the locks that it grants.
+async fn locks_won(cluster: &Cluster, node: u64) -> std::io::Result<BTreeSet<usize>> {
+    let locks: Vec<String> = (0..30).map(|lock| format!("SET lock-{lock} {node} NX")).collect();
+    let replies = cluster.redis(node, &["SELECT 1", &locks.join("\r\n")]).await?;
+    Ok(replies.iter().skip(1).enumerate().filter(|(_, reply)| *reply == "+OK").map(|(lock, _)| lock).collect())
 }
 
 fn simulation(seed: u64, name: &str) -> Simulation {

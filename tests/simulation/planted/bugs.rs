@@ -44,6 +44,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::ExpireInSilence, Only(&[Feeds, Cache, Expiry])),
     (PlantedBug::RunRepeatedCommands, Showing("NotLinearizable", &[Registers, Redis, Fault(Hold), Fault(Break)])),
     (PlantedBug::DemandTimeForAllCommands, In(cases::redis::without_agreeing_clocks)),
+    (PlantedBug::ReuseDatabaseAtOnce, In(cases::redis::database_of_another_bucket)),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
     (PlantedBug::ReportLocalTotal, Only(&[Counters, Fault(Hold)])),
     (PlantedBug::ReplaceWithoutContext, Only(&[Files, Http])),

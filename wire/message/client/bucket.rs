@@ -72,6 +72,16 @@ pub struct BucketUpdate {
     pub feed_retention_ms: Option<u64>,
     pub quota_bytes: Option<u64>,
     pub rate_limit: Option<u32>,
+    pub redis_database: Option<DatabaseEdit>,
+}
+
+/// A change of the number by which Redis clients select a bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum DatabaseEdit {
+    /// No other bucket may have the number. If a bucket has had the number before, every node must be up.
+    Set(u8),
+    Remove,
 }
 
 impl BucketUpdate {
@@ -92,6 +102,11 @@ impl BucketUpdate {
             feed_retention_ms: self.feed_retention_ms.unwrap_or(bucket.feed_retention_ms),
             quota_bytes: self.quota_bytes.unwrap_or(bucket.quota_bytes),
             rate_limit: self.rate_limit.unwrap_or(bucket.rate_limit),
+            redis_database: match self.redis_database {
+                Some(DatabaseEdit::Set(number)) => Some(number),
+                Some(DatabaseEdit::Remove) => None,
+                None => bucket.redis_database,
+            },
             ..bucket.clone()
         }
         .resolved()

@@ -20,6 +20,7 @@ pub use backup::{BackupEnd, ExportedMetadata, ExportedUser, MetadataExport, Reco
 pub use backup::{SliceLeaves, SlicePage, SliceRead, SliceSums, SliceWrite, SliceWritten};
 pub use bucket::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
+    DatabaseEdit,
 };
 pub use cluster::{
     Cluster, ClusterDescription, ClusterMember, ClusterUpgrade, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,

@@ -154,3 +154,5 @@ class BucketOptions(TypedDict, total=False):
     """The estimated size of one copy above which puts that add data raise `QuotaExceeded`; 0 for no quota."""
     rate_limit: int
     """The most requests per second at each node; 0 for no limit."""
+    redis_database: int
+    """The number, from 0 to 255, by which Redis clients select a linearizable or `lww` bucket."""
