@@ -76,6 +76,8 @@ pub struct StatusAdmin {
     /// False while the node starts or drains.
     pub is_serving: Box<dyn Fn() -> bool + Send + Sync>,
     pub tls: Option<Arc<Tls>>,
+    /// The settings that must be equal on all nodes.
+    pub shared_settings: Vec<(String, String)>,
 }
 
 impl StatusAdmin {
@@ -116,6 +118,7 @@ impl StatusAdmin {
             over_quota: self.over_quota(),
             has_bad_configuration: self.host.has_bad_configuration(),
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
+            shared_settings: self.shared_settings.clone(),
         }
     }
 

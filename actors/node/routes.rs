@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cartwheel::counters::OutcomeCounters;
+use cartwheel::health::shared_settings;
 use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
 use cartwheel::message::replica::HintPull;
 use cartwheel::message::{Path, TABLE};
@@ -154,6 +155,7 @@ impl Routes<'_> {
             watches: Arc::clone(&watches.outcomes),
             is_serving: Box::new(move || drain.is_serving()),
             tls: self.options.runtime.tls.clone(),
+            shared_settings: shared_settings(&self.options.config),
             rebuild: Arc::clone(&self.background.rebuild),
             scrubbed: self.background.published.scrubbed.clone(),
             slice_clock_origins: self.background.published.slice_clock_origins.clone(),

@@ -48,6 +48,8 @@ pub enum Cause {
     DiskPressure { node: NodeId, disk: DiskUsage },
     /// The clock of a node is off by more than the limit.
     ClockOff { node: NodeId, clock: ClockStatus },
+    /// A setting that must be equal on all nodes has several values, here with the nodes of each.
+    SettingDiffers { setting: String, values: BTreeMap<String, Vec<NodeId>> },
     /// An operator has paused a background job. The job stays paused across restarts.
     JobPaused { job: &'static str },
     /// A node's certificate or CA has expired, so new connections to the node fail.
@@ -110,6 +112,7 @@ impl Cause {
                 let side = if is_ahead { "ahead" } else { "behind" };
                 format!("the clock of {node} is {offset_ms} ms {side}, over the limit of {limit_ms} ms")
             }
+            Self::SettingDiffers { setting, values } => format!("the setting {setting} differs: {}", by_node(values)),
             Self::JobPaused { job } => format!("the background job {job} is paused on all nodes"),
             Self::CertificateExpired { node } => {
                 format!("the certificate or the CA of {node} has expired")
@@ -120,10 +123,7 @@ impl Cause {
             Self::ExtensionStalled { node, extension, cause } => {
                 format!("extension {extension} of {node} makes no progress in its feed: {cause}")
             }
-            Self::MixedVersions { versions } => {
-                let versions = versions.iter().map(|(version, nodes)| format!("{version} on {}", listed(nodes)));
-                format!("the nodes run mixed versions: {}", Vec::from_iter(versions).join("; "))
-            }
+            Self::MixedVersions { versions } => format!("the nodes run mixed versions: {}", by_node(versions)),
             Self::UpgradePending { active, newest } => {
                 format!("cluster version {active} is active, and upgraded nodes speak version {newest}")
             }
@@ -155,6 +155,9 @@ impl Cause {
             Self::Rebuilding { .. } => "Keep the other owners running, and wait: `cartwheel jobs` shows the time left.",
             Self::DiskPressure { .. } => "Free or add disk space, delete keys, or let another node join.",
             Self::ClockOff { .. } => "Correct the node's clock (NTP): until then it refuses last-writer-wins writes.",
+            Self::SettingDiffers { .. } => {
+                "Give all nodes the same value, and restart the changed nodes one at a time."
+            }
             Self::JobPaused { .. } => "Run `cartwheel jobs resume KIND` once the pause has served its purpose.",
             Self::CertificateExpired { .. } => "Renew the certificate with `cartwheel cert node`, or replace the CA.",
             Self::WouldNotStart { .. } => "Correct the files: `cartwheel check-config` on that node names the fault.",
@@ -180,6 +183,11 @@ fn disk_message(node: NodeId, disk: &DiskUsage) -> String {
     let refused = if disk.pressure() < DiskPressure::Full { "transfers and hints" } else { "puts" };
     let (free, reserve) = (disk.free_bytes >> 20, disk.reserve_bytes >> 20);
     format!("{node} refuses {refused}: {free} MiB of disk are free, with a reserve of {reserve} MiB")
+}
+
+fn by_node(values: &BTreeMap<String, Vec<NodeId>>) -> String {
+    let values = values.iter().map(|(value, nodes)| format!("{value} on {}", listed(nodes)));
+    Vec::from_iter(values).join("; ")
 }
 
 fn listed(nodes: &[NodeId]) -> String {

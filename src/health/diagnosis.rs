@@ -26,6 +26,7 @@ pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {
     if up < required {
         causes.push(Cause::NoMajority { up, required });
     }
+    causes.extend(super::settings::differences(seen.statuses));
     let paused = seen.cluster.paused_jobs.iter();
     causes.extend(paused.map(|kind| Cause::JobPaused { job: kind.name() }));
     causes

@@ -6,6 +6,7 @@
 mod cause;
 mod diagnosis;
 mod observations;
+mod settings;
 
 use std::fmt;
 
@@ -19,6 +20,7 @@ use observations::is_cut_off;
 pub use cause::Cause;
 pub use diagnosis::BLOCKED_MS;
 pub use observations::Observations;
+pub use settings::shared_settings;
 pub use stop::StopVerdict;
 
 /// The state of a cluster in one word.

@@ -131,6 +131,7 @@ fn status(node: u64) -> StatusDescription {
         has_bad_configuration: false,
         over_quota: Vec::new(),
         tls: None,
+        shared_settings: Vec::new(),
     }
 }
 

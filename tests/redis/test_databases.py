@@ -83,7 +83,7 @@ def test_a_reader_creates_no_bucket_and_the_admin_of_one_bucket_takes_no_number(
         eventually(lambda: client(f"AUTH ada {PASSWORD}") == "OK")
         refused, read = client.pipeline("SET k 1", "GET k")
         assert (refused.code, read) == ("NOPERM", NIL)
-        with Client(node.endpoints, tls=Tls(authority), user="ada", password=PASSWORD, timeout=60) as ada:
+        with Client(node.endpoints, tls=Tls.from_files(authority), user="ada", password=PASSWORD, timeout=60) as ada:
             with pytest.raises(Forbidden):
                 ada.create_bucket("own", linearizable=True, redis_database=0)
             ada.create_bucket("own", linearizable=True)

@@ -53,6 +53,9 @@ pub struct StatusDescription {
     pub over_quota: Vec<String>,
     /// `None` without TLS.
     pub tls: Option<TlsStatus>,
+    /// The settings that must be equal on all nodes, each with its name and value. Secrets appear only as digests.
+    #[serde(default)]
+    pub shared_settings: Vec<(String, String)>,
 }
 
 /// The state of a node's TLS files.
