@@ -25,6 +25,8 @@ pub enum Feature {
     Registers,
     /// Readers keep copies of buckets by their change feeds.
     Feeds,
+    /// After all client writes, one node is down and another restarts; the watched cluster must stop writing.
+    Idle,
     /// Times to live, of writes and of buckets.
     Expiry,
     /// Conditional writes.
@@ -131,7 +133,7 @@ impl Feature {
     pub fn all() -> impl Iterator<Item = Self> {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
-        drawn.chain([Recovery]).chain(ALONE).chain(faults.map(Fault))
+        drawn.chain([Recovery, Idle]).chain(ALONE).chain(faults.map(Fault))
     }
 }
 
@@ -166,6 +168,9 @@ impl Features {
             if !is_alone && Dice::new(seed, &format!("{kind:?}")).below(100) < *chance {
                 own.0.insert(Fault(*kind));
             }
+        }
+        if Dice::new(seed, "idle").one_in(2) {
+            own.0.insert(Idle);
         }
         own.resolve();
         own
@@ -235,6 +240,7 @@ impl Features {
         for (feature, needed) in [
             (Conditions, Files),
             (Redis, Registers),
+            (Idle, Feeds),
             (Cancel, LayoutChanges),
             (Zones, LayoutChanges),
             (Generations, TombstoneGc),

@@ -357,6 +357,12 @@ planted_bugs! {
     KeepCursorAfterTruncate,
     /// An expiry enters no change log.
     ExpireInSilence,
+    /// The rewrite of a register's version enters the change log as a change.
+    ReportRewrites,
+    /// A store without a fence has no tentative votes, so each get writes its register again.
+    RewriteUntilFenced,
+    /// Both of the last two: the get of an event causes the next event.
+    LetAWatchFeedItself,
     /// A repeat of Redis commands runs them again if their replies do not fit a dedup entry.
     RunRepeatedCommands,
     /// Every Redis command that writes needs a verified time.

@@ -123,6 +123,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "an event of a write",
     "an event of an expiry",
     "a watch that had to read all again",
+    "a watched cluster that stopped writing",
     "a Redis command",
     "a linearizable get",
     "a linearizable write",

@@ -12,6 +12,7 @@ use futures::TryStreamExt;
 use futures::future::join_all;
 
 use super::cluster::{ClientResult, Cluster};
+use super::idle::check_idle_cluster;
 use super::typed_worker::TypedLoad;
 use crate::dice::Dice;
 use crate::faults::FaultKind;
@@ -20,7 +21,7 @@ use crate::history::{BucketCopy, Command};
 use crate::time::{millis, secs};
 
 /// A bucket whose keys get few writes each, so that no later event hides a lost one.
-const WATCHED: &str = "watched";
+pub(super) const WATCHED: &str = "watched";
 
 /// Short enough for tombstone GC to end within a run.
 const RETENTION: Duration = secs(60);
@@ -57,6 +58,9 @@ pub async fn keep_copies(cluster: Cluster, features: Features, TypedLoad(load): 
         write(&cluster, load.until, load.short_ttl).await;
         while !cluster.progress.is_one_at_work() {
             cluster.sleep(millis(200)).await;
+        }
+        if features.has(Feature::Idle) {
+            check_idle_cluster(&cluster).await;
         }
     };
     tokio::select! {

@@ -7,6 +7,7 @@ mod cluster;
 mod copies;
 mod final_reads;
 mod http_client;
+mod idle;
 mod incarnations;
 mod journal;
 mod layout_commands;

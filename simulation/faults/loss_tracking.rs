@@ -98,6 +98,7 @@ impl FaultInjector {
     pub fn note_versions(&mut self, now: Duration) {
         for (owner, disk) in (1..).zip(&self.disks) {
             for Submitted { at, key, record } in disk.store.take_submitted() {
+                self.history.borrow_mut().records_written += 1;
                 let Ok(stored) = StoredKey::parse(key) else {
                     continue;
                 };

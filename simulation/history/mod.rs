@@ -129,6 +129,8 @@ pub struct History {
     pub faults: BTreeMap<&'static str, u64>,
     /// By key and context, the values that it is known to cover.
     pub(crate) contexts: BTreeMap<(BucketKey, Vec<u8>), BTreeSet<String>>,
+    /// How many records all stores were given.
+    pub(crate) records_written: u64,
     /// How many operations were begun.
     pub(crate) begun: u64,
     /// How many clients were made.

@@ -173,6 +173,14 @@ impl Register {
     }
 }
 
+/// The version of a verified record's value, or 0 without a value; `None` if the record is not that of a register.
+pub(crate) fn version_of(record: &Bytes) -> Option<u64> {
+    if Ballot::of(record) == Ballot::NONE {
+        return None;
+    }
+    Some(Register::of(&Record::decode_unchecked(record).ok()?)?.version)
+}
+
 /// Applies the operations of a batch, which take the ballots after `before`. Returns one outcome for each.
 pub(crate) fn apply(
     register: &mut Register,

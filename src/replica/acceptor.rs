@@ -14,7 +14,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise};
 use crate::node::NodeId;
 use crate::register::{
-    self, Ballot, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
+    self, Ballot, FencePurpose, Fenced, Mark, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
 };
 use crate::ring::Ring;
 use crate::store::SliceId;
@@ -163,8 +163,15 @@ impl<A: Clone> Replica<A> {
         let ballot = found.ballot();
         let is_vote = found.is_vote() && self.promises().counts_vote(slice, ballot)
             || failpoints::is_planted(PlantedBug::CountCopiesAsVotes);
+        let mark = if is_vote {
+            Mark::Vote
+        } else if self.promises().is_tentative_vote(slice, ballot) {
+            Mark::TentativeVote
+        } else {
+            Mark::Copy
+        };
         let record = found.record().filter(|_| known.is_some_and(|known| ballot > known)).cloned().unwrap_or_default();
-        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, is_vote, record }
+        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, mark, record }
     }
 
     fn accept(
@@ -256,7 +263,8 @@ impl<A: Clone> Replica<A> {
         self.policy
             .pruning
             .settle(&command.key, base.as_ref(), &mut record, |slice, dot| clocks.is_at_watermark(slice, dot));
-        let record = self.pipeline.log(command, found.record(), Record::with_vote(record.encode(), true), effects);
+        let record = self.pipeline.with_dot_of_base(command, base.as_ref(), Record::with_vote(record.encode(), true));
+        let record = self.pipeline.log(command, found.record(), record, effects);
         effects.push(reply(Proposed::Written(record.clone(), outcomes)));
         self.vote(command, found, record, ballot, effects);
         self.pipeline.clocks.minted(dot);

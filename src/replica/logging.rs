@@ -7,10 +7,23 @@ use super::pipeline::Pipeline;
 use crate::failpoints::{self, PlantedBug};
 use crate::feed::block::Arrival;
 use crate::message::register::AcceptorRequest;
+use crate::register::version_of;
 use crate::store::Durability;
 use crate::version::{FeedDot, Record};
 
 impl<A: Clone> Pipeline<A> {
+    /// Gives a proposed register the feed dot of the record that it builds on, if both have the same version.
+    pub(super) fn with_dot_of_base(&self, command: &Command<A>, base: Option<&Bytes>, record: Bytes) -> Bytes {
+        if self.feed.logs(&command.key)
+            && !reports_rewrites()
+            && let Some(base) = base
+            && version_of(base) == version_of(&record)
+        {
+            return Record::with_feed_dot(record, Record::feed_dot(base));
+        }
+        record
+    }
+
     /// Logs a record that is about to replace `before`, and returns the record with its feed dot. The caller must store
     /// the record next.
     pub(super) fn log(
@@ -23,14 +36,16 @@ impl<A: Clone> Pipeline<A> {
         if !self.feed.logs(&command.key) {
             return record;
         }
-        if let Some(before) = before.filter(|before| has_same_state(before, &record)) {
+        let arrival = arrival_of(&command.action, &record);
+        if let Some(before) = before
+            && (has_same_state(before, &record) || is_rewrite(before, &record, arrival))
+        {
             return Record::with_feed_dot(record, Record::feed_dot(before));
         }
         if command.stands_in_for.is_some() {
             // No strict get sees a fallback's record, so the owners log it as their own when they get it.
             return Record::with_feed_dot(record, Some(FeedDot::UNLOGGED));
         }
-        let arrival = arrival_of(&command.action, &record);
         if matches!(command.action, Action::Expire { .. }) && failpoints::is_planted(PlantedBug::ExpireInSilence) {
             return record;
         }
@@ -49,12 +64,30 @@ fn has_same_state(one: &Bytes, other: &Bytes) -> bool {
         && Record::first_expiry_of(one) == Record::first_expiry_of(other)
 }
 
+/// Whether a register has only got a new ballot or new dedup entries.
+fn is_rewrite(before: &Bytes, record: &Bytes, arrival: Arrival) -> bool {
+    if reports_rewrites() {
+        return false;
+    }
+    match version_of(record) {
+        None => false,
+        // All tombstones have the version 0, and this store may have missed a value between two of them.
+        Some(0) => arrival.dot().is_some() && arrival.dot() == Record::feed_dot(before),
+        version => version == version_of(before),
+    }
+}
+
+fn reports_rewrites() -> bool {
+    failpoints::is_planted(PlantedBug::ReportRewrites) || failpoints::is_planted(PlantedBug::LetAWatchFeedItself)
+}
+
 /// A record keeps the feed dot of an incoming record only if both have the same state.
 fn arrival_of(action: &Action, record: &Bytes) -> Arrival {
     let (incoming, is_pulled) = match action {
         Action::Merge(incoming) | Action::WriteBack(incoming) | Action::Repair(incoming) => (incoming, false),
         Action::Acceptor(_, AcceptorRequest::Accept(incoming, _)) => (incoming, false),
         Action::Exchange(pulled) => (&pulled.record, true),
+        Action::Propose(..) => (record, false),
         _ => return Arrival::Own,
     };
     match Record::feed_dot(incoming) {

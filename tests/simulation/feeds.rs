@@ -42,3 +42,13 @@ fn a_watch_from_now_gets_the_write_of_a_node_that_knew_no_feed() {
 fn the_expiry_of_a_lease_is_reported_within_seconds_after_a_restart() {
     assert_clean(feeds::lease_expires_after_a_restart);
 }
+
+#[test]
+fn a_get_that_writes_its_register_again_causes_no_event() {
+    assert_clean(feeds::rewrite_of_copies);
+}
+
+#[test]
+fn a_vote_that_a_rewrite_chooses_is_reported_without_the_log_of_its_proposer() {
+    assert_clean(feeds::vote_chosen_by_a_rewrite);
+}

@@ -69,7 +69,7 @@ fn replies() -> [AcceptorReply; 5] {
         AcceptorReply::Holds {
             standing: Standing::Unrecovered,
             ballot: Ballot(4),
-            is_vote: true,
+            mark: cartwheel::register::Mark::Vote,
             record: "record".into(),
         },
         AcceptorReply::Refused(Round(10)),

@@ -9,6 +9,7 @@ use cartwheel_client::{
     RequestError, Watch,
 };
 use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};
+use futures::future::join_all;
 
 async fn client_of(cluster: &Cluster, nodes: &[u64]) -> Client {
     cluster.client_of(nodes.iter().copied(), 4).await.unrecorded().clone()
@@ -247,4 +248,72 @@ pub fn lease_expires_after_a_restart(seed: u64) -> Simulation {
     };
     let simulation = Simulation::from_seed(seed).client("reader", reader);
     simulation.at(secs(6), Fault::Crash(vec![1, 2, 3])).at(secs(7), Fault::Restart(vec![1, 2, 3]))
+}
+
+/// A linearizable bucket with the keys 0 to 19, and a watch that has read them all.
+async fn watched_registers(cluster: &Cluster, client: &Client) -> Result<Watch, Error> {
+    cluster.until(secs(3)).await;
+    let policy = BucketPolicy {
+        name: "locks".into(),
+        conflict: ConflictRule::Linearizable,
+        feed_retention_ms: 600_000,
+        ..BucketPolicy::default_bucket(3)
+    };
+    client.create_bucket(policy).await?;
+    cluster.until(secs(5)).await;
+    for key in 0..20 {
+        client.bucket("locks").put(key.to_string(), "old").await?;
+    }
+    let mut watch = client.bucket("locks").watch().heartbeat(Duration::ZERO);
+    assert_eq!(events(&mut watch).await?.len(), 20);
+    Ok(watch)
+}
+
+/// Node 3 is rebuilt, so it has only copies. Once node 2 is down, the first get of each key writes the key again.
+pub fn rewrite_of_copies(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1]).await;
+        let mut watch = watched_registers(&cluster, &client).await?;
+        client.bucket("locks").delete("0").await?;
+        expect(&cluster, &mut watch, &["delete 0"]).await;
+        cluster.until(secs(17)).await;
+        for key in 0..20 {
+            client.bucket("locks").get(key.to_string()).await?;
+        }
+        expect(&cluster, &mut watch, &[]).await;
+        Ok(())
+    };
+    let simulation = with_fast_gc(seed).client("reader", reader);
+    simulation.at(secs(8), Fault::Wipe(3)).at(secs(9), Fault::Restart(vec![3])).at(secs(16), Fault::Kill(vec![2]))
+}
+
+/// Node 1 alone votes for new values, rewrites choose them later, and the reader never reads the log of node 1 again.
+pub fn vote_chosen_by_a_rewrite(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let minority = client_of(&cluster, &[1]).await.bucket("locks");
+        let majority = client_of(&cluster, &[2]).await;
+        let mut watch = watched_registers(&cluster, &majority).await?;
+        cluster.until(secs(8) + millis(10)).await;
+        join_all((0..20).map(|key| minority.put(key.to_string(), "new").timeout(millis(500)).into_future())).await;
+        expect(&cluster, &mut watch, &[]).await;
+        cluster.until(secs(24)).await;
+        let mut chosen = Vec::new();
+        for key in 0..20 {
+            if minority.get(key.to_string()).await?.values[0].bytes == "new" {
+                chosen.push(format!("put {key}"));
+            }
+        }
+        chosen.sort();
+        cluster.until(secs(30)).await;
+        assert!(!chosen.is_empty());
+        assert_eq!(events(&mut watch).await?, chosen);
+        Ok(())
+    };
+    with_fast_gc(seed)
+        .client("reader", reader)
+        .at(secs(8), Fault::partition(&[1], &[2, 3]))
+        .at(secs(18), Fault::Kill(vec![3]))
+        .at(secs(19), Fault::Mend(links(&[1], &[2, 3])))
+        .at(secs(27), Fault::Kill(vec![1]))
+        .at(secs(27), Fault::Restart(vec![3]))
 }
