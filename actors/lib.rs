@@ -17,6 +17,7 @@
 //!   ├── trim             trims the change log                 a pass, begun again
 //!   ├── bucket sizes     estimates for quotas and metrics     an estimate, repeated at once
 //!   ├── tails            follows change logs for watches      the cached entries
+//!   ├── log ends         inherits the ends of change logs     its calls, repeated at once
 //!   ├── anti-entropy     repair between owners                an exchange, repeated later
 //!   ├── gc               the GC watermark; purges tombstones  a round, begun again
 //!   ├── scrub            checksums; finds tombstones          its position in the store

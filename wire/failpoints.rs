@@ -363,6 +363,16 @@ planted_bugs! {
     RewriteUntilFenced,
     /// Both of the last two: the get of an event causes the next event.
     LetAWatchFeedItself,
+    /// A cursor needs no proof for a change log whose store no member has.
+    TrustUnknownLogs,
+    /// The witnesses of a cursor are only the positions that it has read, although its events may be newer.
+    WitnessTheReadPositions,
+    /// A new store does not learn the ends of its peers' change logs.
+    InheritNoLogEnds,
+    /// A longer retention makes cursors valid again whose tombstones are purged.
+    TrustARaisedRetention,
+    /// A feed that is turned on again after a rollback has the id of the feed that was undone.
+    ReuseFeedId,
     /// A repeat of Redis commands runs them again if their replies do not fit a dedup entry.
     RunRepeatedCommands,
     /// Every Redis command that writes needs a verified time.

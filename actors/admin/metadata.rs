@@ -146,7 +146,8 @@ impl MetadataAdmin {
         self.refresh("changes of buckets").await?;
         let next = |ring: &Ring| {
             let id = id.map_or_else(|| ring.bucket(&name).map(|bucket| bucket.id), Ok)?;
-            ring.with_changed_bucket(&name, id, change, &mut *self.layouts.entropy.fork())
+            let now = self.layouts.cluster_clock.feed_time();
+            ring.with_changed_bucket(&name, id, change, now, &mut *self.layouts.entropy.fork())
         };
         let ring = self.revise(wait, |ring| ring.with_command(command, || next(ring))).await?;
         if id.is_none() && change != BucketEdit::Delete && ring.bucket(&name).is_err() {

@@ -47,7 +47,7 @@ async fn pass(node: &NodeContext) -> Result<(), RequestError> {
             break;
         };
         let (tried, bytes) = (batch.len() as u32, batch.bytes() as u64);
-        node.shards.write_entries(batch).await;
+        node.shards.write_entries(batch).await?;
         node.barrier().await?;
         let outcome = Delivered { tried, delivered: tried };
         permit.finish(StepReport { outcome, bytes, delay_factor: 1, ..StepReport::default() });

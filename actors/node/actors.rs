@@ -16,6 +16,7 @@ use crate::background::{
 use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
 use crate::runtime::{Mailbox, RangeReader, SharedStats};
+use crate::server::feed::inherit_log_ends;
 use crate::shard::{CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers};
 
 impl NodeParts {
@@ -61,6 +62,7 @@ impl NodeParts {
         self.start_job("bucket sizes", estimate_sizes);
         let tails = Arc::clone(&self.tails);
         self.start_job("tails", move |node| Arc::clone(&tails).run(node));
+        self.start_job("log ends", inherit_log_ends);
         self.start_job("scrub", move |node| scrub(node, gc.clone()));
         Ok(())
     }

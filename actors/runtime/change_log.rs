@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::feed::{ChangeLog, SharedLog};
+use cartwheel::feed::{ChangeLog, InheritedEnds, SharedLog};
 use cartwheel::message::feed::FeedId;
 use cartwheel::node::IncarnationId;
 use cartwheel::store::{Family, ReplicaStore, StoreError};
 use tokio::sync::Notify;
 
+use super::metadata::read_metadata;
 use super::snapshot::Locked;
 
 /// A shard locks the log three times for a batch with blocks, and never for another batch.
@@ -17,6 +18,7 @@ pub struct NodeLog {
     advanced: Notify,
     /// The feeds for which all writes from before the feed are committed.
     pub settled: Locked<BTreeSet<FeedId>>,
+    pub inherited: Locked<InheritedEnds>,
 }
 
 impl NodeLog {
@@ -24,7 +26,10 @@ impl NodeLog {
         let (from, until) = ChangeLog::RANGE;
         let log = ChangeLog::load(&store.scan(Family::Meta, from, until, usize::MAX)?, incarnation);
         let log = log.ok_or_else(|| StoreError::malformed("checkpoint of the change log", "it is too short"))?;
-        Ok(Self { log: Locked::new(log), advanced: Notify::new(), settled: Locked::default() })
+        let inherited =
+            read_metadata(store, InheritedEnds::KEY, "inherited ends of change logs", InheritedEnds::parse)?;
+        let inherited = Locked::new(inherited.unwrap_or_default());
+        Ok(Self { log: Locked::new(log), advanced: Notify::new(), settled: Locked::default(), inherited })
     }
 
     pub fn read<T>(&self, read: impl FnOnce(&ChangeLog) -> T) -> T {

@@ -82,9 +82,10 @@ impl ShardDispatcher {
         Ok(all)
     }
 
-    /// Writes entries that belong to no record, unless the first replica is starting.
-    pub async fn write_entries(&self, entries: Batch) {
-        let _ = self.replicas[0].send(Run(Box::new(|at| at.machine.write_entries(entries, at.effects)))).await;
+    /// Writes entries that belong to no record. Fails while the first replica is starting.
+    pub async fn write_entries(&self, entries: Batch) -> Result<(), RequestError> {
+        let written = self.replicas[0].send(Run(Box::new(|at| at.machine.write_entries(entries, at.effects)))).await;
+        written.ok().flatten().ok_or(RequestError::Restarted { node: self.node })
     }
 
     /// Makes the replicas forget this node's origins of closed generations. A replica that is starting does so later.

@@ -17,7 +17,7 @@ use super::typed_worker::TypedLoad;
 use crate::dice::Dice;
 use crate::faults::FaultKind;
 use crate::feature::{Feature, Features};
-use crate::history::{BucketCopy, Command};
+use crate::history::{BucketCopy, Command, History};
 use crate::time::{millis, secs};
 
 /// A bucket whose keys get few writes each, so that no later event hides a lost one.
@@ -31,6 +31,12 @@ const KEY_INTERVAL_MS: u64 = 400;
 
 /// The keys of [`WATCHED`] that a watch with `from_now` follows.
 const FROM_NOW_PREFIX: &str = "c";
+
+/// How long the faults may keep a new store from its peers.
+const REBUILD_TIME: Duration = secs(10);
+
+/// How long a node may serve watches from the cached tail of a member that has lost power.
+const TAIL_LAG: Duration = secs(3);
 
 type Shared = Rc<RefCell<BucketCopy>>;
 
@@ -179,10 +185,21 @@ fn is_stale(cluster: &Cluster, copy: &BucketCopy, index: usize, cause: &str) -> 
     } else if cause.contains("from the future") {
         // A majority of three owners takes two nodes.
         history.rolled_back.values().filter(|at| **at >= share.asked).count() >= 2
+            || were_two_stores_lost_at_once(&history, share.caught_up)
     } else {
         let blames_age = cause.contains("the feed's retention is") || cause.contains("older than the change log");
         blames_age && (copy.has_wrong_clocks || cluster.now() > share.caught_up + RETENTION - secs(10))
     }
+}
+
+/// Whether a second store was lost so soon after a first one that the first may not have been rebuilt from it.
+/// The faults spare a copy of each recorded key, but not of each key that a reader has seen.
+fn were_two_stores_lost_at_once(history: &History, since: Duration) -> bool {
+    let rollbacks = history.rolled_back.iter().map(|(node, at)| (*at, *node));
+    let mut losses: Vec<_> = history.wipes.iter().copied().chain(rollbacks).collect();
+    losses.retain(|(at, _)| *at + TAIL_LAG >= since);
+    losses.sort();
+    losses.windows(2).any(|pair| pair[0].1 != pair[1].1 && pair[1].0 - pair[0].0 < REBUILD_TIME)
 }
 
 fn values(object: &Object) -> Vec<Bytes> {

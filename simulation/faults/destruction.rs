@@ -26,6 +26,7 @@ impl FaultInjector {
             self.track_unsynced_loss(node, sim.elapsed(), |fault_injector| {
                 fault_injector.disk(node).store.memory().wipe();
             });
+            self.history.borrow_mut().wipes.push((sim.elapsed(), node));
             self.history.borrow_mut().happened("a store that was wiped");
         }
         is_allowed

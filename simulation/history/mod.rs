@@ -94,6 +94,8 @@ pub struct History {
     pub rolled_back: BTreeMap<u64, Duration>,
     /// The time that the whole cluster has lost by going back to its snapshots.
     pub rollback: Option<Rollback>,
+    /// When each wipe of a store has happened, and at which node.
+    pub(crate) wipes: Vec<(Duration, u64)>,
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.

@@ -6,12 +6,13 @@ use crate::bucket::Bucket;
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
-use crate::layout::Epoch;
+use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX, DELETED_BUCKETS_MAX};
 use crate::message::client::{BucketEdit, JobsChange, RequestError};
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::time::WallTime;
+use crate::version::FeedTime;
 
 /// The least rise of the round floor. It is above the rounds since the last rise, if the clock has not passed that yet.
 const ROUND_FLOOR_STEP_MS: u64 = 50;
@@ -115,6 +116,7 @@ impl Ring {
         name: &str,
         id: BucketId,
         change: BucketEdit,
+        now: FeedTime,
         entropy: &mut dyn Entropy,
     ) -> Result<Option<Epoch>, RequestError> {
         self.check_not_restoring()?;
@@ -165,12 +167,7 @@ impl Ring {
                 metadata.deleted.drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
                 metadata.deleted.push(id);
             }
-            if next.as_ref().is_none_or(|next| next.id != id || bucket.has_feed() && !next.has_feed()) {
-                metadata.ended_feeds.retain(|(own, _)| *own != id);
-                metadata
-                    .ended_feeds
-                    .extend(next.iter().filter(|next| next.id == id).map(|_| (id, epoch.metadata.revision + 1)));
-            }
+            revise_feed(metadata, bucket, next.as_ref(), now, entropy);
             if next.is_none() {
                 metadata.users.revoke_all(name);
             }
@@ -212,6 +209,34 @@ impl Ring {
                 return id;
             }
         }
+    }
+}
+
+/// Notes what a change of a bucket means for the cursors of its feed. `next` is `None` for a deletion.
+fn revise_feed(
+    metadata: &mut Metadata,
+    bucket: &Bucket,
+    next: Option<&Bucket>,
+    now: FeedTime,
+    entropy: &mut dyn Entropy,
+) {
+    let mut feed = metadata.feed(bucket.id);
+    metadata.feeds.retain(|(id, _)| *id != bucket.id);
+    let Some(next) = next.filter(|next| next.id == bucket.id && next.has_feed()) else {
+        return;
+    };
+    if !bucket.has_feed() {
+        feed.nonce = entropy.next_u64();
+        if failpoints::is_planted(PlantedBug::ReuseFeedId) {
+            feed.nonce = metadata.revision.into();
+        }
+    } else if next.feed_retention_ms > bucket.feed_retention_ms {
+        let retention = u32::try_from(bucket.feed_retention_ms / 1000).unwrap_or(u32::MAX);
+        // The clocks may have been ahead at an earlier change.
+        feed.kept_from = feed.kept_from.clamp(now.seconds.saturating_sub(retention), now.seconds);
+    }
+    if feed != FeedState::default() {
+        metadata.feeds.push((bucket.id, feed));
     }
 }
 
@@ -340,7 +365,8 @@ mod tests {
         assert_eq!(floor(next(&later, "names", ConflictRule::Linearizable, Some(8_000))), Some(9_050));
 
         let id = later.bucket("locks").unwrap().id;
-        let raised = later.with_changed_bucket("locks", id, BucketEdit::RaiseVersions, &mut Always(0));
+        let raised =
+            later.with_changed_bucket("locks", id, BucketEdit::RaiseVersions, FeedTime::default(), &mut Always(0));
         assert_eq!(floor(later.with_round_floor(raised.unwrap().unwrap(), Some(WallTime(20_000)))), Some(20_000));
     }
 }

@@ -41,6 +41,17 @@ pub struct Cursor {
     /// Whether the read of all keys pauses until the logs are read, so that a long read outlasts the retention.
     pub(super) reads_logs_first: bool,
     pub(super) logs: BTreeMap<LogId, Progress>,
+    /// The end of each member's newest log after the last event. The cluster must prove that it still has these ends.
+    pub(super) witnesses: BTreeMap<NodeId, Witness>,
+    /// The feed's `kept_from` when the cursor was last opened. A cursor is checked against each such time only once,
+    /// or a time from clocks that were ahead would refuse all later cursors.
+    kept_from: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Witness {
+    pub(super) log: LogId,
+    pub(super) last: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +78,8 @@ impl Cursor {
             unread: None,
             reads_logs_first: false,
             logs: BTreeMap::new(),
+            witnesses: BTreeMap::new(),
+            kept_from: scope.ring.layout().state().epoch.metadata.feed(scope.bucket.id).kept_from,
         }
     }
 
@@ -88,6 +101,16 @@ impl Cursor {
         if u64::from(age) > retention {
             return Err(stale(&format!("is {age} s old, and the feed's retention is {retention} s")));
         }
+        if failpoints::is_planted(PlantedBug::TrustARaisedRetention) {
+            cursor.kept_from = self.kept_from;
+        }
+        if cursor.kept_from != self.kept_from && cursor.time < self.kept_from {
+            let excess = self.kept_from - cursor.time;
+            return Err(stale(&format!(
+                "was {excess} s older than the feed's retention when the retention was raised"
+            )));
+        }
+        cursor.kept_from = self.kept_from;
         // The clocks of a majority may have been ahead.
         cursor.time = cursor.time.min(self.time);
         cursor.began =
@@ -125,6 +148,11 @@ impl Cursor {
         let entries = limit * shares * usize::from(scope.bucket.n) / scope.ring.layout().members().len().max(1);
         let bytes = u32::try_from(entries * ENTRY_BYTES).ok().filter(|_| scope.keys.prefix.is_empty());
         Wanted::Entries { after: self.positions(), bytes: bytes.unwrap_or(u32::MAX).max(4096), wait_ms: 0 }
+    }
+
+    /// What the proof of this cursor needs from each member.
+    pub fn wanted_proof(&self) -> Wanted {
+        Wanted::Proof(self.witnesses.values().map(|witness| witness.log).collect())
     }
 
     fn positions(&self) -> Vec<(LogId, u64)> {
@@ -181,11 +209,11 @@ mod tests {
     use crate::key::BucketId;
 
     #[test]
-    fn a_cursor_of_thirty_busy_nodes_has_under_900_bytes() {
+    fn a_cursor_of_thirty_busy_nodes_has_under_1500_bytes() {
         let time = 1_800_000_000;
         let logs = (0..30).map(|node| (LogId(u64::MAX - node), Progress { read: 1 << 40, doubtful: 0, seen: time }));
         let cursor = Cursor {
-            feed: FeedId { bucket: BucketId(u32::MAX), ended: 1000, lineage: u64::MAX, was_restored: true },
+            feed: FeedId { bucket: BucketId(u32::MAX), nonce: u64::MAX, lineage: u64::MAX, was_restored: true },
             cluster: u64::MAX,
             keys: u64::MAX,
             time,
@@ -196,8 +224,10 @@ mod tests {
             unread: None,
             reads_logs_first: false,
             logs: logs.collect(),
+            witnesses: (0..30).map(|node| (NodeId(node), Witness { log: LogId(u64::MAX), last: 1 << 40 })).collect(),
+            kept_from: time,
         };
         let len = cursor.seal(&ContextSecret::new([7; 16])).len();
-        assert!(len < 900, "{len}");
+        assert!(len < 1500, "{len}");
     }
 }

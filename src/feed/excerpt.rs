@@ -86,7 +86,7 @@ mod tests {
             blocks: vec![(0, 600, Bytes::copy_from_slice(&time.to_be_bytes()))],
             rest: Bytes::new(),
             is_whole: true,
-            is_behind: false,
+            known: Vec::new(),
         };
         Excerpt::of(reply, &scope, &cursor).is_ok()
     }

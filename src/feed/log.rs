@@ -50,7 +50,6 @@ pub struct LogRead {
     pub range: Option<Range>,
     logs: Vec<(u32, LogEnd)>,
     is_whole: bool,
-    is_behind: bool,
 }
 
 impl ChangeLog {
@@ -132,12 +131,19 @@ impl ChangeLog {
         self.logs.values().skip(self.logs.len().saturating_sub(LOGS_MAX)).copied().collect()
     }
 
+    /// The last position of a log of this store, however old the log is.
+    pub fn end_of(&self, id: LogId) -> Option<u64> {
+        if id.store() != self.id.store() {
+            return None;
+        }
+        self.logs.values().rfind(|log| log.id == id).map(|log| log.last)
+    }
+
     /// The read for a reader at these positions. A reader reads a store's logs in order, so its newest log counts.
     pub fn read(&self, bucket: BucketId, after: &[(LogId, u64)], bytes: u32) -> LogRead {
         let own: BTreeMap<_, _> = after.iter().filter(|(log, _)| log.store() == self.id.store()).copied().collect();
-        let known = self.logs.iter().rev().filter_map(|(generation, log)| Some((*generation, log, *own.get(&log.id)?)));
-        let known: Vec<_> = known.take(own.len()).collect();
-        let (generation, position) = known.first().map_or((0, 0), |(generation, _, position)| (*generation, *position));
+        let newest = self.logs.iter().rev().find_map(|(generation, log)| Some((*generation, *own.get(&log.id)?)));
+        let (generation, position) = newest.unwrap_or((0, 0));
         let logs: Vec<_> = self.logs.range(generation..).take(LOGS_MAX).map(|(at, log)| (*at, *log)).collect();
         let key = |generation, last: u64| BlockKey { bucket, generation, last: last.saturating_add(1) }.to_bytes();
         let range = logs.last().and_then(|&(newest, LogEnd { mut last, .. })| {
@@ -148,12 +154,7 @@ impl ChangeLog {
             let range = Range::of_records(key(generation, position), key(newest, last), usize::MAX, bytes);
             (range.from < range.until).then_some(Range { family: Family::Index, ..range })
         });
-        LogRead {
-            range,
-            is_whole: self.logs.range(generation..).nth(LOGS_MAX).is_none(),
-            is_behind: known.len() < own.len() || known.iter().any(|(_, log, position)| *position > log.last),
-            logs,
-        }
+        LogRead { range, is_whole: self.logs.range(generation..).nth(LOGS_MAX).is_none(), logs }
     }
 }
 
@@ -171,6 +172,5 @@ impl LogRead {
         }
         reply.logs = self.logs.into_iter().map(|(_, log)| log).collect();
         reply.is_whole = self.is_whole && read.whole;
-        reply.is_behind = self.is_behind;
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::block::{Arrival, Entry};
-use super::cursor::{Cursor, stale};
+use super::cursor::Cursor;
 use super::excerpt::Excerpt;
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
@@ -84,9 +84,9 @@ impl Page {
 }
 
 impl Excerpts<'_> {
-    /// Checks that a majority of the owners of each watched partition has replied, and was not rolled back.
+    /// Checks that a majority of the owners of each watched partition has replied.
     pub fn check(&self) -> Result<(), RequestError> {
-        if self.are_of_all() && self.of.values().all(|excerpt| !excerpt.reply.is_behind) {
+        if self.are_of_all() {
             return Ok(());
         }
         let view = self.scope.ring.layout().view();
@@ -95,11 +95,6 @@ impl Excerpts<'_> {
             let replies = placement.readers().iter().filter_map(|reader| Some(&self.of.get(reader)?.reply));
             let owners = placement.readers().len() as u8;
             let required = owners / 2 + 1;
-            if replies.clone().filter(|reply| reply.is_behind).count() >= required.into() {
-                return Err(stale(
-                    "is from the future: most owners of a partition run from older copies of their data",
-                ));
-            }
             let up = replies
                 .filter(|reply| view.counts_for_reads(reply.view) && !reply.lacking.contains(&slice.partition.0));
             let up = up.count() as u8;

@@ -27,8 +27,8 @@ impl Ring {
     /// `None` for a bucket that is unknown or has no feed.
     pub fn feed_of(&self, bucket: BucketId) -> Option<FeedId> {
         let epoch = &self.layout().state().epoch;
-        let ended = epoch.metadata.ended_feeds.iter().find(|(id, _)| *id == bucket).map_or(0, |(_, ended)| *ended);
-        let feed = FeedId { bucket, ended, lineage: epoch.lineage.id(), was_restored: epoch.metadata.was_restored };
+        let nonce = epoch.metadata.feed(bucket).nonce;
+        let feed = FeedId { bucket, nonce, lineage: epoch.lineage.id(), was_restored: epoch.metadata.was_restored };
         self.bucket_of(bucket)?.has_feed().then_some(feed)
     }
 }

@@ -59,7 +59,8 @@ impl Tail {
         let is_read = reply.blocks.drain(..).all(|(log, last, block)| {
             block::read((log, last, Bytes::copy_from_slice(&block)), |entry| entries.push(entry)).is_some()
         });
-        if !is_read || reply.is_behind || !reply.logs.iter().map(|log| log.id).eq(self.log().map(|log| log.id)) {
+        let is_rolled_back = self.log().zip(reply.logs.first()).is_some_and(|(before, now)| now.last < before.last);
+        if !is_read || is_rolled_back || !reply.logs.iter().map(|log| log.id).eq(self.log().map(|log| log.id)) {
             *self = Self::after(reply);
             return true;
         }
@@ -135,7 +136,7 @@ mod tests {
             blocks: vec![(0, 256, buffer.clone())],
             rest: Bytes::new(),
             is_whole: true,
-            is_behind: false,
+            known: Vec::new(),
         };
         let mut tail = Tail::after(reply());
         tail.extend(reply(), 0, 1 << 20);

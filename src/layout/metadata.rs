@@ -20,8 +20,8 @@ pub struct Metadata {
     pub users: Users,
     /// The ids of deleted and truncated buckets, oldest first. Nodes discard the records of these buckets.
     pub deleted: Vec<BucketId>,
-    /// The buckets whose change feed was turned off at some time, each with the revision that has last done so.
-    pub ended_feeds: Vec<(BucketId, u32)>,
+    /// The change feeds that were turned on, or whose retention was changed, after the creation of their bucket.
+    pub feeds: Vec<(BucketId, FeedState)>,
     /// The id of the backup whose restore has begun and not ended.
     #[serde(default)]
     pub restoring: Option<String>,
@@ -41,6 +41,22 @@ pub struct Metadata {
     pub former_databases: BTreeSet<u8>,
 }
 
+/// What the cursors of a change feed must match.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FeedState {
+    /// Drawn when the feed was turned on; zero for a feed that is as old as its bucket. A counter would repeat itself
+    /// after a rollback of all nodes.
+    pub nonce: u64,
+    /// The time in seconds since 1970 before which an earlier, shorter retention has let tombstones go.
+    pub kept_from: u32,
+}
+
+impl Metadata {
+    pub fn feed(&self, bucket: BucketId) -> FeedState {
+        self.feeds.iter().find(|(id, _)| *id == bucket).map(|(_, feed)| *feed).unwrap_or_default()
+    }
+}
+
 impl Default for Metadata {
     fn default() -> Self {
         Self {
@@ -49,7 +65,7 @@ impl Default for Metadata {
             jobs: JobSettings::default(),
             users: Users::default(),
             deleted: Vec::new(),
-            ended_feeds: Vec::new(),
+            feeds: Vec::new(),
             restoring: None,
             was_restored: false,
             commands: Vec::new(),

@@ -27,7 +27,7 @@ use crate::quorum::{Places, Zones};
 pub use cartwheel_wire::layout::{EpochRecord, MemberEvent, Phase, UnknownPhase, View};
 pub use epoch::{Epoch, FormerMember, LayoutMember, Revision};
 pub use lineage::Lineage;
-pub use metadata::Metadata;
+pub use metadata::{FeedState, Metadata};
 pub use placement::Placement;
 
 /// The nodes of a partition in order of preference. The first n nodes own the partition's keys.

@@ -11,8 +11,8 @@ use crate::version::LogId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FeedId {
     pub bucket: BucketId,
-    /// The metadata revision that has last turned the feed off; zero if none has.
-    pub ended: u32,
+    /// [`FeedState::nonce`](crate::layout::FeedState::nonce).
+    pub nonce: u64,
     /// A forced commit may lose writes that were reported.
     pub lineage: u64,
     pub was_restored: bool,
@@ -32,6 +32,10 @@ pub enum Wanted {
     Entries { after: Vec<(LogId, u64)>, bytes: u32, wait_ms: u32 },
     /// An entry for each of the first `limit` records of these partitions, from the stored key `from` up to `until`.
     Records { partitions: Vec<u16>, from: Bytes, until: Bytes, limit: u32 },
+    /// As `Ends`, and how far these logs of any stores are known to have reached.
+    Proof(Vec<LogId>),
+    /// All log ends that the node knows: its own last ones, and the inherited ones.
+    Inheritance,
 }
 
 /// A node's part of a page.
@@ -52,8 +56,17 @@ pub struct Changes {
     pub rest: Bytes,
     /// Whether the read has reached its end.
     pub is_whole: bool,
-    /// Whether the reader has seen more of this store's logs than the store has: the store was rolled back.
-    pub is_behind: bool,
+    /// The log ends for [`Wanted::Proof`] or [`Wanted::Inheritance`].
+    pub known: Vec<KnownEnd>,
+}
+
+/// A position that a change log has reached, in the history that the cluster has now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownEnd {
+    pub id: LogId,
+    pub last: u64,
+    /// When the log's own store has told this end, in seconds since 1970.
+    pub told: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

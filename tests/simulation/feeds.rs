@@ -24,6 +24,26 @@ fn a_cursor_is_refused_after_a_rollback_of_all_nodes() {
 }
 
 #[test]
+fn a_cursor_is_refused_after_a_rollback_to_before_the_first_write() {
+    assert_clean(feeds::snapshots_before_the_first_write);
+}
+
+#[test]
+fn a_cursor_is_refused_after_a_rollback_that_undoes_only_its_last_event() {
+    assert_clean(feeds::event_newer_than_its_cursor);
+}
+
+#[test]
+fn a_cursor_is_refused_by_a_feed_that_is_turned_on_again_after_a_rollback() {
+    assert_clean(feeds::snapshots_before_the_feed);
+}
+
+#[test]
+fn a_raised_retention_revives_no_cursor_even_on_new_disks() {
+    assert_clean(feeds::raised_retention_and_new_disks);
+}
+
+#[test]
 fn a_first_read_may_take_longer_than_the_retention() {
     assert_clean(feeds::slow_first_read);
 }

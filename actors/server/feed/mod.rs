@@ -1,10 +1,12 @@
 //! The change feed: a node serves its change log to its peers, and watches to its clients. `src/feed/` has the rules.
 
 mod events;
+mod inheritance;
 mod source;
 mod tails;
 mod watches;
 
+pub use inheritance::inherit_log_ends;
 pub use tails::Tails;
 pub use watches::Watches;
 

@@ -33,8 +33,14 @@ pub async fn changes(
     let source = Source { node: &node, bucket };
     source.wait_for(feed, &wanted).await?;
     let mut reply = source.reply();
+    let now = node.cluster_clock.feed_time().seconds;
     match wanted {
         Wanted::Ends => reply.logs = node.log.read(ChangeLog::ends),
+        Wanted::Proof(logs) => {
+            reply.logs = node.log.read(ChangeLog::ends);
+            reply.known = node.log.read(|own| node.log.inherited.lock().of(&logs, own, now));
+        }
+        Wanted::Inheritance => reply.known = node.log.read(|own| node.log.inherited.lock().all(own, now)),
         Wanted::Entries { after, bytes, .. } => {
             let mut read = node.log.read(|log| log.read(bucket.id, &after, bytes));
             let blocks = source.read(read.range.take()).await?;
@@ -70,7 +76,8 @@ impl Source<'_> {
                     return Ok(());
                 }
             }
-            Wanted::Ends | Wanted::Entries { .. } | Wanted::Records { .. } => {}
+            Wanted::Ends | Wanted::Entries { .. } | Wanted::Records { .. } | Wanted::Proof(_) | Wanted::Inheritance => {
+            }
         }
         // With a stalled disk the call times out here, and the other owners report this node's writes.
         let reserved = log.read(ChangeLog::reserved);
@@ -93,7 +100,7 @@ impl Source<'_> {
             blocks: Vec::new(),
             rest: Bytes::new(),
             is_whole: true,
-            is_behind: false,
+            known: Vec::new(),
         }
     }
 

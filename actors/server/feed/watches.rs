@@ -132,6 +132,7 @@ impl Request<'_> {
             let excerpts = self.excerpts(&waiter, &cursor, Wanted::Ends).await?;
             excerpts.check()?;
             excerpts.begin(&mut cursor, !self.watch.from_now);
+            excerpts.witness(&mut cursor);
         }
         Ok(cursor)
     }
@@ -186,6 +187,16 @@ impl Request<'_> {
         Ok(Excerpts { scope, of, now: self.now()?, grace: node.config.max_write_age_ms.div_ceil(1000) })
     }
 
+    /// Proves a cursor, and gives it new witnesses. A get may return a newer state than the excerpts have logged, so
+    /// this follows the gets of a page.
+    async fn prove(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(), RequestError> {
+        let ends = self.excerpts(waiter, cursor, cursor.wanted_proof()).await?;
+        ends.check()?;
+        ends.prove(cursor)?;
+        ends.witness(cursor);
+        Ok(())
+    }
+
     /// The next events. The cursor moves only if they are returned.
     async fn page(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<Vec<Event>, RequestError> {
         let Watches { node, secret, gets: credits, .. } = self.watches;
@@ -204,6 +215,9 @@ impl Request<'_> {
                 States::Read(states) => {
                     if states.len() < page.changed.len() {
                         page = excerpts.page(cursor, states.len(), may_wait);
+                    }
+                    if !page.changed.is_empty() || !excerpts.show_witnesses(cursor) {
+                        self.prove(waiter, &mut page.cursor).await?;
                     }
                     let lists_keys = std::mem::replace(cursor, page.cursor).is_reading_all();
                     let events = page.changed.into_iter().zip(states).map(|(key, state)| key.into_event(state));

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel::key::BucketId;
 use cartwheel::layout::{Phase, View};
 use cartwheel::message::client::{Event, EventKind, Get, Got, Part, Sibling, Watch, Watched, WatchedKeys};
-use cartwheel::message::feed::{Changes, ChangesRead, FeedId, LogEnd, Wanted};
+use cartwheel::message::feed::{Changes, ChangesRead, FeedId, KnownEnd, LogEnd, Wanted};
 use cartwheel::version::LogId;
 
 use super::data::get;
@@ -42,7 +42,7 @@ fn watches() -> Vec<Example> {
 
 fn logs() -> Vec<Example> {
     let read = |wanted| ChangesRead {
-        feed: FeedId { bucket: BucketId(7), ended: 2, lineage: 0, was_restored: false },
+        feed: FeedId { bucket: BucketId(7), nonce: 2, lineage: 0, was_restored: false },
         wanted,
     };
     let changes = Changes {
@@ -54,7 +54,7 @@ fn logs() -> Vec<Example> {
         blocks: vec![(0, 768, "block".into())],
         rest: Bytes::new(),
         is_whole: true,
-        is_behind: false,
+        known: vec![KnownEnd { id: LogId(7), last: 512, told: 1_700_000_000 }],
     };
     vec![
         request("the ends", read(Wanted::Ends)),
@@ -63,6 +63,8 @@ fn logs() -> Vec<Example> {
             "records",
             read(Wanted::Records { partitions: vec![0, 1], from: "a".into(), until: "b".into(), limit: 100 }),
         ),
+        request("the proof of a cursor", read(Wanted::Proof(vec![LogId(7), LogId(8)]))),
+        request("the inheritance", read(Wanted::Inheritance)),
         reply::<ChangesRead>("a log that a crash has ended", changes),
     ]
 }

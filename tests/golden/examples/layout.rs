@@ -199,7 +199,10 @@ fn epoch() -> Epoch {
         history: vec![record()],
         metadata: Metadata {
             former_databases: [2].into(),
-            ended_feeds: vec![(cartwheel::key::BucketId(7), 1)],
+            feeds: vec![(
+                cartwheel::key::BucketId(7),
+                cartwheel::layout::FeedState { nonce: 2, kept_from: 1_700_000_000 },
+            )],
             was_restored: false,
             round_floor_ms: 1_800_000_000_500,
             deleted: vec![cartwheel::key::BucketId(9)],

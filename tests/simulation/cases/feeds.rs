@@ -1,6 +1,7 @@
 //! Cursors of change feeds across lost disks, layout changes, rollbacks and time.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use cartwheel::message::client::{JobChange, JobKind};
@@ -128,7 +129,7 @@ pub fn stale_cursors(seed: u64) -> Simulation {
         expect_stale(&cluster, &mut watch, "s old").await;
         // A longer retention brings no trimmed entry back.
         client.update_bucket("news", retention(600)).await?;
-        expect_stale(&cluster, &mut watch, "change log").await;
+        expect_stale(&cluster, &mut watch, "was raised").await;
         watch = watch.cursor("");
         assert_eq!(events(&mut watch).await?.len(), 39);
         client.update_bucket("news", retention(0)).await?;
@@ -154,7 +155,7 @@ pub fn cursor_before_all_logs(seed: u64) -> Simulation {
         client.bucket("news").put("missed", "new").w(3).await?;
         cluster.until(secs(30)).await;
         client.update_bucket("news", retention(600)).await?;
-        expect_stale(&cluster, &mut watch, "change log").await;
+        expect_stale(&cluster, &mut watch, "was raised").await;
         Ok(())
     })
 }
@@ -223,9 +224,108 @@ pub fn cursor_from_the_future(seed: u64) -> Simulation {
         expect_stale(&cluster, &mut watch.heartbeat(secs(1)), "future").await;
         Ok(())
     });
-    let simulation =
-        (1..=3).fold(simulation, |own, node| own.at(secs(6), Fault::CopyDisk(node)).at(secs(9), Fault::RollBack(node)));
-    simulation.at(secs(10), Fault::Restart(vec![1, 2, 3]))
+    with_rollback_of_all(simulation, secs(6))
+}
+
+/// All nodes go back at 9 s to snapshots of their disks from `snapshot`.
+fn with_rollback_of_all(simulation: Simulation, snapshot: Duration) -> Simulation {
+    simulation
+        .at(snapshot, Fault::CopyAllDisks)
+        .at(secs(9), Fault::RollBackAll)
+        .at(millis(10_100), Fault::Restart(vec![1, 2, 3]))
+}
+
+async fn put_keys(client: &Client, keys: Range<u32>) -> Result<(), Error> {
+    for key in keys {
+        client.bucket("news").put(key.to_string(), "new").w(3).await?;
+    }
+    Ok(())
+}
+
+fn news(retention_seconds: u64) -> BucketPolicy {
+    BucketPolicy { name: "news".into(), feed_retention_ms: retention_seconds * 1000, ..BucketPolicy::default_bucket(3) }
+}
+
+/// The snapshots have no change log, so the stores begin logs that look like those of new disks.
+pub fn snapshots_before_the_first_write(seed: u64) -> Simulation {
+    let simulation = with_fast_gc(seed).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        cluster.until(secs(1)).await;
+        client.create_bucket(news(600)).await?;
+        cluster.until(secs(5)).await;
+        put_keys(&client, 0..40).await?;
+        let mut watch = client.bucket("news").watch().heartbeat(Duration::ZERO).outage_max(secs(3));
+        assert_eq!(events(&mut watch).await?.len(), 40);
+        cluster.until(secs(14)).await;
+        expect_stale(&cluster, &mut watch.clone(), "future").await;
+        // The new logs grow longer than those that the cursor has read.
+        put_keys(&client, 100..200).await?;
+        expect_stale(&cluster, &mut watch, "future").await;
+        Ok(())
+    });
+    with_rollback_of_all(simulation, secs(4))
+}
+
+/// The reader lags, so its cursor is from before the snapshots, while its event has a later value.
+pub fn event_newer_than_its_cursor(seed: u64) -> Simulation {
+    let simulation = with_fast_gc(seed).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        let mut watch = watched(&cluster, &client, 600).await?.limit(1);
+        put_keys(&client, 100..110).await?;
+        cluster.until(secs(7)).await;
+        for key in 100..110 {
+            client.bucket("news").replace(key.to_string(), "undone").w(3).await?;
+        }
+        assert_eq!(watch.next().await?.events[0].object.values[0].bytes, "undone");
+        cluster.until(secs(14)).await;
+        expect_stale(&cluster, &mut watch, "future").await;
+        Ok(())
+    });
+    with_rollback_of_all(simulation, secs(6))
+}
+
+/// The undone keys are older than the feed, so no change log has them.
+pub fn snapshots_before_the_feed(seed: u64) -> Simulation {
+    let simulation = with_fast_gc(seed).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        cluster.until(secs(1)).await;
+        client.create_bucket(news(0)).await?;
+        cluster.until(secs(5)).await;
+        put_keys(&client, 0..10).await?;
+        client.update_bucket("news", retention(600)).await?;
+        let mut watch = client.bucket("news").watch().heartbeat(Duration::ZERO).outage_max(secs(3));
+        assert_eq!(events(&mut watch).await?.len(), 10);
+        cluster.until(secs(14)).await;
+        client.update_bucket("news", retention(600)).await?;
+        expect_stale(&cluster, &mut watch, "without the feed").await;
+        Ok(())
+    });
+    with_rollback_of_all(simulation, secs(4))
+}
+
+/// The tombstones are purged under the short retention, and the trimmed logs go with their disks.
+pub fn raised_retention_and_new_disks(seed: u64) -> Simulation {
+    let mut simulation = with_fast_gc(seed).at_most(secs(150)).client("reader", async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1, 2, 3]).await;
+        let mut old = watched(&cluster, &client, 10).await?;
+        for key in 0..20 {
+            client.bucket("news").delete(key.to_string()).await?;
+        }
+        cluster.until(secs(45)).await;
+        let mut recent = old.clone().cursor("");
+        assert_eq!(events(&mut recent).await?.len(), 20);
+        client.update_bucket("news", retention(600)).await?;
+        cluster.until(secs(65)).await;
+        expect_stale(&cluster, &mut old, "was raised").await;
+        // The longer retention holds for a cursor that was valid when it was set.
+        expect(&cluster, &mut recent, &[]).await;
+        Ok(())
+    });
+    for node in 1..=3 {
+        simulation =
+            simulation.at(secs(44 + 5 * node), Fault::Wipe(node)).at(secs(45 + 5 * node), Fault::Restart(vec![node]));
+    }
+    simulation
 }
 
 /// The lease is from an earlier round, so its new proposer lets it last a little longer than the index of expiries says.

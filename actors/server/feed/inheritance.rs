@@ -1,0 +1,63 @@
+//! A member inherits the ends of its peers' change logs whenever it may take over their data: after its start, and in
+//! each phase of a layout change (REPLICATION.md, "Change feed").
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::layout::View;
+use cartwheel::message::feed::{ChangesRead, FeedId, Wanted};
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use futures::future::join_all;
+
+use crate::background::NodeContext;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Short, so that the ends arrive before the records of a rebuild do.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+pub async fn inherit_log_ends(node: Arc<NodeContext>) {
+    if failpoints::is_planted(PlantedBug::InheritNoLogEnds) {
+        return;
+    }
+    // The view in which each peer has last replied.
+    let mut inherited: BTreeMap<NodeId, View> = BTreeMap::new();
+    loop {
+        let changed = node.shards.ring.changed();
+        let ring = node.ring();
+        let view = ring.layout().view();
+        inherited.retain(|_, replied| *replied == view);
+        let mut peers: Vec<_> = ring.layout().members().iter().map(|member| member.node).collect();
+        let is_member = peers.contains(&node.node);
+        peers.retain(|peer| *peer != node.node && !inherited.contains_key(peer));
+        if let Some(feed) = any_feed(&ring)
+            && is_member
+            && !peers.is_empty()
+        {
+            for peer in join_all(peers.iter().map(|peer| inherit(&node, *peer, feed))).await.into_iter().flatten() {
+                inherited.insert(peer, view);
+            }
+            let _ = tokio::time::timeout(RETRY_PAUSE, changed).await;
+        } else {
+            changed.await;
+        }
+    }
+}
+
+/// All feeds share the change logs, and a cluster without a feed has no cursor to prove.
+fn any_feed(ring: &Ring) -> Option<FeedId> {
+    ring.feed_of(*ring.feeds().first()?)
+}
+
+/// Returns the peer once its ends are stored.
+async fn inherit(node: &NodeContext, peer: NodeId, feed: FeedId) -> Option<NodeId> {
+    let read = ChangesRead { feed, wanted: Wanted::Inheritance };
+    let reply = node.peers.call_within(peer, read, CALL_TIMEOUT).await.ok()?;
+    let batch = node.log.inherited.lock().merge(&reply.known);
+    node.shards.write_entries(batch).await.ok()?;
+    node.barrier().await.ok()?;
+    Some(peer)
+}

@@ -1,0 +1,83 @@
+//! The ends of other stores' change logs, by which a store proves cursors after those stores are gone.
+//!
+//! ```text
+//!   feed-ends  →  MessagePack [[log, last, told], …]        in the family `meta`
+//! ```
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::log::ChangeLog;
+use crate::message::feed::KnownEnd;
+use crate::message::{DecodeError, Kind, decode, encode};
+use crate::store::{Batch, Family};
+use crate::version::LogId;
+
+/// About 40 kB. A cursor whose witnesses were dropped is stale.
+const ENDS_MAX: usize = 2048;
+
+#[derive(Debug, Default)]
+pub struct InheritedEnds(BTreeMap<LogId, KnownEnd>);
+
+impl InheritedEnds {
+    pub const KEY: &'static [u8] = b"feed-ends";
+
+    pub fn parse(stored: &Bytes) -> Result<Self, DecodeError> {
+        let ends: Vec<KnownEnd> = decode(Kind(0), stored)?;
+        Ok(Self(ends.into_iter().map(|end| (end.id, end)).collect()))
+    }
+
+    /// Adds the ends that a member knows. Returns the batch that stores all ends.
+    pub fn merge(&mut self, ends: &[KnownEnd]) -> Batch {
+        for end in ends {
+            let known = self.0.entry(end.id).or_insert(*end);
+            known.last = known.last.max(end.last);
+            known.told = known.told.max(end.told);
+        }
+        let mut newest: Vec<_> = self.0.values().copied().collect();
+        newest.sort_by_key(|end| Reverse(end.told));
+        for dropped in newest.split_off(newest.len().min(ENDS_MAX)) {
+            self.0.remove(&dropped.id);
+        }
+        let mut batch = Batch::new();
+        batch.put(Family::Meta, Bytes::from_static(Self::KEY), encode(&newest));
+        batch
+    }
+
+    /// What a store knows of these logs. A log may have an inherited end and an end of the store's `own`.
+    pub fn of(&self, logs: &[LogId], own: &ChangeLog, now: u32) -> Vec<KnownEnd> {
+        let mut ends = Vec::new();
+        for id in logs {
+            ends.extend(self.0.get(id));
+            if let Some(last) = own.end_of(*id) {
+                ends.push(KnownEnd { id: *id, last, told: now });
+            }
+        }
+        ends
+    }
+
+    /// What another store inherits from this store.
+    pub fn all(&self, own: &ChangeLog, now: u32) -> Vec<KnownEnd> {
+        let own = own.ends().into_iter().map(|log| KnownEnd { id: log.id, last: log.last, told: now });
+        self.0.values().copied().chain(own).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_keeps_the_highest_ends_of_the_logs_that_were_told_last() {
+        let end = |log: usize, last| KnownEnd { id: LogId(log as u64), last, told: log as u32 };
+        let mut inherited = InheritedEnds::default();
+        inherited.merge(&Vec::from_iter((0..=ENDS_MAX).map(|log| end(log, 512))));
+        let batch = inherited.merge(&[end(1, 256)]);
+        let stored = InheritedEnds::parse(batch.entries()[0].value.as_ref().unwrap()).unwrap();
+        assert_eq!(stored.0, inherited.0);
+        assert_eq!(stored.0.len(), ENDS_MAX);
+        assert_eq!(stored.0.values().next(), Some(&end(1, 512)));
+    }
+}

@@ -1,0 +1,173 @@
+//! The proof of a cursor: the cluster still has the history that the watch has reported (REPLICATION.md, "Change feed").
+//!
+//! Each reported state is in the logs of a majority of its owners, before the cursor's witnesses. The state is
+//! therefore still there unless the witnesses of a majority are gone.
+
+use std::collections::BTreeSet;
+
+use super::cursor::{Cursor, Witness, stale};
+use super::page::Excerpts;
+use crate::failpoints::{self, PlantedBug};
+use crate::message::client::RequestError;
+use crate::node::NodeId;
+
+impl Excerpts<'_> {
+    /// Whether each member shows its own witness in these excerpts, so that a page without events needs no other proof.
+    pub fn show_witnesses(&self, cursor: &Cursor) -> bool {
+        cursor.witnesses.iter().all(|(node, witness)| {
+            let Some(excerpt) = self.of.get(node) else {
+                return false;
+            };
+            // A log that is still being written was not rolled back, even if its cached tail is behind the witness.
+            excerpt.reply.current == witness.log
+                || excerpt.reply.logs.iter().any(|log| log.id == witness.log && log.last >= witness.last)
+        })
+    }
+
+    /// Checks the replies to [`Cursor::wanted_proof`]. Fails with `StaleCursor` if a reported state may be undone, and
+    /// with `OwnersDown` if only a member that has not replied can tell.
+    pub fn prove(&self, cursor: &Cursor) -> Result<(), RequestError> {
+        let mut unproven = BTreeSet::new();
+        let mut lost = BTreeSet::new();
+        for (node, witness) in &cursor.witnesses {
+            if self.knows(*witness) {
+                continue;
+            }
+            unproven.insert(*node);
+            if self.of.contains_key(node) || !self.is_member(*node) {
+                lost.insert(*node);
+            }
+        }
+        if unproven.is_empty() {
+            return Ok(());
+        }
+        let mut outcome = Ok(());
+        for slice in self.scope.slices() {
+            let placement = self.scope.ring.placement(slice);
+            let readers = placement.readers();
+            let required = readers.len() / 2 + 1;
+            // A cluster that has grown since may have fewer witnesses than a majority.
+            if self.count_among(&lost, readers, cursor) >= required || lost.len() == cursor.witnesses.len() {
+                return Err(stale(
+                    "is from the future: most owners of a partition were rolled back or have lost their disks",
+                ));
+            }
+            let doubted = self.count_among(&unproven, readers, cursor);
+            if doubted >= required {
+                let up = (readers.len() - doubted) as u8;
+                outcome = Err(RequestError::OwnersDown { required: required as u8, up, owners: readers.len() as u8 });
+            }
+        }
+        outcome
+    }
+
+    /// Makes the ends of the members' logs the witnesses of a cursor. The ends must be newer than the cursor's events.
+    pub fn witness(&self, cursor: &mut Cursor) {
+        cursor.witnesses.clear();
+        for (node, excerpt) in &self.of {
+            let Some(newest) = excerpt.reply.logs.last() else {
+                continue;
+            };
+            let mut witness = Witness { log: newest.id, last: newest.last };
+            if failpoints::is_planted(PlantedBug::WitnessTheReadPositions) {
+                witness.last = cursor.read(newest.id).unwrap_or(0);
+            }
+            cursor.witnesses.insert(*node, witness);
+        }
+    }
+
+    /// Whether any member knows that the witness's log has reached the witness.
+    fn knows(&self, witness: Witness) -> bool {
+        if failpoints::is_planted(PlantedBug::TrustUnknownLogs)
+            && self.of.values().all(|excerpt| excerpt.reply.current.store() != witness.log.store())
+        {
+            return true;
+        }
+        let mut known = self.of.values().flat_map(|excerpt| &excerpt.reply.known);
+        known.any(|end| end.id == witness.log && end.last >= witness.last)
+    }
+
+    fn is_member(&self, node: NodeId) -> bool {
+        self.scope.ring.layout().members().iter().any(|member| member.node == node)
+    }
+
+    /// How many of a partition's owners are among these nodes. An owner without a witness may have the place of a node
+    /// that is no member any more.
+    fn count_among(&self, nodes: &BTreeSet<NodeId>, owners: &[NodeId], cursor: &Cursor) -> usize {
+        let present = owners.iter().filter(|owner| nodes.contains(*owner)).count();
+        let newcomers = owners.iter().filter(|owner| !cursor.witnesses.contains_key(*owner)).count();
+        let former = nodes.iter().filter(|node| !self.is_member(**node)).count();
+        present + newcomers.min(former)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::feed::{Excerpt, Scope};
+    use crate::layout::{Layout, LayoutMember};
+    use crate::message::client::WatchedKeys;
+    use crate::message::feed::{Changes, KnownEnd};
+    use crate::ring::Ring;
+    use crate::version::LogId;
+
+    /// The proof of a cursor with the `witnesses` of some nodes, among the members 1 to 3. The members that are `up`
+    /// know the witnesses of the nodes in `known`, and earlier ends of the other logs.
+    fn proof(witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
+        let bucket = Bucket { feed_retention_ms: 60_000, ..Bucket::default_bucket(3) };
+        let ring = Arc::new(Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [bucket.clone()]));
+        let feed = ring.feed_of(bucket.id).unwrap();
+        let scope = Scope { ring, bucket: Arc::new(bucket), feed, keys: WatchedKeys::default() };
+        let mut cursor = Cursor::new(&scope, 1, 20);
+        let mut ends = Vec::new();
+        for node in witnesses {
+            cursor.witnesses.insert(NodeId(*node), Witness { log: LogId(*node), last: 512 });
+            ends.push(KnownEnd { id: LogId(*node), last: if known.contains(node) { 512 } else { 256 }, told: 20 });
+        }
+        let reply = Changes {
+            view: scope.ring.layout().view(),
+            lacking: Vec::new(),
+            time: 20,
+            current: LogId(9),
+            logs: Vec::new(),
+            blocks: Vec::new(),
+            rest: Bytes::new(),
+            is_whole: true,
+            known: ends,
+        };
+        let of = up.iter().map(|node| (NodeId(*node), Excerpt { reply: reply.clone(), entries: Vec::new() })).collect();
+        match (Excerpts { scope: &scope, of, now: 20, grace: 0 }).prove(&cursor) {
+            Ok(()) => "valid",
+            Err(RequestError::StaleCursor { .. }) => "stale",
+            Err(_) => "undecided",
+        }
+    }
+
+    #[test]
+    fn a_cursor_is_stale_once_a_majority_of_its_witnesses_is_lost() {
+        assert_eq!(proof(&[1, 2, 3], &[1, 2, 3], &[1, 2]), "valid");
+        assert_eq!(proof(&[1, 2], &[1, 2, 3], &[1]), "valid");
+        assert_eq!(proof(&[1, 2, 3], &[1, 2, 3], &[1]), "stale");
+        assert_eq!(proof(&[1], &[1, 2, 3], &[]), "stale");
+    }
+
+    #[test]
+    fn a_cursor_waits_for_a_member_that_is_down_only_if_its_witness_decides() {
+        assert_eq!(proof(&[1, 2, 3], &[1, 2], &[1, 2]), "valid");
+        assert_eq!(proof(&[1, 2, 3], &[1, 2], &[1, 3]), "valid");
+        assert_eq!(proof(&[1, 2, 3], &[1, 2], &[1]), "undecided");
+    }
+
+    #[test]
+    fn the_witnesses_of_former_members_count_for_the_owners_that_have_none() {
+        assert_eq!(proof(&[1, 4, 5], &[1, 2, 3], &[1, 4]), "valid");
+        assert_eq!(proof(&[1, 4, 5], &[1, 2, 3], &[1]), "stale");
+        assert_eq!(proof(&[1, 2, 3, 4, 5], &[1, 2, 3], &[1, 2, 3]), "valid");
+    }
+}
