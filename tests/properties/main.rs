@@ -37,6 +37,7 @@ mod merging;
 mod messages;
 mod not_caught_up;
 mod observed_records;
+mod old_copies;
 mod owners_down;
 mod pruning;
 mod quorum_options;
