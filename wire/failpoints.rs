@@ -217,6 +217,11 @@ planted_bugs! {
     TrustAStoredGeneration,
     /// A rolled-back store rejoins its cluster although one side has closed generations that the other side has used.
     AdmitAnOutdatedStore,
+    /// An old copy of the only member of a layout rejoins the cluster that has grown since, with the registers that it
+    /// has written alone.
+    AdmitTheCopyOfASingleNode,
+    /// The only member of a layout serves registers before it has heard from its seeds.
+    ServeBeforeASeedReplies,
     /// A node without peers closes generations without saving its current generation.
     LoseGenerationAtRestart,
     /// A merge keeps a deleted value of a closed generation, since a recent write in its record replaces a live value.

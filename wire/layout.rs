@@ -69,6 +69,28 @@ impl From<Phase> for u8 {
     }
 }
 
+/// A layout change that leaves a layout of one member: other nodes join or replace that member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Growth {
+    /// The epoch that the change leads to.
+    pub epoch: u64,
+    /// The time of the commit in milliseconds since 1970, which tells two growths to the same epoch apart.
+    pub committed_ms: u64,
+    /// The ids of the forced commits up to that epoch, the oldest first.
+    pub lineage: Vec<u64>,
+    pub outcome: GrowthOutcome,
+}
+
+/// How a [`Growth`] has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GrowthOutcome {
+    /// The only member may still cancel the change.
+    Open,
+    /// Reads have switched to the new owners.
+    Confirmed,
+    Cancelled,
+}
+
 /// A phase number that this build does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("phase {0} of a layout is unknown")]

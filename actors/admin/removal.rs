@@ -85,7 +85,8 @@ impl LayoutAdmin {
     }
 
     async fn is_complete(&self, node: NodeId) -> bool {
-        let roots = TreeRoots { owner: self.node, age: None, complete_as_of: None };
+        let growth = self.ring.read().layout().state().last_growth();
+        let roots = TreeRoots { owner: self.node, age: None, complete_as_of: None, growth };
         let read = self.peers.call_within(node, roots, REPLY_TIMEOUT).await;
         read.is_ok_and(|read| read.state == RebuildState::Complete)
     }

@@ -117,6 +117,7 @@ impl StatusAdmin {
             is_serving: (self.is_serving)(),
             over_quota: self.over_quota(),
             has_bad_configuration: self.host.has_bad_configuration(),
+            awaits_seed: self.rebuild.awaits_seed(),
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
             shared_settings: self.shared_settings.clone(),
         }

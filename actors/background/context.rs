@@ -21,7 +21,7 @@ use cartwheel::transfer::Rebalance;
 use super::scheduler::SchedulerHandle;
 use crate::bridge::Peers;
 use crate::bridge::Router;
-use crate::cluster::{ClusterClock, Members, RingActor, SaveStoreState};
+use crate::cluster::{ClusterClock, Members, RingActor, SaveStoreState, StoreRefusal};
 use crate::runtime::{EntropySource, NodeLog, Snapshot, StoreReader, StoreRebuild};
 use crate::shard::ShardDispatcher;
 
@@ -37,6 +37,7 @@ pub struct NodeContext {
     pub store: Weak<dyn ReplicaStore>,
     pub rebuild: Arc<StoreRebuild>,
     pub ring_actor: Addr<RingActor>,
+    pub store_refusal: StoreRefusal,
     pub entropy: Arc<dyn EntropySource>,
     pub published: Published,
     pub cluster_clock: ClusterClock,

@@ -227,7 +227,7 @@ impl Exchanges<'_> {
         if age.is_some() || self.0.rebuild.has_lost() {
             self.0.save_store_state().await?;
         }
-        let roots = TreeRoots { owner: self.0.node, age, complete_as_of };
+        let roots = TreeRoots { owner: self.0.node, age, complete_as_of, growth: self.0.rebuild.last_growth() };
         let call = self.0.peers.call_within(peer, roots, REPLY_TIMEOUT);
         let there: TreeRootsRead = call.await?;
         self.0.rebuild.heard(peer, there.state, there.generation);

@@ -23,6 +23,9 @@ pub(super) struct Trees<'a>(pub(super) &'a NodeContext);
 
 impl Trees<'_> {
     pub(super) async fn roots(self, request: TreeRoots) -> Result<TreeRootsRead, RequestError> {
+        if let Err(error) = self.0.rebuild.check_growth(request.growth.as_ref()) {
+            return Err(self.0.store_refusal.reply_to(self.0.node, error));
+        }
         let (owner, as_of) = (request.owner, self.0.shards.clock.wall());
         // Save the age of the peer's store. The reply need not wait for the disk: the next request repeats the age.
         if request.age.is_some_and(|age| self.0.rebuild.hear_age(owner, age)) {

@@ -8,6 +8,7 @@ use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, ActorContext, AsyncContext, Context, Recipient, Supervised};
 use bytes::Bytes;
 use cartwheel::failure::{Look, Silence};
+use cartwheel::gc::{CopyError, Greeting, OutdatedStore};
 use cartwheel::limits::CHUNK_LEN;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
@@ -16,7 +17,6 @@ use cartwheel::message::register::AcceptorBatch;
 use cartwheel::message::replica::{Forward, ReplicaGet, ReplicaPut};
 use cartwheel::message::{DecodeError, Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
-use cartwheel::transfer::OutdatedStore;
 use tokio::io::ReadHalf;
 
 use super::call_error::CallError;
@@ -114,7 +114,7 @@ enum LinkError {
     #[error("no byte received for {0:?} although requests are outstanding")]
     Silent(Duration),
     #[error(transparent)]
-    Outdated(#[from] OutdatedStore),
+    Copy(#[from] CopyError),
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
@@ -149,11 +149,11 @@ impl LinkTask {
                 LinkError::Refused(error @ RequestError::ForceRemoved { .. }) => {
                     (self.parts.force_removed)(self.link.peer, error);
                 }
-                LinkError::Outdated(outdated) => (self.parts.outdated)(outdated),
+                LinkError::Copy(CopyError::Outdated(outdated)) => (self.parts.outdated)(outdated),
                 _ => {}
             }
             // Log a refusal even if the outage was logged: a peer that comes back up may refuse this node.
-            let refused = matches!(error, LinkError::Refused(_));
+            let refused = matches!(error, LinkError::Refused(_) | LinkError::Copy(_));
             // Nodes that start together find each other within the first attempts.
             let is_early = matches!(error, LinkError::Connect(_) | LinkError::HandshakeTimeout(_))
                 && wait < self.link.options.reconnect_max;
@@ -202,6 +202,7 @@ impl LinkTask {
                 state: self.parts.rebuild.state(),
                 remembered: self.parts.rebuild.remembered(self.link.peer),
                 generation: self.parts.rebuild.stored_generation(),
+                growth: self.parts.rebuild.last_growth(),
             },
             login: None,
         };
@@ -224,7 +225,9 @@ impl LinkTask {
             let (wanted, found) = (self.link.peer, welcome.node);
             return Err(LinkError::WrongNode { wanted, found });
         }
-        self.parts.rebuild.meet(welcome.node, welcome.state, welcome.generation, welcome.remembered)?;
+        let Welcome { state, generation, remembered, .. } = welcome;
+        let greeting = Greeting { state, generation, remembered, growth: welcome.growth.clone() };
+        self.parts.rebuild.meet(welcome.node, &greeting)?;
         Ok(welcome)
     }
 

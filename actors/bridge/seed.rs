@@ -1,5 +1,6 @@
 //! Seeds: a starting node fetches the addresses of all members from a seed node, over the client protocol.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -14,7 +15,7 @@ use tokio::io::{ReadHalf, WriteHalf};
 use tokio::time::{sleep, timeout};
 
 use crate::frames::{FrameReader, ReadError, request_frame, send};
-use crate::runtime::{Runtime, Stream};
+use crate::runtime::{Runtime, StoreRebuild, Stream};
 
 /// The timeout of a seed's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,6 +29,8 @@ pub struct Seed {
     /// The node that joins.
     pub node: NodeId,
     pub runtime: Runtime,
+    /// Learns whether the seed is this node under another address.
+    pub rebuild: Arc<StoreRebuild>,
     /// The delay between attempts.
     pub pause: Duration,
 }
@@ -83,7 +86,10 @@ impl Seed {
             peer_kind: PeerKind::Client(self.node.to_string()),
             login: None,
         };
-        let _: Welcome = exchange(&mut write, &mut reader, &hello).await?;
+        let welcome: Welcome = exchange(&mut write, &mut reader, &hello).await?;
+        if welcome.node == self.node {
+            self.rebuild.note_own_seed(&self.address);
+        }
         exchange(&mut write, &mut reader, &Cluster {}).await
     }
 }

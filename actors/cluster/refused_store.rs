@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use actix::{Addr, Context, Handler, Message};
 use bytes::Bytes;
+use cartwheel::gc::CopyError;
 use cartwheel::message::client::RequestError;
+use cartwheel::node::NodeId;
 use cartwheel::store::{ReplicaStore, StoreError};
 use cartwheel::transfer::StoreState;
 
@@ -20,6 +22,14 @@ pub struct StoreRefusal {
 }
 
 impl StoreRefusal {
+    /// The reply to a peer whose request has failed the check for old copies. An outdated store is refused too.
+    pub fn reply_to(&self, node: NodeId, error: CopyError) -> RequestError {
+        if let CopyError::Outdated(outdated) = error {
+            self.refuse(outdated.to_string());
+        }
+        RequestError::NotServing { node, cause: error.to_string() }
+    }
+
     /// Saves the reason, and shuts the node down. A restarted node would serve clients until it meets a peer again.
     pub fn refuse(&self, reason: String) {
         let Self { ring_actor, fatal } = self.clone();

@@ -12,6 +12,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::cluster::{ChangeVote, EpochVote, VOTE_KEY, Voter};
 use cartwheel::config::Config;
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::gc::CopyError;
 use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
 use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Revision};
 use cartwheel::limits::N_DEFAULT;
@@ -25,6 +26,7 @@ use cartwheel::store::{Batch, Completion, Durability, Family, ReplicaStore, Stor
 use cartwheel::transfer::{Completeness, StoreState};
 use tokio::sync::oneshot;
 
+use super::refused_store::StoreRefusal;
 use crate::bridge::{Call, Router};
 use crate::runtime::{Clock, Completions, Locked, Sink, Snapshot, read_metadata};
 
@@ -45,8 +47,10 @@ pub struct RingActor {
     saving: Option<LayoutState>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Result<(), StoreError>>>,
     next_ticket: u64,
-    /// Shuts the node down once if the store fails. Replicas notice only at a write, and an empty node never writes.
-    store_failed: Option<Fatal>,
+    fatal: Fatal,
+    /// Whether a write has failed, which shuts the node down. Replicas notice only at a write, and an empty node never
+    /// writes.
+    has_failed: bool,
 }
 
 impl RingActor {
@@ -57,7 +61,7 @@ impl RingActor {
         ring: Snapshot<Ring>,
         store: Arc<dyn ReplicaStore>,
         completeness: Arc<Locked<Completeness>>,
-        store_failed: Fatal,
+        fatal: Fatal,
     ) -> Result<Self, StoreError> {
         let mut actor = Self {
             node,
@@ -70,7 +74,8 @@ impl RingActor {
             saving: None,
             waiting: BTreeMap::new(),
             next_ticket: 1,
-            store_failed: Some(store_failed),
+            fatal,
+            has_failed: false,
         };
         actor.remember()?;
         Ok(actor)
@@ -79,12 +84,17 @@ impl RingActor {
     fn remember(&mut self) -> Result<(), StoreError> {
         (self.vote, self.saving) = (self.stored_vote()?, None);
         let vote = read_metadata(&*self.store, ChangeVote::KEY, "layout change vote", ChangeVote::parse)?;
-        self.change_vote = vote.unwrap_or_default();
+        self.set_change_vote(vote.unwrap_or_default());
         if let Some(state) = self.stored_layout()? {
             let ring = self.ring.current().with_layout(Layout::new(state));
             self.ring.replace(ring);
         }
         Ok(())
+    }
+
+    fn set_change_vote(&mut self, vote: ChangeVote) {
+        self.change_vote = vote;
+        self.completeness.lock().copy_check.set_confirmed_epoch(vote.confirmed_epoch());
     }
 
     /// The newest layout, which may not be durable yet.
@@ -141,9 +151,10 @@ impl Handler<Completions> for RingActor {
                 Completion::Loaded { .. } | Completion::RangeLoaded { .. } => continue,
             };
             if let Err(error) = &outcome
-                && let Some(end) = self.store_failed.take()
+                && !self.has_failed
             {
-                end(&error.to_string());
+                self.has_failed = true;
+                (self.fatal)(&error.to_string());
             }
             if let Some(waiting) = self.waiting.remove(&ticket) {
                 // The sender may have stopped waiting.
@@ -164,7 +175,23 @@ pub struct Follow(pub LayoutState);
 impl Handler<Follow> for RingActor {
     type Result = ResponseActFuture<Self, Result<(), RequestError>>;
 
-    fn handle(&mut self, Follow(state): Follow, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, Follow(state): Follow, context: &mut Self::Context) -> Self::Result {
+        // Once an old copy followed the cluster's layout, no peer could prove that the copy has decided alone.
+        let checked = self.completeness.lock().check_growth(&self.newest(), state.last_growth().as_ref());
+        if let Err(error) = checked {
+            if let CopyError::Outdated(outdated) = error {
+                StoreRefusal { ring_actor: context.address(), fatal: Arc::clone(&self.fatal) }
+                    .refuse(outdated.to_string());
+            }
+            let cause = error.to_string();
+            return Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }));
+        }
+        self.follow(state)
+    }
+}
+
+impl RingActor {
+    fn follow(&mut self, state: LayoutState) -> ResponseActFuture<Self, Result<(), RequestError>> {
         let known = self.newest();
         if !known.leads_to(&state, self.node) {
             let epoch = state.epoch.number;
@@ -318,10 +345,10 @@ pub struct FollowChosen(pub LayoutState, pub Ballot);
 impl Handler<FollowChosen> for RingActor {
     type Result = ResponseActFuture<Self, Result<(), RequestError>>;
 
-    fn handle(&mut self, chosen: FollowChosen, context: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, chosen: FollowChosen, _: &mut Context<Self>) -> Self::Result {
         let FollowChosen(state, ballot) = chosen;
         match self.as_voter(|voter| voter.check_chosen(&state.epoch, ballot)) {
-            Ok(()) => self.handle(Follow(state), context),
+            Ok(()) => self.follow(state),
             Err(cause) => {
                 let cause = cause.to_owned();
                 Box::pin(wrap_future(async { Err(RequestError::LayoutRefused { cause }) }))
@@ -357,7 +384,7 @@ impl Handler<CastVote> for RingActor {
         if !(is_new || own == vote) || !own.allows(vote, state.view()) {
             return Box::pin(async { Ok(None) });
         }
-        self.change_vote = vote;
+        self.set_change_vote(vote);
         let saved = self.save(Bytes::from_static(ChangeVote::KEY), vote.to_bytes());
         Box::pin(async move { saved.await.map(|()| Some(state)) })
     }

@@ -171,6 +171,7 @@ impl NodeParts {
             ring: self.ring.clone(),
             cluster_clock: self.services.cluster_clock.clone(),
             gossip: self.members.snapshot.clone(),
+            rebuild: Arc::clone(&self.services.rebuild),
             peer_states: Arc::clone(&self.peer_states),
             stats: self.stats(shard),
             secret: config.cluster.secret.clone(),

@@ -130,7 +130,7 @@ impl NodeParts {
             identity,
             cluster_clock: routes.cluster_clock,
             rebuild,
-            store_refusal: StoreRefusal { ring_actor: mailboxes.ring.address(), fatal: Arc::clone(&options.fatal) },
+            store_refusal: background.store_refusal.clone(),
             record_life: millis(config.repair.max_write_age_ms) / 3,
             shards,
             router: peers.handle_locally(router),
@@ -220,7 +220,7 @@ fn rebuild(
     ring: &Snapshot<Ring>,
 ) -> Result<Arc<StoreRebuild>, StoreError> {
     let start = (identity.store, identity.incarnation);
-    let rebuild = StoreRebuild::open(identity.node, start, ring, &options.runtime);
+    let rebuild = StoreRebuild::open(&options.config, start, ring, &options.runtime);
     rebuild.map(Arc::new)
 }
 
@@ -288,6 +288,7 @@ fn background(
         store: Arc::downgrade(&options.runtime.store),
         rebuild: Arc::clone(rebuild),
         ring_actor: mailboxes.ring.address(),
+        store_refusal: StoreRefusal { ring_actor: mailboxes.ring.address(), fatal: Arc::clone(&options.fatal) },
         entropy: Arc::clone(&options.runtime.entropy),
         published: Published { hint_quota: Snapshot::new(quota), ..Published::default() },
         cluster_clock: ClusterClock { clock: Arc::clone(&options.runtime.clock), offsets: Snapshot::new(None) },
@@ -356,6 +357,7 @@ impl NodeParts {
             cluster: config.cluster.id,
             node: config.node.id,
             runtime: self.options.runtime.clone(),
+            rebuild: Arc::clone(&self.services.rebuild),
             pause: millis(config.links.reconnect_max_ms),
         });
         seeds.collect()

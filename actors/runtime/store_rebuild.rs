@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
+use cartwheel::config::Config;
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::gc::{CopyCheck, CopyError, Greeting};
 use cartwheel::key::BucketId;
-use cartwheel::layout::LayoutState;
+use cartwheel::layout::{Growth, LayoutState};
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RebuildStatus;
 use cartwheel::message::hello::RebuildState;
@@ -14,7 +16,7 @@ use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::{Family, SliceId, StoreAge, StoreError};
-use cartwheel::transfer::{Completeness, OutdatedStore, SliceState, StoreState};
+use cartwheel::transfer::{Completeness, SliceState, StoreState};
 use cartwheel::version::{Generation, GenerationTag};
 
 use super::{Locked, Runtime, Snapshot, read_metadata};
@@ -36,6 +38,8 @@ pub struct StoreRebuild {
     is_rebuilding: AtomicBool,
     /// A like copy of the generation of new origins.
     generation: AtomicU16,
+    /// A like copy of whether the node waits for a seed.
+    awaits_seed: AtomicBool,
     /// Whether the store had a record at the start, or a record was queued since.
     has_records: AtomicBool,
 }
@@ -43,7 +47,7 @@ pub struct StoreRebuild {
 impl StoreRebuild {
     /// Reads the store state, and records the start of this incarnation.
     pub fn open(
-        node: NodeId,
+        config: &Config,
         (id, incarnation): (StoreId, IncarnationId),
         ring: &Snapshot<Ring>,
         runtime: &Runtime,
@@ -52,9 +56,11 @@ impl StoreRebuild {
         let store_state = read_metadata(store, key, "store state", StoreState::parse)?.unwrap_or_default();
         // The ring has only the configured layout so far.
         let layout = read_metadata(store, LayoutState::KEY, "layout", LayoutState::parse)?;
-        let epoch = layout.map_or_else(|| ring.read().layout().state().epoch.clone(), |layout| layout.epoch);
-        let members = Vec::from_iter(epoch.members.iter().map(|member| member.node));
-        let completeness = Completeness::new(node, store_state.started(id, incarnation), &members);
+        let layout = layout.unwrap_or_else(|| ring.read().layout().state().clone());
+        let node = config.node.id;
+        let seeds = config.seeds().filter(|seed| *seed != config.public_client());
+        let copy_check = CopyCheck::new(node, &store_state, &layout, seeds.map(str::to_owned).collect());
+        let completeness = Completeness::new(node, store_state.started(id, incarnation), copy_check);
         // Tolerate a scan error: a damaged first SST file must not keep the node from starting.
         let first = store.scan(Family::Objects, &[], &[u8::MAX; 4], 1);
         let has_records = !first.is_ok_and(|first| first.is_empty());
@@ -64,6 +70,7 @@ impl StoreRebuild {
 
             is_rebuilding: AtomicBool::new(completeness.is_rebuilding()),
             generation: AtomicU16::new(completeness.generation().0),
+            awaits_seed: AtomicBool::new(completeness.copy_check.awaits_seed()),
             has_records: AtomicBool::new(has_records),
             completeness: Arc::new(Locked::new(completeness)),
         })
@@ -137,19 +144,33 @@ impl StoreRebuild {
         if self.has_records.load(Ordering::Relaxed) { RebuildState::Partial } else { RebuildState::Empty }
     }
 
-    /// Notes what a peer tells in its handshake, before this node serves any read from that peer. An outdated store
-    /// learns nothing, and must not be connected to the peer.
-    pub fn meet(
-        &self,
-        peer: NodeId,
-        state: RebuildState,
-        generation: Generation,
-        remembered: Option<StoreAge>,
-    ) -> Result<(), OutdatedStore> {
-        self.completeness.lock().check_outdated(generation, remembered)?;
-        self.heard(peer, state, generation);
-        self.check_age(peer, remembered);
+    /// Notes what a peer tells in its handshake, before this node serves any read from that peer. After an error the
+    /// store has learned nothing, and must not be connected to the peer.
+    pub fn meet(&self, peer: NodeId, greeting: &Greeting) -> Result<(), CopyError> {
+        self.change(|store| store.meet(self.ring.read().layout().state(), greeting))?;
+        self.heard(peer, greeting.state, greeting.generation);
+        self.check_age(peer, greeting.remembered);
         Ok(())
+    }
+
+    /// The last growth in this node's layout.
+    pub fn last_growth(&self) -> Option<Growth> {
+        self.ring.read().layout().state().last_growth()
+    }
+
+    /// Checks the last growth in the layout of a peer that is about to pull records.
+    pub fn check_growth(&self, growth: Option<&Growth>) -> Result<(), CopyError> {
+        self.completeness.lock().check_growth(self.ring.read().layout().state(), growth)
+    }
+
+    /// Whether the node is the only member of its layout, and has heard from none of its seeds.
+    pub fn awaits_seed(&self) -> bool {
+        self.awaits_seed.load(Ordering::Relaxed)
+    }
+
+    /// Notes that this node itself has replied at the address of a seed.
+    pub fn note_own_seed(&self, address: &str) {
+        self.change(|store| store.copy_check.note_own_seed(address));
     }
 
     /// Notes the state of a peer's store, and the generation that the peer knows.
@@ -259,6 +280,7 @@ impl StoreRebuild {
         let outcome = change(&mut completeness);
         self.is_rebuilding.store(completeness.is_rebuilding(), Ordering::Relaxed);
         self.generation.store(completeness.generation().0, Ordering::Relaxed);
+        self.awaits_seed.store(completeness.copy_check.awaits_seed(), Ordering::Relaxed);
         outcome
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel::admission::{Admission, ConnectionLimits, HandshakeCheck, ListenerKind, admission, read_hello};
+use cartwheel::gc::Greeting;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, CONNECTIONS_CLOSING_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
@@ -148,13 +149,13 @@ async fn shake_hands(
     };
     match peer_kind {
         PeerKind::Client(_) => Handshake::Client(reader, caller, welcome(None)),
-        PeerKind::Node { node: peer, incarnation, address, state, remembered, generation, .. } => {
+        PeerKind::Node { node: peer, incarnation, address, state, remembered, generation, growth, .. } => {
             if let Err(error) = check_duplicate(services, peer, incarnation, address).await {
                 return Handshake::Refused(reader, refusal(error));
             }
-            if let Err(outdated) = services.rebuild.meet(peer, state, generation, remembered) {
-                services.store_refusal.refuse(outdated.to_string());
-                return Handshake::Refused(reader, refusal(stopping(services.identity.node)));
+            if let Err(error) = services.rebuild.meet(peer, &Greeting { state, generation, remembered, growth }) {
+                let error = services.store_refusal.reply_to(services.identity.node, error);
+                return Handshake::Refused(reader, refusal(error));
             }
             Handshake::Peer(reader, (peer, incarnation), welcome(Some(peer)))
         }
@@ -239,6 +240,7 @@ fn welcome(services: &Services, peer: Option<NodeId>, version: u16) -> Welcome {
         state: services.rebuild.state(),
         remembered: peer.and_then(|peer| services.rebuild.remembered(peer)),
         generation: services.rebuild.stored_generation(),
+        growth: if peer.is_some() { services.rebuild.last_growth() } else { None },
     }
 }
 

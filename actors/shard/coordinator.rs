@@ -30,7 +30,7 @@ use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::ClusterClock;
 use crate::failpoints::{Step, step};
 use crate::frames::{ForwardedReplies, ReplyTo};
-use crate::runtime::{Clock, SharedStats, Snapshot, post};
+use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
 
 /// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
 const IDLE_SWEEPS: u32 = 100;
@@ -49,6 +49,8 @@ pub struct CoordinatorParts {
     pub cluster_clock: ClusterClock,
     /// The heartbeats of the peers.
     pub gossip: Snapshot<Gossip>,
+    /// Whether the node waits for a seed.
+    pub rebuild: Arc<StoreRebuild>,
     /// Publishes the state of the peers.
     pub peer_states: Arc<PeerStates>,
     /// Publishes the stats of the shard.
@@ -101,6 +103,7 @@ impl CoordinatorActor {
         *self.machine.gossip_mut() = Some(self.parts.gossip.current());
         self.parts.meter.sizes.update(self.machine.bucket_sizes_mut());
         self.parts.ring.update(self.machine.ring_mut());
+        self.machine.set_awaits_seed(self.parts.rebuild.awaits_seed());
         self.machine.sweep(now, &mut self.effects);
         for (peer, health) in self.machine.peer_changes() {
             let shard = self.parts.shard;
@@ -227,6 +230,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
         parts.secret.clone(),
         parts.options,
     );
+    machine.set_awaits_seed(parts.rebuild.awaits_seed());
     // Read the links' states directly: after a restart, no event reports the links that are already up.
     let links = parts.links.current();
     links.values().filter(|link| link.is_up()).for_each(|link| machine.on_peer_up(link.peer()));

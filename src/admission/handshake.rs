@@ -267,6 +267,7 @@ mod tests {
             state: RebuildState::Complete,
             remembered: None,
             generation: Default::default(),
+            growth: None,
         }
     }
 

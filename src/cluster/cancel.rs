@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Move;
-use crate::layout::{Epoch, EpochRecord, FormerMember, MemberEvent, Phase, View};
+use crate::layout::{Epoch, EpochRecord, FormerMember, GrowthOutcome, MemberEvent, Phase, View};
 use crate::limits::EPOCHS_KEPT_MAX;
 use crate::membership::{Member, MemberList, MemberState};
 use crate::message::client::RequestError;
@@ -42,6 +42,11 @@ impl ChangeVote {
 
     pub fn parse(bytes: &Bytes) -> Result<Self, DecodeError> {
         decode_stored(bytes)
+    }
+
+    /// The epoch whose change the vote confirms; `None` for a vote to cancel.
+    pub fn confirmed_epoch(self) -> Option<u64> {
+        if self.cancels { None } else { Some(self.epoch) }
     }
 
     /// Whether a node that has cast this vote, and has the view `own`, may cast `wanted`. A node may repeat its vote.
@@ -183,6 +188,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         lineage: open.lineage.clone(),
         decommissioned: decommissioned.filter(|former| !is_member(former.node)).collect(),
         history,
+        growths: open.growths_ended_as(GrowthOutcome::Cancelled),
         metadata: open.metadata.clone(),
         ..former.clone()
     }

@@ -245,6 +245,7 @@ mod tests {
             decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
+            growths: Vec::new(),
         };
         let former = Some(former);
         let state = LayoutState { epoch, phase, former };

@@ -95,6 +95,7 @@ impl Ring {
             members,
             candidates,
             history: Vec::new(),
+            growths: epoch.growths.clone(),
             metadata: epoch.metadata.clone(),
         })
     }

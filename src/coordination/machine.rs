@@ -54,6 +54,8 @@ pub struct Coordinator<C> {
     /// This node's estimates, by which it applies quotas.
     pub(super) bucket_sizes: Arc<BTreeMap<BucketId, BucketSize>>,
     pub(super) counters: CoordinatorCounters,
+    /// Whether requests for registers are refused until the node has heard from a seed.
+    pub(super) awaits_seed: bool,
 }
 
 impl<C> Coordinator<C> {
@@ -80,6 +82,7 @@ impl<C> Coordinator<C> {
             bucket_sizes: Arc::default(),
             p95: ObservedP95::starting_at(options.hedge_max),
             counters: CoordinatorCounters::default(),
+            awaits_seed: false,
         }
     }
 
@@ -101,6 +104,11 @@ impl<C> Coordinator<C> {
     /// The estimated sizes of the buckets. The caller keeps the sizes up to date.
     pub fn bucket_sizes_mut(&mut self) -> &mut Arc<BTreeMap<BucketId, BucketSize>> {
         &mut self.bucket_sizes
+    }
+
+    /// Says whether the node may be an old copy of a single node, and waits for a seed to tell.
+    pub fn set_awaits_seed(&mut self, awaits_seed: bool) {
+        self.awaits_seed = awaits_seed;
     }
 
     /// The number of operations, including those that have already replied to their client.

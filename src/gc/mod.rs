@@ -5,6 +5,7 @@
 
 mod clocks;
 mod collector;
+mod copies;
 mod generations;
 mod origins;
 mod slice_clock;
@@ -14,6 +15,7 @@ mod watermark;
 pub use clocks::ClockKey;
 pub use clocks::{ClockChange, Clocks};
 pub use collector::{Collector, GcRound};
+pub use copies::{CopyCheck, CopyError, Greeting, OutdatedStore};
 pub use generations::{GENERATION_ORIGINS, closable_before};
 pub use origins::OriginClosing;
 pub use slice_clock::SliceClock;

@@ -22,6 +22,8 @@ pub enum Cause {
     },
     /// A restore has begun and not ended, so the cluster refuses requests for data.
     Restoring { backup: String },
+    /// The only member of a layout has heard from none of its seeds, and refuses requests for linearizable buckets.
+    AwaitsSeed { node: NodeId },
     /// Too few members are up to change the layout or the metadata.
     NoMajority { up: usize, required: usize },
     /// A node with data does not reply.
@@ -92,6 +94,9 @@ impl Cause {
             Self::Restoring { backup } => {
                 format!("the restore of the backup {backup} is unfinished")
             }
+            Self::AwaitsSeed { node } => {
+                format!("{node} is the only member, and refuses linearizable buckets until it hears from a seed")
+            }
             Self::Down { node } => format!("{node} is down"),
             Self::Unreachable { node, from } => {
                 format!("{node} runs, but {} can't connect to it", listed(from))
@@ -144,6 +149,9 @@ impl Cause {
             Self::Restoring { .. } => "Wait for `cartwheel restore`. If it has stopped, run it again with --resume.",
             Self::NoMajority { .. } => {
                 "Start the members. If they are permanently lost, see `cartwheel cluster commit --help`."
+            }
+            Self::AwaitsSeed { .. } => {
+                "Start a node in node.seed. If the cluster has only this node, remove node.seed and restart the node."
             }
             Self::Down { .. } => "Start the node. If it is permanently lost, see `cartwheel cluster remove --help`.",
             Self::Unreachable { .. } => "Check the node's setting node.bridge, and the network between these nodes.",

@@ -53,6 +53,10 @@ impl Health {
     pub fn of(seen: &Observations<'_>) -> Self {
         let mut causes = causes(seen);
         causes.extend(seen.cluster.restoring.clone().map(|backup| Cause::Restoring { backup }));
+        if seen.buckets.iter().any(Bucket::is_linearizable) {
+            let waiting = seen.statuses.iter().filter(|status| status.awaits_seed);
+            causes.extend(waiting.map(|status| Cause::AwaitsSeed { node: status.node }));
+        }
         let is_available = causes.is_empty();
         causes.extend(diagnosis::causes(seen));
         let verdict = if !is_available {

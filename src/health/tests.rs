@@ -129,6 +129,7 @@ fn status(node: u64) -> StatusDescription {
         extensions: Vec::new(),
         is_serving: true,
         has_bad_configuration: false,
+        awaits_seed: false,
         over_quota: Vec::new(),
         tls: None,
         shared_settings: Vec::new(),
@@ -203,6 +204,16 @@ fn a_rebuilding_owner_does_not_count_towards_read_availability() {
     world.statuses[0].rebuild = Some(RebuildStatus { missing_slices: 1, slices: 1 });
     assert_eq!(world.health().causes, [Cause::Rebuilding { node: NodeId(1) }]);
     assert_eq!(world.without(&[2]).health().verdict, Verdict::Unavailable);
+}
+
+#[test]
+fn a_node_that_awaits_a_seed_makes_only_linearizable_buckets_unavailable() {
+    let mut world = World::of(1);
+    world.statuses[0].awaits_seed = true;
+    assert_eq!(world.health().verdict, Verdict::Healthy);
+    world.bucket.conflict = crate::version::ConflictRule::Linearizable;
+    assert_eq!(world.health().verdict, Verdict::Unavailable);
+    assert_eq!(world.health().causes, [Cause::AwaitsSeed { node: NodeId(1) }]);
 }
 
 #[test]

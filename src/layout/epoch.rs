@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::claim::Candidate;
 use super::paxos::Value;
-use super::{EpochRecord, Lineage, Metadata, PreferenceList};
+use super::{EpochRecord, Growth, Lineage, Metadata, PreferenceList};
 use crate::limits::EPOCHS_PER_LINEAGE;
 use crate::node::NodeId;
 
@@ -48,6 +48,8 @@ pub struct Epoch {
     pub candidates: Vec<Candidate>,
     /// The most recent commits, including the commit of this epoch; empty in the first epoch.
     pub history: Vec<EpochRecord>,
+    /// The most recent changes that have left a layout of one member, the oldest first.
+    pub growths: Vec<Growth>,
     /// The cluster's buckets and settings.
     pub metadata: Metadata,
 }
@@ -83,6 +85,7 @@ impl Epoch {
             decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
+            growths: Vec::new(),
             members,
         }
     }

@@ -27,6 +27,7 @@ impl Epoch {
         let dropped = history.len().saturating_sub(EPOCHS_KEPT_MAX);
         history.drain(..dropped);
         self.history = history;
+        self.growths = self.growths_after(former, committed_ms);
         self
     }
 

@@ -5,6 +5,7 @@
 
 pub mod claim;
 mod epoch;
+pub(crate) mod growth;
 mod history;
 mod lineage;
 pub mod paxos;
@@ -24,8 +25,9 @@ use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::NodeId;
 use crate::quorum::{Places, Zones};
 
-pub use cartwheel_wire::layout::{EpochRecord, MemberEvent, Phase, UnknownPhase, View};
+pub use cartwheel_wire::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, Phase, UnknownPhase, View};
 pub use epoch::{Epoch, FormerMember, LayoutMember, Revision};
+pub use growth::Descent;
 pub use lineage::Lineage;
 pub use metadata::{FeedState, Metadata};
 pub use placement::Placement;
@@ -63,7 +65,8 @@ impl LayoutState {
     /// Whether a node may switch to `next`, which must descend from this layout and must not force-remove the node.
     pub fn leads_to(&self, next: &Self, node: NodeId) -> bool {
         let lineage = &next.epoch.lineage;
-        lineage.continues(&self.epoch.lineage) && !lineage.has_lost(node)
+        let is_fork = self.has_forked_from(next) || next.has_forked_from(self);
+        lineage.continues(&self.epoch.lineage) && !lineage.has_lost(node) && !is_fork
     }
 
     /// The state after Paxos has chosen `epoch`: a new epoch number begins or cancels a layout change, and a new

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::gc::SliceClock;
-use crate::layout::View;
+use crate::layout::{Growth, View};
 use crate::merkle::TreeNode;
 use crate::message::hello::RebuildState;
 use crate::node::NodeId;
@@ -25,6 +25,8 @@ pub struct TreeRoots {
     /// The sender has every record that the receiver had at this time, by the receiver's clock. The receiver clears the
     /// sender's dirty slices from before that time.
     pub complete_as_of: Option<WallTime>,
+    /// The last growth in the sender's layout. The sender may have learned of it since the handshake.
+    pub growth: Option<Growth>,
 }
 
 /// The Merkle root hash of a slice, and the number of records in the slice.

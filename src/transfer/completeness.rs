@@ -7,8 +7,8 @@
 //! ```
 
 use super::{Rebuild, SliceState, StoreState};
-use crate::failpoints::{self, PlantedBug};
-use crate::gc::closable_before;
+use crate::gc::{CopyCheck, CopyError, Greeting};
+use crate::layout::{Growth, LayoutState};
 use crate::message::hello::RebuildState;
 use crate::node::NodeId;
 use crate::repair::Exchanged;
@@ -25,50 +25,18 @@ pub struct Completeness {
     /// Which records of the other owners the rebuild has merged so far.
     pub progress: Rebuild,
     is_rebuilding: bool,
-    /// Whether a complete store has reported its generation since the start. This store may be an old copy.
-    has_heard_generation: bool,
-    /// Whether the store was complete at the start, so that it has a generation of its own.
-    began_complete: bool,
-    /// The generation of a complete store at its start, until a peer that remembers the store finds no rollback.
-    unverified: Option<Generation>,
-    /// Whether the node was the only member of its layout at the start.
-    was_single: bool,
-}
-
-/// A rolled-back store whose exchanges could discard acknowledged writes, on its own node or on the other owners.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the data directory of {node} is an outdated copy: it has generation {}{}, and a peer has generation {}. Keep the directory: if the other nodes have the data, rebuild {node} from an empty directory and salvage the copy, or else reidentify the copy (\"An outdated copy\" in OPERATIONS.md)",
-    stored.0,
-    if *was_single { " of a single-node cluster that has since got other members" } else { "" },
-    current.0
-)]
-pub struct OutdatedStore {
-    node: NodeId,
-    stored: Generation,
-    was_single: bool,
-    current: Generation,
+    /// Whether the store may be an old copy.
+    pub copy_check: CopyCheck,
 }
 
 impl Completeness {
-    /// `store_state` is the state on the node's disk, and `members` are those of the layout with which the node starts.
-    pub fn new(node: NodeId, store_state: StoreState, members: &[NodeId]) -> Self {
+    /// `store_state` is the state on the node's disk.
+    pub fn new(node: NodeId, store_state: StoreState, copy_check: CopyCheck) -> Self {
         let mut progress = Rebuild::new(node);
         if store_state.has_lost {
             progress.begin();
         }
-        let began_complete = store_state.is_complete;
-        let unverified = began_complete.then_some(store_state.generation);
-        Self {
-            node,
-            is_rebuilding: !began_complete,
-            store_state,
-            progress,
-            has_heard_generation: false,
-            began_complete,
-            unverified,
-            was_single: members == [node],
-        }
+        Self { node, is_rebuilding: !store_state.is_complete, store_state, progress, copy_check }
     }
 
     /// Whether the store started empty or was rolled back, and has not been saved as complete since.
@@ -76,41 +44,25 @@ impl Completeness {
         self.is_rebuilding
     }
 
-    /// The generation of new origins. Until a peer confirms it, the cluster may have closed the stored generation.
+    /// The generation of new origins.
     pub fn generation(&self) -> GenerationTag {
-        let stored = self.store_state.generation;
-        if self.has_heard_generation || failpoints::is_planted(PlantedBug::TrustAStoredGeneration) {
-            return stored.into();
-        }
-        if self.began_complete { stored.provisional() } else { GenerationTag::UNKNOWN }
+        self.copy_check.generation(self.store_state.generation)
     }
 
-    /// Refuses an outdated store, given the generation that a peer knows and the age that the peer remembers of this
-    /// store. Call this before [`check`](Self::check), which records the rollback.
-    pub fn check_outdated(&mut self, current: Generation, remembered: Option<StoreAge>) -> Result<(), OutdatedStore> {
-        let (Some(began_in), Some(remembered)) = (self.unverified, remembered) else {
-            return Ok(());
-        };
-        if !self.store_state.clone().check(remembered) {
-            self.unverified = None;
-            return Ok(());
-        }
-        // A copy of a single-node cluster counts generations by itself. It may have written in any of them, and its
-        // slice clocks may have closed the generations that the cluster still uses.
-        let was_single = self.was_single;
-        let first_written = if was_single { Generation(0) } else { began_in };
-        let has_closed = was_single && closable_before(self.store_state.generation) > Generation(0);
-        let may_be_closed = first_written.provisional().closes_with() < closable_before(current);
-        if (has_closed || may_be_closed) && !failpoints::is_planted(PlantedBug::AdmitAnOutdatedStore) {
-            return Err(OutdatedStore { node: self.node, stored: began_in, was_single, current });
-        }
-        Ok(())
+    /// Checks a peer's handshake. Call this before [`check`](Self::check), which records a rollback.
+    pub fn meet(&mut self, layout: &LayoutState, peer: &Greeting) -> Result<(), CopyError> {
+        self.copy_check.meet(&self.store_state, layout, peer)
+    }
+
+    /// Checks the last growth of a peer's layout, which may have changed since the handshake.
+    pub fn check_growth(&mut self, layout: &LayoutState, growth: Option<&Growth>) -> Result<(), CopyError> {
+        self.copy_check.check_growth(&self.store_state, layout, growth)
     }
 
     /// Notes the generation that a peer knows, and the state of that peer's store.
     pub fn hear_generation(&mut self, generation: Generation, state: RebuildState) {
         self.store_state.generation = self.store_state.generation.max(generation);
-        self.has_heard_generation |= state == RebuildState::Complete;
+        self.copy_check.hear_generation(state);
     }
 
     /// Checks the age that a peer remembers of this store. Returns whether the rebuild has to start over.
@@ -171,7 +123,6 @@ mod tests {
     use crate::node::{IncarnationId, StoreId};
 
     const NODE: NodeId = NodeId(1);
-    const MEMBERS: [NodeId; 3] = [NODE, NodeId(2), NodeId(3)];
 
     fn ring() -> Ring {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
@@ -196,7 +147,8 @@ mod tests {
 
     /// A new store that has merged the records of both other owners.
     fn merged() -> Completeness {
-        let mut store = Completeness::new(NODE, store_state(1), &MEMBERS);
+        let copy_check = CopyCheck::new(NODE, &store_state(1), ring().layout().state(), [].into());
+        let mut store = Completeness::new(NODE, store_state(1), copy_check);
         assert!(!store.complete(&ring()));
         merge_all(&mut store);
         store
@@ -204,57 +156,6 @@ mod tests {
 
     fn find_loss(store: &mut Completeness) {
         assert!(store.check(store_state(2).age().unwrap()));
-    }
-
-    fn restarted_with(members: &[NodeId], generation: u16) -> Completeness {
-        let mut store_state = store_state(1);
-        (store_state.is_complete, store_state.generation) = (true, Generation(generation));
-        Completeness::new(NODE, store_state, members)
-    }
-
-    fn restarted_in(generation: u16) -> Completeness {
-        restarted_with(&MEMBERS, generation)
-    }
-
-    /// Whether the store is refused by a peer of this generation that remembers the store with this id.
-    fn is_refused(store: &mut Completeness, current: u16, remembered: u64) -> bool {
-        store.check_outdated(Generation(current), store_state(remembered).age()).is_err()
-    }
-
-    #[test]
-    fn only_a_peer_with_a_complete_store_confirms_the_generation() {
-        let unconfirmed = [(restarted_in(3), Generation(4).provisional()), (merged(), GenerationTag::UNKNOWN)];
-        for (mut store, tag) in unconfirmed {
-            store.hear_generation(Generation(4), RebuildState::Partial);
-            store.complete(&ring());
-            assert_eq!(store.generation(), tag);
-            store.hear_generation(Generation(2), RebuildState::Complete);
-            assert_eq!(store.generation(), Generation(4).into());
-        }
-    }
-
-    #[test]
-    fn a_store_is_outdated_only_if_it_was_rolled_back_by_ten_generations() {
-        assert!(is_refused(&mut restarted_in(3), 13, 2));
-        assert!(!is_refused(&mut restarted_in(3), 12, 2));
-        assert!(!is_refused(&mut restarted_in(3), 13, 1));
-        assert!(!is_refused(&mut merged(), 13, 2), "an empty store uses the unknown generation");
-    }
-
-    #[test]
-    fn only_a_peer_that_remembers_the_store_ends_the_check_for_an_outdated_store() {
-        let mut store = restarted_in(3);
-        assert_eq!(store.check_outdated(Generation(13), None), Ok(()));
-        store.hear_generation(Generation(13), RebuildState::Complete);
-        assert!(is_refused(&mut store, 13, 2));
-        assert!(!is_refused(&mut store, 13, 1) && !is_refused(&mut store, 13, 2));
-    }
-
-    #[test]
-    fn a_copy_of_a_single_node_cluster_is_outdated_once_it_may_have_closed_a_generation() {
-        let is_outdated = |(stored, current)| is_refused(&mut restarted_with(&[NODE], stored), current, 2);
-        assert_eq!([(1, 0), (1, 9), (1, 10), (2, 0)].map(is_outdated), [false, false, true, true]);
-        assert!(!is_refused(&mut restarted_with(&[NODE], 20), 20, 1));
     }
 
     #[test]

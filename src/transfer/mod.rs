@@ -9,7 +9,7 @@ mod store_state;
 
 pub use cleanup::Cleanup;
 pub use cleanup::DropProof;
-pub use completeness::{Completeness, OutdatedStore};
+pub use completeness::Completeness;
 pub use page::NewTable;
 pub use page::{Page, PageError};
 pub use page::{Stream, Streams};

@@ -160,6 +160,7 @@ mod tests {
             decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
+            growths: Vec::new(),
         };
         let state = LayoutState { epoch, phase: Phase::Copying, former: Some(former) };
         Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])

@@ -226,6 +226,7 @@ fn a_node_with_another_partition_count_is_disconnected_at_the_bridge() {
                 settings,
                 state: RebuildState::Complete,
                 remembered: None,
+                growth: None,
                 generation: Default::default(),
             },
             ..hello(Some(7))
@@ -255,6 +256,7 @@ fn a_node_with_other_cluster_settings_is_disconnected() {
                 settings,
                 state: RebuildState::Complete,
                 remembered: None,
+                growth: None,
                 generation: Default::default(),
             },
             ..hello(Some(7))

@@ -68,6 +68,7 @@ impl Raw {
             settings: cluster.settings(),
             state: RebuildState::Complete,
             remembered: None,
+            growth: None,
             generation: Default::default(),
         };
         let hello = Hello { peer_kind, ..hello(Some(7)) };

@@ -98,6 +98,7 @@ async fn greet_from_generation_10(cluster: &Cluster) -> Raw {
         settings: config.fixed_settings(),
         state: RebuildState::Complete,
         remembered: Some(StoreAge { store, start: 1, incarnation, exchanges: 1 }),
+        growth: None,
         generation: Generation(10),
     };
     let id = Some(config.cluster.id.0.to_be_bytes().to_vec());

@@ -42,6 +42,7 @@ pub fn node(node: u64) -> PeerKind {
         },
         state: RebuildState::Complete,
         remembered: None,
+        growth: None,
         generation: Default::default(),
     }
 }

@@ -30,8 +30,14 @@ fn slice_clocks_stay_bounded_through_restarts_of_a_single_node() {
 }
 
 #[test]
-fn a_data_directory_from_before_the_cluster_grew_loses_no_new_write() {
-    holds(cases::generations::old_copy_of_a_single_node);
+fn a_data_directory_from_before_the_cluster_grew_is_refused_and_replaces_no_register() {
+    holds(cases::single_nodes::copy_that_meets_a_new_node);
+}
+
+#[test]
+fn a_single_node_serves_no_register_before_it_has_heard_from_a_seed_other_than_itself() {
+    holds(cases::single_nodes::leftover_seed);
+    holds(cases::single_nodes::own_seed);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::client::Login;
 use crate::fixed_settings::FixedSettings;
+use crate::layout::Growth;
 use crate::node::{IncarnationId, NodeId, StoreId};
 use crate::store::StoreAge;
 use crate::version::Generation;
@@ -76,6 +77,8 @@ pub enum PeerKind {
         remembered: Option<StoreAge>,
         /// The newest generation of origins that the sender knows.
         generation: Generation,
+        /// The last growth in the sender's layout.
+        growth: Option<Growth>,
     },
 }
 
@@ -104,6 +107,9 @@ pub struct Welcome {
     /// True if no majority of the clocks has agreed on `time_ms`.
     #[serde(default)]
     pub time_unverified: bool,
+    /// The last growth in the sender's layout; `None` for a client.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub growth: Option<Growth>,
 }
 
 /// Whether a store may lack writes that an earlier store of its node had.

@@ -185,6 +185,7 @@ mod tests {
             frame_limit: 100,
             state: cartwheel_wire::message::hello::RebuildState::Complete,
             remembered: None,
+            growth: None,
             generation: Default::default(),
             time_unverified: false,
         };

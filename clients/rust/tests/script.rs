@@ -94,6 +94,7 @@ pub fn welcome() -> Welcome {
         frame_limit: CLIENT_FRAME_LEN_MAX,
         state: RebuildState::Complete,
         remembered: None,
+        growth: None,
         generation: Default::default(),
         time_unverified: false,
     }

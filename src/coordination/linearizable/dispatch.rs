@@ -23,6 +23,9 @@ use crate::version::{Issued, Stamp};
 /// The backoff after the first failure of a request. It doubles five times.
 const BACKOFF: Duration = Duration::from_millis(5);
 
+/// Why a node that may be an old copy of a single node refuses requests for registers.
+const AWAITS_SEED: &str = "it is the only member of its layout, and serves no linearizable bucket before it has heard from a node in node.seed, since its directory may be an old copy. Start a seed; if the cluster has only this node, remove node.seed and restart the node";
+
 /// The coordinator while it handles one input for linearizable buckets.
 pub(in crate::coordination) struct Proposer<'a, C> {
     pub(super) machine: &'a mut Coordinator<C>,
@@ -97,6 +100,9 @@ impl<C> Proposer<'_, C> {
 
     /// Checks a request before it has any effect, and sets its operation.
     fn admit(&self, request: &mut Request<C>, is_repeat: bool, voters: &Voters) -> Result<(), RequestError> {
+        if self.machine.awaits_seed {
+            return Err(RequestError::NotServing { node: self.machine.node, cause: AWAITS_SEED.to_owned() });
+        }
         let Request { message, target, .. } = request;
         let operation = operation_of(message, target, &self.machine.secret)?;
         let quorum = target.quorum(&options(message))?;

@@ -1,6 +1,7 @@
 //! Greetings.
 
 use cartwheel::fixed_settings::FixedSettings;
+use cartwheel::layout::{Growth, GrowthOutcome};
 use cartwheel::message::client::{Login, Password};
 use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
@@ -37,11 +38,16 @@ pub fn examples() -> Vec<Example> {
                 frame_limit: 10 * 1024 * 1024,
                 state: RebuildState::Complete,
                 remembered: None,
+                growth: None,
                 generation: Default::default(),
                 time_unverified: false,
             },
         ),
     ]
+}
+
+pub fn growth(outcome: GrowthOutcome) -> Growth {
+    Growth { epoch: 2, committed_ms: 1_700_000_000_000, lineage: vec![7], outcome }
 }
 
 fn client() -> Hello {
@@ -68,6 +74,7 @@ fn node() -> PeerKind {
         },
         state: RebuildState::Partial,
         remembered: Some(AGE),
+        growth: Some(growth(GrowthOutcome::Confirmed)),
         generation: Generation(4),
     }
 }

@@ -197,6 +197,7 @@ fn epoch() -> Epoch {
         decommissioned: vec![FormerMember { node: NodeId(2), since: 2 }],
         candidates: vec![Candidate { node: NodeId(1), capacity: 1, zone: "rack-1".to_owned() }],
         history: vec![record()],
+        growths: vec![super::hello::growth(cartwheel::layout::GrowthOutcome::Open)],
         metadata: Metadata {
             former_databases: [2].into(),
             feeds: vec![(

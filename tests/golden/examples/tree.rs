@@ -24,6 +24,7 @@ pub fn examples() -> Vec<Example> {
     let roots = TreeRoots {
         age: Some(StoreAge { store: StoreId(5), start: 6, incarnation: IncarnationId(7), exchanges: 8 }),
         owner: NodeId(3),
+        growth: Some(super::hello::growth(cartwheel::layout::GrowthOutcome::Cancelled)),
         complete_as_of: Some(WallTime(1_800_000_000_000)),
     };
     let children = TreeChildren { nodes: vec![TreeNode::root(SLICE)] };

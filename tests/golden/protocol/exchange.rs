@@ -72,6 +72,7 @@ fn welcome() -> Welcome {
         frame_limit: CLIENT_FRAME_LEN_MAX,
         state: RebuildState::Complete,
         remembered: None,
+        growth: None,
         generation: Default::default(),
         time_unverified: false,
     }

@@ -9,7 +9,7 @@ use cartwheel::counters::{
 };
 use cartwheel::failure::PeerState;
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
-use cartwheel::layout::{EpochRecord, MemberEvent, View};
+use cartwheel::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
@@ -142,6 +142,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![BucketUsage, HotKey, HotKeys, HotKeysDescription]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
+    shapes.extend(shapes![Growth]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
 }
@@ -196,6 +197,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         PeerKind,
         StagedChange,
         RebuildState,
+        GrowthOutcome,
         TombstoneWait,
         JobChange,
         JobKind,

@@ -80,25 +80,10 @@ pub fn many_restarts_alone(seed: u64) -> Simulation {
     (0..20).map(restarted_at).fold(simulation, restart_node_1)
 }
 
-/// The cluster closes the generation of a copy from before it grew. The copy takes a write before a member reaches it.
-pub fn old_copy_of_a_single_node(seed: u64) -> Simulation {
-    let simulation = grown_cluster(seed, 6).named("an old copy of a single node");
-    let simulation = simulation.client("bob", |cluster| async move {
-        cluster.until(millis(40_100)).await;
-        cluster.client_of([1], 8).await.bucket().put("new", "eggs").await?;
-        cluster.until(secs(52)).await;
-        if cluster.client_of([2], 4).await.bucket().get("new").r(3).strict().await?.is_absent() {
-            cluster.fail("the write of the old copy is lost");
-        }
-        Ok(())
-    });
-    simulation.at(secs(41), Fault::Mend(links(&[1], &[2, 3])))
-}
-
 /// A copy from before the cluster grew runs alone until it has closed the generation of the cluster's values.
 pub fn copy_that_runs_ahead(seed: u64) -> Simulation {
     let simulation =
-        grown_cluster(seed, 1).named("a copy that runs ahead").may_lose([1]).client("bob", |cluster| async move {
+        grown_cluster(seed).named("a copy that runs ahead").may_lose([1]).client("bob", |cluster| async move {
             cluster.until(millis(40_100)).await;
             let carts = cluster.client_of([1], 8).await.unrecorded().bucket("default");
             for second in 41..51 {
@@ -111,9 +96,9 @@ pub fn copy_that_runs_ahead(seed: u64) -> Simulation {
     simulation.at(secs(64), Fault::Wipe(1)).at(millis(64_100), Fault::Restart(vec![1]))
 }
 
-/// The only member is copied while two nodes wait, they join, and each later write begins a generation. At second 40 node 1 starts from
+/// The only member is copied while two nodes wait, they join, and a later write begins a generation. At second 40 node 1 starts from
 /// the copy, and is cut off.
-fn grown_cluster(seed: u64, later_writes: u64) -> Simulation {
+fn grown_cluster(seed: u64) -> Simulation {
     let simulation = short_generations(seed).nodes(1).joining(2).configure(|config| {
         close_every_generation(config);
         config.gossip.round_ms = 100;
@@ -123,11 +108,7 @@ fn grown_cluster(seed: u64, later_writes: u64) -> Simulation {
         for node in [2, 3] {
             change_member(&cluster, NodeId(node), MemberState::Active).await;
         }
-        let carts = cluster.client_of([2], 4).await.bucket();
-        for cart in 0..later_writes {
-            carts.put(format!("cart-{cart}"), "milk").await?;
-            cluster.sleep(secs(2)).await;
-        }
+        cluster.client_of([2], 4).await.bucket().put("cart", "milk").await?;
         Ok(())
     });
     simulation

@@ -38,6 +38,7 @@ pub mod redis;
 pub mod retries;
 pub mod retry_quorum;
 pub mod returning_stores;
+pub mod single_nodes;
 pub mod slow_exchanges;
 pub mod unsynced_answers;
 pub mod wrong_stamps;

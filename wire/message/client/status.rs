@@ -49,6 +49,9 @@ pub struct StatusDescription {
     pub is_serving: bool,
     /// Whether the node's configuration files have changed, so that the node would not start again.
     pub has_bad_configuration: bool,
+    /// Whether the node refuses requests for linearizable buckets: it is the only member of its layout, and has heard
+    /// from none of its seeds.
+    pub awaits_seed: bool,
     /// The buckets for which the node refuses puts with `QuotaExceeded`.
     pub over_quota: Vec<String>,
     /// `None` without TLS.
