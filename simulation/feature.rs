@@ -57,6 +57,10 @@ pub enum Feature {
     Fallbacks,
     /// One founding member instead of three. With layout changes, a second node replaces or joins the first.
     SingleNode,
+    /// With `SingleNode`: the cluster grows to three, and the founder then starts from a snapshot of its time alone.
+    SnapshotBeforeGrowth,
+    /// With `RollBack`: one node starts from a snapshot of any earlier moment.
+    OldSnapshot,
     /// Nodes have zones.
     Zones,
     /// The default of 256 partitions instead of a few.
@@ -121,6 +125,8 @@ const LATER_CHANCES: [(Feature, u64); 8] = [
     (Probes, 25),
 ];
 
+const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];
+
 /// Each of these hides the faults of the other two, so some runs have only one.
 const ALONE: [Feature; 3] = [HintsAlone, ReadRepairAlone, AntiEntropyAlone];
 
@@ -131,7 +137,7 @@ pub struct Features(BTreeSet<Feature>);
 impl Feature {
     /// Every feature.
     pub fn all() -> impl Iterator<Item = Self> {
-        let drawn = CHANCES.into_iter().chain(LATER_CHANCES).map(|(feature, _)| feature);
+        let drawn = CHANCES.into_iter().chain(LATER_CHANCES).chain(SNAPSHOT_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
         drawn.chain([Recovery, Idle]).chain(ALONE).chain(faults.map(Fault))
     }
@@ -171,6 +177,12 @@ impl Features {
         }
         if Dice::new(seed, "idle").one_in(2) {
             own.0.insert(Idle);
+        }
+        let mut snapshots = Dice::new(seed, "snapshots");
+        for (feature, chance) in SNAPSHOT_CHANCES {
+            if snapshots.below(100) < chance && !is_alone {
+                own.0.insert(feature);
+            }
         }
         own.resolve();
         own
@@ -228,8 +240,23 @@ impl Features {
         });
     }
 
+    /// The founder's disk is lost when its snapshot is restored, so no layout change or rollback may take its peers away.
+    pub(crate) fn prepare_snapshots(&mut self) {
+        if !self.has(Fault(FaultKind::RollBack)) || self.has(SingleNode) {
+            self.0.remove(&OldSnapshot);
+        }
+        if !self.has(SingleNode) {
+            self.0.remove(&SnapshotBeforeGrowth);
+        }
+        if self.has(SnapshotBeforeGrowth) {
+            self.0.insert(Registers);
+            self.0.retain(|feature| !matches!(feature, LayoutChanges | Cancel | Fault(FaultKind::RollBackAll)));
+        }
+    }
+
     /// Removes the features that lack another feature, or exclude another.
     fn resolve(&mut self) {
+        self.prepare_snapshots();
         self.spare_a_single_node();
         if self.need_buckets() {
             self.0.insert(Values);

@@ -13,6 +13,22 @@ const SETTLING: Duration = Duration::from_secs(12);
 /// How often those who wait for the next phase look for it.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
+/// How far the old copy of a single node is (`faults/old_snapshot.rs`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OldCopy {
+    Growing,
+    /// The cluster has three members, and the snapshot may be restored.
+    Grown,
+    /// The copy runs, and only its own client reaches it.
+    Alone {
+        has_seeds: bool,
+    },
+    /// Only the peers reach the copy.
+    Exposed,
+    /// The copy is gone, or the run has none.
+    Over,
+}
+
 /// The progress of a run.
 pub struct Progress {
     /// How many clients are at work.
@@ -27,6 +43,7 @@ pub struct Progress {
     /// The nodes that clients have asked to start.
     pub starts: RefCell<Vec<u64>>,
     has_planned_faults: Cell<bool>,
+    pub old_copy: Cell<OldCopy>,
 }
 
 impl Progress {
@@ -40,6 +57,7 @@ impl Progress {
             crashes: RefCell::default(),
             starts: RefCell::default(),
             has_planned_faults: Cell::new(true),
+            old_copy: Cell::new(OldCopy::Over),
         }
     }
 
@@ -50,7 +68,7 @@ impl Progress {
 
     /// Whether all planned faults have ended.
     pub fn are_faults_over(&self) -> bool {
-        !self.has_planned_faults.get()
+        !self.has_planned_faults.get() && self.old_copy.get() == OldCopy::Over
     }
 
     /// A client is done.

@@ -22,13 +22,13 @@ use crate::cluster::{
 use crate::convergence::{Alone, compare_owners, compare_unread, switch_off};
 use crate::dice::Dice;
 use crate::disk::Disk;
-use crate::faults::{FaultInjector, Ledger, Plan, Replacements, plan};
+use crate::faults::{FaultInjector, Ledger, Plan, Replacements, SnapshotPlan, plan};
 use crate::feature::Feature;
 use crate::history::START;
 use crate::history::SharedHistory;
 use crate::network::{LATENCY_MAX, Outage, Tap, Wires};
 use crate::panics;
-use crate::progress::Progress;
+use crate::progress::{OldCopy, Progress};
 use crate::report::Report;
 use crate::settling::settle;
 use crate::simulation::Simulation;
@@ -41,6 +41,9 @@ pub fn run(mut simulation: Simulation) -> Report {
     allow_users_without_tls(simulation.features.has(Feature::Users));
     let clients = std::mem::take(&mut simulation.clients);
     let cluster = cluster(&simulation, clients.len());
+    if simulation.features.has(Feature::SnapshotBeforeGrowth) {
+        cluster.progress.old_copy.set(OldCopy::Growing);
+    }
     let mut sim = network(&simulation);
     let mut fault_injector = fault_injector(&simulation, &cluster, &clients);
     nodes(&mut sim, &simulation, &mut fault_injector);
@@ -159,6 +162,7 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
         killed: BTreeSet::new(),
         planned,
         troubles: simulation.features.has(Feature::Probes).then_some(troubles),
+        snapshot_plan: SnapshotPlan::draw(seed, &simulation.features, &simulation.mix, nodes),
         dice,
         trace: cluster.trace.clone(),
         wires: cluster.wires.clone(),

@@ -4,8 +4,13 @@
 pub(super) const RUNS_FOR_SOMETIMES: u64 = 80;
 
 /// What takes ten times as many runs: a node has to exchange with all others between the copy of its store and its return.
-pub(super) const SELDOM: &[&str] =
-    &["a store with a closed generation", "a store whose peers knew that it was rolled back"];
+pub(super) const SELDOM: &[&str] = &[
+    "a store with a closed generation",
+    "a store whose peers knew that it was rolled back",
+    "an old snapshot that was restored",
+    "a register that an old copy has written",
+    "an old copy of a single node that was refused",
+];
 
 pub(super) const SOMETIMES: &[&str] = &[
     "a connection that was broken",

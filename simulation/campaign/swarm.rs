@@ -9,8 +9,8 @@ use cartwheel::version::ConflictRule;
 use futures::future::{OptionFuture, join, try_join};
 
 use crate::clients::{
-    ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies, operate, probe,
-    work,
+    CLIENT_OF_COPY, ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies,
+    operate, probe, use_old_copy, work,
 };
 use crate::convergence::Alone;
 use crate::dice::Dice;
@@ -50,6 +50,7 @@ pub fn simulation(seed: u64) -> Simulation {
 /// `Values` if disks are destroyed and no other workload writes.
 pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     let features = &mut features.clone();
+    features.prepare_snapshots();
     features.spare_a_single_node();
     features.need_buckets();
     features.need_keys();
@@ -59,15 +60,20 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     let (until, founding) = (mix.ends(), simulation.nodes);
     let mut simulation = simulation.faults(mix);
     let typed = TypedLoad::draw(seed, features, until);
+    let mut policies = policies(seed, founding);
+    if features.has(Feature::SnapshotBeforeGrowth) {
+        // The founder's disk has the only copy of such keys.
+        policies.retain(|policy| policy.n > 1);
+        simulation = simulation.client(CLIENT_OF_COPY, use_old_copy);
+    }
     for (name, retry_policy) in [("patient", RetryPolicy::Patient), ("hasty", RetryPolicy::Hasty)] {
         let (typed, journal) = (typed.clone(), WriteJournal::default());
+        let policies = policies.clone();
         let shifts = features.has(Feature::Values).then(|| shifts(until, features));
         simulation = simulation.client(name, async move |cluster: Cluster| -> ClientResult {
             let values = async {
                 match shifts {
-                    Some(shifts) => {
-                        work(cluster.clone(), retry_policy, policies(seed, founding), shifts, journal).await
-                    }
+                    Some(shifts) => work(cluster.clone(), retry_policy, policies, shifts, journal).await,
                     None => Ok(()),
                 }
             };
@@ -104,15 +110,18 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
     let fewest = if features.has(Feature::SingleNode) { 1 } else { 3 };
     let nodes = if features.has(Feature::Fallbacks) { 4 + dice.below(2) } else { fewest };
     let needs_a_spare = features.has(Feature::LayoutChanges) || features.has(Feature::Fault(FaultKind::Destroy));
+    let joining = if features.has(Feature::SnapshotBeforeGrowth) { 2 } else { u64::from(needs_a_spare) };
     // With few partitions, some hold several keys, and a listing takes no more than its share of a run.
     let partitions = if features.has(Feature::ManyPartitions) { 256 } else { 1 << dice.between(1, 6) };
-    let (has_gc, gossips_fast) = (features.has(Feature::TombstoneGc), needs_a_spare || dice.one_in(2));
+    let (has_gc, gossips_fast) = (features.has(Feature::TombstoneGc), joining > 0 || dice.one_in(2));
     let has_redis = features.has(Feature::Redis);
     let has_http = features.has(Feature::Http);
     let has_generations = features.has(Feature::Generations);
+    // Peers detect a snapshot only if they have had an exchange with its node since.
+    let repairs_often = has_gc || features.has(Feature::OldSnapshot);
     let mut simulation = Simulation::from_seed(seed)
         .nodes(nodes)
-        .joining(needs_a_spare.into())
+        .joining(joining)
         .zones(if features.has(Feature::Zones) { 2 + dice.below(2) } else { 1 })
         // Over long steps much arrives at once, and over short ones hardly anything does.
         .step(millis(2 << dice.below(3)))
@@ -127,8 +136,10 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
             if gossips_fast {
                 config.gossip.round_ms = GOSSIP_MS;
             }
-            if has_gc {
+            if repairs_often {
                 config.repair.interval_ms = REPAIR_INTERVAL_MS;
+            }
+            if has_gc {
                 config.repair.max_write_age_ms = MAX_WRITE_AGE_MS;
             }
             if has_generations {

@@ -13,6 +13,7 @@ mod journal;
 mod layout_commands;
 mod many_keys;
 mod metadata_commands;
+mod old_copy;
 mod operator;
 mod prober;
 mod recorded;
@@ -31,6 +32,7 @@ pub(crate) use http_client::HTTP_PORT;
 pub(crate) use incarnations::{ClientCode, Incarnations, Killer, drop_remaining_tasks};
 pub use journal::WriteJournal;
 pub use layout_commands::{change_layouts, change_member};
+pub(crate) use old_copy::{CLIENT_OF_COPY, use_old_copy};
 pub(crate) use operator::operate;
 pub(crate) use prober::probe;
 pub use recorded::{

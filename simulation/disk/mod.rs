@@ -95,6 +95,11 @@ impl Disk {
         self.snapshot.make(self.store.memory());
     }
 
+    /// Keeps an earlier image as its copy.
+    pub fn keep_as_copy(&self, image: Image) {
+        *self.snapshot.0.borrow_mut() = Some(image);
+    }
+
     /// What it holds and the copy of it change places; false if there is none.
     pub fn swap_with_snapshot(&self) -> bool {
         self.snapshot.swap_with_snapshot(self.store.memory())

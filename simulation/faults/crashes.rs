@@ -70,6 +70,9 @@ impl FaultInjector {
         if reason.contains(OUTDATED) && self.may_lose.contains(&node) {
             return self.kill(sim, node);
         }
+        if reason.contains(OUTDATED) && self.rebuild_outdated(sim, node) {
+            return;
+        }
         if reason == DRAINED {
             self.history.borrow_mut().happened("a node that has drained");
             self.kill(sim, node);
@@ -91,7 +94,7 @@ impl FaultInjector {
         self.restart_soon(sim, node);
     }
 
-    fn restart_soon(&mut self, sim: &Sim<'_>, node: u64) {
+    pub(super) fn restart_soon(&mut self, sim: &Sim<'_>, node: u64) {
         let back = sim.elapsed() + Duration::from_millis(self.dice.between(50, DOWN_MS_MAX));
         let at = self.planned.partition_point(|(at, _)| *at <= back);
         self.planned.insert(at, (back, Fault::Restart(vec![node])));
@@ -110,7 +113,9 @@ impl FaultInjector {
 
     /// The leaves of the trees are the sums of the records, and the clocks are true, whatever a crash has kept.
     pub fn check_store(&self, node: u64) {
-        self.check_clocks(node);
+        if self.ledger.old_copy != Some(node) {
+            self.check_clocks(node);
+        }
         let partition_bits = self.ledger.placement().partition_bits();
         if let Some(wrong) = self.disk(node).wrong_leaf(partition_bits) {
             self.trace.fail(format!("{}: {wrong}", name(node)));

@@ -18,7 +18,7 @@ impl FaultInjector {
         if is_allowed {
             // Without seeds, the sole founder of a cluster that has grown would found another one.
             let is_sole_founder = node == 1 && self.environments[0].founding == 1;
-            if is_sole_founder && self.disk(node).layout().is_some() {
+            if is_sole_founder && self.disks.iter().any(|disk| disk.layout().is_some()) {
                 self.addresses.give_seeds(node);
             }
             let held = self.ledger.held_by(node);

@@ -9,7 +9,7 @@ use turmoil::Sim;
 use super::duplicate::Duplicate;
 use super::ledger::{Ledger, disk};
 use super::wellness::Troubles;
-use super::{Fault, MachineFault, Pair, Planned, Replacements, Snapshots};
+use super::{Fault, MachineFault, Pair, Planned, Replacements, SnapshotPlan, Snapshots};
 use crate::clients::Killer;
 use crate::cluster::{Addresses, ExitedNodes, MemberLists, NodeEnvironment};
 use crate::dice::Dice;
@@ -46,6 +46,7 @@ pub struct FaultInjector {
     pub planned: Vec<Planned>,
     /// `None` in a run without probes.
     pub troubles: Option<Troubles>,
+    pub snapshot_plan: Option<SnapshotPlan>,
     /// When the stores are looked into next.
     pub look_at: Duration,
     pub progress: Rc<Progress>,
@@ -71,6 +72,7 @@ impl FaultInjector {
         for (_, fault) in self.planned.drain(..due).collect::<Vec<_>>() {
             self.make(sim, &fault);
         }
+        self.act_on_snapshot(sim);
         if self.look_at <= now {
             self.look_at = now + LOOK_EVERY;
             self.look(now);

@@ -31,6 +31,8 @@ pub struct Ledger {
     epochs: BTreeMap<(u64, Revision), Epoch>,
     /// By key: the node that is damaged, and where the history says so, if it does.
     open: BTreeMap<BucketKey, (u64, Option<usize>)>,
+    /// The node that runs on an old copy of a single node. Its layouts and records are not those of the cluster.
+    pub old_copy: Option<u64>,
 }
 
 impl Ledger {
@@ -43,6 +45,7 @@ impl Ledger {
             disks,
             epochs: BTreeMap::new(),
             open: BTreeMap::new(),
+            old_copy: None,
         }
     }
 
@@ -71,7 +74,8 @@ impl Ledger {
     }
 
     fn changed_layouts(&mut self) -> Vec<LayoutState> {
-        let now = self.disks.iter().map(|disk| disk.layout()).collect();
+        let layout_of = |(node, disk): (u64, &Rc<Disk>)| if self.old_copy == Some(node) { None } else { disk.layout() };
+        let now = (1..).zip(&self.disks).map(layout_of).collect();
         let before = std::mem::replace(&mut self.saved, now);
         let changed = self.saved.iter().zip(&before).filter(|(now, before)| now != before);
         changed.filter_map(|(now, _)| LayoutState::parse(now.as_ref()?).ok()).collect()

@@ -97,7 +97,11 @@ impl FaultInjector {
     /// that those records remember no longer.
     pub fn note_versions(&mut self, now: Duration) {
         for (owner, disk) in (1..).zip(&self.disks) {
-            for Submitted { at, key, record } in disk.store.take_submitted() {
+            let submitted = disk.store.take_submitted();
+            if self.ledger.old_copy == Some(owner) {
+                continue;
+            }
+            for Submitted { at, key, record } in submitted {
                 self.history.borrow_mut().records_written += 1;
                 let Ok(stored) = StoredKey::parse(key) else {
                     continue;

@@ -16,8 +16,10 @@ mod ledger;
 mod loss_tracking;
 mod machine;
 mod mix;
+mod old_snapshot;
 mod plan;
 mod shapes;
+mod snapshot_plan;
 mod snapshots;
 mod wellness;
 
@@ -35,6 +37,7 @@ pub(crate) use ledger::{Ledger, disk};
 pub use machine::MachineFault;
 pub use mix::Mix;
 pub(crate) use plan::{Plan, plan};
+pub(crate) use snapshot_plan::SnapshotPlan;
 pub(crate) use snapshots::Snapshots;
 
 /// Two hosts, by name.

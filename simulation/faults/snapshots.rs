@@ -56,6 +56,7 @@ impl FaultInjector {
         }
         self.ledger.roll_back(snapshots.ledger, now);
         self.replacements = snapshots.replacements;
+        self.drop_waiting_snapshot();
         let mut history = self.history.borrow_mut();
         history.metadata.truncate(snapshots.revisions);
         history.rollback = Some(Rollback { to: snapshots.at, at: now });
