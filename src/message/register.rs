@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::replica::Address;
 use crate::layout::View;
 use crate::node::OperationId;
-use crate::register::{Ballot, Mark, Round, Stage, Standing};
+use crate::register::{Ballot, Round, Stage, Standing};
 use crate::replica::ReplicaError;
 use crate::store::SliceId;
 use crate::time::WallTime;
@@ -74,7 +74,7 @@ pub enum AcceptorReply {
     Holds {
         standing: Standing,
         ballot: Ballot,
-        mark: Mark,
+        is_vote: bool,
         record: Bytes,
     },
     /// The round or the stage of the request has ended. The acceptor has promised at least this round.

@@ -28,5 +28,5 @@ pub(crate) use batch::{Register, apply, version_of};
 pub use fence::{Fence, FencePurpose, Fenced};
 pub use lease_clock::LeaseClock;
 pub use operation::{Change, Guard, Operation, Outcome, Verdict};
-pub use promises::{Mark, Promises, Recovery, Standing};
+pub use promises::{Promises, Recovery, Standing};
 pub use voters::Voters;

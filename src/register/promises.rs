@@ -47,28 +47,6 @@ impl From<u8> for Standing {
     }
 }
 
-/// How an acceptor's record counts in a read (CONSENSUS.md, "Reads").
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "u8", from = "u8")]
-pub enum Mark {
-    Copy,
-    Vote,
-    /// A copy in a store without a fence that has promised no later round. It counts unless another owner dissents.
-    TentativeVote,
-}
-
-impl From<Mark> for u8 {
-    fn from(mark: Mark) -> Self {
-        mark as Self
-    }
-}
-
-impl From<u8> for Mark {
-    fn from(number: u8) -> Self {
-        [Self::Copy, Self::Vote, Self::TentativeVote].get(usize::from(number)).copied().unwrap_or(Self::Copy)
-    }
-}
-
 /// The progress of a slice's recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Recovery {
@@ -210,7 +188,7 @@ impl Promises {
         ballot.round() >= self.promise(slice).votes_from
     }
 
-    /// Whether a copy with this ballot is a [`Mark::TentativeVote`]. The fence raises the promise, and so ends them all.
+    /// Whether a copy with this ballot counts as a vote for now. The fence raises the promise, and so ends them all.
     pub(crate) fn is_tentative_vote(&self, slice: SliceId, ballot: Ballot) -> bool {
         if failpoints::is_planted(PlantedBug::RewriteUntilFenced)
             || failpoints::is_planted(PlantedBug::LetAWatchFeedItself)

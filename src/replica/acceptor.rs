@@ -14,7 +14,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise};
 use crate::node::NodeId;
 use crate::register::{
-    self, Ballot, FencePurpose, Fenced, Mark, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
+    self, Ballot, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
 };
 use crate::ring::Ring;
 use crate::store::SliceId;
@@ -162,16 +162,10 @@ impl<A: Clone> Replica<A> {
     fn holds(&self, slice: SliceId, found: &Found, known: Option<Ballot>) -> AcceptorReply {
         let ballot = found.ballot();
         let is_vote = found.is_vote() && self.promises().counts_vote(slice, ballot)
+            || self.promises().is_tentative_vote(slice, ballot)
             || failpoints::is_planted(PlantedBug::CountCopiesAsVotes);
-        let mark = if is_vote {
-            Mark::Vote
-        } else if self.promises().is_tentative_vote(slice, ballot) {
-            Mark::TentativeVote
-        } else {
-            Mark::Copy
-        };
         let record = found.record().filter(|_| known.is_some_and(|known| ballot > known)).cloned().unwrap_or_default();
-        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, mark, record }
+        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, is_vote, record }
     }
 
     fn accept(

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
 use cartwheel::message::client::Expiry;
 use cartwheel::message::register::{AcceptReason, AcceptorReply, AcceptorRequest};
-use cartwheel::register::{Ballot, Change, FencePurpose, Fenced, Mark, Operation, Proposal, Proposed, Round, Stage};
+use cartwheel::register::{Ballot, Change, FencePurpose, Fenced, Operation, Proposal, Proposed, Round, Stage};
 use cartwheel::replica::{Action, ReplicaReply};
 use cartwheel::store::{SliceId, StoredKey};
 use cartwheel::time::{Moment, WallTime};
@@ -62,7 +62,7 @@ fn fence(world: &mut World, purpose: FencePurpose, round: u64) {
 }
 
 fn has_vote(world: &mut World) -> bool {
-    matches!(ask(world, AcceptorRequest::Read), AcceptorReply::Holds { mark: Mark::Vote, .. })
+    matches!(ask(world, AcceptorRequest::Read), AcceptorReply::Holds { is_vote: true, .. })
 }
 
 #[test]
@@ -80,8 +80,8 @@ fn an_accept_is_a_vote_only_after_the_recovery_fence_and_until_the_next_transfer
     let mut world = World::new();
     let accept = AcceptorRequest::Accept(proposer().1, AcceptReason::Write);
     ask(&mut world, accept.clone());
-    assert!(!has_vote(&mut world));
     fence(&mut world, FencePurpose::Recovery, 1);
+    assert!(!has_vote(&mut world));
     ask(&mut world, accept);
     assert!(has_vote(&mut world));
     fence(&mut world, FencePurpose::Transfer, 2);
@@ -90,19 +90,16 @@ fn an_accept_is_a_vote_only_after_the_recovery_fence_and_until_the_next_transfer
 
 #[test]
 fn a_copy_is_a_tentative_vote_only_before_the_fence_and_until_a_later_promise() {
-    let has_tentative_vote = |world: &mut World| {
-        matches!(ask(world, AcceptorRequest::Read), AcceptorReply::Holds { mark: Mark::TentativeVote, .. })
-    };
     let mut promised = World::new();
     let mut fenced = World::new();
     for world in [&mut promised, &mut fenced] {
         ask(world, AcceptorRequest::Accept(proposer().1, AcceptReason::Write));
-        assert!(has_tentative_vote(world));
+        assert!(has_vote(world));
     }
     ask(&mut promised, AcceptorRequest::Prepare(Round(2)));
-    assert!(!has_tentative_vote(&mut promised));
+    assert!(!has_vote(&mut promised));
     fence(&mut fenced, FencePurpose::Recovery, 1);
-    assert!(!has_tentative_vote(&mut fenced));
+    assert!(!has_vote(&mut fenced));
 }
 
 #[test]

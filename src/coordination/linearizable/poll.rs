@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::register::{AcceptorReply, AcceptorRequest};
 use crate::quorum::Places;
-use crate::register::{Ballot, Mark, Round, Standing, Voters};
+use crate::register::{Ballot, Round, Standing, Voters};
 use crate::replica::ReplicaError;
 use crate::ring::Target;
 use crate::time::Moment;
@@ -24,8 +24,6 @@ pub(super) struct Poll {
     /// The owners that have granted the request, or in a read, that have a vote for `newest`.
     agreeing: Places,
     recovered: Places,
-    /// The owners that have replied with a tentative vote.
-    tentative: Places,
     /// The owners whose stores are being rebuilt, and so neither agree nor dissent.
     lost: Places,
     /// Whether an owner that is up was too busy to reply, and so may have a newer record than unrecovered stores.
@@ -51,7 +49,6 @@ impl Poll {
             replied: Places::default(),
             agreeing: Places::default(),
             recovered: Places::default(),
-            tentative: Places::default(),
             lost: Places::default(),
             has_busy_owner: false,
             refused: None,
@@ -76,7 +73,7 @@ impl Poll {
             AcceptorReply::Failed(_) => {}
             AcceptorReply::Refused(promise) => self.refused = self.refused.max(Some(promise)),
             AcceptorReply::Granted(standing, _) => self.agree(place, standing),
-            AcceptorReply::Holds { standing, ballot, mark, record } => {
+            AcceptorReply::Holds { standing, ballot, is_vote, record } => {
                 let needs_votes = self.is_read() && !failpoints::is_planted(PlantedBug::ReadTheNewest);
                 if ballot > self.newest && needs_votes {
                     self.agreeing = Places::default();
@@ -88,10 +85,7 @@ impl Poll {
                 if standing == Standing::Lost {
                     self.lost.insert(place);
                 }
-                if needs_votes && mark == Mark::TentativeVote && ballot != Ballot::NONE {
-                    self.tentative.insert(place);
-                }
-                if !needs_votes || ballot == self.newest && (mark != Mark::Copy || ballot == Ballot::NONE) {
+                if !needs_votes || ballot == self.newest && (is_vote || ballot == Ballot::NONE) {
                     self.agree(place, standing);
                 }
             }
@@ -108,10 +102,9 @@ impl Poll {
         }
     }
 
-    /// The agreeing owners that count. A dissenter may know of a round that a store with a tentative vote has forgotten.
-    fn counted(&self) -> Places {
-        let dissenters = self.replied.without(self.agreeing).without(self.lost);
-        if dissenters.is_empty() { self.agreeing } else { self.agreeing.without(self.tentative) }
+    /// Whether an owner has not confirmed a read, and so may know of a round that an unrecovered store has forgotten.
+    fn has_dissenter(&self) -> bool {
+        self.is_read() && !self.replied.without(self.agreeing).without(self.lost).is_empty()
     }
 
     /// Whether these owners, with those that have agreed, are a quorum of recovered stores.
@@ -128,7 +121,8 @@ impl Poll {
         let is_unopposed = awaited.is_empty()
             && self.refused.is_none()
             && !self.has_busy_owner
-            && self.voters.is_quorum(self.counted());
+            && !self.has_dissenter()
+            && self.voters.is_quorum(self.agreeing);
         if is_on_target && (self.is_enough(Places::default()) || is_unopposed) {
             return Some(true);
         }
@@ -148,7 +142,7 @@ mod tests {
     use crate::node::NodeId;
     use crate::ring::Ring;
 
-    /// The decision of a read that has a vote, a tentative vote, and this reply of the third owner.
+    /// The decision of a read that has the votes of a recovered and an unrecovered store, and this third reply.
     fn decision_with(third: AcceptorReply) -> Option<bool> {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let ring = Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [Bucket::default_bucket(3)]);
@@ -156,21 +150,21 @@ mod tests {
         let voters = Voters::of(ring.layout(), target.stored.slice());
         let mut poll = Poll::new(target, voters, Some(AcceptorRequest::Read), Moment::default());
         poll.wanted = Some(Ballot(7));
-        poll.count(0, holds(Standing::Recovered, 7, Mark::Vote));
-        poll.count(1, holds(Standing::Unrecovered, 7, Mark::TentativeVote));
+        poll.count(0, holds(Standing::Recovered, 7, true));
+        poll.count(1, holds(Standing::Unrecovered, 7, true));
         poll.count(2, third);
         poll.decision(Places::default())
     }
 
-    fn holds(standing: Standing, ballot: u64, mark: Mark) -> AcceptorReply {
-        AcceptorReply::Holds { standing, ballot: Ballot(ballot), mark, record: Bytes::new() }
+    fn holds(standing: Standing, ballot: u64, is_vote: bool) -> AcceptorReply {
+        AcceptorReply::Holds { standing, ballot: Ballot(ballot), is_vote, record: Bytes::new() }
     }
 
     #[test]
-    fn a_tentative_vote_counts_unless_an_owner_with_its_data_dissents() {
+    fn the_vote_of_an_unrecovered_store_counts_unless_an_owner_with_its_data_dissents() {
         assert_eq!(decision_with(AcceptorReply::Failed(ReplicaError::Unreachable)), Some(true));
-        assert_eq!(decision_with(holds(Standing::Lost, 0, Mark::Copy)), Some(true));
-        assert_eq!(decision_with(holds(Standing::Recovered, 0, Mark::Copy)), Some(false));
-        assert_eq!(decision_with(holds(Standing::Recovered, 7, Mark::Copy)), Some(false));
+        assert_eq!(decision_with(holds(Standing::Lost, 0, false)), Some(true));
+        assert_eq!(decision_with(holds(Standing::Recovered, 0, false)), Some(false));
+        assert_eq!(decision_with(holds(Standing::Recovered, 7, false)), Some(false));
     }
 }

@@ -69,7 +69,7 @@ fn replies() -> [AcceptorReply; 5] {
         AcceptorReply::Holds {
             standing: Standing::Unrecovered,
             ballot: Ballot(4),
-            mark: cartwheel::register::Mark::Vote,
+            is_vote: true,
             record: "record".into(),
         },
         AcceptorReply::Refused(Round(10)),
