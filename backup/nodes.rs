@@ -46,11 +46,11 @@ impl Nodes {
     pub async fn connect(target: &Target<'_>) -> Result<Self, BackupError> {
         let client = target.client;
         let (ring, mut members) = (client.ring().await?, client.cluster().await?);
-        let (cluster, epoch) = (client.status().await?.cluster, members.view.epoch);
+        let epoch = members.view.epoch;
         members.members.retain(|member| member.has_data && !member.is_gone());
         let connected = members.members.iter().map(|member| {
             let owner = ring.members.iter().find(|own| own.node == member.node);
-            connect(target, member.node, owner.map_or(&member.client, |owner| &owner.client), &cluster)
+            connect(target, member.node, owner.map_or(&member.client, |owner| &owner.client))
         });
         let connected = join_all(connected).await;
         let is_newer = connected.iter().flatten().any(|(_, status)| status.epoch > epoch);
@@ -69,7 +69,7 @@ impl Nodes {
             }
         }
         down.retain(|node, _| !up.contains_key(node));
-        Ok(Self { cluster, ring, up, down })
+        Ok(Self { cluster: client.cluster_id().to_string(), ring, up, down })
     }
 
     pub fn partition_bits(&self) -> u8 {
@@ -109,14 +109,12 @@ async fn connect(
     target: &Target<'_>,
     node: NodeId,
     address: &str,
-    cluster: &str,
 ) -> Result<(Client, StatusDescription), String> {
     let (patience, bulk) = (target.timeout.min(PATIENCE), target.timeout.max(BULK_TIMEOUT));
     let builder = (target.builder)().endpoints([address]).connect_timeout(patience).timeout(bulk).attempt_timeout(bulk);
-    let client = builder.build().await.map_err(|error| error.to_string())?;
+    let client = builder.cluster(target.client.cluster_id()).build().await.map_err(|error| error.to_string())?;
     let status = timeout(patience, client.status()).await.map_err(|_| format!("no reply within {patience:?}"))?;
     match status.map_err(|error| error.to_string())? {
-        status if status.cluster != cluster => Err("another cluster replies at its address".to_owned()),
         status if status.node != node => Err(format!("{} replies at its address", status.node)),
         status if !status.is_serving => Err("it is stopping".to_owned()),
         status => Ok((client, status)),

@@ -2,11 +2,12 @@
 
 use std::future::Future;
 use std::str::FromStr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
 use cartwheel::config::is_address;
-use cartwheel_client::{Client, ClientBuilder, Error};
+use cartwheel_client::{Client, ClientBuilder, ClusterId, Error};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
@@ -46,6 +47,12 @@ help_heading = "Connection",
         default_value = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420"
     )]
     pub endpoints: Vec<Endpoint>,
+    /// Id of the cluster (cluster.id); nodes of another cluster count as down [default: that of the first node to reply]
+    #[arg(long, help_heading = "Connection", global = true, env = "CARTWHEEL_CLUSTER", value_name = "ID")]
+    cluster: Option<ClusterId>,
+    /// The cluster of the command's first client, which all its later clients must reach too.
+    #[arg(skip)]
+    first_cluster: Arc<OnceLock<ClusterId>>,
     /// Timeout of a request with its retries, such as 500ms or 30s, at most 1m; a bare number is milliseconds
     #[arg(
         long = "timeout",
@@ -72,18 +79,18 @@ impl Target {
         Duration::from_millis(self.timeout_ms.into())
     }
 
-    /// Connects to all endpoints.
+    /// Connects to all endpoints. A command begins with this call, which fixes its cluster.
     pub async fn connect(&self) -> Result<Client, Failure> {
-        self.connect_to(&self.endpoints).await
-    }
-
-    /// Connects to these endpoints, with the timeout of this target.
-    pub async fn connect_to(&self, endpoints: &[Endpoint]) -> Result<Client, Failure> {
-        Ok(self.builder(endpoints)?.build().await?)
+        let client = self.builder(&self.endpoints)?.build().await?;
+        self.first_cluster.get_or_init(|| client.cluster_id());
+        Ok(client)
     }
 
     pub fn builder(&self, endpoints: &[Endpoint]) -> Result<ClientBuilder, Failure> {
-        let builder = self.credentials.builder()?.endpoints(endpoints.iter().map(Endpoint::as_str));
+        let mut builder = self.credentials.builder()?.endpoints(endpoints.iter().map(Endpoint::as_str));
+        if let Some(cluster) = self.cluster.or(self.first_cluster.get().copied()) {
+            builder = builder.cluster(cluster);
+        }
         Ok(builder.timeout(self.timeout()).connect_timeout(self.timeout()).name(NAME))
     }
 

@@ -350,6 +350,10 @@ planted_bugs! {
     RecoverFromAMajority,
     /// A majority of a register's owners can be force-removed without `--accept-data-loss`.
     ForceRemoveAMajority,
+    /// A client accepts the nodes of any cluster, unless its caller has named the cluster.
+    ForgetTheCluster,
+    /// A node admits the nodes of another cluster as its peers.
+    AdmitAnotherCluster,
     /// A cursor passes a write that the log of its coordinator has missed.
     TrustTheFirstLog,
     /// The event of a logged write comes from owners that have missed the write.

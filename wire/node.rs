@@ -1,6 +1,7 @@
 //! Ids of clusters, nodes, stores, shards and operations.
 
 use std::fmt;
+use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +61,22 @@ impl fmt::Debug for ClusterId {
 impl fmt::Display for ClusterId {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{:032x}", self.0)
+    }
+}
+
+/// A text that is not a cluster id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a cluster id is 32 hex digits: copy cluster.id from the configuration of a node")]
+pub struct BadClusterId;
+
+impl FromStr for ClusterId {
+    type Err = BadClusterId;
+
+    fn from_str(text: &str) -> Result<Self, BadClusterId> {
+        if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err(BadClusterId);
+        }
+        u128::from_str_radix(text, 16).map(Self).map_err(|_| BadClusterId)
     }
 }
 

@@ -43,6 +43,9 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
         RequestError::Unauthenticated { .. } => {
             "Log in with --user NAME, or with a directory for --tls that has client.crt and client.key."
         }
+        RequestError::WrongCluster { .. } => {
+            "No endpoint belongs to the expected cluster: check --endpoint and --cluster, or their variables."
+        }
         RequestError::Forbidden { .. } => {
             "An admin can grant the role: `cartwheel user grant NAME ROLE --bucket BUCKET`."
         }

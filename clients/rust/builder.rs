@@ -1,6 +1,6 @@
 //! Client builder.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel_wire::entropy::Entropy;
@@ -131,7 +131,10 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the expected cluster: connections to any other cluster are refused.
+    /// Names the cluster by its `cluster.id`. By default the client keeps the cluster of the first node that replies.
+    ///
+    /// An endpoint of another cluster counts as down. If all endpoints belong to other clusters, requests fail with the
+    /// refusal [`WrongCluster`](crate::RequestError::WrongCluster).
     pub fn cluster(mut self, cluster: ClusterId) -> Self {
         self.cluster = Some(cluster);
         self
@@ -202,6 +205,7 @@ impl ClientBuilder {
             handshake: Arc::new(Handshake {
                 clock: WriteClock::default(),
                 hello: hello(self.name, self.cluster),
+                cluster: self.cluster.map_or_else(OnceLock::new, OnceLock::from),
                 credentials: self.login,
                 patience: self.connect_timeout,
             }),

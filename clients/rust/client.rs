@@ -15,7 +15,7 @@ use cartwheel_wire::message::client::{
     RepairNow, RequestError, Ring, RingDescription, StagedChange, Status, StatusDescription, UserChange,
     UserDescription, UserEdit, UserList,
 };
-use cartwheel_wire::node::NodeId;
+use cartwheel_wire::node::{ClusterId, NodeId};
 use cartwheel_wire::version::RequestId;
 
 use crate::bucket::Bucket;
@@ -49,6 +49,12 @@ impl Client {
     /// Opens the connections and waits until the first is established.
     pub(crate) async fn open(settings: Settings, follows_layout: bool) -> Result<Self, Error> {
         Ok(Self(Arc::new(Shared::open(settings, follows_layout).await?)))
+    }
+
+    /// The id of the cluster, which never changes. Pass it to [`ClientBuilder::cluster`] for further clients.
+    pub fn cluster_id(&self) -> ClusterId {
+        // A client exists only after a handshake, which has set the id.
+        self.0.exchange().settings.handshake.cluster.get().copied().unwrap_or(ClusterId(0))
     }
 
     /// Returns a bucket by name.

@@ -85,6 +85,11 @@ impl ConnectionError {
         matches!(self, Self::Refused { refusal: RequestError::NotServing { .. } })
     }
 
+    /// Whether the node belongs to another cluster than the client.
+    pub(crate) fn is_wrong_cluster(&self) -> bool {
+        matches!(self, Self::Refused { refusal: RequestError::WrongCluster { .. } })
+    }
+
     /// Whether the node has reached its connection limit.
     pub(crate) fn is_node_full(&self) -> bool {
         let full = |refusal: &RequestError| matches!(refusal, RequestError::TooManyConnections { .. });
@@ -123,6 +128,12 @@ pub enum BadAnswer {
     /// A reply whose body can't be decoded as its message kind.
     #[error(transparent)]
     Body(#[from] DecodeError),
+    /// A `Welcome` without a valid cluster id.
+    #[error("the cluster id has {len} bytes, expected 16")]
+    ClusterIdLength {
+        /// Length of the id in bytes.
+        len: usize,
+    },
     /// A batch with more or fewer outcomes than items.
     #[error("{answered} outcomes for {asked} items")]
     Outcomes {

@@ -140,6 +140,10 @@ impl Endpoints {
         let now = self.now();
         let cost = now.since(began);
         let state = &mut *self.state();
+        if cause.is_wrong_cluster() && !state.causes[endpoint].0.is_wrong_cluster() {
+            let endpoint = &self.settings.endpoints[endpoint];
+            tracing::warn!(%endpoint, error = %cause, "an endpoint belongs to another cluster, and counts as down");
+        }
         state.causes[endpoint] = (cause.clone(), Some(now));
         let entropy = &mut &*self.settings.entropy;
         state.health.failed(endpoint, began, cost, now, entropy);
@@ -166,12 +170,20 @@ impl Endpoints {
         have_failed && !state.ended.is_some_and(may_restart)
     }
 
+    pub(crate) fn is_connected(&self) -> bool {
+        !self.state().open.is_empty()
+    }
+
     /// The failed attempts of a request that got no connection after `since`.
+    ///
+    /// The last attempt decides the request's error, so the endpoints of other clusters come first: `WrongCluster` ends
+    /// watches and locks, which must outlast an outage of their own cluster.
     pub(crate) fn unconnected(&self, since: Moment) -> Vec<Attempt> {
         let duration = self.now().since(since);
         let state = self.state();
-        let attempts = self.settings.endpoints.iter().zip(&state.causes);
-        let attempts = attempts.map(|(endpoint, (cause, _))| Attempt {
+        let mut causes: Vec<_> = self.settings.endpoints.iter().zip(&state.causes).collect();
+        causes.sort_by_key(|(_, (cause, _))| !cause.is_wrong_cluster());
+        let attempts = causes.into_iter().map(|(endpoint, (cause, _))| Attempt {
             endpoint: endpoint.clone(),
             cause: cause.clone().into(),
             duration,

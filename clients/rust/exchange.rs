@@ -39,12 +39,26 @@ pub(crate) struct Exchange {
 impl Exchange {
     /// Opens the connections and waits until the first is established.
     pub(crate) async fn open(settings: Settings) -> Result<Self, Error> {
+        let exchange = Self::start(settings);
+        exchange.first_contact().await?;
+        Ok(exchange)
+    }
+
+    /// Starts to open the connections.
+    pub(crate) fn start(settings: Settings) -> Self {
         let settings = Arc::new(settings);
         let pool = Pool::new(settings.clone());
         let tasks = Arc::new(pool.start());
-        let contact = pool.first_contact().await;
-        contact.map_err(Error::of)?;
-        Ok(Self { pool, settings, directory: None, _tasks: tasks })
+        Self { pool, settings, directory: None, _tasks: tasks }
+    }
+
+    /// Waits until the first connection is established.
+    pub(crate) async fn first_contact(&self) -> Result<(), Error> {
+        self.pool.first_contact().await.map(drop).map_err(Error::of)
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        self.pool.endpoints.is_connected()
     }
 
     /// Adds a routing table to these connections, so that requests go to the owners of their keys.

@@ -4,7 +4,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use cartwheel_wire::message::client::{BucketList, Ring, RingDescription};
+use cartwheel_wire::message::client::{BucketList, RequestError, Ring, RingDescription};
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
@@ -65,8 +65,13 @@ async fn resolve_again(current: &Current) {
     let Some(settings) = current.get().settings.resolved_again().await else {
         return;
     };
-    match Exchange::open(settings).await {
-        Ok(next) => current.replace(next),
+    let next = Exchange::start(settings);
+    match next.first_contact().await {
+        Ok(()) => current.replace(next),
+        // The names have moved to another cluster. Requests must report that, and not that the old addresses are dead.
+        Err(Error::Refused { refusal: RequestError::WrongCluster { .. }, .. }) if !current.get().is_connected() => {
+            current.replace(next);
+        }
         Err(error) => debug!(%error, "could not connect to the new addresses of the endpoints"),
     }
 }

@@ -19,6 +19,7 @@
 //!   not applied twice.
 //! - Endpoints that fail, time out or are overloaded are avoided, with exponential backoff. These endpoints, and
 //!   endpoints much slower than the rest, get only an occasional probe, unless no better endpoint is available.
+//! - A client keeps its cluster for life, and an endpoint of another cluster counts as down: [`ClientBuilder::cluster`].
 //! - If no node is reachable, requests wait two seconds for a node to restart. In a longer outage they fail
 //!   as soon as each endpoint has failed again.
 //! - [`ClientBuilder::follow_layout`] enables token-aware routing: single-key requests go straight to an owner.
@@ -155,7 +156,7 @@ pub use cartwheel_wire::message::client::{
 pub use cartwheel_wire::message::frame::{Flags, FrameError};
 pub use cartwheel_wire::message::hello::VersionRange;
 pub use cartwheel_wire::message::{DecodeError, Kind};
-pub use cartwheel_wire::node::{ClusterId, NodeId, StoreId};
+pub use cartwheel_wire::node::{BadClusterId, ClusterId, NodeId, StoreId};
 pub use cartwheel_wire::quorum::NoQuorumKind;
 pub use cartwheel_wire::quorum::QuorumKind;
 pub use cartwheel_wire::store::DiskUsage;

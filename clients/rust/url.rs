@@ -16,6 +16,7 @@ impl ClientBuilder {
     /// |---|---|
     /// | `ca` | the PEM file of the CA, which TLS needs |
     /// | `cert`, `key` | the PEM files of a client certificate |
+    /// | `cluster` | the cluster's id, 32 hex digits: see [`cluster`](Self::cluster) |
     /// | `zone` | see [`zone`](Self::zone) |
     /// | `timeout` | a duration, such as `500ms` or `2s` |
     /// | `follow_layout` | `true` or `false`: see [`follow_layout`](Self::follow_layout) |
@@ -42,6 +43,7 @@ impl ClientBuilder {
                 ("ca", _) => ca = read()?,
                 ("cert", _) => certificate = read()?,
                 ("key", _) => key = read()?,
+                ("cluster", _) => self = self.cluster(value.parse().map_err(invalid)?),
                 ("zone", _) => self = self.zone(value),
                 ("timeout", _) => {
                     let timeout = humantime::parse_duration(&value).ok().filter(|timeout| !timeout.is_zero());
@@ -49,7 +51,7 @@ impl ClientBuilder {
                 }
                 ("follow_layout", "true") => self = self.follow_layout(),
                 ("follow_layout", "false") => {}
-                _ => return Err(invalid("the options are ca, cert, key, zone, timeout and follow_layout=true|false")),
+                _ => return Err(invalid("the options are ca, cert, key, cluster, zone, timeout and follow_layout=true|false")),
             }
         }
         let client = certificate.as_deref().zip(key.as_deref());
@@ -102,6 +104,8 @@ mod tests {
             "cartwheel://ada:hunter22@a/bucket",
             "cartwheel://a?hunter22",
             "cartwheel://a?timeout=5",
+            "cartwheel://a?cluster=hunter22",
+            "cartwheel://a?cluster=07",
             "cartwheels://ada:hunter22@a",
         ] {
             let error = ClientBuilder::new().url(url).err().expect(url).to_string();

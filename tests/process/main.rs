@@ -46,6 +46,7 @@ mod linearizable;
 mod logins;
 mod lost_disk;
 mod network_partition;
+mod other_cluster;
 mod permissions;
 mod plain_operations;
 mod planted;

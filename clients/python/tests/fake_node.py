@@ -14,6 +14,7 @@ import msgpack
 
 HEADER = struct.Struct(">IBHBQI")
 TIME_MS = 1_800_000_000_000
+CLUSTER = bytes([7] * 16)
 
 
 @dataclass
@@ -85,13 +86,13 @@ class FakeNode(socketserver.ThreadingTCPServer):
         *script: Action,
         hello: Action | None = None,
         tls: ssl.SSLContext | None = None,
-        **welcome: int,
+        **welcome: int | bytes,
     ) -> None:
         super().__init__(("127.0.0.1", 0), _Session)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         defaults = {"version": 1, "credits": 1024, "frame_limit": 10 << 20, "time_ms": TIME_MS}
-        self.hello = hello or reply(defaults | welcome)
+        self.hello = hello or reply({"cluster": CLUSTER, **defaults, **welcome})
         self.endpoint = f"127.0.0.1:{self.server_address[1]}"
         self.script = list(script)
         self.requests: list[Received] = []

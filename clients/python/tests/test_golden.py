@@ -67,9 +67,9 @@ def test_frames() -> None:
 def test_handshake() -> None:
     settings = AsyncClient("localhost:1", name="cartwheel-cli")._exchange.settings
     hello = golden("001_Hello", "request: a client that leaves the cluster open")
-    assert handshake.hello_body(settings) == hello
+    assert handshake.hello_body(settings, handshake.OwnCluster(None)) == hello
     frame = Frame(1, frames.REPLY, 1, 0, golden("001_Hello", "reply: welcome"))
-    assert handshake.welcome(frame) == (1024, 10 << 20, 1_800_000_000_000)
+    assert handshake.welcome(frame)[:3] == (1024, 10 << 20, 1_800_000_000_000)
 
 
 def test_get(bucket: Operations[bytes]) -> None:

@@ -1,15 +1,17 @@
 //! Handshake of a connection: `Hello`, and the node's `Welcome`.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::BytesMut;
+use cartwheel_wire::failpoints::{self, PlantedBug};
 use cartwheel_wire::limits::ANSWER_FRAME_LEN_MAX;
-use cartwheel_wire::message::client::{Login, Password};
+use cartwheel_wire::message::client::{Login, Password, RequestError};
 use cartwheel_wire::message::frame::{Flags, Frame, Parsed};
 use cartwheel_wire::message::hello::{Hello, Welcome};
 use cartwheel_wire::message::{Message, decode, encode_as};
+use cartwheel_wire::node::ClusterId;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore};
@@ -28,6 +30,8 @@ const HELLO_CALL: u64 = 1;
 #[derive(Debug)]
 pub(crate) struct Handshake {
     pub(crate) hello: Hello,
+    /// The cluster that the caller has named, or else the cluster of the first `Welcome`.
+    pub(crate) cluster: OnceLock<ClusterId>,
     pub(crate) credentials: Option<Credentials>,
     pub(crate) patience: Duration,
     /// The client's estimate of the cluster time, which each `Welcome` updates.
@@ -63,6 +67,12 @@ impl Handshake {
 
     async fn shake_hands(&self, connect: &dyn Connect, endpoint: &str) -> Result<Opened, ConnectionError> {
         let mut hello = self.hello.clone();
+        if let Some(cluster) = self.cluster.get() {
+            hello.cluster = Some(cluster.0.to_be_bytes().to_vec());
+        }
+        if failpoints::is_planted(PlantedBug::ForgetTheCluster) {
+            hello.cluster.clone_from(&self.hello.cluster);
+        }
         if let Some(Credentials(credentials)) = &self.credentials {
             let (user, password) = credentials().await.map_err(|source| ConnectionError::Credentials { source })?;
             hello.login = Some(Login { user, password: Password(password) });
@@ -75,11 +85,30 @@ impl Handshake {
         let mut rest = BytesMut::new();
         let frame = first_frame(&mut streams, &mut rest).await?;
         let welcome = welcome(&frame)?;
+        self.check_cluster(&welcome)?;
         self.clock.observe(welcome.time_ms);
         if !welcome.time_unverified {
             self.clock.observe_verified(welcome.time_ms);
         }
         Ok(Opened { connection: Connection::new(welcome), streams, rest })
+    }
+
+    /// Keeps the cluster of the first `Welcome`, and refuses any other. A node can't do so in the first handshakes: they
+    /// run at the same time, and name no cluster.
+    fn check_cluster(&self, welcome: &Welcome) -> Result<(), ConnectionError> {
+        let Ok(bytes) = welcome.cluster.as_slice().try_into() else {
+            return Err(BadAnswer::ClusterIdLength { len: welcome.cluster.len() }.into());
+        };
+        let found = ClusterId(u128::from_be_bytes(bytes));
+        let wanted = *self.cluster.get_or_init(|| found);
+        if failpoints::is_planted(PlantedBug::ForgetTheCluster) {
+            return Ok(());
+        }
+        if found != wanted {
+            let refusal = RequestError::WrongCluster { wanted: wanted.to_string(), found: found.to_string() };
+            return Err(ConnectionError::Refused { refusal });
+        }
+        Ok(())
     }
 
     fn frame(&self, hello: &Hello) -> BytesMut {

@@ -3,6 +3,7 @@
 
 mod bad_answers;
 mod batches;
+mod clusters;
 mod deadlines;
 mod endpoints;
 mod following;

@@ -12,7 +12,7 @@ use crate::script::{LONG, Node, found};
 
 /// Resolves every name to the same addresses, which the test changes.
 #[derive(Clone)]
-struct Names(Arc<Mutex<Vec<String>>>);
+pub struct Names(pub Arc<Mutex<Vec<String>>>);
 
 impl Connect for Names {
     fn connect(&self, endpoint: &str) -> BoxFuture<'static, io::Result<Streams>> {

@@ -50,14 +50,14 @@ fn explain() -> Box<Explain> {
 async fn hello_names_client_and_cluster() {
     let node = Node::listen().await;
     let name = "é".repeat(200);
-    let builder = node.builder().name(name).cluster(ClusterId(5));
+    let builder = node.builder().name(name).cluster(ClusterId(u128::from_be_bytes([7; 16])));
     let script = async {
         let mut session = node.take().await;
         (session.welcome(&welcome()).await, session)
     };
     let (client, (hello, _session)) = join(builder.build(), script).await;
     assert!(client.is_ok());
-    assert_eq!(hello.cluster, Some(5_u128.to_be_bytes().to_vec()));
+    assert_eq!(hello.cluster, Some(vec![7; 16]));
     assert_eq!(hello.peer_kind, PeerKind::Client("é".repeat(127)));
 }
 

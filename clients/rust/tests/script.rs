@@ -50,6 +50,12 @@ impl Node {
         self
     }
 
+    /// Makes the node a member of another cluster, which welcomes any client.
+    pub fn of_another_cluster(mut self) -> Self {
+        self.welcome.cluster = vec![8; 16];
+        self
+    }
+
     pub fn endpoint(&self) -> String {
         self.listener.local_addr().unwrap().to_string()
     }

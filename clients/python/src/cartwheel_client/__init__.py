@@ -47,6 +47,7 @@ from .errors import (
     UnknownBucket,
     Unreachable,
     VersionInactive,
+    WrongCluster,
     WrongType,
 )
 from .lock import Lock
@@ -162,5 +163,6 @@ __all__ = [
     "WatchOptions",
     "WriteOptions",
     "Written",
+    "WrongCluster",
     "WrongType",
 ]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from ._core.durations import seconds
 from ._core.exchange import Exchange
 from ._core.follower import Follower
-from ._core.settings import Settings, endpoint_list
+from ._core.settings import Settings, cluster_id, endpoint_list
 from ._core.url import DEFAULT, arguments
 from .options import Credentials, Duration
 from .tls import Tls
@@ -51,7 +51,8 @@ class BaseClient:
             retries: Attempts after the first; endpoints that accept no connection don't count.
             follow_layout: Discovers all members, and sends requests to the owners of their keys.
             zone: With `follow_layout`, prefers the nodes of this zone.
-            cluster: The cluster's id in hex; nodes of another cluster then refuse this client.
+            cluster: The cluster's id, 32 hex digits; by default that of the first node to reply.
+                An endpoint of another cluster counts as down.
             name: The client's name in the logs of the nodes.
         """
         settings = Settings(
@@ -66,7 +67,7 @@ class BaseClient:
             retries=retries,
             follow_layout=follow_layout,
             zone=zone,
-            cluster=None if cluster is None else bytes.fromhex(cluster),
+            cluster=None if cluster is None else cluster_id(cluster),
             name=name,
         )
         self._exchange = Exchange(settings)
@@ -77,8 +78,8 @@ class BaseClient:
     def from_url(cls, url: str, **settings: Any) -> Self:
         """Creates a client from `cartwheel://[USER[:PASSWORD]@]HOST[:PORT],...[?OPTION=VALUE&...]`.
 
-        `cartwheels://` is TLS. The options are `ca`, `cert`, `key`, `zone`, `timeout` and
-        `follow_layout`. `settings` are arguments of the constructor, and override the URL.
+        `cartwheels://` is TLS. The options are `ca`, `cert`, `key`, `cluster`, `zone`, `timeout`
+        and `follow_layout`. `settings` are arguments of the constructor, and override the URL.
         """
         return cls(**(arguments(url) | settings))
 

@@ -180,6 +180,13 @@ class TlsRequired(NotAllowed):
     """The node speaks TLS, and the client has no `tls`."""
 
 
+class WrongCluster(NotAllowed):
+    """All endpoints belong to another cluster than the one that the client has first reached.
+
+    With the argument `cluster`, the client expects the cluster of that id instead.
+    """
+
+
 class Unauthenticated(NotAllowed):
     """The user, the password or the certificate is wrong or missing."""
 

@@ -4,7 +4,7 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 
-from ..errors import Attempt, Error, NotAllowed, OutcomeUnknown, Refusal
+from ..errors import Attempt, Error, NotAllowed, OutcomeUnknown, Refusal, WrongCluster
 from . import frames, refusals
 from .health import jitter
 from .steps import Failure
@@ -61,11 +61,12 @@ class Attempts:
 
 def error_of(attempts: Sequence[Attempt]) -> Error:
     """The error of a request: that of its last attempt, unless any attempt is in doubt."""
-    refusal = attempts[-1].refusal
+    deciding = _deciding(attempts)
+    refusal = deciding[-1].refusal
     is_settled = refusal is not None and refusals.settles_all_attempts(refusal)
     # A refused login says more than another endpoint that is down.
-    refused = [attempt for attempt in attempts if issubclass(attempt.error, NotAllowed)]
-    last = refused[-1] if refused and not is_settled else attempts[-1]
+    refused = [attempt for attempt in deciding if issubclass(attempt.error, NotAllowed)]
+    last = refused[-1] if refused and not is_settled else deciding[-1]
     error = last.error(_listed(attempts))
     error.attempts, error.refusal = tuple(attempts), last.refusal
     if is_settled or error.outcome_is_unknown or not any(attempt.in_doubt for attempt in attempts):
@@ -73,6 +74,17 @@ def error_of(attempts: Sequence[Attempt]) -> Error:
     unknown = OutcomeUnknown(f"the write may have been applied: {error}")
     unknown.attempts, unknown.refusal, unknown.__cause__ = error.attempts, error.refusal, error
     return unknown
+
+
+def _deciding(attempts: Sequence[Attempt]) -> Sequence[Attempt]:
+    """Leaves out the attempts at other clusters, unless every endpoint belongs to one.
+
+    `WrongCluster` ends watches and locks, which must outlast an outage of their own cluster.
+    """
+    latest = {attempt.endpoint: attempt.error for attempt in attempts}
+    if all(error is WrongCluster for error in latest.values()):
+        return attempts
+    return [attempt for attempt in attempts if attempt.error is not WrongCluster]
 
 
 def _listed(attempts: Sequence[Attempt]) -> str:

@@ -5,11 +5,20 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from ..errors import Attempt, ProtocolError, Refusal, RequestTooLong, TimedOut, Unauthenticated
+from ..errors import (
+    Attempt,
+    ProtocolError,
+    Refusal,
+    RequestTooLong,
+    TimedOut,
+    Unauthenticated,
+    WrongCluster,
+)
 from ..options import Duration
 from . import durations, frames, messages, refusals
 from .attempts import Attempts, error_of
 from .clock import WriteClock
+from .handshake import OwnCluster
 from .health import Health
 from .names import Names
 from .settings import Settings
@@ -41,6 +50,7 @@ class Exchange:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
+        self.cluster = OwnCluster(settings.cluster)
         self.clock = WriteClock()
         self.health = Health(settings.endpoints)
         self.names = Names(settings, self.health)
@@ -109,6 +119,8 @@ class Exchange:
         attempts.fail(call.endpoint, lost.failure, may_be_applied=lost.stage is Stage.SENT)
         if lost.failure.error is RequestTooLong:
             return None
+        if lost.failure.error is WrongCluster:
+            self.cluster.report(call.endpoint, lost.failure)
         # A request that had no time to begin with says nothing about the endpoint.
         if call.began < call.deadline:
             now = time.monotonic()
@@ -138,7 +150,9 @@ class Exchange:
 
     def _pause_for_connection(self, attempts: Attempts) -> float | None:
         """Decides whether to go round again after no endpoint has accepted a connection."""
-        refused = [failure.refusal for failure in attempts.unconnected.values() if failure.refusal]
+        # An endpoint of another cluster counts as down.
+        own = [one for one in attempts.unconnected.values() if one.error is not WrongCluster]
+        refused = [failure.refusal for failure in own if failure.refusal]
         if refused:
             return attempts.retry(max(refused, key=refusals.is_worth_a_retry))
         attempts.unconnected.clear()

@@ -30,6 +30,7 @@ _BY_NAME: dict[str, type[Error]] = {
     "Unauthenticated": errors.Unauthenticated,
     "UnknownBucket": errors.UnknownBucket,
     "VersionInactive": errors.VersionInactive,
+    "WrongCluster": errors.WrongCluster,
     "WrongType": errors.WrongType,
 }
 

@@ -1,5 +1,6 @@
 """The settings of a client."""
 
+import re
 import ssl
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -44,6 +45,12 @@ class Settings:
             raise ValueError("timeouts must be positive, and `retries` must not be negative")
         if self.zone is not None and not self.follow_layout:
             raise ValueError("`zone` needs `follow_layout`")
+
+
+def cluster_id(text: str) -> bytes:
+    if not re.fullmatch("[0-9a-fA-F]{32}", text):
+        raise ValueError("`cluster` must be 32 hex digits: copy cluster.id from a node's settings")
+    return bytes.fromhex(text)
 
 
 def endpoint_list(endpoints: str | Iterable[str]) -> tuple[str, ...]:

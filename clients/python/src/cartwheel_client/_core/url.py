@@ -12,7 +12,7 @@ _FORM = "cartwheel[s]://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...][?OPTION=V
 _URL = re.compile(r"cartwheel(s?)://(?:([^:/?]+)(?::([^/?]*))?@)?([^@/?]+)/?(?:\?(.*))?")
 _HOST = re.compile(r"([\w.-]+|\[[\w:.%]+\])(?::([0-9]{1,5}))?")
 _FILES = ("ca", "cert", "key")
-_OPTIONS = (*_FILES, "zone", "timeout", "follow_layout")
+_OPTIONS = (*_FILES, "cluster", "zone", "timeout", "follow_layout")
 
 
 def arguments(url: str) -> dict[str, Any]:

@@ -65,7 +65,8 @@ class _Pool:
 
     async def _connect(self, endpoint: str) -> Pipeline | Failure:
         settings, began = self._exchange.settings, time.monotonic()
-        pipeline = Pipeline(settings, functools.partial(self._failed, endpoint))
+        on_silence = functools.partial(self._failed, endpoint)
+        pipeline = Pipeline(settings, self._exchange.cluster, on_silence)
         try:
             await asyncio.wait_for(self._greet(pipeline, endpoint), settings.connect_timeout)
             self._open[endpoint] = pipeline

@@ -45,13 +45,16 @@ class Connection(_fork.ForkAware):
         self.frame_limit = 0
         super().__init__()
 
-    def greet(self, settings: Settings, deadline: float) -> handshake.Welcome:
+    def greet(
+        self, settings: Settings, cluster: handshake.OwnCluster, deadline: float
+    ) -> handshake.Welcome:
         sockets.configure(self._socket)
         if settings.tls is not None:
             self._socket.settimeout(_left(deadline))
             self._socket = settings.tls.wrap_socket(self._socket, server_hostname=self._host)
-        self._send(handshake.hello(settings), deadline)
+        self._send(handshake.hello(settings, cluster), deadline)
         welcome = handshake.welcome(self._receive(deadline))
+        cluster.check(welcome)
         self.frame_limit = welcome.frame_limit
         return welcome
 
@@ -186,7 +189,8 @@ class Transport(_fork.ForkAware):
         try:
             connection = Connection(call.endpoint, deadline)
             try:
-                self._exchange.clock.observe(connection.greet(settings, deadline).time_ms)
+                welcome = connection.greet(settings, self._exchange.cluster, deadline)
+                self._exchange.clock.observe(welcome.time_ms)
             except BaseException:
                 connection.close()
                 raise

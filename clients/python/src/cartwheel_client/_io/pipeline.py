@@ -38,7 +38,10 @@ class Pipeline(asyncio.Protocol, ForkAware):
     outside any task, so that a cancellation can't leave half a frame on the connection.
     """
 
-    def __init__(self, settings: Settings, on_silence: Callable[[float], None]) -> None:
+    def __init__(
+        self, settings: Settings, cluster: handshake.OwnCluster, on_silence: Callable[[float], None]
+    ) -> None:
+        self._cluster = cluster
         self._settings, self._on_silence = settings, on_silence
         self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
@@ -99,7 +102,7 @@ class Pipeline(asyncio.Protocol, ForkAware):
         self._descriptor = sock.fileno()
         sockets.configure(sock)
         try:
-            self._transport.write(handshake.hello(self._settings))
+            self._transport.write(handshake.hello(self._settings, self._cluster))
         except Failure as failure:
             self._end(failure)
 
@@ -137,6 +140,7 @@ class Pipeline(asyncio.Protocol, ForkAware):
             self._settle(frame.call_id, frame)
             return
         welcome = handshake.welcome(frame)
+        self._cluster.check(welcome)
         self._credits, self._frame_limit = welcome.credits, welcome.frame_limit
         self.welcome.set_result(welcome)
 
