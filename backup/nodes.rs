@@ -105,11 +105,7 @@ impl Nodes {
     }
 }
 
-async fn connect(
-    target: &Target<'_>,
-    node: NodeId,
-    address: &str,
-) -> Result<(Client, StatusDescription), String> {
+async fn connect(target: &Target<'_>, node: NodeId, address: &str) -> Result<(Client, StatusDescription), String> {
     let (patience, bulk) = (target.timeout.min(PATIENCE), target.timeout.max(BULK_TIMEOUT));
     let builder = (target.builder)().endpoints([address]).connect_timeout(patience).timeout(bulk).attempt_timeout(bulk);
     let client = builder.cluster(target.client.cluster_id()).build().await.map_err(|error| error.to_string())?;

@@ -22,6 +22,7 @@ mod connection;
 mod credentials;
 mod error;
 mod files;
+mod guarded;
 mod import_export;
 mod local_cluster;
 mod members;
@@ -61,6 +62,10 @@ pub fn run(extensions: Vec<Extension>) -> ExitCode {
 pub fn run_with(words: impl IntoIterator<Item = OsString>, extensions: Vec<Extension>) -> ExitCode {
     if let (true, Ok(name)) = (failpoints::ENABLED, std::env::var(failpoints::VARIABLE)) {
         failpoints::plant(PlantedBug::of_name(&name));
+    }
+    let words: Vec<OsString> = words.into_iter().collect();
+    if words.first().is_some_and(|program| program == guarded::GUARDIAN) {
+        return guarded::run_guardian(words);
     }
     let arguments = arguments::Arguments::from_words(words);
     let format = arguments.output;

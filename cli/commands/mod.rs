@@ -90,7 +90,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::List(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Set(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Counter(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
-        Command::Lock(on) => on.command.run(&on.target),
+        Command::Lock(on) => on.command.run(&on.target, format),
         Command::Watch(on) => on.command.run(&on.target, format),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),

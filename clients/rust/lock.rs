@@ -1,6 +1,7 @@
 //! A lock with a lease and a fencing token, on one key of a linearizable bucket (Burrows: "The Chubby lock service", OSDI
 //! 2006, section 2.4, where the token is called a sequencer).
 
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,6 +36,15 @@ const WATCHED_PAUSE: Duration = Duration::from_secs(1);
 pub struct Acquire {
     claim: Claim,
     wait: Duration,
+    on_wait: OnWait,
+}
+
+struct OnWait(Box<dyn FnMut(&Error) + Send + Sync>);
+
+impl fmt::Debug for OnWait {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("OnWait(…)")
+    }
 }
 
 awaited!(Acquire => Result<Lock, Error>);
@@ -81,7 +91,8 @@ impl Bucket {
     pub fn lock(&self, name: impl AsRef<[u8]>) -> Acquire {
         let name = Bytes::copy_from_slice(name.as_ref());
         let holder = format!("{:?}", self.client().new_request_id()).into();
-        Acquire { claim: Claim { bucket: self.clone(), name, holder, lease: LEASE }, wait: Duration::MAX }
+        let claim = Claim { bucket: self.clone(), name, holder, lease: LEASE };
+        Acquire { claim, wait: Duration::MAX, on_wait: OnWait(Box::new(|_| {})) }
     }
 }
 
@@ -99,9 +110,15 @@ impl Acquire {
         self
     }
 
+    /// Calls `report` before each wait, with the error of the last try: [`Error::LockHeld`], or that of an outage.
+    pub fn on_wait(mut self, report: impl FnMut(&Error) + Send + Sync + 'static) -> Self {
+        self.on_wait = OnWait(Box::new(report));
+        self
+    }
+
     /// Acquires the lock, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Lock, Error> {
-        let Self { claim, wait } = self;
+        let Self { claim, wait, on_wait: OnWait(mut on_wait) } = self;
         if !LEASES.contains(&claim.lease) {
             return Err(Error::BadLease { lease: claim.lease });
         }
@@ -120,7 +137,11 @@ impl Acquire {
                 Err(error) => return Err(error),
             };
             let is_held = matches!(error, Error::LockHeld { .. });
-            let left = wait.checked_sub(started.elapsed()).filter(|left| !left.is_zero()).ok_or(error)?;
+            let left = wait.saturating_sub(started.elapsed());
+            if left.is_zero() {
+                return Err(error);
+            }
+            on_wait(&error);
             // A new watch asks all nodes, which a short wait is not worth.
             if let Some(changes) = watch.as_mut().filter(|_| is_held && pause > 4 * PAUSE_MIN) {
                 match tokio::time::timeout(left.min(WATCHED_PAUSE), released(changes)).await {

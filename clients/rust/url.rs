@@ -51,7 +51,11 @@ impl ClientBuilder {
                 }
                 ("follow_layout", "true") => self = self.follow_layout(),
                 ("follow_layout", "false") => {}
-                _ => return Err(invalid("the options are ca, cert, key, cluster, zone, timeout and follow_layout=true|false")),
+                _ => {
+                    return Err(invalid(
+                        "the options are ca, cert, key, cluster, zone, timeout and follow_layout=true|false",
+                    ));
+                }
             }
         }
         let client = certificate.as_deref().zip(key.as_deref());

@@ -95,10 +95,6 @@ async fn a_lock_renews_its_lease_and_ends_its_command_when_the_lease_is_lost() {
     assert!(ended.stdout.trim().parse::<u64>().unwrap() > token);
     assert!(bucket.get("job").await.unwrap().is_absent(), "the lock is released");
 
-    let killed = timeout(PATIENCE, locked("kill -KILL $PPID; sleep 600")).await.expect("the command ends too");
-    assert_eq!(killed.code, None);
-    bucket.delete("job").await.unwrap();
-
     let steal = async {
         while bucket.get("job").await.unwrap().is_absent() {
             sleep(Duration::from_millis(20)).await;

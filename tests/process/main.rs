@@ -43,6 +43,7 @@ mod init;
 mod joining;
 mod killed;
 mod linearizable;
+mod locked_commands;
 mod logins;
 mod lost_disk;
 mod network_partition;
