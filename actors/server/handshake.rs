@@ -171,7 +171,10 @@ async fn authenticate(
     let hello = read_hello(first)?;
     if let PeerKind::Node { node, .. } = hello.peer_kind {
         services.auth.check_peer(address, security, node)?;
-        if services.auth.is_on && services.shards.ring.read().has_left(node, services.members.current().list()) {
+        let has_left = services.shards.ring.read().has_left(node, services.members.current().list());
+        // Clusters may share a CA. The node of another cluster must get `WrongCluster`, and not believe that it has left.
+        let is_foreign = hello.cluster.is_some_and(|cluster| cluster != services.identity.cluster.0.to_be_bytes());
+        if services.auth.is_on && has_left && !is_foreign {
             let error = RequestError::Decommissioned { node };
             services.auth.refuse_certificate(address, &error);
             return Err(error);

@@ -6,6 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{Grant, List, MemberChange, RequestError, Role, UserEdit};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS};
+use cartwheel::message::{Message, encode};
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Tls};
 
@@ -119,6 +121,9 @@ async fn the_certificate_of_a_decommissioned_node_opens_no_link_until_the_node_j
     let tls = Tls::from_pem(&read("ca/ca.crt"), Some((&read("node-3/node.crt"), &read("node-3/node.key")))).unwrap();
     let refused = Raw::open(&tls, &secure.cluster.bridge(1)).await.hello(node(3), None).await;
     assert!(matches!(refused, Err(RequestError::Decommissioned { .. })), "{refused:?}");
+    let foreign = Hello { versions: PROTOCOL_VERSIONS, cluster: Some(vec![8; 16]), peer_kind: node(3), login: None };
+    let refused = Raw::open(&tls, &secure.cluster.bridge(1)).await.ask(Hello::KIND, encode(&foreign)).await;
+    assert!(matches!(refused, Err(RequestError::WrongCluster { .. })), "{refused:?}");
 
     secure.cluster.start_node(3);
     assert_eq!(secure.cluster.ends(3).await, Some(0));
