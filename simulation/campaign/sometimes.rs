@@ -84,6 +84,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a node that was destroyed",
     "a probe while only a majority of the owners was well",
     "a probe while most owners had exhausted disks",
+    "a node of another cluster at a member's address",
     "a cluster that was healthy after its faults",
     "a join after the faults",
     "an add to a set",

@@ -12,7 +12,7 @@ use cartwheel_client::Client;
 use cartwheel_client::ClientBuilder;
 
 use super::recorded::{RecordedClient, Recorder};
-use crate::cluster::{Addresses, MemberLists, client_address, duplicate_address};
+use crate::cluster::{Addresses, CLUSTER, MemberLists, client_address, duplicate_address};
 use crate::dice::Dice;
 use crate::history::SharedHistory;
 use crate::network::{SimulatedConnect, Tap, Wires};
@@ -110,13 +110,19 @@ impl Cluster {
         attempt_timeout: Option<Duration>,
     ) -> Client {
         let entropy = self.next_entropy();
+        let mut has_met_a_stranger = false;
         loop {
-            let builder = self.builder_with(&entropy).endpoints(endpoints()).retries(retries);
+            let mut builder = self.builder_with(&entropy).endpoints(endpoints()).retries(retries);
+            // Only a name helps a client whose first reply is a stranger's. All other clients have to remember.
+            if has_met_a_stranger {
+                builder = builder.cluster(CLUSTER);
+            }
             let builder =
                 attempt_timeout.into_iter().fold(builder, |builder, timeout| builder.attempt_timeout(timeout));
             // The nodes are starting as well.
             match builder.build().await {
-                Ok(client) => return client,
+                Ok(client) if client.cluster_id() == CLUSTER => return client,
+                Ok(_) => has_met_a_stranger = true,
                 Err(_) => tokio::time::sleep(START_EVERY).await,
             }
         }
@@ -125,7 +131,7 @@ impl Cluster {
     /// A builder for the nodes that may serve.
     pub(crate) fn builder(&self) -> ClientBuilder {
         let endpoints = self.serving().into_iter().map(|node| client_address(&self.addresses, node));
-        self.builder_with(&self.next_entropy()).endpoints(endpoints)
+        self.builder_with(&self.next_entropy()).endpoints(endpoints).cluster(CLUSTER)
     }
 
     fn builder_with(&self, entropy: &str) -> ClientBuilder {

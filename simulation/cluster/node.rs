@@ -71,6 +71,9 @@ pub fn client_address(addresses: &Addresses, node: u64) -> String {
     format!("{}:{}", name(node), addresses.client_port(node))
 }
 
+/// The id of the cluster of a run.
+pub const CLUSTER: ClusterId = ClusterId(7);
+
 /// What the nodes of a run seal contexts with, so that whoever judges it can open them.
 const SECRET: [u8; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 
@@ -136,16 +139,8 @@ pub struct NodeEnvironment {
     pub addresses: Addresses,
 }
 
-/// One life of a node, until it is crashed; or none, on a machine that runs without its node.
-pub async fn live(around: NodeEnvironment) -> turmoil::Result {
-    if around.wires.outages().of(&around.host).is_some() {
-        return std::future::pending().await;
-    }
-    let processor = around.machine.processor.clone();
-    processor.run(run(around)).await
-}
-
-async fn run(around: NodeEnvironment) -> turmoil::Result {
+/// One life of a node.
+pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
     let life = format!("{} life {}", around.host, around.disk.next_opening());
     tokio::task::spawn_local(commit(Rc::clone(&around.disk), Dice::new(around.seed, &format!("{life} disk"))));
     let mut dice = Dice::new(around.seed, &format!("{life} cache"));
@@ -264,7 +259,7 @@ pub fn config(node: u64, founding: u64) -> turmoil::Result<Config> {
          [links]\nidle_timeout_ms = 1000\n[storage]\nkind = \"memory\"\n\
          [supervision]\nrestarts_max = 1000\n",
         NodeId(node).0,
-        ClusterId(7)
+        CLUSTER
     );
     Ok(Config::from_toml(&text)?)
 }

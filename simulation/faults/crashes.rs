@@ -51,6 +51,13 @@ impl FaultInjector {
         self.addresses.move_node(node);
     }
 
+    /// The process of a node is killed, and a node of another cluster starts on its host.
+    pub(super) fn start_stranger(&mut self, sim: &mut Sim<'_>, node: u64) {
+        self.kill(sim, node);
+        self.wires.outages().begin(&name(node), Outage::Stranger);
+        sim.bounce(name(node));
+    }
+
     pub(super) fn stop(&self, node: u64) {
         self.environments[usize::try_from(node - 1).unwrap_or(0)].machine.stop.notify_waiters();
     }

@@ -76,6 +76,7 @@ impl Drawing<'_> {
             FaultKind::RollBack => self.roll_back(at),
             FaultKind::RollBackAll => self.roll_back_all(),
             FaultKind::FullDisks => full_disks(self.dice, self.nodes, self.mix.ends()),
+            FaultKind::Stranger => self.stranger(at),
             FaultKind::Suspend => self.suspend(at),
             FaultKind::ClockSkew => self.skew_clock(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
@@ -241,6 +242,13 @@ impl Drawing<'_> {
             faults.push((end, Fault::Machine(node, MachineFault::RunAgain)));
         }
         faults
+    }
+
+    /// The stranger stays long enough for clients and peers to connect again.
+    fn stranger(&mut self, at: Duration) -> Vec<Planned> {
+        let node = self.node();
+        let end = at + Duration::from_secs(1) + self.length() * 2;
+        vec![(at, Fault::Stranger(node)), (end, Fault::Restart(vec![node]))]
     }
 
     fn skew_clock(&mut self, at: Duration) -> Vec<Planned> {

@@ -144,6 +144,7 @@ impl FaultInjector {
             Fault::Wipe(node) => _ = self.wipe(sim, *node),
             Fault::Destroy(node) => self.destroy(sim, *node),
             Fault::Move(node) => self.move_node(sim, *node),
+            Fault::Stranger(node) => self.start_stranger(sim, *node),
             Fault::CopyDisk(node) => self.disk(*node).copy(),
             Fault::RollBack(node) => self.roll_back(sim, *node),
             Fault::CopyAllDisks => self.copy_all_disks(now),

@@ -78,13 +78,20 @@ pub enum FaultKind {
     RollBackAll,
     /// Once or twice in a run, one, several or all disks are below their reserve for a while.
     FullDisks,
+    /// Once in a run, a node is killed, and a node of another cluster has its address for a few seconds.
+    Stranger,
 }
 
 impl FaultKind {
     /// The kinds that a seed draws with dice of their own, so that a new kind leaves the others as they are. Each has
     /// its chance in per cent.
-    pub const LATER: &[(Self, u64)] =
-        &[(Self::Suspend, 30), (Self::ClockSkew, 25), (Self::RollBackAll, 12), (Self::FullDisks, 20)];
+    pub const LATER: &[(Self, u64)] = &[
+        (Self::Suspend, 30),
+        (Self::ClockSkew, 25),
+        (Self::RollBackAll, 12),
+        (Self::FullDisks, 20),
+        (Self::Stranger, 25),
+    ];
 
     /// The kinds that a seed draws together.
     pub const ALL: [Self; 32] = [
@@ -138,6 +145,7 @@ impl FaultKind {
                 | Self::ClockSkew
                 | Self::RollBackAll
                 | Self::FullDisks
+                | Self::Stranger
         )
     }
 }

@@ -95,6 +95,8 @@ pub enum Fault {
     /// The process of a node is killed. It is down until it is restarted, with other ports, and with the other nodes as
     /// its seeds. Clients that are created from now on know its new address.
     Move(u64),
+    /// The process of a node is killed, and a node of another cluster takes its address until it is restarted.
+    Stranger(u64),
     /// A copy of a node's directory is made, as for a backup.
     CopyDisk(u64),
     /// A node loses power, and its directory and the copy of it change places: it is rolled back,
@@ -188,6 +190,7 @@ impl Fault {
             Self::Wipe(_) => "wipe",
             Self::Destroy(_) => "destroy",
             Self::Move(_) => "move",
+            Self::Stranger(_) => "stranger",
             Self::CopyDisk(_) => "copy",
             Self::RollBack(_) => "roll back",
             Self::CopyAllDisks => "copy all",
@@ -249,6 +252,7 @@ impl Fault {
             Self::Wipe(node)
             | Self::Destroy(node)
             | Self::Move(node)
+            | Self::Stranger(node)
             | Self::CopyDisk(node)
             | Self::RollBack(node)
             | Self::LoseLogs(node)

@@ -14,6 +14,8 @@ pub enum Outage {
     Process,
     /// The machine has no power; nobody who connects gets an answer.
     Power,
+    /// The process has ended, and a node of another cluster listens on its ports.
+    Stranger,
 }
 
 /// The hosts on which no node runs.

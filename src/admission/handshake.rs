@@ -68,6 +68,9 @@ impl HandshakeCheck<'_> {
         }
         let version = supported.negotiate(offered).ok_or(RequestError::UnsupportedVersion { offered, supported })?;
         check_lengths(&hello)?;
+        if failpoints::is_planted(PlantedBug::AdmitAnotherCluster) && listener_kind == ListenerKind::Bridge {
+            return Ok((hello.peer_kind, version));
+        }
         self.check_cluster(hello.cluster.as_deref())?;
         match (&hello.peer_kind, listener_kind) {
             (PeerKind::Client(_), ListenerKind::Client) => Ok((hello.peer_kind, version)),

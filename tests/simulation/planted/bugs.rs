@@ -53,6 +53,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::RunRepeatedCommands, Showing("NotLinearizable", &[Registers, Redis, Fault(Hold), Fault(Break)])),
     (PlantedBug::DemandTimeForAllCommands, In(cases::redis::without_agreeing_clocks)),
     (PlantedBug::ReuseDatabaseAtOnce, In(cases::redis::database_of_another_bucket)),
+    (PlantedBug::ForgetTheCluster, Only(&[Values, Fault(Stranger)])),
+    (PlantedBug::AdmitAnotherCluster, Only(&[Values, Fault(Stranger)])),
     (PlantedBug::DeleteCountersByDots, Only(&[Counters])),
     (PlantedBug::ReportLocalTotal, Only(&[Counters, Fault(Hold)])),
     (PlantedBug::ReplaceWithoutContext, Only(&[Files, Http])),
