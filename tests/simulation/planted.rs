@@ -90,7 +90,7 @@ fn every_planted_bug_of_consensus_is_found_among_the_interleavings() {
         println!("{bug:?}: {red:?}");
         red.is_none()
     };
-    let unnoticed: Vec<_> = bugs::OF_CONSENSUS.iter().filter(is_unnoticed).collect();
+    let unnoticed: Vec<_> = bugs::OF_CONSENSUS.iter().filter(|(bug, _)| is_chosen(*bug)).filter(is_unnoticed).collect();
     assert!(unnoticed.is_empty(), "nothing noticed {unnoticed:?}");
 }
 

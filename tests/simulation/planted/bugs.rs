@@ -194,13 +194,12 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
 /// The bugs that the interleavings of one register show, each with the seed at which the search begins. The test prints
 /// the red seeds: enter them here if the search has become long.
 pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
-    (PlantedBug::AcknowledgeBeforeWrite, 152),
+    (PlantedBug::AcknowledgeBeforeWrite, 204),
     (PlantedBug::PromiseTwice, 69),
-    (PlantedBug::SkipThePull, 2),
-    (PlantedBug::AcceptBelowPromise, 184),
+    (PlantedBug::SkipThePull, 3),
+    (PlantedBug::AcceptBelowPromise, 255),
     (PlantedBug::FailLocally, 229),
-    (PlantedBug::ReadTheNewest, 1),
-    (PlantedBug::CountCopiesAsVotes, 1155),
+    (PlantedBug::ReadTheNewest, 10),
     (PlantedBug::IgnoreDedupEntries, 1),
     (PlantedBug::IgnoreEvictedStamp, 15),
     (PlantedBug::IgnoreRepeatStamp, 15),
@@ -217,6 +216,7 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
 
 /// The bugs of consensus that need a directed schedule. Each is red with every seed.
 pub const OF_SCHEDULES: &[(PlantedBug, Schedule)] = &[
+    (PlantedBug::CountCopiesAsVotes, schedules::copy_completes_a_read),
     (PlantedBug::PurgeWithoutDownOwner, schedules::owner_misses_a_delete),
     (PlantedBug::IgnoreSliceClocks, schedules::accept_after_a_purge),
     (PlantedBug::IgnoreSliceClocks, schedules::old_copy_is_rebuilt_after_a_purge),

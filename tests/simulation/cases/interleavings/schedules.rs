@@ -24,6 +24,7 @@ const E: usize = 4;
 pub type Schedule = fn(u64) -> Result<usize, String>;
 
 pub const ALL: &[Schedule] = &[
+    copy_completes_a_read,
     owner_misses_a_delete,
     accept_after_a_purge,
     old_copy_is_rebuilt_after_a_purge,
@@ -35,6 +36,22 @@ pub const ALL: &[Schedule] = &[
     one_round_for_two_proposers,
     majority_is_force_removed,
 ];
+
+/// A alone has a write, and B alone a later one. C copies A's write, and A reads with C.
+pub fn copy_completes_a_read(seed: u64) -> Result<usize, String> {
+    let mut world = World::steered(Setting::TombstoneGc, seed);
+    world.hold(A, &[B, C], Accept);
+    world.call(A, Add(1, None));
+    world.lose_held(A, &[B, C]);
+    world.cut(B, &[A]);
+    world.hold(B, &[C], Accept);
+    world.call(B, Add(4, None));
+    world.lose_held(B, &[C]);
+    world.isolate(B);
+    assert!(world.catch_up(C, A));
+    world.succeed(A, Get);
+    world.read_and_check(B)
+}
 
 /// B is down during a delete and for many grace periods, and then proposes.
 pub fn owner_misses_a_delete(seed: u64) -> Result<usize, String> {
