@@ -46,6 +46,7 @@ mod read_bytes;
 mod rebalance_reads;
 mod record_sizes;
 mod records;
+mod redis_versions;
 mod replication_rules;
 mod retried_adds;
 mod retries;
