@@ -238,6 +238,8 @@ planted_bugs! {
     IgnoreAFullDisk,
     /// An exhausted owner refuses every new version, also one that keeps the record's size, or that a get needs.
     RefuseEveryNewVersion,
+    /// A node keeps the dirty slices that no exchange will clear.
+    KeepStrandedDirtySlices,
     /// A coordinator stamps a write on arrival, ignoring the stamp from the client.
     StampOnArrival,
     /// A node stamps writes by its own clock although no majority of the members has verified that clock.

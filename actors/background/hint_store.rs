@@ -16,10 +16,12 @@ use std::time::Duration;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, ResponseActFuture, Supervised, WrapFuture};
 use bytes::Bytes;
 use cartwheel::background::{ClientLoad, JobProgress, RemoteLoad};
+use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::hints::{HintCounts, HintQuota, HintScan, HintStats};
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::replica::{HintPull, HintsPulled};
 use cartwheel::node::NodeId;
+use cartwheel::store::{DirtySlice, hint_recorded};
 
 use super::context::NodeContext;
 use super::deliveries::Deliveries;
@@ -176,13 +178,30 @@ impl FormerMembers<'_> {
                 }
             }
         }
-        // Clear the dirty slices of former members: the exchange that would clear them will never run.
-        for owner in stats.dirty_owners().into_iter().filter(is_former) {
-            let dirty = self.0.reader.read(dirty_slices_of(owner)).await?.entries;
-            post_removals(&self.0.shards, dirty.into_iter().map(|(key, _)| key));
-        }
         Ok(())
     }
+}
+
+/// Clears the dirty slices that no exchange will clear: this node no longer shares the slice with the owner, or its clock
+/// has gone back behind the time of the mark. Dirty slices only inform operators, so no repair depends on them.
+async fn clear_stranded_dirty_slices(node: &NodeContext) -> Result<(), RequestError> {
+    if failpoints::is_planted(PlantedBug::KeepStrandedDirtySlices) {
+        return Ok(());
+    }
+    for owner in node.published.hint_stats.current().dirty_owners() {
+        let marks = node.reader.read(dirty_slices_of(owner)).await?.entries;
+        let shared = node.ring().slices_of(node.node, owner);
+        let now = node.shards.clock.wall();
+        let mut stranded = Vec::new();
+        for (key, value) in marks {
+            let is_shared = DirtySlice::parse(&key).is_some_and(|mark| shared.binary_search(&mark.slice).is_ok());
+            if !is_shared || hint_recorded(&value) > Some(now) {
+                stranded.push(key);
+            }
+        }
+        post_removals(&node.shards, stranded.into_iter());
+    }
+    Ok(())
 }
 
 impl Actor for HintStoreActor {
@@ -197,6 +216,9 @@ impl Actor for HintStoreActor {
                 tokio::time::sleep(REPLAY_INTERVAL).await;
                 if let Err(error) = FormerMembers(&node).replay_for_former_members().await {
                     tracing::warn!(%error, "could not read the hints for former members");
+                }
+                if let Err(error) = clear_stranded_dirty_slices(&node).await {
+                    tracing::warn!(%error, "could not read the dirty slices");
                 }
             }
         }));

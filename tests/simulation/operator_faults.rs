@@ -98,6 +98,11 @@ fn a_bucket_over_its_quota_takes_the_renewal_of_a_lock_by_its_version() {
 }
 
 #[test]
+fn a_dirty_slice_is_cleared_after_the_clock_has_gone_back() {
+    holds(cases::full_disks::dirty_slice_by_a_fast_clock);
+}
+
+#[test]
 fn a_transfer_waits_for_disk_space() {
     holds(cases::full_disks::joining_node);
 }

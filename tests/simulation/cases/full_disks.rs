@@ -6,7 +6,7 @@ use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, RequestError};
 use cartwheel::version::ConflictRule;
 use cartwheel_client::{Error, NodeId};
-use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, Simulation, millis, secs};
 
 /// The disk of node 3 is exhausted, then that of node 2 as well.
 pub fn one_owner_then_two(seed: u64) -> Simulation {
@@ -108,6 +108,32 @@ pub fn over_a_quota(seed: u64) -> Simulation {
         }
         Ok(())
     })
+}
+
+/// Node 1 has no room for a hint, and marks a slice as dirty while its clock is two hours ahead.
+pub fn dirty_slice_by_a_fast_clock(seed: u64) -> Simulation {
+    simulation(seed, "a dirty slice by a fast clock")
+        .at_most(secs(200))
+        .client("alice", async |cluster: Cluster| -> ClientResult {
+            let client = cluster.client_of([1], 4).await;
+            cluster.until(secs(8)).await;
+            client.bucket().put("cart", "milk").await?;
+            for (second, expected) in [(20, 1), (45, 0)] {
+                cluster.until(secs(second)).await;
+                let owners = client.unrecorded().hints().await?.owners;
+                let dirty: u64 = owners.iter().map(|owner| owner.dirty_slices).sum();
+                if dirty != expected {
+                    cluster.fail(format!("{dirty} slices are dirty after {second} s, not {expected}"));
+                }
+            }
+            Ok(())
+        })
+        .at(secs(3), Fault::FreeSpace(1, 150))
+        .at(secs(3), Fault::FreeSpace(3, 30))
+        .at(secs(3), Fault::Machine(1, MachineFault::JumpClock(7_200_000)))
+        .at(secs(21), Fault::Machine(1, MachineFault::SetClockRight))
+        .at(secs(21), Fault::FreeSpace(1, 1_000))
+        .at(secs(21), Fault::FreeSpace(3, 1_000))
 }
 
 fn bucket(name: &str, conflict: ConflictRule) -> Bucket {

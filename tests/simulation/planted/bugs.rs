@@ -83,6 +83,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::IgnoreAFullDisk, In(cases::full_disks::one_owner_then_two)),
     (PlantedBug::RefuseEveryNewVersion, Showing("Unavailable", &[Registers, Probes, Fault(FullDisks)])),
     (PlantedBug::RefuseEveryNewVersion, In(cases::full_disks::exhausted_owners)),
+    (PlantedBug::KeepStrandedDirtySlices, In(cases::full_disks::dirty_slice_by_a_fast_clock)),
     (PlantedBug::RebalanceOntoDeadNodes, In(cases::failed_rebalances::onto_dead_nodes)),
     (PlantedBug::OmitIdsOfMinorityRead, In(cases::retries::value_from_minority_read)),
     (PlantedBug::EvictRetriedDedupIds, In(cases::retries::value_on_busy_key)),
