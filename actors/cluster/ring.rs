@@ -14,7 +14,7 @@ use cartwheel::config::Config;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::CopyError;
 use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
-use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Revision};
+use cartwheel::layout::{Epoch, GrowthOutcome, Layout, LayoutMember, LayoutState, Revision};
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RequestError;
@@ -94,7 +94,8 @@ impl RingActor {
 
     fn set_change_vote(&mut self, vote: ChangeVote) {
         self.change_vote = vote;
-        self.completeness.lock().copy_check.set_confirmed_epoch(vote.confirmed_epoch());
+        let outcome = if vote.cancels { GrowthOutcome::Cancelled } else { GrowthOutcome::Confirmed };
+        self.completeness.lock().copy_check.set_change_vote(vote.epoch, outcome);
     }
 
     /// The newest layout, which may not be durable yet.

@@ -44,11 +44,6 @@ impl ChangeVote {
         decode_stored(bytes)
     }
 
-    /// The epoch whose change the vote confirms; `None` for a vote to cancel.
-    pub fn confirmed_epoch(self) -> Option<u64> {
-        if self.cancels { None } else { Some(self.epoch) }
-    }
-
     /// Whether a node that has cast this vote, and has the view `own`, may cast `wanted`. A node may repeat its vote.
     pub fn allows(self, wanted: Self, own: View) -> bool {
         let (epoch, phase) = (wanted.epoch, Phase::Copying);

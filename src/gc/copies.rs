@@ -29,8 +29,8 @@ pub struct CopyCheck {
     start: Start,
     /// Whether a complete store has reported its generation since the start.
     has_heard_generation: bool,
-    /// The epoch whose layout change this node has voted to confirm.
-    confirmed_epoch: Option<u64>,
+    /// The last epoch on whose layout change this node has voted, with the outcome that it has voted for.
+    change_vote: Option<(u64, GrowthOutcome)>,
     /// The seeds that the only member of a layout waits for. Empty once any peer has shaken hands.
     awaited_seeds: BTreeSet<String>,
     /// The node runs until its refusal is saved, and must join no other peer meanwhile.
@@ -109,7 +109,7 @@ impl CopyCheck {
             node,
             start: if store.is_complete { Start::Unverified(store.generation) } else { Start::Incomplete },
             has_heard_generation: false,
-            confirmed_epoch: None,
+            change_vote: None,
             awaited_seeds: seeds,
             outdated: None,
         }
@@ -132,9 +132,9 @@ impl CopyCheck {
         self.has_heard_generation |= state == RebuildState::Complete;
     }
 
-    /// Notes the epoch whose layout change the node has voted to confirm. The peers may then switch reads before the node.
-    pub fn set_confirmed_epoch(&mut self, epoch: Option<u64>) {
-        self.confirmed_epoch = epoch;
+    /// Notes the node's vote to confirm or cancel the layout change of an epoch. Its peers may follow that outcome first.
+    pub fn set_change_vote(&mut self, epoch: u64, outcome: GrowthOutcome) {
+        self.change_vote = Some((epoch, outcome));
     }
 
     /// Whether the node serves no register, since a seed may know that the cluster has grown.
@@ -179,7 +179,7 @@ impl CopyCheck {
         let descent = layout.descent(growth);
         let is_proof = match descent {
             Descent::Knows => false,
-            Descent::Precedes => true,
+            Descent::Precedes => self.change_vote != Some((growth.epoch, growth.outcome)),
             // An old copy can begin a growth by itself, but it can't complete one. Split halves stop neither side.
             Descent::Forked => {
                 growth.outcome == GrowthOutcome::Confirmed && layout.epoch.lineage.ends_for(&growth.lineage)
@@ -220,7 +220,8 @@ impl CopyCheck {
         if failpoints::is_planted(PlantedBug::AdmitTheCopyOfASingleNode) {
             return false;
         }
-        let has_handed_over = self.confirmed_epoch == Some(layout.epoch.number) && layout.has_open_growth();
+        let has_handed_over =
+            self.change_vote == Some((layout.epoch.number, GrowthOutcome::Confirmed)) && layout.has_open_growth();
         store.is_complete && layout.only_member() == Some(self.node) && !has_handed_over
     }
 
@@ -341,7 +342,7 @@ mod tests {
         let open = announced(&founded(&[1]), &[1, 2], 5).in_phase(Phase::Copying);
         let grown = open.clone().in_phase(Phase::Stable);
         let mut confirming = started(&open, Some(0));
-        confirming.check.set_confirmed_epoch(Some(2));
+        confirming.check.set_change_vote(2, GrowthOutcome::Confirmed);
         assert_eq!(confirming.meet(&grown, 0, Some(1)), Ok(()));
         assert_eq!(started(&cancelled(&open), Some(0)).meet(&open, 0, Some(1)), Ok(()));
         assert_eq!(started(&changed(&grown, &[1], 6), Some(0)).meet(&grown, 20, Some(1)), Ok(()));
@@ -349,10 +350,22 @@ mod tests {
     }
 
     #[test]
+    fn the_only_member_is_admitted_by_a_cancellation_that_a_peer_has_completed() {
+        let open = announced(&founded(&[1]), &[1, 2], 5).in_phase(Phase::Copying);
+        let cancelling = || {
+            let mut node = started(&open, Some(0));
+            node.check.set_change_vote(2, GrowthOutcome::Cancelled);
+            node
+        };
+        assert_eq!(cancelling().meet(&cancelled(&open), 0, Some(1)), Ok(()));
+        assert!(cancelling().is_refused(&changed(&cancelled(&open), &[1, 2], 6), 0, None));
+    }
+
+    #[test]
     fn a_copy_from_after_the_cluster_has_shrunk_is_outdated_by_the_next_growth() {
         let shrunk = changed(&founded(&[1, 2]), &[1], 5);
         let mut node = started(&shrunk, Some(0));
-        node.check.set_confirmed_epoch(Some(2));
+        node.check.set_change_vote(2, GrowthOutcome::Confirmed);
         assert!(node.is_refused(&changed(&shrunk, &[1, 3], 6), 0, None));
     }
 
