@@ -50,6 +50,12 @@ pub fn reidentify(
         let mut layout = LayoutState::parse(&stored)?;
         layout.former.iter_mut().chain([&mut layout.epoch]).for_each(|epoch| readdress_epoch(epoch, config));
         put(LayoutState::KEY, layout.to_bytes());
+        // Copies from slightly different moments prove each other's rollback, and their only owners would be refused.
+        if layout.epoch.metadata.has_unreplicated_registers()
+            && let Some(stored) = read(StoreState::KEY)?
+        {
+            put(StoreState::KEY, StoreState::parse(&stored)?.without_peers().to_bytes());
+        }
     }
     // An accepted layout may be chosen later, so the vote is kept, with new addresses.
     if let Some(stored) = read(VOTE_KEY)? {

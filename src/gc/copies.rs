@@ -203,8 +203,7 @@ impl CopyCheck {
         if self.decides_alone(store, layout) {
             return self.refuse(Proof::Age);
         }
-        let mut buckets = layout.epoch.metadata.buckets.iter();
-        if store.is_complete && buckets.any(|bucket| bucket.is_linearizable() && bucket.n == 1) {
+        if store.is_complete && layout.epoch.metadata.has_unreplicated_registers() {
             return self.refuse(Proof::OnlyOwner);
         }
         if let Start::Unverified(stored) = self.start

@@ -90,6 +90,12 @@ impl StoreState {
         self.peers.get(&peer).copied()
     }
 
+    /// The state without the ages of the peers' stores.
+    #[must_use]
+    pub fn without_peers(self) -> Self {
+        Self { peers: BTreeMap::new(), ..self }
+    }
+
     /// Notes the age of a peer's store. Returns whether the age has changed. A late request never lowers the age:
     /// otherwise the restore of a backup taken between the two ages would go undetected.
     pub fn hear(&mut self, peer: NodeId, age: StoreAge) -> bool {
