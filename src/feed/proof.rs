@@ -63,7 +63,8 @@ impl Excerpts<'_> {
 
     /// Makes the ends of the members' logs the witnesses of a cursor. The ends must be newer than the cursor's events.
     pub fn witness(&self, cursor: &mut Cursor) {
-        cursor.witnesses.clear();
+        // A member that has not replied may be one of the two that hold a reported state.
+        cursor.witnesses.retain(|node, _| self.is_member(*node) && !self.of.contains_key(node));
         for (node, excerpt) in &self.of {
             let Some(newest) = excerpt.reply.logs.last() else {
                 continue;
