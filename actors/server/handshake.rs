@@ -12,7 +12,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::{Hello, PeerKind, Welcome};
 use cartwheel::message::{Message, encode_as};
-use cartwheel::node::{IncarnationId, NodeId, ShardId};
+use cartwheel::node::{ClusterId, IncarnationId, NodeId, ShardId};
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -169,18 +169,26 @@ async fn authenticate(
     security: &Security,
 ) -> Result<Caller, RequestError> {
     let hello = read_hello(first)?;
+    let own = services.identity.cluster.0.to_be_bytes();
+    let foreign = hello.cluster.as_deref().filter(|cluster| **cluster != own[..]);
     if let PeerKind::Node { node, .. } = hello.peer_kind {
         services.auth.check_peer(address, security, node)?;
         let has_left = services.shards.ring.read().has_left(node, services.members.current().list());
         // Clusters may share a CA. The node of another cluster must get `WrongCluster`, and not believe that it has left.
-        let is_foreign = hello.cluster.is_some_and(|cluster| cluster != services.identity.cluster.0.to_be_bytes());
-        if services.auth.is_on && has_left && !is_foreign {
+        if services.auth.is_on && has_left && foreign.is_none() {
             let error = RequestError::Decommissioned { node };
             services.auth.refuse_certificate(address, &error);
             return Err(error);
         }
     }
-    services.auth.login(address, security, hello.login).await
+    let wanted = foreign.and_then(|cluster| cluster.try_into().ok()).map(u128::from_be_bytes);
+    match (services.auth.login(address, security, hello.login).await, wanted) {
+        // The user of another cluster must count this node as down, but may not learn the id of this cluster.
+        (Err(RequestError::Unauthenticated { .. }), Some(wanted)) => {
+            Err(RequestError::WrongCluster { wanted: ClusterId(wanted).to_string(), found: "(hidden)".to_owned() })
+        }
+        (caller, _) => caller,
+    }
 }
 
 fn check_hello(
