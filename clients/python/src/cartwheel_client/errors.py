@@ -196,7 +196,7 @@ class Forbidden(NotAllowed):
 
 
 class QuotaExceeded(NotAllowed):
-    """The bucket is over its quota, and refuses puts that add data: delete keys, or raise the quota."""
+    """The bucket is over its quota, and refuses to grow: delete keys, or raise the quota."""
 
 
 class VersionInactive(NotAllowed):
