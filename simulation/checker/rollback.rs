@@ -64,9 +64,22 @@ fn check_lost_branch(history: &mut History, rollback: Rollback) -> Vec<Violation
     violations
 }
 
-/// Only right clocks tell the restored nodes of the versions that they have lost.
+/// Only the clocks tell the restored nodes of the versions that they have lost (CONSENSUS.md, "Combined faults").
+fn may_versions_fall(history: &History, rollback: Rollback) -> bool {
+    let mut ahead = BTreeSet::new();
+    for clock in &history.wrong_clocks {
+        if clock.is_ahead {
+            ahead.insert(clock.node);
+        } else if clock.until.is_none_or(|until| until >= rollback.at) {
+            return true;
+        }
+    }
+    let majority = if history.nodes < 3 { 1 } else { 2 };
+    ahead.len() >= majority
+}
+
 fn check_versions(history: &History, rollback: Rollback) -> Option<Violation> {
-    if history.faults.contains_key("clock jumps") || history.faults.contains_key("clock drifts") {
+    if may_versions_fall(history, rollback) {
         return None;
     }
     for call in history.register_calls.iter().filter(|call| call.asked > rollback.at) {

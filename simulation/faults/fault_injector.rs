@@ -14,7 +14,7 @@ use crate::clients::Killer;
 use crate::cluster::{Addresses, ExitedNodes, MemberLists, NodeEnvironment};
 use crate::dice::Dice;
 use crate::disk::Disk;
-use crate::history::SharedHistory;
+use crate::history::{SharedHistory, WrongClock};
 use crate::network::{LinkFault, Wires};
 use crate::progress::Progress;
 use crate::trace::Trace;
@@ -179,6 +179,18 @@ impl FaultInjector {
     fn machine(&self, sim: &Sim<'_>, node: u64, fault: MachineFault) {
         let at = usize::try_from(node - 1).unwrap_or(0);
         fault.happen(&self.environments[at].machine, sim.since_epoch());
+        let wrong_clocks = &mut self.history.borrow_mut().wrong_clocks;
+        match fault {
+            MachineFault::JumpClock(by) | MachineFault::DriftClock(by) => {
+                wrong_clocks.push(WrongClock { node, is_ahead: by > 0, until: None });
+            }
+            MachineFault::SetClockRight => {
+                for clock in wrong_clocks.iter_mut().filter(|clock| clock.node == node) {
+                    clock.until.get_or_insert(sim.elapsed());
+                }
+            }
+            _ => {}
+        }
     }
 }
 

@@ -62,3 +62,14 @@ impl Rollback {
         asked <= self.at && self.to <= ended
     }
 }
+
+/// A time in which a wall clock has jumped or drifted.
+#[derive(Clone, Copy, Debug)]
+pub struct WrongClock {
+    /// The node.
+    pub node: u64,
+    /// Whether the clock has moved ahead, and not back.
+    pub is_ahead: bool,
+    /// When the clock was set right; nothing while it is wrong.
+    pub until: Option<Duration>,
+}

@@ -29,7 +29,7 @@ pub use bucket_key::{BucketKey, DEFAULT};
 pub(crate) use bucket_key::{NAME, name_of};
 pub use command::{Command, FIRST_DATABASE, GRANTED_BUCKET, Setting};
 pub use damage::Damage;
-pub use damage::{LostFact, Rollback, UnsyncedLoss};
+pub use damage::{LostFact, Rollback, UnsyncedLoss, WrongClock};
 pub use dropped_ids::DroppedIds;
 pub use json::json_lines;
 pub use operation::{Asked, Ended};
@@ -96,6 +96,8 @@ pub struct History {
     pub rollback: Option<Rollback>,
     /// When each wipe of a store has happened, and at which node.
     pub(crate) wipes: Vec<(Duration, u64)>,
+    /// The jumps and drifts of wall clocks.
+    pub wrong_clocks: Vec<WrongClock>,
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.
