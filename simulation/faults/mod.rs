@@ -4,6 +4,7 @@
 //! by itself: a [`FaultKind`], its arm in `draw.rs`, and its weight in a [`Mix`].
 
 mod clock_check;
+mod cluster_rollback;
 mod crashes;
 mod destruction;
 mod draw;
@@ -18,6 +19,7 @@ mod machine;
 mod mix;
 mod old_snapshot;
 mod plan;
+mod replacements;
 mod shapes;
 mod snapshot_plan;
 mod snapshots;
@@ -29,7 +31,6 @@ use cartwheel::store::StoreOperation;
 
 use crate::cluster::name;
 
-pub(crate) use clock_check::Replacements;
 pub(crate) use fault_injector::FaultInjector;
 pub use key_choice::KeyChoice;
 pub use kinds::FaultKind;
@@ -37,6 +38,7 @@ pub(crate) use ledger::{Ledger, disk};
 pub use machine::MachineFault;
 pub use mix::Mix;
 pub(crate) use plan::{Plan, plan};
+pub(crate) use replacements::Replacements;
 pub(crate) use snapshot_plan::SnapshotPlan;
 pub(crate) use snapshots::Snapshots;
 
