@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use super::duplicate::Duplicate;
 use super::ledger::{Ledger, disk};
-use super::wellness::Troubles;
+use super::wellness::{Look, Troubles};
 use super::{Fault, MachineFault, Pair, Planned, Replacements, SnapshotPlan, Snapshots};
 use crate::clients::Killer;
 use crate::cluster::{Addresses, ExitedNodes, MemberLists, NodeEnvironment};
@@ -103,7 +103,10 @@ impl FaultInjector {
         self.note_versions(now);
         self.note_recovered_losses(now);
         self.ledger.heal(now);
-        self.note_well_owners(now);
+        if let Some(troubles) = &self.troubles {
+            let look = Look { troubles, disks: &self.disks, wires: &self.wires, times: now..=self.look_at };
+            look.note_well_owners(self.ledger.placement(), &mut self.history.borrow_mut());
+        }
     }
 
     /// Follows new buckets and layouts.

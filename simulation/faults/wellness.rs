@@ -6,15 +6,19 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::rc::Rc;
 use std::time::Duration;
 
 use cartwheel::message::client::QuorumOptions;
 use cartwheel::ring::Target;
 use cartwheel::store::{DiskPressure, ReplicaStore};
 
-use super::{Fault, FaultInjector, FaultKind, Planned};
-use crate::cluster::name;
-use crate::history::{NEVER, WellOwners};
+use super::ledger::disk;
+use super::{Fault, FaultKind, Planned};
+use crate::cluster::{Placement, name};
+use crate::disk::Disk;
+use crate::history::{History, NEVER, WellOwners};
+use crate::network::Wires;
 use crate::time::secs;
 
 /// The time from the signal that stops a node to the end of its process, at most.
@@ -66,26 +70,27 @@ fn troubled_by(fault: &Fault) -> Vec<String> {
     }
 }
 
-impl FaultInjector {
-    /// Tells the history which keys must be readable from now until the next look.
-    pub(super) fn note_well_owners(&mut self, now: Duration) {
-        let Some(troubles) = &self.troubles else {
-            return;
-        };
-        let mut history = self.history.borrow_mut();
-        let mut well = Vec::new();
-        for node in 1..=history.nodes {
-            if self.is_sound(node) && !troubles.concern(&name(node), &(now..=self.look_at)) {
-                well.push(node);
-            }
-        }
+/// The nodes at one look of the simulator.
+pub(super) struct Look<'a> {
+    pub troubles: &'a Troubles,
+    pub disks: &'a [Rc<Disk>],
+    pub wires: &'a Wires,
+    /// From now until the next look.
+    pub times: RangeInclusive<Duration>,
+}
+
+impl Look<'_> {
+    /// Tells the history which keys must be readable until the next look.
+    pub(super) fn note_well_owners(&self, placement: &Placement, history: &mut History) {
+        let now = *self.times.start();
+        let well: Vec<u64> = (1..=history.nodes).filter(|node| self.is_well(*node)).collect();
         let mut before = std::mem::take(&mut history.well_owners);
         // An expiry needs the verified time, and so the clocks of a majority of all nodes.
         if well.len() as u64 <= history.nodes / 2 {
             return;
         }
         for key in history.all_keys() {
-            let Some(target) = self.ledger.placement().stable_target(&key) else {
+            let Some(target) = placement.stable_target(&key) else {
                 continue;
             };
             if !is_served_by_a_majority(&target) {
@@ -101,13 +106,15 @@ impl FaultInjector {
         }
     }
 
-    fn is_sound(&self, node: u64) -> bool {
+    fn is_well(&self, node: u64) -> bool {
         let runs = self.wires.outages().of(&name(node)).is_none();
-        runs && self.disk(node).mark().is_complete && self.pressure_of(node) < DiskPressure::BelowFloor
+        runs && !self.troubles.concern(&name(node), &self.times)
+            && disk(self.disks, node).mark().is_complete
+            && self.pressure_of(node) < DiskPressure::BelowFloor
     }
 
     fn pressure_of(&self, node: u64) -> DiskPressure {
-        self.disk(node).store.disk_usage().map_or(DiskPressure::Normal, |disk| disk.pressure())
+        disk(self.disks, node).store.disk_usage().map_or(DiskPressure::Normal, |usage| usage.pressure())
     }
 }
 
