@@ -210,7 +210,6 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::ExpireAtTheReader, 5),
     (PlantedBug::SkipJointQuorum, 82),
     (PlantedBug::ServeEarlierStages, 215),
-    (PlantedBug::CountALostStore, 72),
     (PlantedBug::TrustAStart, 326),
     (PlantedBug::JoinASentBatch, 221),
 ];
@@ -218,6 +217,7 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
 /// The bugs of consensus that need a directed schedule. Each is red with every seed.
 pub const OF_SCHEDULES: &[(PlantedBug, Schedule)] = &[
     (PlantedBug::CountCopiesAsVotes, schedules::copy_completes_a_read),
+    (PlantedBug::CountALostStore, schedules::empty_store_completes_a_read),
     (PlantedBug::PurgeWithoutDownOwner, schedules::owner_misses_a_delete),
     (PlantedBug::IgnoreSliceClocks, schedules::accept_after_a_purge),
     (PlantedBug::IgnoreSliceClocks, schedules::old_copy_is_rebuilt_after_a_purge),

@@ -25,6 +25,7 @@ pub type Schedule = fn(u64) -> Result<usize, String>;
 
 pub const ALL: &[Schedule] = &[
     copy_completes_a_read,
+    empty_store_completes_a_read,
     owner_misses_a_delete,
     accept_after_a_purge,
     old_copy_is_rebuilt_after_a_purge,
@@ -51,6 +52,19 @@ pub fn copy_completes_a_read(seed: u64) -> Result<usize, String> {
     assert!(world.catch_up(C, A));
     world.succeed(A, Get);
     world.read_and_check(B)
+}
+
+/// A and B acknowledge a write. B goes down, A loses its disk, and reads with C.
+pub fn empty_store_completes_a_read(seed: u64) -> Result<usize, String> {
+    let mut world = World::steered(Setting::TombstoneGc, seed);
+    world.isolate(C);
+    world.succeed(A, Add(1, None));
+    world.mend(C);
+    world.isolate(B);
+    world.rebuild_from(A, Default::default());
+    world.run_for(millis(10));
+    world.call(A, Get);
+    world.read_and_check(A)
 }
 
 /// B is down during a delete and for many grace periods, and then proposes.
