@@ -38,7 +38,7 @@ pub fn examples() -> Vec<Example> {
                 frame_limit: 10 * 1024 * 1024,
                 state: RebuildState::Complete,
                 remembered: None,
-                growth: None,
+                growth: Some(growth(GrowthOutcome::Open)),
                 generation: Default::default(),
                 time_unverified: false,
             },
