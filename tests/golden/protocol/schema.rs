@@ -19,6 +19,8 @@ pub struct Schema {
 pub struct Field {
     pub name: String,
     pub of: String,
+    /// Whether a map may lack the field: the row calls it optional, and it may be nil.
+    pub may_be_absent: bool,
 }
 
 /// One row of an enum's table; the payload is empty for none.
@@ -81,16 +83,17 @@ impl Schema {
 
     /// Fields without names are a tuple, which is always an array.
     fn check_fields(&self, value: &Value, fields: &[Field]) -> Result<(), String> {
-        let types = fields.iter().map(|field| &*field.of);
         if !self.has_names || fields.iter().all(|field| field.name.is_empty()) {
-            return self.check_list(value, types);
+            return self.check_list(value, fields.iter().map(|field| &*field.of));
         }
         let entries = value.as_map().ok_or_else(|| format!("{value} is not a map"))?;
         let (names, values): (Vec<_>, Vec<_>) = entries.iter().cloned().unzip();
+        let is_expected = |field: &&Field| !field.may_be_absent || names.contains(&Value::from(&*field.name));
+        let fields: Vec<_> = fields.iter().filter(is_expected).collect();
         if !names.iter().map(Value::as_str).eq(fields.iter().map(|field| Some(&*field.name))) {
             return Err(format!("{value} does not have the fields {fields:?}"));
         }
-        self.check_list(&values.into(), types)
+        self.check_list(&values.into(), fields.iter().map(|field| &*field.of))
     }
 
     fn check_list<'a>(&self, value: &Value, types: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
@@ -110,7 +113,7 @@ impl Schema {
             if of == "T" { argument.to_owned() } else { filled(of) }
         };
         if let Some(fields) = self.structs.get(&name) {
-            let filled = fields.iter().map(|field| Field { name: field.name.clone(), of: filled(&field.of) });
+            let filled = fields.iter().map(|field| Field { name: field.name.clone(), of: filled(&field.of), ..*field });
             let fields: Vec<_> = filled.collect();
             if self.has_names && fields.is_empty() {
                 return (*value == Value::Map(Vec::new())).then_some(()).ok_or(format!("{value} is not the empty map"));
@@ -144,7 +147,12 @@ fn type_heading(heading: &str) -> Option<(&str, &str)> {
 
 fn fields(lines: &[&str]) -> Vec<Field> {
     let rows = table(lines, "field").unwrap_or_default();
-    let field = |row: Vec<String>| Field { name: row[0].clone(), of: row[1].clone() };
+    let field = |row: Vec<String>| Field {
+        name: row[0].clone(),
+        of: row[1].clone(),
+        may_be_absent: row[1].ends_with(" or nil")
+            && row.get(2).is_some_and(|meaning| meaning.starts_with("optional:")),
+    };
     rows.into_iter().map(field).collect()
 }
 
@@ -165,7 +173,7 @@ fn generic(name: &str) -> (String, &str) {
 /// The types of a list, with or without names before them.
 fn fields_of(list: &str) -> Vec<Field> {
     let parts = list.split(", ").map(|part| part.split_once(": ").unwrap_or(("", part)));
-    parts.map(|(name, of)| Field { name: name.to_owned(), of: of.to_owned() }).collect()
+    parts.map(|(name, of)| Field { name: name.to_owned(), of: of.to_owned(), may_be_absent: false }).collect()
 }
 
 /// The name of a variant and its payload.
