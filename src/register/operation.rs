@@ -113,13 +113,6 @@ impl Operation {
         !self.is_write() && self.stamp > ballot
     }
 
-    fn expiry(&self) -> Option<Expiry> {
-        match self.change {
-            Change::Store { expiry, .. } | Change::Increment { expiry, .. } => Some(expiry),
-            Change::Nothing | Change::Delete | Change::Commands(_) => None,
-        }
-    }
-
     /// Whether `value` has an expiry, or the operation would read the time, as for a new expiry. Redis commands run on a
     /// copy of the value to find out, so ask only while the time is unknown.
     pub(super) fn needs_time(&self, value: Option<&Sibling>) -> bool {

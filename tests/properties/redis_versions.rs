@@ -18,7 +18,7 @@ fn refusal_of_incr(version: u16) -> Option<RequestError> {
     let state = first.layout().state();
     let epoch = state.epoch.revised(|metadata| metadata.version = version);
     let ring = Arc::new(first.with_layout(Layout::new(state.next(epoch))));
-    let incr = KeyCommand::named(b"incr").unwrap().call(Vec::new()).unwrap();
+    let incr = KeyCommand::named(b"incr").expect("a command").call(Vec::new()).expect("no arguments");
     let operation = Operation::Commands { calls: Call::encode_all([incr].iter()), version: None };
     let KeyRequest::Put(put) = put() else { unreachable!() };
     let mut effects = Vec::new();

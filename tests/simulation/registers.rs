@@ -39,8 +39,10 @@ fn tokens_rise_after_snapshots_of_all_nodes_without_a_verified_time() {
 fn assert_linearizable(setting: Setting, reaches: fn(&Reached) -> bool) {
     const RUNS: u64 = 20;
     for seed in seeds() {
-        let runs =
-            Vec::from_iter((seed * RUNS..(seed + 1) * RUNS).map(|run| interleavings::run_in(setting, run).unwrap()));
+        let runs = Vec::from_iter(
+            (seed * RUNS..(seed + 1) * RUNS)
+                .map(|run| interleavings::run_in(setting, run).expect("a linearizable run")),
+        );
         let answered: usize = runs.iter().map(|run| run.results).sum();
         assert!(answered as u64 > 20 * RUNS, "only {answered} calls got a result");
         assert!(runs.iter().filter(|run| reaches(run)).count() as u64 >= RUNS / 10, "{runs:?}");
