@@ -37,15 +37,6 @@ pub fn on_write(error: &Error) -> Option<String> {
 
 fn on_refusal(refusal: &RequestError) -> Option<String> {
     let advice = match refusal {
-        RequestError::TlsRequired => {
-            "Pass --tls DIR or set CARTWHEEL_TLS: a directory with ca.crt, such as `admin` of `cluster init --tls`."
-        }
-        RequestError::Unauthenticated { .. } => {
-            "Log in with --user NAME, or with a directory for --tls that has client.crt and client.key."
-        }
-        RequestError::WrongCluster { .. } => {
-            "No endpoint belongs to the expected cluster: check --endpoint and --cluster, or their variables."
-        }
         RequestError::Forbidden { .. } => {
             "An admin can grant the role: `cartwheel user grant NAME ROLE --bucket BUCKET`."
         }
@@ -105,9 +96,25 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
         RequestError::QuorumUnreachable { .. } | RequestError::TimedOut { .. } => {
             "Find the nodes that are down with `cartwheel status`."
         }
-        _ => on_data(refusal)?,
+        _ => on_handshake(refusal).or_else(|| on_data(refusal))?,
     };
     Some(advice.to_owned())
+}
+
+/// Advice on the errors with which a node refuses a connection.
+fn on_handshake(refusal: &RequestError) -> Option<&'static str> {
+    Some(match refusal {
+        RequestError::TlsRequired => {
+            "Pass --tls DIR or set CARTWHEEL_TLS: a directory with ca.crt, such as `admin` of `cluster init --tls`."
+        }
+        RequestError::Unauthenticated { .. } => {
+            "Log in with --user NAME, or with a directory for --tls that has client.crt and client.key."
+        }
+        RequestError::WrongCluster { .. } => {
+            "No endpoint belongs to the expected cluster: check --endpoint and --cluster, or their variables."
+        }
+        _ => return None,
+    })
 }
 
 /// Advice on the errors of conditions, sets, counters and ordered keys.
