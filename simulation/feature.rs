@@ -232,7 +232,7 @@ impl Features {
         // Once a tombstone with a stamp from the future is purged, the stamps of its key fall, which the checker forbids.
         let needs_right_time = self.needs_right_time() || self.has(TombstoneGc) && self.has(Values);
         self.0.retain(|feature| match feature {
-            Fault(ClockJump | ClockDrift | LongClockError) => !needs_right_time,
+            Fault(ClockJump | ClockDrift | LongClockError | PausedVm) => !needs_right_time,
             Fault(FailWrite | FailSync) => true,
             Fault(StartDuplicate) | Fallbacks => false,
             Fault(kind) => !kind.destroys(),

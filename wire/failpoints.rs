@@ -336,6 +336,8 @@ planted_bugs! {
     TrustTheTimeAfterASuspend,
     /// A proposer ends the leases of its own round by the cluster time, which may step.
     EndLeasesByTheClusterTime,
+    /// A proposer starts a lease by its own clock alone, which may have stood still.
+    StartLeasesByOneClock,
     /// A merge consults no slice clock, and so keeps values whose tombstones are purged.
     IgnoreSliceClocks,
     /// A proposer builds on a pulled record that its slice clock proves obsolete.

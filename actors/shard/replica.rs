@@ -14,6 +14,7 @@ use cartwheel::feed::LogWriter;
 use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
 use cartwheel::merkle::{Forest, LeafLoad};
+use cartwheel::message::register::AcceptorRequest;
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::register::Promises;
 use cartwheel::replica::{Action, BulkStep, Command, Effect, Replica, ReplicaError};
@@ -21,6 +22,7 @@ use cartwheel::ring::Ring;
 use cartwheel::store::{
     Batch, Completion, DiskPressure, DiskUsage, Durability, Family, Range, ReadPriority, Submission, Ticket,
 };
+use cartwheel::time::WallTime;
 use cartwheel::version::ContextSecret;
 use tokio::sync::mpsc;
 
@@ -144,6 +146,9 @@ impl ReplicaActor {
                 if let Some(refusal) = command.refusal_by(&self.parts.ring.read(), self.parts.node) {
                     self.effects.push(refusal);
                     continue;
+                }
+                if let Action::Acceptor(_, AcceptorRequest::Pull(..)) = command.action {
+                    self.machine.update_time(self.parts.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN));
                 }
             } else if command.is_read() && self.parts.rebuild.lacks(command.key.slice()) {
                 self.effects.push(command.refuse(ReplicaError::Rebuilding));

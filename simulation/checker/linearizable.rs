@@ -10,7 +10,7 @@ use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
 
 use super::bucket_ids::BucketIds;
 use super::violation::Violation;
-use crate::history::{BucketKey, Does, Expects, History, NEVER, RegisterCall, Told, TypedBucket};
+use crate::history::{BucketKey, ClockLag, Does, Expects, History, NEVER, RegisterCall, Told, TypedBucket};
 
 /// `lww.max_offset_ms`: a wrong clock within this limit moves the cluster time by up to half of it, either way.
 const CLOCK_OFFSET: Duration = Duration::from_millis(500);
@@ -31,7 +31,8 @@ struct Register {
 
 impl Model for Register {
     type State = Self;
-    type Op = RegisterCall;
+    /// A call, and how far the time of its node may lag.
+    type Op = (RegisterCall, Duration);
     type Metadata = ();
 
     fn init() -> Self {
@@ -39,18 +40,19 @@ impl Model for Register {
     }
 
     /// A write of unknown outcome that never takes effect can come last, so it takes effect wherever it can.
-    fn step(state: &Self, call: &RegisterCall) -> (bool, Self) {
+    fn step(state: &Self, (call, lag): &Self::Op) -> (bool, Self) {
         let (earliest, latest) = state.lease.unwrap_or((NEVER, NEVER));
         let expired = || Self { version: state.version, ..Self::default() };
-        let next = (call.asked <= latest).then(|| state.clone().after(call)).flatten();
-        let next = next.or_else(|| (state.lease.is_some() && end_of(call) >= earliest).then(expired)?.after(call));
+        let next = (call.asked <= latest.saturating_add(*lag)).then(|| state.clone().after(call, *lag)).flatten();
+        let next =
+            next.or_else(|| (state.lease.is_some() && end_of(call) >= earliest).then(expired)?.after(call, *lag));
         (next.is_some() || call.told == Told::Unknown, next.unwrap_or_else(|| state.clone()))
     }
 }
 
 impl Register {
     /// `None` if the call can't have its result in this state.
-    fn after(mut self, call: &RegisterCall) -> Option<Self> {
+    fn after(mut self, call: &RegisterCall, lag: Duration) -> Option<Self> {
         // The client may know the version of a write of unknown outcome from an error that tells no bucket id.
         if let (Expects::Version(version @ 1..), Told::Written(..) | Told::Unknown) = (&call.expects, &call.told) {
             self = self.shown(*version, None)?;
@@ -69,15 +71,16 @@ impl Register {
             Told::Unchanged => return (!holds || call.does == Does::Delete && self.value.is_none()).then_some(self),
             _ => {}
         }
+        // Only the expiry of a blind write, which is no lease, counts from the time of one node.
+        let start = if call.expects == Expects::Anything { call.asked.saturating_sub(lag) } else { call.asked };
         let (value, lease) = match holds.then_some(&call.does)? {
             Does::Get | Does::Backup => return None,
             Does::Delete if self.value.is_none() => return (call.told == Told::Written(0, None)).then_some(self),
             Does::Delete => (None, None),
             // A lease is never shorter than granted, by the true time. A later proposer waits for twice the offset.
-            Does::Put(value, ttl) => (
-                Some(value.clone()),
-                ttl.map(|ttl| (call.asked + ttl, end_of(call).saturating_add(ttl + 3 * CLOCK_OFFSET))),
-            ),
+            Does::Put(value, ttl) => {
+                (Some(value.clone()), ttl.map(|ttl| (start + ttl, end_of(call).saturating_add(ttl + 3 * CLOCK_OFFSET))))
+            }
             Does::Add(delta, bound) => {
                 let total: i64 = self.value.as_deref().unwrap_or("0").parse().ok()?;
                 if bound.is_some_and(|bound| total + delta > bound) {
@@ -113,14 +116,18 @@ fn end_of(call: &RegisterCall) -> Duration {
 
 /// Checks the calls for one key. The error names the first result that no order of the calls explains.
 pub fn check_register(calls: &[&RegisterCall]) -> Result<(), String> {
+    check_with_lag(calls, ClockLag::default())
+}
+
+fn check_with_lag(calls: &[&RegisterCall], lag: ClockLag) -> Result<(), String> {
     let mut calls = calls.to_vec();
     calls.retain(|call| call.told != Told::Refused && call.does != Does::Backup);
-    match search(&calls, NEVER) {
+    match search(&calls, NEVER, lag) {
         CheckResult::Ok => Ok(()),
         CheckResult::Unknown => Err(format!("no verdict on {} calls within {SEARCH_MAX:?}", calls.len())),
         CheckResult::Illegal => {
             calls.sort_by_key(|call| end_of(call));
-            let first = calls.partition_point(|call| search(&calls, end_of(call)) == CheckResult::Ok);
+            let first = calls.partition_point(|call| search(&calls, end_of(call), lag) == CheckResult::Ok);
             Err(format!(
                 "{:?}",
                 calls.get(first).map(|call| (call.asked, call.ended, &call.does, &call.expects, &call.told))
@@ -130,7 +137,7 @@ pub fn check_register(calls: &[&RegisterCall]) -> Result<(), String> {
 }
 
 /// Searches an order for the history as it was at `until`.
-fn search(calls: &[&RegisterCall], until: Duration) -> CheckResult {
+fn search(calls: &[&RegisterCall], until: Duration, lag: ClockLag) -> CheckResult {
     let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
     let begun = calls.iter().filter(|call| call.asked <= until && (call.ended <= until || call.does != Does::Get));
     let operations = begun.map(|call| {
@@ -142,7 +149,7 @@ fn search(calls: &[&RegisterCall], until: Duration) -> CheckResult {
             client_id: None,
             call_time: nanos(op.asked),
             return_time: nanos(end_of(&op)),
-            op,
+            op: (op, lag.during(call.asked, end_of(call))),
             metadata: None,
         }
     });
@@ -156,7 +163,7 @@ pub(super) fn check(history: &History, ids: &BucketIds<'_>) -> Vec<Violation> {
         keys.entry(key.clone()).or_default().push((ids.of_context(&key, &call.context), call));
     }
     let violation = |(key, calls): (BucketKey, Vec<_>)| {
-        let checked = check_each_id(&calls, ids)
+        let checked = check_each_id(&calls, ids, history.clock_lag)
             .and_then(|()| check_across_ids(&calls, ids))
             .and_then(|()| check_backups(&calls, ids));
         checked.err().map(|first| Violation::NotLinearizable { key, first })
@@ -168,7 +175,7 @@ pub(super) fn check(history: &History, ids: &BucketIds<'_>) -> Vec<Violation> {
 type Calls<'a> = [(Option<BucketId>, &'a RegisterCall)];
 
 /// Each truncation begins another register. An error has no context, so its time or its version has to tell the register.
-fn check_each_id(calls: &Calls<'_>, ids: &BucketIds<'_>) -> Result<(), String> {
+fn check_each_id(calls: &Calls<'_>, ids: &BucketIds<'_>, lag: ClockLag) -> Result<(), String> {
     let first_reset = ids.first_reset(TypedBucket::Registers);
     BTreeSet::from_iter(calls.iter().filter_map(|(id, _)| *id)).into_iter().try_for_each(|id| {
         let own = || calls.iter().filter(|(of, _)| *of == Some(id)).map(|(_, call)| call);
@@ -181,7 +188,7 @@ fn check_each_id(calls: &Calls<'_>, ids: &BucketIds<'_>) -> Result<(), String> {
                 || call.told.version().is_some_and(|version| versions.contains(&version))
         };
         let calls = calls.iter().filter(|(of, call)| of.map_or_else(|| may_belong(call), |of| of == id));
-        check_register(&Vec::from_iter(calls.map(|(_, call)| *call)))
+        check_with_lag(&Vec::from_iter(calls.map(|(_, call)| *call)), lag)
     })
 }
 

@@ -13,7 +13,9 @@ use cartwheel::limits::DEDUP_IDS_MAX;
 
 use super::bucket_ids::{BucketIds, LOOK_LAG};
 use super::violation::Violation;
-use crate::history::{BucketKey, History, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite};
+use crate::history::{
+    BucketKey, ClockLag, History, NEVER, Sees, Shows, Span, Takes, TypedBucket, TypedRead, TypedWrite,
+};
 
 /// How far the time of a node may be from the true time: `lww.max_offset_ms`, and a round trip.
 const CLOCK_ERROR: Duration = Duration::from_millis(600);
@@ -50,7 +52,7 @@ impl<'a> TypedKey<'a> {
             write,
             id: ids.of_context(key, &write.context),
             may_be_taken: NEVER,
-            expires: own_expiry(write),
+            expires: own_expiry(write, history.clock_lag),
         };
         let mut own = Self {
             history,
@@ -83,7 +85,8 @@ impl<'a> TypedKey<'a> {
             let add = self.writes[index].write;
             let later = self.writes.iter().map(|other| other.write);
             let later = later.filter(|other| other.adds == add.adds && other.span.acknowledged() >= add.span.asked);
-            self.writes[index].expires.0 = later.map(|later| own_expiry(later).0).min().unwrap_or(NEVER);
+            self.writes[index].expires.0 =
+                later.map(|later| own_expiry(later, self.history.clock_lag).0).min().unwrap_or(NEVER);
         }
     }
 
@@ -97,13 +100,15 @@ impl<'a> TypedKey<'a> {
                 earlier.write.adds.is_some() && self.is_due(earlier, increment.span, sees, id)
             };
             may_be_first[index] &= !(id.is_some() && self.writes[..index].iter().any(is_found));
+            let lag = self.history.clock_lag.during(increment.span.asked, increment.span.acknowledged());
             let firsts = self.writes.iter().zip(&may_be_first).filter(|(first, may_be)| {
-                let is_open = own_expiry(first.write).1 >= increment.span.asked;
+                let is_open =
+                    own_expiry(first.write, self.history.clock_lag).1.saturating_add(lag) >= increment.span.asked;
                 **may_be && first.write.span.asked <= increment.span.acknowledged() && is_open
             });
-            let windows = firsts.map(|(first, _)| own_expiry(first.write));
+            let windows = firsts.map(|(first, _)| own_expiry(first.write, self.history.clock_lag));
             let window = windows.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)));
-            self.writes[index].expires = window.unwrap_or(own_expiry(increment));
+            self.writes[index].expires = window.unwrap_or(own_expiry(increment, self.history.clock_lag));
         }
     }
 
@@ -225,7 +230,8 @@ impl<'a> TypedKey<'a> {
         if items.is_empty() {
             return Some(Violation::Invented { key, value, at });
         }
-        items.retain(|(_, item)| item.expires.1 >= read.span.asked || self.may_return(item, read));
+        let lag = self.history.clock_lag.during(read.span.asked, at);
+        items.retain(|(_, item)| item.expires.1.saturating_add(lag) >= read.span.asked || self.may_return(item, read));
         if items.is_empty() {
             return Some(Violation::Expired { key, value, at });
         }
@@ -251,9 +257,10 @@ impl<'a> TypedKey<'a> {
     }
 }
 
-fn own_expiry(write: &TypedWrite) -> (Duration, Duration) {
+fn own_expiry(write: &TypedWrite, lag: ClockLag) -> (Duration, Duration) {
     let (shortest, longest) = write.ttl;
-    let earliest = write.span.asked.saturating_add(shortest).saturating_sub(CLOCK_ERROR);
+    let error = CLOCK_ERROR + lag.during(write.span.asked, write.span.acknowledged());
+    let earliest = write.span.asked.saturating_add(shortest).saturating_sub(error);
     (earliest, write.span.acknowledged().saturating_add(longest).saturating_add(CLOCK_ERROR))
 }
 

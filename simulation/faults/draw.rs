@@ -78,6 +78,7 @@ impl Drawing<'_> {
             FaultKind::FullDisks => full_disks(self.dice, self.nodes, self.mix.ends()),
             FaultKind::Stranger => self.stranger(at),
             FaultKind::Suspend => self.suspend(at),
+            FaultKind::PausedVm => self.paused_vm(at),
             FaultKind::ClockSkew => self.skew_clock(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
             FaultKind::Stop => vec![(at, Fault::Stop(self.node()))],
@@ -242,6 +243,18 @@ impl Drawing<'_> {
             faults.push((end, Fault::Machine(node, MachineFault::RunAgain)));
         }
         faults
+    }
+
+    fn paused_vm(&mut self, at: Duration) -> Vec<Planned> {
+        let node = self.mix.only_clock_of.unwrap_or_else(|| self.node());
+        let length = Duration::from_secs(1) + self.length() * 2;
+        let resumed = at + length;
+        vec![
+            (at, Fault::Machine(node, MachineFault::Suspend)),
+            (resumed, Fault::Machine(node, MachineFault::LoseTime(length))),
+            (resumed, Fault::Machine(node, MachineFault::RunAgain)),
+            (resumed + self.length(), Fault::Machine(node, MachineFault::SetClockRight)),
+        ]
     }
 
     /// The stranger stays long enough for clients and peers to connect again.

@@ -14,7 +14,7 @@ use crate::clients::Killer;
 use crate::cluster::{Addresses, ExitedNodes, MemberLists, NodeEnvironment};
 use crate::dice::Dice;
 use crate::disk::Disk;
-use crate::history::{SharedHistory, WrongClock};
+use crate::history::{ClockLag, History, SharedHistory, WrongClock};
 use crate::network::{LinkFault, Wires};
 use crate::progress::Progress;
 use crate::trace::Trace;
@@ -182,8 +182,12 @@ impl FaultInjector {
     fn machine(&self, sim: &Sim<'_>, node: u64, fault: MachineFault) {
         let at = usize::try_from(node - 1).unwrap_or(0);
         fault.happen(&self.environments[at].machine, sim.since_epoch());
-        let wrong_clocks = &mut self.history.borrow_mut().wrong_clocks;
+        let History { wrong_clocks, clock_lag, .. } = &mut *self.history.borrow_mut();
         match fault {
+            MachineFault::LoseTime(lag) => {
+                wrong_clocks.push(WrongClock { node, is_ahead: false, until: None });
+                *clock_lag = ClockLag { resumed: sim.elapsed(), lag };
+            }
             MachineFault::JumpClock(by) | MachineFault::DriftClock(by) => {
                 wrong_clocks.push(WrongClock { node, is_ahead: by > 0, until: None });
             }

@@ -80,6 +80,8 @@ pub enum FaultKind {
     FullDisks,
     /// Once in a run, a node is killed, and a node of another cluster has its address for a few seconds.
     Stranger,
+    /// Once in a run, a virtual machine is paused: both clocks stand still, until a time server corrects the wall clock.
+    PausedVm,
 }
 
 impl FaultKind {
@@ -91,6 +93,7 @@ impl FaultKind {
         (Self::RollBackAll, 12),
         (Self::FullDisks, 20),
         (Self::Stranger, 25),
+        (Self::PausedVm, 25),
     ];
 
     /// The kinds that a seed draws together.
@@ -146,6 +149,7 @@ impl FaultKind {
                 | Self::RollBackAll
                 | Self::FullDisks
                 | Self::Stranger
+                | Self::PausedVm
         )
     }
 }

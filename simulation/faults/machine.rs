@@ -30,6 +30,8 @@ pub enum MachineFault {
     JumpClock(i64),
     /// Its wall clock jumps by so many milliseconds, which is within the allowed offset.
     SkewClock(i64),
+    /// Its wall clock has stood still during a suspend of this length, which ends next.
+    LoseTime(Duration),
     /// Its wall clock gains so many milliseconds a second.
     DriftClock(i64),
     /// Its wall clock is right.
@@ -71,6 +73,7 @@ impl MachineFault {
                 clock.resume(since_epoch);
             }
             Self::JumpClock(by_ms) | Self::SkewClock(by_ms) => clock.jump(by_ms),
+            Self::LoseTime(length) => clock.jump(-(length.as_millis() as i64)),
             Self::DriftClock(ms_per_second) => clock.drift(since_epoch, ms_per_second),
             Self::SetClockRight => clock.set_right(),
         }

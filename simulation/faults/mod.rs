@@ -205,6 +205,7 @@ impl Fault {
             Self::Machine(_, MachineFault::SlowDown(_)) => "slow down",
             Self::Machine(_, MachineFault::Suspend) => "suspend",
             Self::Machine(_, MachineFault::SkewClock(_)) => "clock is skewed",
+            Self::Machine(_, MachineFault::LoseTime(_)) => "both clocks stood still",
             Self::Machine(_, MachineFault::RunAgain) => "run again",
             Self::Machine(_, MachineFault::JumpClock(_)) => "clock jumps",
             Self::Machine(_, MachineFault::DriftClock(_)) => "clock drifts",

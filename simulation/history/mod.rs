@@ -1,6 +1,7 @@
 //! What the clients of a run know: all that the checker judges by.
 
 mod bucket_key;
+mod clock_lag;
 mod command;
 mod damage;
 mod dropped_ids;
@@ -27,6 +28,7 @@ use cartwheel::version::{self, ConflictRule, Dot, Stamp};
 
 pub use bucket_key::{BucketKey, DEFAULT};
 pub(crate) use bucket_key::{NAME, name_of};
+pub use clock_lag::ClockLag;
 pub use command::{Command, FIRST_DATABASE, GRANTED_BUCKET, Setting};
 pub use damage::Damage;
 pub use damage::{LostFact, Rollback, UnsyncedLoss, WrongClock};
@@ -98,6 +100,8 @@ pub struct History {
     pub(crate) wipes: Vec<(Duration, u64)>,
     /// The jumps and drifts of wall clocks.
     pub wrong_clocks: Vec<WrongClock>,
+    /// The pause of a virtual machine; a run has at most one.
+    pub clock_lag: ClockLag,
     /// The times in which owners lacked what they had acknowledged.
     pub damages: Vec<Damage>,
     /// What owners of buffered buckets have forgotten when they lost power.

@@ -76,6 +76,8 @@ pub enum AcceptorReply {
         ballot: Ballot,
         is_vote: bool,
         record: Bytes,
+        /// The acceptor's verified time in the reply to a `Pull`; otherwise [`WallTime::UNKNOWN`].
+        time: WallTime,
     },
     /// The round or the stage of the request has ended. The acceptor has promised at least this round.
     Refused(Round),

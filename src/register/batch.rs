@@ -22,6 +22,8 @@ pub struct Proposal {
     pub must_write: bool,
     /// The time of the round's [`LeaseClock`](super::LeaseClock), or [`WallTime::UNKNOWN`].
     pub time: WallTime,
+    /// The time from which new expiries count: `time`, or later if the pull has shown that the round's clock lags.
+    pub lease_start: WallTime,
     /// The largest difference between the cluster times of two nodes.
     pub skew_ms: u64,
     /// The age from which an attempt is refused, and so needs no dedup entry.
@@ -33,7 +35,7 @@ pub struct Proposal {
 /// The replica's reply to a [`Proposal`]. No client may see an outcome before a quorum has votes for its ballot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Proposed {
-    /// The local record has this ballot, from an earlier round.
+    /// The local record has this ballot. The record is from an earlier round, or the batch starts a lease.
     NeedsPull(Ballot),
     /// No operation has changed the record with this ballot.
     Unchanged(Ballot, Vec<Result<Outcome, RequestError>>),
@@ -52,6 +54,8 @@ pub(crate) struct Register {
     pub(crate) is_changed: bool,
     /// The greatest growth among the operations that were applied.
     pub(crate) growth: Growth,
+    /// Whether an operation other than a blind write has set an expiry.
+    pub(crate) starts_lease: bool,
 }
 
 impl Register {
@@ -70,7 +74,7 @@ impl Register {
             Value::Tombstone | Value::Reset(_) => None,
         };
         let version = state.try_get_u64().ok()?;
-        Some(Self { value, version, entries: DedupEntries::parse(state)?, is_changed: false, growth: Growth::Frees })
+        Some(Self { value, version, entries: DedupEntries::parse(state)?, ..Self::default() })
     }
 
     /// The outcome of a get at any owner; `None` if the value may have expired, which only the proposer decides.
@@ -151,7 +155,7 @@ impl Register {
         proposal: &Proposal,
     ) -> Result<(Verdict, u64, Option<Bytes>), RequestError> {
         let mut value = self.value.clone();
-        let Applied { verdict, has_changed, replies } = operation.apply(&mut value, self.version, proposal.time);
+        let Applied { verdict, has_changed, replies } = operation.apply(&mut value, self.version, proposal.lease_start);
         if !has_changed {
             // Without an entry, the delayed first attempt could succeed after its repeat has failed.
             if operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
@@ -164,7 +168,11 @@ impl Register {
             shortage.check(growth)?;
         }
         self.growth = self.growth.max(growth);
+        let old_expiry = self.expires_ms();
         self.value = value;
+        if self.expires_ms().is_some() && self.expires_ms() != old_expiry && !operation.is_blind() {
+            self.starts_lease = true;
+        }
         let version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
         self.version = if self.value.is_some() { version } else { 0 };
         self.entries.add(operation, verdict, version, replies.as_ref());
@@ -230,6 +238,7 @@ mod tests {
             pulled: None,
             must_write: false,
             time: WallTime(START_MS + now_ms),
+            lease_start: WallTime(START_MS + now_ms),
             skew_ms: 1_000,
             attempt_age_ms: 60_000,
             shortage: None,

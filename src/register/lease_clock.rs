@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::clock_offset::ROUNDING_MS;
+use crate::failpoints::{self, PlantedBug};
 use crate::time::{Moment, WallTime};
 
 /// The cluster time at one moment of a round, continued by the monotonic clock.
@@ -25,9 +26,21 @@ impl LeaseClock {
 
     /// Whether the clock is within a tenth of `offset_max` of the cluster time. Otherwise its round has to end.
     pub fn follows(self, now: Moment, cluster_time: WallTime, offset_max: Duration) -> bool {
-        let tolerance_ms = (offset_max.as_millis() as u64 / 10).max(ROUNDING_MS);
-        self.time(now).0.abs_diff(cluster_time.0) <= tolerance_ms
+        self.time(now).0.abs_diff(cluster_time.0) <= tolerance_ms(offset_max)
     }
+
+    /// The time from which a new lease counts. Both clocks of a paused virtual machine may stand still, which only
+    /// `quorum_time` shows: the latest time that a quorum has read since the request arrived.
+    pub fn lease_start(self, now: Moment, quorum_time: WallTime, offset_max: Duration) -> WallTime {
+        if failpoints::is_planted(PlantedBug::StartLeasesByOneClock) {
+            return self.time(now);
+        }
+        self.time(now).max(WallTime(quorum_time.0.saturating_sub(tolerance_ms(offset_max))))
+    }
+}
+
+fn tolerance_ms(offset_max: Duration) -> u64 {
+    (offset_max.as_millis() as u64 / 10).max(ROUNDING_MS)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{Expiry, RequestError, Sibling};
 use crate::message::encode;
-use crate::redis::{Call, Environment, Failure, Key, Reply, integer};
+use crate::redis::{Call, Effect, Environment, Failure, Key, Reply, integer};
 use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::{Attributes, RequestId, Stamp};
@@ -96,6 +96,18 @@ impl Operation {
 
     pub fn is_write(&self) -> bool {
         self.change != Change::Nothing
+    }
+
+    /// Whether the operation stores a value whatever the key holds, as a session does, and no lock.
+    pub(super) fn is_blind(&self) -> bool {
+        if self.guard != Guard::Always {
+            return false;
+        }
+        match &self.change {
+            Change::Commands(commands) => commands.0.iter().all(|call| call.effect() != Effect::Update),
+            Change::Store { .. } => true,
+            Change::Nothing | Change::Delete | Change::Increment { .. } => false,
+        }
     }
 
     /// Refuses Redis commands of a cluster version that is not active, with `VersionInactive`.

@@ -18,7 +18,7 @@ use crate::register::{
 };
 use crate::ring::Ring;
 use crate::store::SliceId;
-use crate::time::Moment;
+use crate::time::{Moment, WallTime};
 use crate::version::{ConflictRule, Origin, Record};
 
 type Effects<A> = Vec<Effect<A>>;
@@ -57,6 +57,11 @@ impl<A: Clone> Replica<A> {
     /// Says for the next burst whether the store may lack acknowledged writes.
     pub fn update_rebuild(&mut self, is_rebuilding: bool) {
         self.pipeline.promises.is_rebuilding = is_rebuilding;
+    }
+
+    /// Sets the time that the replies to pulls carry. The caller reads it after a pull has arrived.
+    pub fn update_time(&mut self, verified_time: WallTime) {
+        self.verified_time = verified_time;
     }
 
     /// Takes a step of a fence, and returns the promises. The caller flushes, and waits for a sync before it replies.
@@ -130,7 +135,7 @@ impl<A: Clone> Replica<A> {
             AcceptorRequest::Probe => return Err(AcceptorReply::Refused(promised)),
             AcceptorRequest::Read | AcceptorRequest::Fetch => {
                 let known = (*request == AcceptorRequest::Fetch).then_some(Ballot::NONE);
-                let reply = ReplicaReply::Acceptor(self.holds(slice, found, known));
+                let reply = ReplicaReply::Acceptor(self.holds(slice, found, known, WallTime::UNKNOWN));
                 self.pipeline.reply_once_durable(command, reply, effects);
                 return Ok(());
             }
@@ -147,7 +152,7 @@ impl<A: Clone> Replica<A> {
             AcceptorRequest::Pull(round, known) => {
                 self.refuse_unless(round >= promised, slice)?;
                 self.pipeline.promises.raise(slice, round, stage);
-                self.holds(slice, found, Some(known))
+                self.holds(slice, found, Some(known), self.verified_time)
             }
         };
         self.pipeline.reply_once_promised(command, ReplicaReply::Acceptor(reply), effects);
@@ -159,13 +164,13 @@ impl<A: Clone> Replica<A> {
     }
 
     /// Reports the local record, and includes it if it is newer than `known`.
-    fn holds(&self, slice: SliceId, found: &Found, known: Option<Ballot>) -> AcceptorReply {
+    fn holds(&self, slice: SliceId, found: &Found, known: Option<Ballot>, time: WallTime) -> AcceptorReply {
         let ballot = found.ballot();
         let is_vote = found.is_vote() && self.promises().counts_vote(slice, ballot)
             || self.promises().is_tentative_vote(slice, ballot)
             || failpoints::is_planted(PlantedBug::CountCopiesAsVotes);
         let record = found.record().filter(|_| known.is_some_and(|known| ballot > known)).cloned().unwrap_or_default();
-        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, is_vote, record }
+        AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, is_vote, record, time }
     }
 
     fn accept(
@@ -242,6 +247,11 @@ impl<A: Clone> Replica<A> {
         self.refuse_unless(record.stamp().0 <= before.0, slice)?;
         let mut state = Register::of(&record).ok_or(MALFORMED)?;
         let outcomes = register::apply(&mut state, proposal, before);
+        if state.starts_lease && proposal.pulled.is_none() {
+            // The pull brings the clocks of a quorum, and the batch is applied again.
+            effects.push(reply(Proposed::NeedsPull(found.ballot())));
+            return Ok(());
+        }
         let settles = proposal.operations.iter().any(|operation| operation.knows_vote_above(record.stamp()));
         if !state.is_changed && !proposal.must_write && !settles {
             effects.push(reply(Proposed::Unchanged(Ballot(record.stamp().0), outcomes)));

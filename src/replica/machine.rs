@@ -42,6 +42,8 @@ pub struct Replica<A> {
     write_peeks: Peeks,
     pub(super) large_reads: LargeReads<A>,
     pub(super) holds: Holds<A>,
+    /// The verified time for the replies to pulls, or [`WallTime::UNKNOWN`].
+    pub(super) verified_time: WallTime,
     failed: Option<StoreError>,
 }
 
@@ -56,6 +58,7 @@ impl<A: Clone> Replica<A> {
             write_peeks: Peeks::default(),
             large_reads: LargeReads::default(),
             holds: Holds::default(),
+            verified_time: WallTime::UNKNOWN,
             failed: None,
         }
     }

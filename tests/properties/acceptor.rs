@@ -38,6 +38,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         pulled: Some(Bytes::new()),
         must_write: true,
         time: WallTime(1),
+        lease_start: WallTime(1),
         skew_ms: 0,
         attempt_age_ms: 1,
         shortage: None,

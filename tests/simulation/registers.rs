@@ -21,6 +21,11 @@ fn a_lease_that_is_granted_after_a_suspend_is_not_shorter_than_granted() {
 }
 
 #[test]
+fn a_lease_that_is_granted_after_both_clocks_stood_still_is_not_shorter_than_granted() {
+    assert_clean(leases::after_a_paused_vm);
+}
+
+#[test]
 fn a_step_of_the_cluster_time_shortens_no_lease() {
     assert_clean(leases::across_a_step_of_the_cluster_time);
 }

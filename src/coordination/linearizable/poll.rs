@@ -8,7 +8,7 @@ use crate::quorum::Places;
 use crate::register::{Ballot, Round, Standing, Voters};
 use crate::replica::ReplicaError;
 use crate::ring::Target;
-use crate::time::Moment;
+use crate::time::{Moment, WallTime};
 
 /// A poll outlives its decision until no request is in flight, so that each credit is returned once.
 #[derive(Debug)]
@@ -36,6 +36,8 @@ pub(super) struct Poll {
     pub(super) wanted: Option<Ballot>,
     /// The newest record in a reply; empty if there is none.
     pub(super) record: Bytes,
+    /// The latest verified time in a reply to a pull.
+    pub(super) time: WallTime,
 }
 
 impl Poll {
@@ -55,6 +57,7 @@ impl Poll {
             newest: Ballot::NONE,
             wanted: None,
             record: Bytes::new(),
+            time: WallTime::UNKNOWN,
         }
     }
 
@@ -73,7 +76,8 @@ impl Poll {
             AcceptorReply::Failed(_) => {}
             AcceptorReply::Refused(promise) => self.refused = self.refused.max(Some(promise)),
             AcceptorReply::Granted(standing, _) => self.agree(place, standing),
-            AcceptorReply::Holds { standing, ballot, is_vote, record } => {
+            AcceptorReply::Holds { standing, ballot, is_vote, record, time } => {
+                self.time = self.time.max(time);
                 let needs_votes = self.is_read() && !failpoints::is_planted(PlantedBug::ReadTheNewest);
                 if ballot > self.newest && needs_votes {
                     self.agreeing = Places::default();
@@ -157,7 +161,13 @@ mod tests {
     }
 
     fn holds(standing: Standing, ballot: u64, is_vote: bool) -> AcceptorReply {
-        AcceptorReply::Holds { standing, ballot: Ballot(ballot), is_vote, record: Bytes::new() }
+        AcceptorReply::Holds {
+            standing,
+            ballot: Ballot(ballot),
+            is_vote,
+            record: Bytes::new(),
+            time: WallTime::UNKNOWN,
+        }
     }
 
     #[test]

@@ -148,12 +148,17 @@ impl<C> Proposer<'_, C> {
         if batch.requests.is_empty() {
             return self.next_batch(&target);
         }
+        let (time, lease_start) = match batch.clock {
+            Some(clock) => (clock.time(self.now), clock.lease_start(self.now, batch.quorum_time, self.offset_max())),
+            None => (WallTime::UNKNOWN, WallTime::UNKNOWN),
+        };
         let proposal = Proposal {
             round: batch.round,
             operations: batch.requests.iter().map(|request| request.operation.clone()).collect(),
             pulled: batch.pulled.clone(),
             must_write: batch.must_write,
-            time: batch.clock.map_or(WallTime::UNKNOWN, |clock| clock.time(self.now)),
+            time,
+            lease_start,
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
             shortage: self.shortage(&target, &voters),
@@ -223,7 +228,10 @@ impl<C> Proposer<'_, C> {
             self.machine.counters.consensus.preemptions += u64::from(has_ended);
         }
         match (&poll.request, has_quorum) {
-            (Some(AcceptorRequest::Pull(..)), true) => batch.pulled = Some(poll.record.clone()),
+            (Some(AcceptorRequest::Pull(..)), true) => {
+                batch.pulled = Some(poll.record.clone());
+                batch.quorum_time = poll.time;
+            }
             (Some(AcceptorRequest::Read), false) if poll.refused.is_none() => {
                 self.machine.counters.consensus.rewrites += 1;
                 batch.must_write = true;
@@ -302,5 +310,13 @@ impl<C> Proposer<'_, C> {
 }
 
 fn new_batch<C>(WonRound { round, clock, .. }: WonRound, requests: Vec<Box<Request<C>>>) -> Batch<C> {
-    Batch { round, clock, requests, outcomes: Vec::new(), pulled: None, must_write: false }
+    Batch {
+        round,
+        clock,
+        requests,
+        outcomes: Vec::new(),
+        pulled: None,
+        quorum_time: WallTime::UNKNOWN,
+        must_write: false,
+    }
 }

@@ -85,6 +85,8 @@ pub(super) struct Batch<C> {
     /// One for each request, once the replica has applied the batch.
     pub(super) outcomes: Vec<Result<Outcome, RequestError>>,
     pub(super) pulled: Option<Bytes>,
+    /// The latest verified time among the replies to the pull; unknown before the pull.
+    pub(super) quorum_time: WallTime,
     pub(super) must_write: bool,
 }
 

@@ -71,6 +71,7 @@ fn replies() -> [AcceptorReply; 5] {
             ballot: Ballot(4),
             is_vote: true,
             record: "record".into(),
+            time: WallTime(1_700_000_000_000),
         },
         AcceptorReply::Refused(Round(10)),
         AcceptorReply::Failed(ReplicaError::NotOwner),

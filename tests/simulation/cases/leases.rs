@@ -70,6 +70,24 @@ pub fn after_a_suspend(seed: u64) -> Simulation {
     simulation
 }
 
+/// Both clocks of node 1 stand still for 15 s. The node then grants leases in its old rounds, for keys of those rounds.
+pub fn after_a_paused_vm(seed: u64) -> Simulation {
+    three_nodes(seed, "leases after a paused virtual machine")
+        .client("holder", async |cluster: Cluster| {
+            let locks = create(&cluster, LOCKS).await?;
+            for key in (0..KEYS).map(|key| format!("lease-{key}")) {
+                let written = locks.put(&*key, "earlier").await?;
+                locks.delete(&*key).context(&written.context).await?;
+            }
+            cluster.until(millis(19_010)).await;
+            let locks = cluster.client_of(1..=1, 4).await.unrecorded().bucket(LOCKS);
+            take_twice(&cluster, &locks, secs(8)).await
+        })
+        .at(secs(4), Fault::Machine(1, MachineFault::Suspend))
+        .at(secs(19), Fault::Machine(1, MachineFault::LoseTime(secs(15))))
+        .at(secs(19), Fault::Machine(1, MachineFault::RunAgain))
+}
+
 /// The clock of node 2 is 450 ms ahead. When node 3 dies, the cluster time moves halfway to that clock.
 pub fn across_a_step_of_the_cluster_time(seed: u64) -> Simulation {
     three_nodes(seed, "leases while the cluster time steps")
