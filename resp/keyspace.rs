@@ -1,18 +1,22 @@
 //! The commands on a whole database. Keys are listed in the order of their 64-bit hashes, so the cursor of `SCAN` is a
 //! hash: it needs no table, never expires, and is good at any node.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes, RequestError};
 use cartwheel::redis::{Failure, Glob, KeyCommand, Reply, ScanOptions, is, printable};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::database::{Database, RETRY_PAUSE};
 use crate::errors;
 
-/// `DBSIZE` counts up to this many keys, and estimates larger numbers.
-const COUNTED_MAX: usize = 10_000;
+/// `DBSIZE` lists up to this many keys, for this long. Unlike the owners' counts, a listing has all acknowledged writes,
+/// and no expired key.
+const LISTED_MAX: usize = 1000;
+const LISTING_TIME: Duration = Duration::from_secs(1);
 
 /// The time that a further page of `KEYS` needs.
 const PAGE_MS: u32 = 500;
@@ -79,12 +83,16 @@ impl Database<'_> {
     }
 
     pub async fn size(&self) -> Result<Reply, Failure> {
-        if let Some(all) = self.all(None, COUNTED_MAX).await? {
-            return Ok(Reply::count(all.len()));
-        }
         let sizes =
             self.gateway.ask(self.caller, &BucketSizes {}, self.remaining_ms()).await.map_err(errors::of_read)?;
-        Ok(Reply::count(sizes.iter().find(|size| size.name == self.bucket.name).map_or(0, |size| size.keys as usize)))
+        let counted = sizes.iter().find(|size| size.name == self.bucket.name).map(|size| size.keys as usize);
+        if counted <= Some(LISTED_MAX)
+            && let Ok(listed) = timeout(LISTING_TIME, self.all(None, LISTED_MAX)).await
+            && let Some(keys) = listed?
+        {
+            return Ok(Reply::count(keys.len()));
+        }
+        Ok(Reply::count(counted.ok_or("TRYAGAIN no owner of the database has reported its size")?))
     }
 
     pub async fn flush(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {

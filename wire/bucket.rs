@@ -55,7 +55,7 @@ pub struct Bucket {
     /// How long a cursor of the change feed stays valid, in milliseconds; zero for a bucket without a feed.
     #[serde(default)]
     pub feed_retention_ms: u64,
-    /// The estimated bytes of keys and values in one copy above which no record may grow; zero for no quota.
+    /// The bytes of keys and values in one copy above which no record may grow; zero for no quota.
     #[serde(default)]
     pub quota_bytes: u64,
     /// The most requests per second that each node takes from its clients; zero for no limit.

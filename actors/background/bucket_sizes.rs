@@ -1,48 +1,41 @@
-//! Estimates of the sizes of buckets, from samples of this node's records.
+//! The sizes of the buckets, from the counts that the replicas keep for each slice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::listing::{SizeEstimator, SizeSample, runs_of};
-use cartwheel::message::client::{BucketSize, BucketUsage, Counters, RequestError};
-use cartwheel::node::NodeId;
+use cartwheel::message::client::{BucketSize, RequestError};
+use cartwheel::message::tree::{SizesQuery, SizesRead};
 use cartwheel::repair::Scrub;
-use cartwheel::ring::Ring;
-use cartwheel::store::{Range, SliceId, successor};
+use cartwheel::store::SliceId;
+use cartwheel::usage::{Size, SizeSurvey};
+use futures::future::join_all;
 
 use super::context::NodeContext;
-use crate::bridge::CallError;
 use crate::runtime::StoreReader;
-use crate::shard::ShardDispatcher;
+use crate::shard::{AtReplica, ShardDispatcher};
 
-/// The reads of all samples together, and the bounds for one bucket: a sample must be quick, also with many buckets.
-const READS_MAX: usize = 2048;
-const READS_PER_BUCKET: std::ops::RangeInclusive<usize> = 2..=64;
-const READ_BYTES_MAX: usize = 64 * 1024;
-
-/// The interval of the estimates for buckets with a quota. The other buckets take part in every twelfth.
+/// The interval of the surveys while a bucket has a quota. Otherwise only every twelfth survey takes place.
 const INTERVAL: Duration = Duration::from_secs(5);
 const ROUNDS: u32 = 12;
 
+/// After this time, another owner is asked.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A slice has up to a thousand buckets, and clients wait while a replica copies their sizes.
+const SLICES_AT_ONCE: usize = 32;
+
 /// Publishes the sizes for quotas and metrics. The job bypasses the scheduler, since a pause would lift the quotas.
-pub async fn estimate_sizes(node: Arc<NodeContext>) {
-    let (meter, mut estimators) = (&node.shards.meter, BTreeMap::new());
+pub async fn publish_sizes(node: Arc<NodeContext>) {
+    let meter = &node.shards.meter;
     for round in (0..ROUNDS).cycle() {
         let mut sizes = BTreeMap::clone(&meter.sizes.current());
-        let estimates = match node.better_informed() {
-            Some(peer) => node.sizes_at(peer).await,
-            None => node.sizes(|bucket| round == 1 || bucket.quota_bytes > 0, &mut estimators).await,
-        };
-        match estimates {
-            Ok(estimates) => sizes.extend(estimates),
-            Err(error) => tracing::debug!(%error, "could not estimate the sizes of the buckets"),
+        if round == 1 || node.ring().buckets().any(|bucket| bucket.quota_bytes > 0) {
+            sizes.extend(node.survey_sizes().await);
         }
         let ring = node.ring();
         sizes.retain(|id, _| ring.bucket_of(*id).is_some());
-        estimators.retain(|id, _| ring.bucket_of(*id).is_some());
         meter.sizes.replace(sizes);
         meter.drop_deleted(&ring);
         tokio::time::sleep(INTERVAL).await;
@@ -50,90 +43,42 @@ pub async fn estimate_sizes(node: Arc<NodeContext>) {
 }
 
 impl NodeContext {
-    /// A connected member, if this node serves clients without data of its own.
-    fn better_informed(&self) -> Option<NodeId> {
+    pub(super) async fn current_sizes(&self) -> Vec<BucketSize> {
+        self.survey_sizes().await.into_iter().map(|(_, size)| size).collect()
+    }
+
+    async fn survey_sizes(&self) -> Vec<(BucketId, BucketSize)> {
         let ring = self.ring();
-        let has_data = |node| ring.slices().any(|slice| ring.placement(slice).readers().contains(&node));
-        let is_up = |peer| self.peers.link(peer).is_some_and(|link| link.is_up());
-        if has_data(self.node) { None } else { self.peers.nodes().find(|peer| is_up(*peer) && has_data(*peer)) }
+        let mut survey = SizeSurvey::new(&ring, self.node);
+        loop {
+            let round = survey.next_round();
+            if round.is_empty() {
+                return survey.sizes();
+            }
+            let calls = round.into_iter().map(async |(node, slices)| {
+                (node, self.peers.call_within(node, SizesQuery { slices }, REPLY_TIMEOUT).await.ok())
+            });
+            for (node, reply) in join_all(calls).await {
+                survey.add(node, reply);
+            }
+        }
     }
 
-    async fn sizes_at(&self, peer: NodeId) -> Result<Vec<(BucketId, BucketSize)>, RequestError> {
-        let (ring, counters) =
-            (self.ring(), self.peers.call(peer, Counters {}).await.map_err(CallError::into_refusal)?);
-        let size = |BucketUsage { name, keys, bytes, .. }| {
-            Some((ring.bucket(&name).ok()?.id, BucketSize { name, keys, bytes }))
+    pub(super) async fn local_sizes(&self, SizesQuery { slices }: SizesQuery) -> Result<SizesRead, RequestError> {
+        let ring = self.ring();
+        let wanted = BTreeSet::from_iter(slices);
+        let mut slices = Vec::from_iter(ring.slices().filter(|slice| wanted.contains(slice)));
+        slices.retain(|slice| ring.placement(*slice).readers().contains(&self.node) && !self.rebuild.lacks(*slice));
+        let read = |at: AtReplica<'_>, slices: Vec<SliceId>| {
+            Vec::from_iter(slices.into_iter().flat_map(|slice| at.machine.sizes().of(slice)))
         };
-        Ok(counters.buckets.into_iter().filter_map(size).collect())
-    }
-
-    /// A new sample of each bucket; for a bucket with a quota, the estimate by which the quota is enforced.
-    pub(super) async fn current_sizes(&self) -> Result<Vec<BucketSize>, RequestError> {
-        let sampled = self.sizes(|_| true, &mut BTreeMap::new()).await?;
-        let (ring, published) = (self.ring(), self.shards.meter.sizes.current());
-        let has_quota = |id| ring.bucket_of(id).is_some_and(|bucket| bucket.quota_bytes > 0);
-        let size = |(id, sampled)| published.get(&id).filter(|_| has_quota(id)).cloned().unwrap_or(sampled);
-        Ok(sampled.into_iter().map(size).collect())
-    }
-
-    async fn sizes(
-        &self,
-        is_wanted: impl Fn(&Bucket) -> bool,
-        estimators: &mut BTreeMap<BucketId, SizeEstimator>,
-    ) -> Result<Vec<(BucketId, BucketSize)>, RequestError> {
-        let (ring, mut leaves) = (self.ring(), BTreeMap::new());
-        let buckets: Vec<_> = ring.buckets().filter(|bucket| is_wanted(bucket)).collect();
-        let slices = ring.slices().filter(|slice| buckets.iter().any(|bucket| bucket.n == slice.n));
-        for slice in slices.filter(|slice| ring.placement(*slice).readers().contains(&self.node)) {
-            leaves.insert(slice, self.shards.read_buckets(slice).await);
-        }
-        let reads =
-            (READS_MAX / ring.buckets().count().max(1)).clamp(*READS_PER_BUCKET.start(), *READS_PER_BUCKET.end());
-        let mut sizes = Vec::new();
-        for bucket in buckets {
-            let estimator = estimators.entry(bucket.id).or_default();
-            sizes.push((bucket.id, self.size_of(&ring, bucket, &leaves, reads, estimator).await?));
-        }
-        Ok(sizes)
-    }
-
-    async fn size_of(
-        &self,
-        ring: &Ring,
-        bucket: &Bucket,
-        leaves: &BTreeMap<SliceId, Vec<u32>>,
-        mut reads: usize,
-        estimator: &mut SizeEstimator,
-    ) -> Result<BucketSize, RequestError> {
-        let (bits, mut sample) = (ring.layout().partition_bits(), SizeSample::default());
-        let mut slices: Vec<_> = leaves.iter().filter(|(slice, _)| slice.n == bucket.n).collect();
-        let sampled = slices.partition_point(|(slice, _)| Some(**slice) <= estimator.last_slice);
-        slices.rotate_left(sampled);
-        let runs = slices
-            .iter()
-            .flat_map(|&(slice, buckets)| runs_of(bucket.id, *slice, buckets, bits).map(move |run| (*slice, run)));
-        for (slice, (first, until, count)) in runs {
-            estimator.last_slice = Some(slice);
-            // A run is read to its end: it was chosen for having a record, so its beginning is denser than the rest.
-            let mut next = Some(first.clone());
-            while let Some(from) = next.take_if(|_| reads > 0) {
-                let read = self
-                    .reader
-                    .foreground()
-                    .read(Range::of_records(from, until.clone(), usize::MAX, READ_BYTES_MAX))
-                    .await?;
-                sample.add_records(bucket.id, &read, self.cluster_clock.now());
-                next = read.entries.last().filter(|_| !read.whole).map(|(last, _)| successor(last));
-                reads -= 1;
-            }
-            sample.add_leaves((&first, count), next.as_ref(), bits);
-            if reads == 0 {
-                break;
+        let mut sums = BTreeMap::<_, Size>::new();
+        for piece in slices.chunks(SLICES_AT_ONCE) {
+            for (bucket, size) in self.shards.at_replicas(piece.to_vec(), |slice| *slice, read).await?.concat() {
+                *sums.entry(bucket).or_default() += size;
             }
         }
-        let marked = slices.iter().flat_map(|(_, buckets)| *buckets).filter(|own| **own & bucket.id.bit() != 0).count();
-        let (keys, bytes) = estimator.estimate(sample, reads > 0, (marked << bits) as f64 / slices.len().max(1) as f64);
-        Ok(BucketSize { name: bucket.name.clone(), keys, bytes })
+        Ok(SizesRead { slices, sizes: sums.into_iter().collect() })
     }
 }
 

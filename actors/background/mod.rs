@@ -35,14 +35,14 @@ use std::sync::Arc;
 
 use cartwheel::message::client::BucketSizes;
 use cartwheel::message::register::PromisesRaise;
-use cartwheel::message::tree::{RecordsPull, SliceClocksQuery, TreeChildren, TreeRoots};
+use cartwheel::message::tree::{RecordsPull, SizesQuery, SliceClocksQuery, TreeChildren, TreeRoots};
 
 use crate::bridge::Router;
 use record_pulls::RecordPulls;
 use trees::Trees;
 
 pub use anti_entropy::AntiEntropyActor;
-pub use bucket_sizes::{estimate_sizes, partition_bytes};
+pub use bucket_sizes::{partition_bytes, publish_sizes};
 pub use cleanup::cleanup;
 pub use context::JobActor;
 pub use context::{NodeContext, Published};
@@ -63,6 +63,7 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, SliceClocksQuery {}| Trees(&node).slice_clocks().await);
     node.route(router, async |node, pull: RecordsPull| RecordPulls(&node).records_pull(pull).await);
     node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
-    node.route(router, async |node, BucketSizes {}| node.current_sizes().await);
+    node.route(router, async |node, BucketSizes {}| Ok(node.current_sizes().await));
+    node.route(router, async |node, query: SizesQuery| node.local_sizes(query).await);
     slice_pages::routes(node, router);
 }

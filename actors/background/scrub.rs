@@ -1,10 +1,11 @@
-//! The job `scrub`: verifies the checksums of all records of the node, and passes tombstones to `GcActor`.
+//! The job `scrub`: verifies the checksums of all records and the sizes of the buckets, and passes tombstones to `GcActor`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Addr;
+use bytes::Bytes;
 use cartwheel::background::{Delivered, JobProgress, StepReport};
 use cartwheel::counters::ScrubCounters;
 use cartwheel::feed::tombstone_wait;
@@ -13,13 +14,15 @@ use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::repair::{Scrub, Scrubbed};
 use cartwheel::replica::Action;
-use cartwheel::store::StoredKey;
+use cartwheel::store::{RangeRead, StoredKey, successor};
+use cartwheel::version::RecordHeader;
 use tokio::time::sleep;
 
 use super::context::NodeContext;
 use super::gc::{Collect, GcActor};
 use super::local_records::LocalRecords;
 use super::scheduler::RESUME_POLL;
+use crate::shard::AtReplica;
 
 /// The delay between scrub passes, so that a small store is read at most once a second.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -70,12 +73,15 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
         return None;
     };
     let watermark = node.published.gc_watermark.current();
-    let read = node.reader.read(scrub.range(permit.grant.is_under_load)).await;
+    let range = scrub.range(permit.grant.is_under_load);
+    let until = range.until.clone();
+    let checks_sizes = begin_size_check(node, range.from.clone()).await.is_ok();
+    let read = node.reader.read(range).await;
     if let Ok(read) = &read {
         LocalRecords(node).discard_deleted(&read.entries).await;
     }
-    let scrubbed = read.map(|read| {
-        let mut scrubbed = scrub.read(&read, &watermark);
+    let scrubbed = read.as_ref().map(|read| {
+        let mut scrubbed = scrub.read(read, &watermark);
         let (ring, now) = (node.ring(), node.cluster_clock.now());
         scrubbed.purgeable.retain(|key| {
             let at = read.entries.binary_search_by(|(own, _)| own.cmp(key.as_bytes()));
@@ -83,6 +89,13 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
         });
         scrubbed
     });
+    // The size of a corrupt record is unknown, so the next pass checks its range.
+    if let (Ok(read), Ok(scrubbed)) = (&read, &scrubbed)
+        && checks_sizes
+        && scrubbed.corrupt.is_empty()
+    {
+        end_size_check(node, read, until).await;
+    }
     // A failed read is throttled like a full range, so that the read is not retried at once.
     let counters = scrubbed.as_ref().map(|scrubbed| scrubbed.counters);
     let (records, bytes) = counters.map_or((0, RANGE_BYTES_MAX as u64), |own| (own.records, own.bytes));
@@ -100,6 +113,29 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
         }
     }
     scrubbed.ok()
+}
+
+async fn begin_size_check(node: &NodeContext, from: Bytes) -> Result<Vec<()>, RequestError> {
+    node.shards.at_replicas(Vec::new(), |slice| *slice, move |at, _| at.machine.begin_size_check(from.clone())).await
+}
+
+async fn end_size_check(node: &NodeContext, read: &RangeRead, mut until: Bytes) {
+    if let Some((last, _)) = read.entries.last()
+        && !read.whole
+    {
+        until = successor(last);
+    }
+    let mut records = Vec::with_capacity(read.entries.len());
+    for (key, record) in &read.entries {
+        if let (Ok(key), Some(header)) = (StoredKey::parse(key.clone()), RecordHeader::of(record)) {
+            records.push((key, header.live_len));
+        }
+    }
+    let end = move |at: AtReplica<'_>, records| at.machine.end_size_check(until.clone(), records, at.effects);
+    // A replica that has restarted meanwhile skips the range.
+    for partition in node.shards.at_replicas(records, |(key, _)| key.slice(), end).await.unwrap_or_default().concat() {
+        tracing::warn!(partition = partition.0, "the scrub has corrected the sizes of the buckets in a partition");
+    }
 }
 
 /// Repairs corrupt records from the cache, or else from other owners. A plain read would return the cached copy, and

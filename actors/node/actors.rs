@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup,
-    estimate_sizes, expire, recover, scrub, sweep_deleted_buckets, trim,
+    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup, expire,
+    publish_sizes, recover, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
@@ -59,7 +59,7 @@ impl NodeParts {
         self.start_job("deleted buckets", sweep_deleted_buckets);
         self.start_job("expiry", expire);
         self.start_job("trim", trim);
-        self.start_job("bucket sizes", estimate_sizes);
+        self.start_job("bucket sizes", publish_sizes);
         let tails = Arc::clone(&self.tails);
         self.start_job("tails", move |node| Arc::clone(&tails).run(node));
         self.start_job("log ends", inherit_log_ends);

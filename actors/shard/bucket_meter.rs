@@ -22,7 +22,7 @@ const SAMPLE_TIME: Duration = Duration::from_secs(1);
 const SAMPLES_MAX: usize = 4;
 
 pub struct BucketMeter {
-    /// The estimates of the job in `background/bucket_sizes.rs`.
+    /// The last survey of the job in `background/bucket_sizes.rs`.
     pub sizes: Snapshot<BTreeMap<BucketId, BucketSize>>,
     /// Shards share the tokens, so that one hot key can use the whole limit.
     limiters: Locked<BTreeMap<BucketId, RateLimiter>>,
@@ -67,7 +67,7 @@ impl BucketMeter {
         self.shards.iter().for_each(|shard| shard.lock().buckets.retain(|id, _| ring.bucket_of(*id).is_some()));
     }
 
-    /// The estimated keys and bytes; zero before the first estimate.
+    /// The keys and bytes; zero before the first survey.
     pub fn size_of(&self, bucket: &Bucket) -> (u64, u64) {
         self.sizes.read().get(&bucket.id).map_or((0, 0), |size| (size.keys, size.bytes))
     }

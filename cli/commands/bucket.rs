@@ -371,7 +371,7 @@ impl Update {
 
 #[derive(Debug, Args)]
 struct Limits {
-    /// Refuse puts while the estimated size of one copy is above this, such as 10GiB, or `none`
+    /// Refuse puts while the size of one copy is above this, such as 10GiB, or `none`
     #[arg(long, value_name = "SIZE", value_parser = quota)]
     quota: Option<u64>,
     /// Most requests per second that each node takes from its clients, or `none`
@@ -401,7 +401,7 @@ fn retention_ms(text: &str) -> Result<u64, humantime::DurationError> {
     Ok(u64::try_from(humantime::parse_duration(text)?.as_millis()).unwrap_or(u64::MAX).max(1))
 }
 
-/// A bucket, with its estimated size if that is known.
+/// A bucket, with its size if that is known.
 #[derive(Serialize)]
 pub struct Row {
     #[serde(flatten)]
@@ -419,7 +419,7 @@ impl Row {
     }
 }
 
-const HEADINGS: [&str; 8] = ["bucket", "type", "n", "r", "w", "~keys", "~bytes", "options"];
+const HEADINGS: [&str; 8] = ["bucket", "type", "n", "r", "w", "keys", "bytes", "options"];
 
 pub fn as_text(rows: &[Row]) -> String {
     let mut table = output::table(&HEADINGS);

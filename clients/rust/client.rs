@@ -102,7 +102,7 @@ impl Client {
         Ok(buckets.map(|description| description.bucket).collect())
     }
 
-    /// Estimates the keys and bytes of each bucket, from a sample of one node's records. This may take a second.
+    /// The keys and bytes of one copy of each bucket, as one owner of each slice has counted them.
     pub async fn bucket_sizes(&self) -> Result<Vec<BucketSize>, Error> {
         self.ask(&BucketSizes {}).await
     }

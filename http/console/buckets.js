@@ -53,7 +53,7 @@ function rateLimit({ rate_limit }) {
 export function bucketsPage({ me, buckets, sizes, history }) {
   if (!buckets) return empty("Loading…");
   const link = ({ name }) => h("strong", {}, mayRead(me, name) ? h("a", { href: `#keys/${name}` }, name) : name);
-  const estimate = (field, show) => (bucket) => {
+  const counted = (field, show) => (bucket) => {
     const own = sizes?.find(({ name }) => name === bucket.name);
     return own ? show(own[field]) : "…";
   };
@@ -61,8 +61,8 @@ export function bucketsPage({ me, buckets, sizes, history }) {
   const usage = [
     { title: "Bucket", cell: link },
     { title: "Type", cell: kind },
-    { title: "~Keys", class: "number", cell: estimate("keys", count) },
-    { title: "~Size", class: "number", cell: estimate("bytes", size) },
+    { title: "Keys", class: "number", cell: counted("keys", count) },
+    { title: "Size", class: "number", cell: counted("bytes", size) },
     { title: "Quota", class: "number", cell: (bucket) => quota(sizes, bucket) },
     { title: "Requests/s", class: "number", cell: rate("requests") },
     { title: "Errors/s", class: "number", cell: rate("errors") },

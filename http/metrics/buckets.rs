@@ -35,13 +35,8 @@ impl NodePage<'_> {
             sample(Some(("cause", "other")), |own| own.errors.saturating_sub(own.rate_limited + own.over_quota)),
         ];
         self.add("bucket_errors", "Failed requests except for conflicts, by bucket and cause.", Counter, errors);
-        self.add("bucket_keys", "Estimated keys of the whole bucket.", Gauge, [sample(None, |own| own.keys)]);
-        self.add(
-            "bucket_bytes",
-            "Estimated keys and values of one copy of the bucket.",
-            Gauge,
-            [sample(None, |own| own.bytes)],
-        );
+        self.add("bucket_keys", "Keys of the whole bucket.", Gauge, [sample(None, |own| own.keys)]);
+        self.add("bucket_bytes", "Keys and values of one copy of the bucket.", Gauge, [sample(None, |own| own.bytes)]);
         self.add(
             "bucket_quota_bytes",
             "The quota of the bucket; 0 for none.",

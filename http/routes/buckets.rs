@@ -37,7 +37,7 @@ pub fn routes() -> Vec<Route> {
             Box::pin(remove(call, BucketEdit::Delete))
         })
         .body(Content::json::<MeantBucket>()),
-        Route::new(Method::GET, "/api/v1/buckets/sizes", "The estimated keys and bytes of each bucket", sizes)
+        Route::new(Method::GET, "/api/v1/buckets/sizes", "The keys and bytes of each bucket", sizes)
             .replies::<Vec<BucketSize>>(),
     ]
 }

@@ -9,6 +9,7 @@ use cartwheel_client::{Error, Page, QuorumKind};
 use futures::future::join_all;
 use futures::stream::TryStreamExt;
 
+use super::bucket_sizes::compare_sizes;
 use super::cluster::{ClientResult, Cluster};
 use super::copies::compare_copies;
 use super::final_reads::final_reads;
@@ -59,6 +60,7 @@ impl Auditor {
             final_reads(&self.cluster.named(&name), node).await;
             self.nothing_lingers(&client, node).await;
         }
+        compare_sizes(&self.cluster, nodes[0]).await;
         let nodes = nodes.iter().cycle().skip(1);
         join_all(nodes.zip(self.buckets()).map(|(node, bucket)| self.list(*node, bucket))).await;
         Ok(())

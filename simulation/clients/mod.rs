@@ -3,6 +3,7 @@
 
 mod auditor;
 mod backups;
+mod bucket_sizes;
 mod cluster;
 mod copies;
 mod final_reads;

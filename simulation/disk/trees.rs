@@ -1,11 +1,12 @@
-//! Whether the leaves on a disk are the sums of its records.
+//! Whether the leaves and sizes on a disk are the sums of its records.
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use cartwheel::merkle::{Forest, LeafKey, Replaced, Sum};
-use cartwheel::store::{Batch, Family, StoredKey};
-use cartwheel::version::Record;
+use cartwheel::store::{Batch, Family, SliceId, StoredKey};
+use cartwheel::usage::Sizes;
+use cartwheel::version::{Record, RecordHeader};
 use cartwheel_memory_store::Image;
 
 use super::is_whole;
@@ -24,7 +25,35 @@ pub fn wrong_leaf(disk: &Image, partition_bits: u8) -> Option<String> {
         let is_known = stored.is_some() && summed.is_some();
         is_known && stored != summed
     });
-    wrong.map(|(key, stored, summed)| format!("{key:?} has {stored:?}, its records {summed:?}"))
+    if let Some((key, stored, summed)) = wrong {
+        return Some(format!("{key:?} has {stored:?}, its records {summed:?}"));
+    }
+    let corrupt = stored.iter().chain(&summed).filter(|(_, sum)| sum.is_none());
+    wrong_size(disk, &Vec::from_iter(corrupt.map(|(leaf, _)| leaf.slice)))
+}
+
+/// A stored size that is not that of its records. Only the scrub corrects the slices that have had a `corrupt` record.
+fn wrong_size(disk: &Image, corrupt: &[SliceId]) -> Option<String> {
+    let mut stored = BTreeMap::new();
+    for (key, value) in disk.entries(Family::Trees) {
+        if let Some(place) = Sizes::parse_key(key) {
+            let mut value = &value[..];
+            stored.insert(place, (value.get_u64(), value.get_u64()));
+        }
+    }
+    let mut counted = BTreeMap::<_, (u64, u64)>::new();
+    for (key, record) in disk.entries(Family::Objects) {
+        if let (Ok(key), Ok(record)) = (StoredKey::parse(key.clone()), Record::decode(record))
+            && record.siblings() > 0
+        {
+            let (keys, bytes) = counted.entry((key.slice(), key.bucket())).or_default();
+            *keys += 1;
+            *bytes += (key.key_len() + record.values_len()) as u64;
+        }
+    }
+    let mut places = stored.keys().chain(counted.keys()).filter(|(slice, _)| !corrupt.contains(slice));
+    let wrong = places.find(|place| stored.get(place) != counted.get(place))?;
+    Some(format!("{wrong:?} has the size {:?}, its records {:?}", stored.get(wrong), counted.get(wrong)))
 }
 
 /// The leaves of the records on the disk.
@@ -34,9 +63,9 @@ fn summed(disk: &Image, partition_bits: u8) -> Leaves {
         let Ok(key) = StoredKey::parse(key.clone()) else {
             continue;
         };
-        let digest = Record::digest_unchecked(record);
+        let header = RecordHeader::of(record);
         let replaced = if is_whole(record) { Replaced::Nothing } else { Replaced::Unreadable };
-        forest.replace(&key, replaced, digest);
+        forest.replace(&key, replaced, header);
     }
     let mut batch = Batch::new();
     forest.write(&mut batch);

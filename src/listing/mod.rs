@@ -20,7 +20,7 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cursor::position_of;
 pub use excerpt::Excerpt;
 pub use index_walk::IndexWalk;
-pub use leaves::{SizeEstimator, SizeSample, runs_of};
+pub use leaves::runs_of;
 pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};
 

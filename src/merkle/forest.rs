@@ -9,8 +9,9 @@ use super::node::{LEAVES, TreeNode, leaf_of};
 use super::{Fingerprint, LeafKey, LeafSum, Sum};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoredKey};
+use crate::usage::Sizes;
 use crate::util::UnorderedMap;
-use crate::version::Digest;
+use crate::version::RecordHeader;
 
 /// The stored size of a leaf and its key, in bytes.
 const ENTRY_LEN: usize = 30;
@@ -20,8 +21,8 @@ const ENTRY_LEN: usize = 30;
 pub enum Replaced {
     /// The key had no record.
     Nothing,
-    /// A record with this digest.
-    Record(Digest),
+    /// A record with this header.
+    Record(RecordHeader),
     /// An unreadable record. Replacing such a record makes the sum of its leaf unknown.
     Unreadable,
 }
@@ -35,6 +36,7 @@ pub struct Forest {
     unreadable: Option<PartitionId>,
     /// Leaves that have changed since the last batch.
     changed: Vec<LeafKey>,
+    pub(crate) sizes: Sizes,
 }
 
 impl Forest {
@@ -55,17 +57,27 @@ impl Forest {
     }
 
     /// Replaces the record of a key; `new` is `None` if the record is removed.
-    pub fn replace(&mut self, key: &StoredKey, old: Replaced, new: Option<Digest>) {
+    pub fn replace(&mut self, key: &StoredKey, old: Replaced, new: Option<RecordHeader>) {
+        let old_len = match old {
+            Replaced::Nothing => None,
+            Replaced::Record(old) => old.live_len,
+            // The size stays too high by this record until the next pass of the scrub.
+            Replaced::Unreadable => {
+                self.sizes.abandon_check();
+                None
+            }
+        };
+        self.sizes.replace(key, old_len, new.and_then(|new| new.live_len));
         let (slice, hash) = (key.slice(), key.hash());
         let leaf = leaf_of(hash, self.partition_bits);
         let tree = self.trees.entry(slice).or_default();
-        let new = new.map(|new| Fingerprint::of(hash, new));
+        let new = new.map(|new| Fingerprint::of(hash, new.digest));
         match old {
             Replaced::Nothing => {
                 tree.add_buckets(leaf, key.bucket().bit());
                 tree.replace(leaf, None, new);
             }
-            Replaced::Record(old) => tree.replace(leaf, Some(Fingerprint::of(hash, old)), new),
+            Replaced::Record(old) => tree.replace(leaf, Some(Fingerprint::of(hash, old.digest)), new),
             Replaced::Unreadable => tree.set(leaf, None),
         }
         self.changed.push(LeafKey { slice, leaf });
@@ -78,9 +90,10 @@ impl Forest {
             leaves.filter(|key| self.sum(TreeNode::leaf(slice, key.leaf)) != Some(Sum::default())).collect();
         self.changed.extend(stored);
         self.trees.remove(&slice);
+        self.sizes.clear(slice);
     }
 
-    /// Adds the changed leaves to the batch of their records. An empty leaf is not stored.
+    /// Adds the changed leaves and sizes to the batch of their records. An empty leaf is not stored.
     pub fn write(&mut self, batch: &mut Batch) {
         self.changed.sort_unstable();
         self.changed.dedup();
@@ -90,11 +103,10 @@ impl Forest {
         for key in &self.changed {
             key.write(&mut bytes);
             let stored = bytes.split().freeze();
-            match self.sum(TreeNode::leaf(key.slice, key.leaf)) {
-                Some(sum) if sum == Sum::default() => batch.delete(Family::Trees, stored),
-                Some(sum) => {
+            match self.leaf(*key) {
+                Some((sum, _)) if sum == Sum::default() => batch.delete(Family::Trees, stored),
+                Some((sum, buckets)) => {
                     bytes.extend_from_slice(&sum.to_bytes());
-                    let buckets = self.trees.get(&key.slice).map_or(0, |tree| tree.buckets[usize::from(key.leaf)]);
                     bytes.extend_from_slice(&buckets.to_be_bytes());
                     batch.put(Family::Trees, stored, bytes.split().freeze());
                 }
@@ -102,6 +114,20 @@ impl Forest {
             }
         }
         self.changed.clear();
+        self.sizes.write(batch);
+    }
+
+    /// The sum of a leaf and the bits of its buckets; `None` if the sum is unknown.
+    #[inline]
+    fn leaf(&self, LeafKey { slice, leaf }: LeafKey) -> Option<(Sum, u32)> {
+        if self.unreadable.is_some_and(|first| slice.partition >= first) {
+            return None;
+        }
+        match self.trees.get(&slice) {
+            Some(tree) if tree.unknown.contains(&leaf) => None,
+            Some(tree) => Some((*tree.leaf(leaf)?, tree.buckets[usize::from(leaf)])),
+            None => Some((Sum::default(), 0)),
+        }
     }
 
     /// Notes that the leaves of this partition and all later partitions can't be read.
@@ -140,8 +166,8 @@ impl Forest {
 
     /// The sum of the leaf of a key; `None` if it is unknown.
     pub fn leaf_sum(&self, key: &StoredKey) -> Option<LeafSum> {
-        let leaf = TreeNode::leaf(key.slice(), leaf_of(key.hash(), self.partition_bits));
-        self.sum(leaf).map(|sum| LeafSum(sum.short()))
+        let (sum, _) = self.leaf(LeafKey { slice: key.slice(), leaf: leaf_of(key.hash(), self.partition_bits) })?;
+        Some(LeafSum(sum.short()))
     }
 
     /// The sum of a tree node; `None` if it is unknown.

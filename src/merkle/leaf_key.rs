@@ -13,6 +13,7 @@ use crate::key::{PartitionId, shard_of};
 use crate::limits::LEAF_LOAD_BYTES_MAX;
 use crate::node::ShardId;
 use crate::store::{Family, Range, RangeRead, SliceId, StoreError, successor};
+use crate::usage::Sizes;
 
 /// The key byte that distinguishes leaves from the other entries of a slice.
 const TAG: u8 = 1;
@@ -91,15 +92,20 @@ impl LeafLoad {
     /// Adds the leaves of one range read. Returns the trees after the last range. Unreadable leaves get unknown sums.
     pub fn loaded(&mut self, read: Result<RangeRead, StoreError>) -> Option<Forest> {
         let Ok(read) = read else {
-            let next = LeafKey::parse(&self.after).map_or(PartitionId(0), |key| key.slice.partition);
+            let next = PartitionId(self.after.first_chunk().map_or(0, |partition| u16::from_be_bytes(*partition)));
             self.forest.forget_from(next);
             return Some(std::mem::take(&mut self.forest));
         };
         for (key, value) in &read.entries {
-            let key = LeafKey::parse(key);
-            let own = |key: &LeafKey| shard_of(key.slice.partition, self.shards) == self.shard;
-            if let Some(key) = key.filter(own) {
-                self.forest.load_stored(key, value);
+            let is_local = |slice: SliceId| shard_of(slice.partition, self.shards) == self.shard;
+            if let Some(leaf) = LeafKey::parse(key)
+                && is_local(leaf.slice)
+            {
+                self.forest.load_stored(leaf, value);
+            } else if let Some((slice, bucket)) = Sizes::parse_key(key)
+                && is_local(slice)
+            {
+                self.forest.sizes.load(slice, bucket, value);
             }
         }
         match read.entries.last().filter(|_| !read.whole) {

@@ -9,7 +9,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
 use crate::store::{Batch, Family, SliceId, StoreError, StoredKey, index};
 use crate::transfer::StoreState;
-use crate::version::Record;
+use crate::version::{Record, RecordHeader};
 
 /// A key with its value.
 type Entry = Result<(Bytes, Bytes), StoreError>;
@@ -99,8 +99,8 @@ fn read_until_damage(
 }
 
 fn count(forest: &mut Forest, key: &StoredKey, record: &Bytes) {
-    match Record::digest_of(record) {
-        Ok(digest) => forest.replace(key, Replaced::Nothing, Some(digest)),
+    match Record::check(record) {
+        Ok(()) => forest.replace(key, Replaced::Nothing, RecordHeader::of(record)),
         Err(_) => forest.replace(key, Replaced::Unreadable, None),
     }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::gc::SliceClock;
+use crate::key::BucketId;
 use crate::layout::{Growth, View};
 use crate::merkle::TreeNode;
 use crate::message::hello::RebuildState;
@@ -14,6 +15,7 @@ use crate::node::NodeId;
 use crate::repair::SetSums;
 use crate::store::{SliceId, StoreAge};
 use crate::time::WallTime;
+use crate::usage::Size;
 use crate::version::{Generation, Origin};
 
 /// Reads the Merkle root hashes and the clocks of all slices that both the sender and the receiver own.
@@ -128,4 +130,18 @@ pub struct RecordsPulled {
     pub requests: (u64, u64),
     /// A digest of the shards' origins, which changes whenever the node may have lost a record.
     pub origins_digest: u64,
+}
+
+/// Reads the sizes of the buckets in some slices of the receiver.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SizesQuery {
+    pub slices: Vec<SliceId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SizesRead {
+    /// The slices that were counted: those whose reads the node serves.
+    pub slices: Vec<SliceId>,
+    /// The sum over these slices, for each bucket with keys.
+    pub sizes: Vec<(BucketId, Size)>,
 }

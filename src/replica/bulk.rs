@@ -9,7 +9,7 @@ use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::merkle::{Replaced, Sum, TreeNode};
 use crate::store::{Bulk, SliceId, Table};
-use crate::version::Record;
+use crate::version::RecordHeader;
 
 impl<A: Clone> Replica<A> {
     pub(super) fn bulk(
@@ -71,7 +71,7 @@ impl<A: Clone> Replica<A> {
 
     fn count(&mut self, table: &Table) {
         for (key, record) in &table.records {
-            self.pipeline.trees.replace(key, Replaced::Nothing, Record::digest_unchecked(record));
+            self.pipeline.trees.replace(key, Replaced::Nothing, RecordHeader::of(record));
             self.pipeline.promises.cover(key, record);
         }
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::merkle::Replaced;
 use crate::register::Ballot;
 use crate::time::WallTime;
-use crate::version::{ConflictRule, Record};
+use crate::version::{ConflictRule, Record, RecordHeader};
 
 /// Result of looking up a record.
 #[derive(Clone)]
@@ -28,8 +28,8 @@ impl Found {
     pub(super) fn replaced(&self) -> Replaced {
         match self {
             Self::Nothing => Replaced::Nothing,
-            Self::Record(record) => match Record::digest_unchecked(record) {
-                Some(digest) => Replaced::Record(digest),
+            Self::Record(record) => match RecordHeader::of(record) {
+                Some(header) => Replaced::Record(header),
                 None => Replaced::Unreadable,
             },
             Self::Corrupt => Replaced::Unreadable,

@@ -38,6 +38,10 @@ impl<A> Holds<A> {
         is_free
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.slices.is_empty()
+    }
+
     pub(super) fn contains(&self, key: &StoredKey) -> bool {
         let is_held = || self.slices.get(&key.slice()).is_some_and(|hold| hold.keys.contains(key.as_bytes()));
         !self.slices.is_empty() && is_held()

@@ -36,6 +36,7 @@ mod pipeline;
 mod policy;
 mod pruning;
 mod reply;
+mod sizes;
 mod write;
 
 pub use command::{

@@ -28,7 +28,7 @@ use crate::node::{NodeId, OperationId, ShardId};
 use crate::register::Promises;
 use crate::store::{Batch, Durability, Family, SliceId, StoreError, StoredKey, Submission, Ticket, index};
 use crate::time::WallTime;
-use crate::version::{Origin, Record};
+use crate::version::{Origin, RecordHeader};
 
 mod bulk;
 
@@ -206,8 +206,7 @@ impl<A: Clone> Pipeline<A> {
         // durability: the record may have been written without a sync.
         if let Some(Change { replaced, expiry, record }) = change {
             self.index(key, expiry, Some(&record));
-            let digest = Record::digest_unchecked(&record);
-            self.trees.replace(key, replaced, digest);
+            self.trees.replace(key, replaced, RecordHeader::of(&record));
             let is_news = !matches!(command.action, Action::Purge(_) | Action::Rewrite);
             let observed = self.observed && is_news && command.stands_in_for.is_none();
             self.queue(key, record, ticket, observed);

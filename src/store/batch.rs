@@ -14,7 +14,7 @@ use super::stored_key::{SliceId, StoredKey};
 pub enum Family {
     /// Records by stored key.
     Objects = 1,
-    /// Leaves of the Merkle trees and clocks of the slices.
+    /// Leaves of the Merkle trees, and the sizes of the buckets in each slice.
     Trees = 2,
     /// Hints ([`super::HintKey`]) for the records that an owner has missed, and dirty slices ([`super::DirtySlice`])
     /// that an owner must repair.
@@ -69,6 +69,8 @@ impl BatchEntry {
 pub struct Batch {
     entries: Vec<BatchEntry>,
     pub bulk: Option<Bulk>,
+    /// The bytes of values that the batch removes, whose disk space a compaction can reclaim.
+    pub freed_bytes: u64,
 }
 
 impl Batch {

@@ -68,6 +68,11 @@ impl StoredKey {
         self.0.slice(PREFIX_LEN..)
     }
 
+    /// The length of the key itself.
+    pub fn key_len(&self) -> usize {
+        self.0.len() - PREFIX_LEN
+    }
+
     pub fn as_bytes(&self) -> &Bytes {
         &self.0
     }

@@ -48,7 +48,7 @@ pub(crate) enum Role {
 pub enum Shortage {
     /// No quorum has more room than this node's disk.
     Disk(NodeId, DiskUsage),
-    /// The bucket's estimated size is over its quota.
+    /// The bucket's size is over its quota.
     Quota { name: String, bytes: u64, quota_bytes: u64 },
 }
 

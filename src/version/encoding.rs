@@ -1,7 +1,7 @@
 //! Encoding of records, on disk and between nodes.
 //!
 //! ```text
-//!   format u8 = 1 and flags | crc32c u32 of all that follows | digest 16 bytes | MessagePack
+//!   format u8 = 1 and flags | crc32c u32 of all that follows | digest 16 bytes | live u32 | MessagePack
 //!
 //!   [ [[origin, counter], …],           counters: all dots up to them are covered
 //!     [[origin, counter], …],           single dots covered beyond the counters
@@ -15,6 +15,7 @@
 //!
 //! The format number and the tags are stored on disk, so their meaning must never change. The digest precedes the body,
 //! so that a replica can reply `Same` without decoding. A live dot is not repeated among the single dots.
+//! `live` is zero without a live value, and otherwise one more than the bytes of the values.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +38,8 @@ const REGISTER: u8 = 0b1_1000;
 const VOTE: u8 = 0b110_0000;
 const CRC_AT: usize = 1;
 const DIGEST_AT: usize = 5;
-pub(super) const BODY_AT: usize = 21;
+const LIVE_AT: usize = 21;
+pub(super) const BODY_AT: usize = 25;
 
 pub(super) const TAG_LIVE: u64 = 1;
 const TAG_TOMBSTONE: u64 = 2;
@@ -61,13 +63,32 @@ const VERSION_LEN_MIN: usize = 16;
 /// The bytes that the list headers take in a small record.
 const REST_LEN: usize = 8;
 
+/// What the header of an encoded record tells without decoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordHeader {
+    pub digest: Digest,
+    /// The bytes of the values with their attributes; `None` for a tombstone.
+    pub live_len: Option<u32>,
+}
+
+impl RecordHeader {
+    /// The header of a record that was checked before; `None` if the record is too short.
+    pub fn of(record: &[u8]) -> Option<Self> {
+        let live = u32::from_be_bytes(*record.get(LIVE_AT..)?.first_chunk()?);
+        Some(Self { digest: Record::digest_unchecked(record)?, live_len: live.checked_sub(1) })
+    }
+}
+
 impl Record {
     pub fn encode(&self) -> Bytes {
-        let mut header = Vec::with_capacity(self.encoded_len_max());
+        let values_len = self.values_len();
+        let mut header = Vec::with_capacity(self.overhead_max() + values_len);
         let expires = self.versions.iter().any(|version| version.extras.expires_ms > 0);
         header.push(FORMAT | if expires { EXPIRES } else { 0 } | self.register().map_or(0, |_| REGISTER));
         header.extend_from_slice(&[0; DIGEST_AT - CRC_AT]);
         header.extend_from_slice(&self.digest().0);
+        let live = if self.live().next().is_some() { values_len as u32 + 1 } else { 0 };
+        header.extend_from_slice(&live.to_be_bytes());
         let mut fields = FieldWriter::after(header);
         self.write_fields(&mut fields);
         with_checksum(fields.into_vec())
@@ -83,12 +104,11 @@ impl Record {
         fields.bytes(&self.dedup_ids.to_bytes());
     }
 
-    /// An upper bound on the encoded length, not counting attributes.
-    fn encoded_len_max(&self) -> usize {
+    /// An upper bound on the encoded length, not counting values and attributes.
+    fn overhead_max(&self) -> usize {
         let aliases = self.versions.iter().map(|version| version.aliases.len());
         let dots = self.history.len() + aliases.sum::<usize>();
-        let versions =
-            self.versions.len() * VERSION_LEN_MAX + self.values_len() + self.register().map_or(0, Bytes::len);
+        let versions = self.versions.len() * VERSION_LEN_MAX + self.register().map_or(0, Bytes::len);
         BODY_AT + REST_LEN + dots * DOT_LEN_MAX + versions + self.dedup_ids.encoded_len()
     }
 
@@ -202,7 +222,7 @@ impl Record {
 
     /// Digest of an encoded record that was checked before; `None` if the record is too short.
     pub fn digest_unchecked(bytes: &[u8]) -> Option<Digest> {
-        let digest = bytes.get(DIGEST_AT..BODY_AT)?;
+        let digest = bytes.get(DIGEST_AT..LIVE_AT)?;
         digest.try_into().ok().map(Digest)
     }
 
@@ -210,7 +230,7 @@ impl Record {
     pub fn digest_of(bytes: &[u8]) -> Result<Digest, RecordError> {
         Self::check(bytes)?;
         let mut digest = [0; 16];
-        digest.copy_from_slice(&bytes[DIGEST_AT..BODY_AT]);
+        digest.copy_from_slice(&bytes[DIGEST_AT..LIVE_AT]);
         Ok(Digest(digest))
     }
 }

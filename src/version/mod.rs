@@ -37,7 +37,7 @@ pub use cartwheel_wire::version::{
 pub use context::{Context, ContextSecret};
 pub use dedup_ids::{DedupIds, EndedWrites};
 pub use digest::Digest;
-pub use encoding::RecordError;
+pub use encoding::{RecordError, RecordHeader};
 pub use feed_dot::{FeedDot, FeedTime, LogId};
 pub use history::History;
 pub(crate) use history::VersionVector;

@@ -101,7 +101,7 @@ fn write_of(name: &[u8]) -> Batch {
     batch.put(Family::Objects, key.as_bytes().clone(), record.encode());
     let clock = ClockKey::Slice(key.slice()).to_bytes();
     batch.put(Family::Meta, clock, Bytes::from_static(b"clock"));
-    forest.replace(&key, Replaced::Nothing, Some(record.digest()));
+    forest.replace(&key, Replaced::Nothing, cartwheel::version::RecordHeader::of(&record.encode()));
     forest.write(&mut batch);
     batch
 }

@@ -57,7 +57,7 @@ def metric(nodes, name, node=0, **labels):
 
 
 def is_over_quota(nodes, bucket):
-    """Whether all nodes think so: each owner applies the quota by its own estimate."""
+    """Whether all nodes think so: each owner applies the quota by its own survey."""
     return all(
         metric(nodes, "bytes", node, bucket=bucket) > metric(nodes, "quota_bytes", node, bucket=bucket) > 0
         for node in range(len(nodes.http_urls))
@@ -166,7 +166,7 @@ def test_top_names_a_node_that_does_not_reply(tmp_path, monkeypatch):
         assert json.loads(nodes.run("top", "--timeout=60s", "-o", "json"))["missing_nodes"] == [3]
 
 
-def test_large_values_are_estimated_exactly_and_a_renewal_passes_the_quota(nodes, client):
+def test_large_values_are_counted_exactly_and_a_renewal_passes_the_quota(nodes, client):
     large = client.create_bucket("large", linearizable=True)
     for number in range(10):
         large.put(str(number), bytes(99_999))

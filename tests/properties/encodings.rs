@@ -11,7 +11,7 @@ use crate::{memory, records};
 const CRC: std::ops::Range<usize> = 1..5;
 const DIGEST_AT: usize = 5;
 /// Where the MessagePack begins.
-const BODY_AT: usize = 21;
+const BODY_AT: usize = 25;
 
 /// The bytes with their checksum put right again, as a faulty peer could send them.
 fn resealed(mut bytes: BytesMut) -> Bytes {

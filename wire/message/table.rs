@@ -75,6 +75,7 @@ macro_rules! with_messages {
                 74 AcceptorBatch => AcceptorReplies: Node Hot Array Write Peer 1;
                 75 PromisesRaise => PromisesRaised: Node Cold Map Write Peer 1;
                 76 ChangesRead => Changes: Node Cold Map Read Peer 1;
+                77 SizesQuery => SizesRead: Node Cold Map Read Peer 1;
                 83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
                 84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
                 85 MembersPush => (): Node Cold Map Write Peer 1;

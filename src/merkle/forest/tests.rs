@@ -5,6 +5,7 @@ use super::*;
 use crate::key::{BucketId, KeyHash};
 use crate::node::ShardId;
 use crate::store::{BatchEntry, Range, RangeRead, StoreError, StoreOperation};
+use crate::version::Digest;
 
 const BITS: u8 = 2;
 
@@ -15,8 +16,8 @@ fn key(number: u8) -> StoredKey {
     StoredKey::new(SliceId { partition, n: 3 }, hash, BucketId(1), &key)
 }
 
-fn digest(number: u8) -> Digest {
-    Digest([number; 16])
+fn header(number: u8) -> RecordHeader {
+    RecordHeader { digest: Digest([number; 16]), live_len: None }
 }
 
 /// The entries of a batch.
@@ -52,14 +53,14 @@ fn loaded(mut entries: Vec<(Bytes, Bytes)>) -> Forest {
 fn merkle_trees_are_restored_from_their_stored_leaves() {
     let mut forest = Forest::new(BITS);
     (0..200).for_each(|number| {
-        forest.replace(&key(number), Replaced::Nothing, Some(digest(number)));
+        forest.replace(&key(number), Replaced::Nothing, Some(header(number)));
     });
     let mut entries = written(&mut forest);
     assert!(entries.len() <= 200);
     assert!(written(&mut forest).is_empty(), "written once");
     let reloaded = loaded(entries.clone());
     assert_eq!(sums(&reloaded), sums(&forest));
-    forest.replace(&key(7), Replaced::Record(digest(7)), Some(digest(8)));
+    forest.replace(&key(7), Replaced::Record(header(7)), Some(header(8)));
     let changed = written(&mut forest);
     assert_eq!(changed.len(), 1);
     entries.retain(|(key, _)| *key != changed[0].0);
@@ -71,24 +72,24 @@ fn merkle_trees_are_restored_from_their_stored_leaves() {
 fn merkle_trees_of_equal_records_are_equal_whatever_the_write_history() {
     let (mut one, mut other) = (Forest::new(BITS), Forest::new(BITS));
     for number in 0..50 {
-        one.replace(&key(number), Replaced::Nothing, Some(digest(1)));
-        other.replace(&key(number), Replaced::Nothing, Some(digest(2)));
-        other.replace(&key(number), Replaced::Record(digest(2)), Some(digest(1)));
+        one.replace(&key(number), Replaced::Nothing, Some(header(1)));
+        other.replace(&key(number), Replaced::Nothing, Some(header(2)));
+        other.replace(&key(number), Replaced::Record(header(2)), Some(header(1)));
     }
     assert_eq!(sums(&one), sums(&other));
-    other.replace(&key(9), Replaced::Record(digest(1)), Some(digest(2)));
+    other.replace(&key(9), Replaced::Record(header(1)), Some(header(2)));
     assert_ne!(sums(&one), sums(&other));
 }
 
 #[test]
 fn overwriting_an_unreadable_record_makes_its_merkle_sum_unknown() {
     let mut forest = Forest::new(BITS);
-    forest.replace(&key(1), Replaced::Nothing, Some(digest(1)));
-    forest.replace(&key(1), Replaced::Unreadable, Some(digest(2)));
+    forest.replace(&key(1), Replaced::Nothing, Some(header(1)));
+    forest.replace(&key(1), Replaced::Unreadable, Some(header(2)));
     assert_eq!(sums(&forest), [None]);
     let mut reloaded = loaded(written(&mut forest));
     assert_eq!(sums(&reloaded), [None]);
-    reloaded.replace(&key(1), Replaced::Record(digest(2)), None);
+    reloaded.replace(&key(1), Replaced::Record(header(2)), None);
     assert_eq!(sums(&reloaded), [None], "a later write does not know it either");
 }
 
@@ -96,7 +97,7 @@ fn overwriting_an_unreadable_record_makes_its_merkle_sum_unknown() {
 fn a_shard_loads_its_own_merkle_trees_and_marks_unreadable_ones_unknown() {
     let mut forest = Forest::new(BITS);
     (0..50).for_each(|number| {
-        forest.replace(&key(number), Replaced::Nothing, Some(digest(number)));
+        forest.replace(&key(number), Replaced::Nothing, Some(header(number)));
     });
     let entries = written(&mut forest);
     let half = entries.iter().position(|(key, _)| key[1] == 2).unwrap();
@@ -118,9 +119,9 @@ fn a_shard_loads_its_own_merkle_trees_and_marks_unreadable_ones_unknown() {
 #[test]
 fn a_merkle_leaf_is_deleted_with_its_last_record() {
     let (mut forest, mut batch) = (Forest::new(BITS), Batch::new());
-    forest.replace(&key(7), Replaced::Nothing, Some(digest(7)));
+    forest.replace(&key(7), Replaced::Nothing, Some(header(7)));
     let (leaf, _) = written(&mut forest).remove(0);
-    forest.replace(&key(7), Replaced::Record(digest(7)), None);
+    forest.replace(&key(7), Replaced::Record(header(7)), None);
     forest.write(&mut batch);
     assert!(matches!(batch.entries(), [BatchEntry { key, value: None, .. }] if *key == leaf));
 }

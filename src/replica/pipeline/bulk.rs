@@ -1,4 +1,4 @@
-//! The batches of bulk changes, and the index entries of records.
+//! The batches of bulk changes, and the index entries and lengths of records.
 
 use bytes::Bytes;
 
@@ -8,7 +8,8 @@ use crate::feed::block::Arrival;
 use crate::replica::command::{Command, Effect, ReplicaReply};
 use crate::store::{Bulk, Durability, StoredKey, Ticket, index};
 use crate::time::WallTime;
-use crate::version::Record;
+use crate::usage::LiveLen;
+use crate::version::{Record, RecordHeader};
 
 impl<A: Clone> Pipeline<A> {
     /// Submits a bulk change with the changed leaves and clocks, and replies once it is synced. Returns its batch.
@@ -39,6 +40,17 @@ impl<A: Clone> Pipeline<A> {
         }
         self.submit(effects);
         ticket
+    }
+
+    /// The lengths of the records that wait for the committer.
+    pub(in crate::replica) fn uncommitted_lens(&self) -> Vec<LiveLen> {
+        let mut lens = Vec::new();
+        for key in self.batches.values().flat_map(|batch| &batch.keys) {
+            if let Some(queued) = self.overlay.get(key) {
+                lens.push((key.clone(), queued.record.as_ref().and_then(|record| RecordHeader::of(record)?.live_len)));
+            }
+        }
+        lens
     }
 
     pub(super) fn index(&mut self, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {

@@ -2,18 +2,19 @@
 
 use bytes::Bytes;
 use cartwheel::gc::SliceClock;
-use cartwheel::key::PartitionId;
+use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::hello::RebuildState;
 use cartwheel::message::tree::{
-    NodeContents, RecordsPull, RecordsPulled, SliceClocksQuery, SliceClocksRead, TreeChildren, TreeChildrenRead,
-    TreeRoots, TreeRootsRead,
+    NodeContents, RecordsPull, RecordsPulled, SizesQuery, SizesRead, SliceClocksQuery, SliceClocksRead, TreeChildren,
+    TreeChildrenRead, TreeRoots, TreeRootsRead,
 };
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::SetSums;
 use cartwheel::store::{SliceId, StoreAge};
 use cartwheel::time::WallTime;
+use cartwheel::usage::Size;
 use cartwheel::version::{Dot, Generation, Origin};
 
 use super::{Example, reply, request};
@@ -46,6 +47,11 @@ pub fn examples() -> Vec<Example> {
                 slices: vec![(SLICE, Some((u64::MAX, 7)), 0), (SLICE, None, 0)],
                 stands_in: vec![SLICE],
             },
+        ),
+        request("of one slice", SizesQuery { slices: vec![SLICE] }),
+        reply::<SizesQuery>(
+            "one bucket",
+            SizesRead { slices: vec![SLICE], sizes: vec![(BucketId(5), Size { keys: 2, bytes: 300 })] },
         ),
         request("of a root", children),
         reply::<TreeChildren>(

@@ -35,6 +35,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::SkipTheUnverifiedTime, In(cases::leases::after_snapshots_of_all_nodes)),
     (PlantedBug::TrustTheTimeAfterASuspend, In(cases::leases::after_a_suspend)),
     (PlantedBug::StartLeasesByOneClock, In(cases::leases::after_a_paused_vm)),
+    (PlantedBug::CountReplacedValues, Only(&[Files, Fault(CrashOne)])),
     (PlantedBug::EndLeasesByTheClusterTime, In(cases::leases::across_a_step_of_the_cluster_time)),
     (PlantedBug::TransferFromOneOwner, In(cases::bulk_transfers::from_diverged_owners)),
     (PlantedBug::TrustTheFirstLog, Only(&[Feeds, Fault(Wipe)])),

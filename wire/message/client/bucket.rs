@@ -113,11 +113,11 @@ impl BucketUpdate {
     }
 }
 
-/// Requests estimates of the sizes of all buckets, from a sample of one node's records.
+/// Requests the sizes of all buckets, as one owner of each slice has counted them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketSizes {}
 
-/// The estimated size of one copy of a bucket, without tombstones.
+/// The size of one copy of a bucket, without tombstones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BucketSize {

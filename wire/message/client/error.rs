@@ -367,7 +367,7 @@ pub enum RequestError {
         "the bucket {name:?} is limited to {limit} requests per second at each node: try again in {retry_after_ms} ms"
     )]
     RateLimited { name: String, limit: u32, retry_after_ms: u32 },
-    /// The estimated size of a bucket is over its quota, and the put would grow its record.
+    /// The size of a bucket is over its quota, and the put would grow its record.
     #[error(
         "the bucket {name:?} has about {bytes} bytes, over its quota of {quota_bytes}: delete keys, or raise the quota"
     )]

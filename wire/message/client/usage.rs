@@ -18,9 +18,9 @@ pub struct BucketUsage {
     pub rate_limited: u64,
     /// The errors `QuotaExceeded`.
     pub over_quota: u64,
-    /// The estimated keys of the whole bucket, at most a minute ago.
+    /// The keys of the whole bucket, at most a minute ago.
     pub keys: u64,
-    /// The estimated bytes of the keys and values of one copy of the whole bucket.
+    /// The bytes of the keys and values of one copy of the whole bucket.
     pub bytes: u64,
     /// Zero for no quota.
     pub quota_bytes: u64,

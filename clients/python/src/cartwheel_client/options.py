@@ -151,7 +151,7 @@ class BucketOptions(TypedDict, total=False):
     feed_retention: Duration
     """How long a cursor stays valid: a day by default. This option turns the feed on."""
     quota_bytes: int
-    """The estimated size of one copy above which growth raises `QuotaExceeded`; 0 for no quota."""
+    """The size of one copy above which growth raises `QuotaExceeded`; 0 for no quota."""
     rate_limit: int
     """The most requests per second at each node; 0 for no limit."""
     redis_database: int
