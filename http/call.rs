@@ -10,7 +10,7 @@ use hyper::http::request::Parts;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::body::{JSON, Response, response, to_json};
+use crate::body::{self, JSON, Response, response, to_json};
 use crate::problem::Problem;
 use crate::shared::Shared;
 
@@ -52,7 +52,7 @@ impl Call<'_> {
 
     pub async fn bytes(&mut self, limit: usize) -> Result<Bytes, Problem> {
         match self.body.take() {
-            Some(body) => self.shared.bodies.read(body, limit).await,
+            Some(body) => body::read(self.caller.account(), body, limit).await,
             None => Ok(Bytes::new()),
         }
     }
@@ -80,7 +80,7 @@ impl Call<'_> {
     }
 
     pub fn reply(&self, status: StatusCode, value: &impl Serialize) -> Result<Response, Problem> {
-        Ok(response(status, JSON, self.shared.bodies.hold(to_json(value))?))
+        Ok(response(status, JSON, body::hold(self.caller.account(), to_json(value))?))
     }
 
     pub fn ok(&self, value: &impl Serialize) -> Result<Response, Problem> {

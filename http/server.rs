@@ -6,14 +6,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel::admission::ConnectionLimits;
-use cartwheel::config::{MemoryParts, host_of, listed};
+use cartwheel::config::{host_of, listed};
 use cartwheel::time::Moment;
 use cartwheel_actors::node::NodeOptions;
 use cartwheel_actors::runtime::{Clock, Listener, Runtime, Shards};
 use cartwheel_actors::{Acceptor, Gateway};
 use tokio::sync::oneshot;
 
-use crate::body::BodyBudget;
 use crate::connection::{self, IDLE_TIMEOUT};
 use crate::members::Surveys;
 use crate::shared::Shared;
@@ -52,7 +51,7 @@ impl HttpServer {
 
     /// Listens on `listen.http`, with one thread for each shard; `None` if HTTP is off. The node is not ready until
     /// [`serve`](Self::serve).
-    pub async fn start(options: &NodeOptions, memory: MemoryParts) -> Result<Option<Self>, ListenError> {
+    pub async fn start(options: &NodeOptions) -> Result<Option<Self>, ListenError> {
         let NodeOptions { config, runtime, .. } = options;
         let threads = options.shards.max(1);
         let Some(address) = config.http_address() else {
@@ -75,14 +74,12 @@ impl HttpServer {
         };
         let (gateway, used, address) = (Arc::clone(&server.gateway), Arc::clone(&server.used), server.address.clone());
         let run = async move || {
-            let bodies = BodyBudget::new(memory.http_bodies());
             let shared = Shared {
                 node,
                 tls,
                 clock,
                 gateway,
                 hosts,
-                bodies,
                 surveys: Surveys::default(),
                 used,
                 closed: Default::default(),

@@ -12,7 +12,6 @@ use cartwheel_actors::runtime::tls::Tls;
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep};
 
-use crate::body::BodyBudget;
 use crate::members::Surveys;
 
 pub struct Shared {
@@ -23,7 +22,6 @@ pub struct Shared {
     pub gateway: Arc<OnceLock<Gateway>>,
     /// The host names under which the API is served without TLS.
     pub hosts: Vec<String>,
-    pub bodies: BodyBudget,
     pub surveys: Surveys,
     /// When the last request has begun, in microseconds; zero for never.
     pub used: Arc<AtomicU64>,

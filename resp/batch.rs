@@ -28,6 +28,8 @@ pub struct Batch {
     /// The words of the commands, and their bytes.
     pub words: usize,
     pub bytes: usize,
+    /// The most bytes of the large values of the keys.
+    pub large_bytes: usize,
 }
 
 /// The calls on one key in their order, each with its index in the batch. They run as one atomic operation.

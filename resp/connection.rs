@@ -17,9 +17,10 @@ use cartwheel_actors::{ConnectionState, Slot};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
+use crate::errors::OVER_SHARE;
 use crate::parser::Parser;
 use crate::session::Session;
-use crate::shared::{Memory, Shared};
+use crate::shared::Shared;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -57,9 +58,8 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
     if !slot.is_admitted() {
         session.close_with("ERR max number of clients reached".into()).await;
     }
-    let memory = Memory::new(&shared);
     let mut connection =
-        Connection { shared: &shared, stream, session, input: BytesMut::new(), parser: Parser::default(), memory };
+        Connection { shared: &shared, stream, session, input: BytesMut::new(), parser: Parser::default() };
     if connection.run(&slot.state).await.is_ok() {
         let _ = timeout(HANDSHAKE_TIMEOUT, connection.close()).await;
     }
@@ -71,7 +71,6 @@ struct Connection<'a> {
     session: Session<'a>,
     input: BytesMut,
     parser: Parser,
-    memory: Memory<'a>,
 }
 
 impl Connection<'_> {
@@ -109,17 +108,11 @@ impl Connection<'_> {
     /// Returns false while the client has to read its replies first.
     async fn check_memory(&mut self) -> bool {
         let (unfinished, unread) = (self.input.len() + self.parser.held(), self.session.output.len());
-        let is_over = self.memory.is_exceeded_by(unfinished + unread + self.session.held());
+        let is_over = !self.session.count_memory(unfinished + unread);
         if !self.session.is_logged_in() && unfinished + unread > ANONYMOUS_BYTES_MAX {
             self.session.close_with("ERR Protocol error: unauthenticated bulk length".into()).await;
         } else if is_over && unread == 0 {
-            let limit = self.shared.bytes_max;
-            self.session
-                .close_with(
-                    format!("OOM not executed: Redis clients hold all {limit} bytes of this node's memory for them")
-                        .into(),
-                )
-                .await;
+            self.session.close_with(OVER_SHARE.into()).await;
         }
         !is_over && unread < SESSION_ANSWER_BYTES_MAX
     }
@@ -141,7 +134,7 @@ impl Connection<'_> {
         if let Poll::Ready(len) = pin!(self.stream.read_buf(&mut self.input)).poll(task)? {
             return Poll::Ready(Ok(len > 0));
         }
-        // A slow subscriber holds one batch of notifications.
+        // A slow subscriber holds one piece of its notifications.
         if self.session.output.len() > 0 {
             Poll::Pending
         } else {
@@ -163,7 +156,7 @@ impl Connection<'_> {
     /// Executes one batch, and returns whether more commands may have arrived.
     async fn execute(&mut self) -> bool {
         let (arrived, unread) = (self.input.len(), self.session.output.len());
-        let mut room = if self.memory.is_short() { 1 } else { BATCH_MAX };
+        let mut room = BATCH_MAX;
         self.session.begin_batch();
         while room > 0 && !self.session.is_closing {
             match self.parser.next(&mut self.input) {
@@ -178,6 +171,10 @@ impl Connection<'_> {
         if arrived > 4 * READ_LEN && self.input.len() < READ_LEN {
             // The rest would keep the buffer of a long command.
             self.input = BytesMut::from(&self.input[..]);
+        }
+        if self.session.has_notifications() {
+            // Other connections run between two pieces of a batch of notifications.
+            tokio::task::yield_now().await;
         }
         tokio::task::coop::consume_budget().await;
         room == 0

@@ -8,11 +8,12 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::{RedisDatabase, first_database};
 use cartwheel::coordination::KeyRequest;
-use cartwheel::limits::{REDIS_REPLY_LEN_MAX, SESSION_ANSWER_BYTES_MAX};
+use cartwheel::limits::{REDIS_REPLY_LEN_MAX, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::{ClientReply, Expiry, Get, Got, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::{Access, Message, decode};
 use cartwheel::redis::{Call, Effect, Environment, Failure, Key, Reply};
 use cartwheel::version::{Issued, Stamp};
+use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::{Caller, Gateway};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
@@ -33,6 +34,8 @@ pub struct Database<'a> {
     pub gateway: &'a Gateway,
     pub caller: &'a Caller,
     pub bucket: Arc<Bucket>,
+    /// The replies of the batch, until the connection has queued them.
+    pub held: Arc<Reservation>,
     /// False for an unwritten database, which has no keys, and whose `bucket` is only a policy.
     pub exists: bool,
     pub deadline: Instant,
@@ -84,7 +87,8 @@ impl<'a> Database<'a> {
             return Err(errors::no_database(number));
         }
         gateway.authorize(caller, Get::KIND, Some(&bucket.name)).map_err(errors::of_read)?;
-        Ok(Self { gateway, caller, bucket, exists, deadline, is_transaction: false, has_token: false })
+        let held = Arc::new(caller.account().hold(0));
+        Ok(Self { gateway, caller, bucket, held, exists, deadline, is_transaction: false, has_token: false })
     }
 
     /// The time for a request, which is never zero.
@@ -104,25 +108,22 @@ impl<'a> Database<'a> {
         let mut bytes = 0;
         let mut waiting = VecDeque::from(Group::of(calls));
         while !waiting.is_empty() {
-            let mut groups: Vec<_> = waiting.drain(..waiting.len().min(KEYS_AT_ONCE)).collect();
-            waiting.extend(groups.iter_mut().filter_map(Group::split_off_later));
-            // A write with little time would end in doubt.
-            if self.remaining_ms() < 250 {
-                groups
-                    .iter()
-                    .flat_map(|group| &group.calls)
-                    .for_each(|(index, _)| replies[*index] = Reply::Error(TOO_LATE.into()));
-                watched.iter_mut().for_each(|watched| watched.is_touched |= watched.version.is_none());
-                continue;
-            }
-            let outcomes = if bytes > SESSION_ANSWER_BYTES_MAX {
-                vec![
-                    Err(RequestError::AnswerTooLarge { len: bytes as u64, limit: SESSION_ANSWER_BYTES_MAX as u64 });
-                    groups.len()
-                ]
-            } else {
-                self.run_groups(&groups, guard).await
+            let (count, refusal) = match self.next_piece(&waiting, bytes) {
+                Ok(count) => (count, None),
+                Err(failure) => (waiting.len(), Some(failure)),
             };
+            let mut groups: Vec<_> = waiting.drain(..count).collect();
+            if let Some(failure) = refusal {
+                for (index, _) in groups.iter().flat_map(|group| &group.calls) {
+                    replies[*index] = Reply::Error(failure.clone());
+                }
+                if let Some(watched) = &mut watched {
+                    watched.is_touched |= watched.version.is_none();
+                }
+                break;
+            }
+            waiting.extend(groups.iter_mut().filter_map(Group::split_off_later));
+            let outcomes = self.run_groups(&groups, guard).await;
             for (group, outcome) in groups.into_iter().zip(outcomes) {
                 // The commands of a pipeline must not fail for their neighbours, which depend on how TCP splits them.
                 if !self.is_transaction && group.writes() && group.calls.len() > 1 && is_refused_whole(&outcome) {
@@ -141,8 +142,37 @@ impl<'a> Database<'a> {
                     replies[*index] = reply;
                 }
             }
+            self.held.set(bytes);
         }
         replies
+    }
+
+    /// The number of groups to run next, after `bytes` of replies.
+    fn next_piece(&self, waiting: &VecDeque<Group>, bytes: usize) -> Result<usize, Failure> {
+        // A write with little time would end in doubt.
+        if self.remaining_ms() < 250 {
+            return Err(TOO_LATE.into());
+        }
+        if bytes > SESSION_ANSWER_BYTES_MAX {
+            let limit = SESSION_ANSWER_BYTES_MAX as u64;
+            return Err(errors::of_read(RequestError::AnswerTooLarge { len: bytes as u64, limit }));
+        }
+        let database = self.bucket.redis_database.unwrap_or(0);
+        let mut count = 0;
+        let mut large_bytes = 0;
+        for group in waiting.iter().take(KEYS_AT_ONCE) {
+            let len = self.gateway.large_len(database, &group.key);
+            if count > 0 && large_bytes + len > SESSION_READ_BYTES_MAX {
+                break;
+            }
+            count += 1;
+            large_bytes += len;
+        }
+        // The replies are sent only with the last one, so clients that waited with many of them could block each other.
+        if bytes > SESSION_READ_BYTES_MAX && !self.caller.account().has_room(2 * large_bytes) {
+            return Err(errors::OVER_SHARE.into());
+        }
+        Ok(count)
     }
 
     /// Repeats the requests that were refused for a passing reason.
@@ -173,7 +203,8 @@ impl<'a> Database<'a> {
             return join_all(groups.map(|group| Box::pin(self.run_on_last_writer(group, environment)))).await;
         }
         let requests = groups.clone().map(|group| self.request(group, guard, environment)).collect();
-        let outcomes = self.gateway.send_all(self.caller, requests, self.has_token, self.remaining_ms()).await;
+        let outcomes =
+            self.gateway.send_all(self.caller, &self.held, requests, self.has_token, self.remaining_ms()).await;
         let mut work = 0;
         groups.zip(outcomes).map(|(group, outcome)| finish(group, outcome?, environment, &mut work)).collect()
     }
@@ -213,6 +244,7 @@ impl<'a> Database<'a> {
     async fn run_on_last_writer(&self, group: &Group, environment: Environment) -> Ran {
         let mut request = self.gateway.key(self.caller, &self.bucket.name, group.key.clone(), self.remaining_ms());
         request.has_token = self.has_token;
+        request.held = Arc::clone(&self.held);
         let has = |effect| group.calls.iter().any(|(_, call)| call.effect() == effect);
         let reads = has(Effect::Read) || has(Effect::Delete);
         let mut key = Key::new(

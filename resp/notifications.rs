@@ -1,12 +1,13 @@
 //! Keyspace notifications, from the change feeds of the databases. No other channel exists.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::message::client::{Event, EventKind, RequestError, Watch};
+use cartwheel::message::client::{EventKind, RequestError, Watch};
 use cartwheel::redis::{Failure, Glob, Reply, printable};
 use cartwheel_actors::{Caller, Gateway};
 use futures::stream::{self, LocalBoxStream, StreamExt};
@@ -21,14 +22,24 @@ const SUBSCRIPTIONS_MAX: usize = 128;
 /// After this time without a batch, the connection ends with an error.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
 
+/// The bytes of channels and messages that a connection compares with its subscriptions before other connections run.
+const PIECE_LEN: usize = 32 * 1024;
+
 const WAIT_MS: u32 = 5000;
 const EVENTS: [&str; 3] = ["set", "del", "expired"];
+
+/// A changed key, without its value.
+type Event = (Bytes, EventKind);
 
 #[derive(Default)]
 pub struct Subscriptions<'a> {
     /// By whether it is a pattern, and its text.
     all: BTreeMap<(bool, Bytes), Subscription>,
     feeds: BTreeMap<u8, LocalBoxStream<'a, Result<Vec<Event>, RequestError>>>,
+    /// The events that are not yet sent to all subscriptions, each with its database.
+    pending: VecDeque<(u8, Event)>,
+    /// Which of the first pending event's two channels is being sent, and the last subscription that has had it.
+    position: (usize, Option<(bool, Bytes)>),
 }
 
 struct Subscription {
@@ -100,21 +111,50 @@ impl<'a> Subscriptions<'a> {
         Reply::Push(vec![Reply::text(command), name.into(), Reply::count(self.len())])
     }
 
-    /// The messages for the next batches of the feeds.
+    pub fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// The bytes of the subscriptions and of the pending events.
+    pub fn held(&self) -> usize {
+        let names = self.all.keys().map(|(_, name)| name.len());
+        names.chain(self.pending.iter().map(|(_, (key, _))| key.len())).sum()
+    }
+
+    /// The next piece of messages, which may be empty. The feeds are read only once all earlier events are sent.
     pub fn poll(&mut self, task: &mut Context<'_>) -> Poll<Result<Vec<Reply>, Failure>> {
-        let mut messages = None;
+        if self.has_pending() {
+            return Poll::Ready(Ok(self.next_piece()));
+        }
+        let mut has_batch = false;
         for (database, feed) in &mut self.feeds {
-            let Poll::Ready(Some(events)) = feed.poll_next_unpin(task) else {
-                continue;
-            };
-            let messages: &mut Vec<_> = messages.get_or_insert_default();
-            for (channel, message) in
-                events.map_err(errors::of_read)?.iter().flat_map(|event| published(*database, event))
-            {
-                messages.extend(self.all.iter().filter_map(|((_, name), own)| own.message(name, &channel, &message)));
+            if let Poll::Ready(Some(events)) = feed.poll_next_unpin(task) {
+                has_batch = true;
+                self.pending.extend(events.map_err(errors::of_read)?.into_iter().map(|event| (*database, event)));
             }
         }
-        messages.map_or(Poll::Pending, |messages| Poll::Ready(Ok(messages)))
+        if has_batch { Poll::Ready(Ok(self.next_piece())) } else { Poll::Pending }
+    }
+
+    fn next_piece(&mut self) -> Vec<Reply> {
+        let mut messages = Vec::new();
+        let mut compared = 0;
+        while let Some((database, event)) = self.pending.front() {
+            let (first_channel, mut last) = std::mem::take(&mut self.position);
+            for (at, (channel, message)) in published(*database, event).iter().enumerate().skip(first_channel) {
+                let start = last.take().map_or(Bound::Unbounded, Bound::Excluded);
+                for (id @ (_, name), subscription) in self.all.range((start, Bound::Unbounded)) {
+                    messages.extend(subscription.message(name, channel, message));
+                    compared += name.len() + channel.len() + message.len();
+                    if compared >= PIECE_LEN {
+                        self.position = (at, Some(id.clone()));
+                        return messages;
+                    }
+                }
+            }
+            self.pending.pop_front();
+        }
+        messages
     }
 }
 
@@ -129,7 +169,7 @@ impl Subscription {
 }
 
 /// The channels of an event, each with its message.
-fn published(database: u8, Event { key, kind, .. }: &Event) -> [(Bytes, Bytes); 2] {
+fn published(database: u8, (key, kind): &Event) -> [(Bytes, Bytes); 2] {
     let event = match kind {
         EventKind::Put => "set",
         EventKind::Delete => "del",
@@ -162,7 +202,7 @@ async fn follow<'a>(
                 match outcome {
                     Ok(batch) => {
                         return Ok(Some((
-                            batch.events,
+                            batch.events.into_iter().map(|event| (event.key, event.kind)).collect(),
                             (gateway, caller, id, Watch { cursor: batch.cursor, ..watch }),
                         )));
                     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::admission::ConnectionLimits;
-use cartwheel::config::{Config, MemoryParts};
+use cartwheel::config::Config;
 use cartwheel::node::ShardId;
 use cartwheel_actors::runtime::Runtime;
 use cartwheel_actors::{Acceptor, Gateway};
@@ -38,12 +38,7 @@ pub struct ListenError {
 impl RespServer {
     /// Listens on `listen.redis`; `None` if the port is off. Call this once the node serves: some caches never write
     /// again after their first write has failed.
-    pub async fn start(
-        config: &Config,
-        runtime: Runtime,
-        memory: MemoryParts,
-        gateway: &Gateway,
-    ) -> Result<Option<Self>, ListenError> {
+    pub async fn start(config: &Config, runtime: Runtime, gateway: &Gateway) -> Result<Option<Self>, ListenError> {
         let Some(address) = config.redis_address() else {
             return Ok(None);
         };
@@ -59,8 +54,6 @@ impl RespServer {
             clock,
             scripts: Default::default(),
             next_id: 1.into(),
-            bytes: 0.into(),
-            bytes_max: 2 * memory.http_bodies() as usize,
             closed: Default::default(),
         });
         let mut turns = (0..gateway.shards()).cycle();

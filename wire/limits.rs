@@ -102,17 +102,15 @@ pub const SESSION_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// a few records of full size.
 pub const SESSION_ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The node-wide budget for unread replies, counting only each connection's bytes above [`UNREAD_SHARE_BYTES`]. While
-/// the budget is spent, clients above that share get no large replies.
-pub const UNREAD_BYTES_MAX: usize = 512 * 1024 * 1024;
+/// The memory of a connection is counted in whole units of this size. A connection with less is never refused for
+/// lack of memory, and touches no state that shards share; the limit of connections bounds such memory.
+pub const MEMORY_UNIT: usize = 64 * 1024;
 
-/// Bytes of unread replies that each connection may hold outside the node-wide budget. With all connections in use,
-/// these shares add up to a gigabyte.
-pub const UNREAD_SHARE_BYTES: usize = 256 * 1024;
+/// A shorter reply is sent even to a client that is over its share of memory. A connection has at most a thousand.
+pub const LONG_REPLY_LEN: usize = 1024;
 
-/// Bytes of an unfinished request that a connection may hold outside the node's budget: the size of one socket read, so
-/// that small requests are never refused for lack of capacity.
-pub const UNFINISHED_SHARE_BYTES: usize = 64 * 1024;
+/// The bytes of large records that one connection reads at once, unless a single record is larger.
+pub const SESSION_READ_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The most operations in flight in one coordinator.
 pub const OPERATIONS_MAX: usize = 16 * 1024;
@@ -366,8 +364,8 @@ pub const FEED_RETENTION_DEFAULT_MS: u64 = 24 * 3600 * 1000;
 /// A cursor must outlive a heartbeat, and the change log takes disk space for the whole retention.
 pub const FEED_RETENTIONS_MS: std::ops::RangeInclusive<u64> = 10_000..=366 * FEED_RETENTION_DEFAULT_MS;
 
-/// The most requests of watches that wait at one node. Each takes a few kilobytes.
-pub const WATCHES_MAX: usize = 16 * 1024;
+/// The memory of a watch that waits, without its cursors.
+pub const WATCH_LEN: usize = 8 * 1024;
 
 /// The most pages of watches that a node assembles at once.
 pub const WATCH_READS_MAX: usize = 16;

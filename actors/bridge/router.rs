@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
@@ -14,6 +15,7 @@ use cartwheel::node::NodeId;
 use futures::future::LocalBoxFuture;
 
 use super::call_error::CallError;
+use crate::runtime::Account;
 
 type Reply<T> = LocalBoxFuture<'static, Result<T, RequestError>>;
 
@@ -28,11 +30,13 @@ pub struct Envelope {
     pub is_repeated: bool,
     /// `None` for the request of a node.
     pub authority: Option<Authority>,
+    /// The memory of the client; `None` for the request of a node.
+    pub account: Option<Arc<Account>>,
 }
 
 impl Envelope {
     pub fn within(wait: Duration) -> Self {
-        Self { len: None, wait, is_repeated: false, authority: None }
+        Self { len: None, wait, is_repeated: false, authority: None, account: None }
     }
 }
 

@@ -4,15 +4,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::limits::CLIENT_FRAME_LEN_MAX;
+use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, LONG_REPLY_LEN};
 use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::message::encode;
 
 use super::reply_to::ReplyTo;
+use crate::runtime::{Account, Reservation};
+
+/// The memory of an item in flight, which may take only five bytes of its frame.
+const ITEM_LEN: usize = 512;
 
 /// Holds the outcomes of a batch until every slot is filled, then replies to the client once.
 #[derive(Debug)]
-pub struct BatchReply(Mutex<Slots>);
+pub struct BatchReply {
+    slots: Mutex<Slots>,
+    account: Arc<Account>,
+}
 
 #[derive(Debug)]
 struct Slots {
@@ -22,6 +29,7 @@ struct Slots {
     reads: bool,
     /// Bytes of values among the outcomes.
     bytes: usize,
+    held: Reservation,
     reply_to: Option<ReplyTo>,
 }
 
@@ -30,22 +38,42 @@ impl BatchReply {
     pub fn new(items: usize, reply_to: ReplyTo) -> Arc<Self> {
         let mut outcomes = Vec::with_capacity(items);
         outcomes.resize_with(items, || None);
-        let batch = Self(Mutex::new(Slots {
+        let account = reply_to.account().cloned().unwrap_or_default();
+        let slots = Mutex::new(Slots {
+            held: account.hold(items * ITEM_LEN),
             outcomes,
             missing: items,
             reads: reply_to.is_read_batch(),
             bytes: 0,
             reply_to: Some(reply_to),
-        }));
+        });
+        let batch = Self { slots, account };
         // An empty batch is complete at once.
         batch.reply_if_complete();
         Arc::new(batch)
     }
 
-    pub(super) fn fill(&self, slot: usize, outcome: Result<Bytes, RequestError>) {
+    pub(super) fn account(&self) -> &Arc<Account> {
+        &self.account
+    }
+
+    /// Refuses a read of `len` bytes for which the batch's reply has no room.
+    pub(super) fn check_room(&self, len: usize) -> Result<(), RequestError> {
+        let slots = self.slots();
+        if slots.reads && slots.bytes > 0 && slots.bytes + len > CLIENT_FRAME_LEN_MAX as usize {
+            return Err(RequestError::AnswerTooLarge {
+                len: (slots.bytes + len) as u64,
+                limit: CLIENT_FRAME_LEN_MAX.into(),
+            });
+        }
+        Ok(())
+    }
+
+    /// `reserved` are the bytes that the item has reserved before its read.
+    pub(super) fn fill(&self, slot: usize, outcome: Result<Bytes, RequestError>, reserved: usize) {
         {
             let mut slots = self.slots();
-            let outcome = slots.unless_too_large(outcome);
+            let outcome = slots.unless_too_large(outcome, reserved);
             let slot = if failpoints::is_planted(PlantedBug::ReorderBatchReplies) {
                 slots.outcomes.len() - slots.missing
             } else {
@@ -64,13 +92,17 @@ impl BatchReply {
         }
         let outcomes: Vec<_> = slots.outcomes.iter().flatten().collect();
         let body = joined(&outcomes);
-        if let Some(reply_to) = slots.reply_to.take() {
+        slots.outcomes.clear();
+        slots.held.set(0);
+        if let Some(mut reply_to) = slots.reply_to.take() {
+            // The items have had their room.
+            reply_to.reserved = Some(Box::new(self.account.hold(body.len())));
             reply_to.reply(Ok(ClientReply::Encoded(body)));
         }
     }
 
     fn slots(&self) -> MutexGuard<'_, Slots> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -78,7 +110,11 @@ impl Slots {
     /// Refuses an outcome that would make the batch's reply too large; the client must read the key in another batch.
     /// The first outcome always fits, so each batch returns at least one value. Only reads and errors that carry values
     /// are refused, never acknowledged writes.
-    fn unless_too_large(&mut self, outcome: Result<Bytes, RequestError>) -> Result<Bytes, RequestError> {
+    fn unless_too_large(
+        &mut self,
+        outcome: Result<Bytes, RequestError>,
+        reserved: usize,
+    ) -> Result<Bytes, RequestError> {
         let bytes = match &outcome {
             Ok(reply) if self.reads => reply.len(),
             Ok(_) => 0,
@@ -91,6 +127,10 @@ impl Slots {
             let (len, limit) = (len as u64, u64::from(limit));
             return Err(RequestError::AnswerTooLarge { len, limit });
         }
+        if bytes >= LONG_REPLY_LEN && bytes > reserved && !self.held.account().has_room(bytes) {
+            return Err(RequestError::overloaded());
+        }
+        self.held.add(bytes);
         self.bytes = len;
         outcome
     }
@@ -141,17 +181,24 @@ mod tests {
 
     #[test]
     fn an_outcome_that_no_longer_fits_the_reply_is_refused() {
-        let mut slots = Slots { outcomes: Vec::new(), missing: 0, reads: true, bytes: 0, reply_to: None };
+        let mut slots = Slots {
+            outcomes: Vec::new(),
+            missing: 0,
+            reads: true,
+            bytes: 0,
+            held: Arc::<Account>::default().hold(0),
+            reply_to: None,
+        };
         let large = Bytes::from(vec![0; CLIENT_FRAME_LEN_MAX as usize + 1]);
-        assert_eq!(slots.unless_too_large(Ok(large.clone())), Ok(large));
+        assert_eq!(slots.unless_too_large(Ok(large.clone()), 0), Ok(large));
         let refused = RequestError::AnswerTooLarge {
             len: u64::from(CLIENT_FRAME_LEN_MAX) + 2,
             limit: u64::from(CLIENT_FRAME_LEN_MAX),
         };
         let small = Bytes::from_static(b"s");
-        assert_eq!(slots.unless_too_large(Ok(small)), Err(refused));
+        assert_eq!(slots.unless_too_large(Ok(small), 0), Err(refused));
         let other = RequestError::ContextRequired;
-        assert_eq!(slots.unless_too_large(Err(other.clone())), Err(other));
+        assert_eq!(slots.unless_too_large(Err(other.clone()), 0), Err(other));
         let with_values = RequestError::RecordTooLarge {
             siblings: 1,
             bytes: 5,
@@ -163,11 +210,11 @@ mod tests {
             len: u64::from(CLIENT_FRAME_LEN_MAX) + 6,
             limit: u64::from(CLIENT_FRAME_LEN_MAX),
         };
-        assert_eq!(slots.unless_too_large(Err(with_values.clone())), Err(refused));
+        assert_eq!(slots.unless_too_large(Err(with_values.clone()), 0), Err(refused));
         slots.reads = false;
         let written = Bytes::from_static(b"written");
-        assert_eq!(slots.unless_too_large(Ok(written.clone())), Ok(written));
-        let refused = slots.unless_too_large(Err(with_values));
+        assert_eq!(slots.unless_too_large(Ok(written.clone()), 0), Ok(written));
+        let refused = slots.unless_too_large(Err(with_values), 0);
         assert!(matches!(refused, Err(RequestError::AnswerTooLarge { .. })));
     }
 

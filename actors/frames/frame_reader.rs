@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
 use cartwheel::limits::{
-    CHUNK_STREAMS_MAX, HALF_FRAME_TIMEOUT, HELLO_FRAME_LEN_MAX, MESSAGE_LEN_MAX, SESSION_REQUESTS_MAX,
+    CHUNK_STREAMS_MAX, HALF_FRAME_TIMEOUT, HELLO_FRAME_LEN_MAX, MEMORY_UNIT, MESSAGE_LEN_MAX, SESSION_REQUESTS_MAX,
 };
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{Begun, Frame, FrameError, Parsed};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{Instant, timeout_at};
 
-use crate::frames::byte_budget::{ByteBudget, Part};
+use crate::runtime::{Account, Reservation};
 
 /// The size of one socket read: enough for a burst of small frames, or for some chunks.
 const READ_LEN: usize = 64 * 1024;
@@ -32,8 +32,8 @@ pub struct FrameReader<R> {
     limit: u32,
     chunks: Option<Chunks>,
     received: u64,
-    /// On a client connection: the connection's usage of the budget for unfinished requests.
-    unfinished: Option<Part>,
+    /// On a client connection: the bytes of `buffer`.
+    unfinished: Option<Reservation>,
     /// The remaining bytes of a dropped frame, which are still to be skipped.
     dropping: usize,
     /// The error to return after the caller has taken all earlier frames.
@@ -73,8 +73,8 @@ pub enum ReadError {
         /// The bytes received.
         bytes: usize,
     },
-    /// The budget for unfinished requests is spent. The frame is dropped, and the connection stays usable.
-    #[error("the frame of call {call} is dropped: too many bytes of unfinished requests on this node")]
+    /// The client is over its share of memory. The frame is dropped, and the connection stays usable.
+    #[error("the frame of call {call} is dropped: the client is over its share of this node's memory")]
     OverBudget { kind: Kind, call: u64 },
     /// The incomplete chunked messages exceed the limit of their number or of their bytes.
     #[error("too many chunks: {streams} streams (limit {CHUNK_STREAMS_MAX}), {bytes} bytes (limit {bytes_max})")]
@@ -92,10 +92,14 @@ pub enum ReadError {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// Reads a client's connection. Frames are not chunked, and incomplete frames count against `unfinished`.
-    pub fn from_client(source: R, limit: u32, unfinished: &Arc<ByteBudget>) -> Self {
-        let unfinished = Some(Part::of(unfinished));
-        Self { unfinished, ..Self::new(source, limit, None) }
+    /// Reads a client's connection. Frames are not chunked.
+    pub fn from_client(source: R, limit: u32) -> Self {
+        Self::new(source, limit, None)
+    }
+
+    /// Counts incomplete frames for a client that has logged in.
+    pub fn count_for(&mut self, account: &Arc<Account>) {
+        self.unfinished = Some(account.hold(0));
     }
 
     /// Reads a peer's connection: long frames come in chunks.
@@ -147,8 +151,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             if self.broken.is_none() {
                 self.broken = self.parse(frames).err();
             }
-            if let Some(part) = &self.unfinished {
-                part.update(self.buffer.len());
+            if let Some(unfinished) = &mut self.unfinished {
+                if unfinished.bytes() > BYTES_AT_ONCE_MAX && self.buffer.len() < READ_LEN {
+                    // The rest would keep the buffer of a long frame.
+                    self.buffer = BytesMut::from(&self.buffer[..]);
+                }
+                unfinished.set(self.buffer.len());
             }
             if !frames.is_empty() {
                 return Ok(());
@@ -169,16 +177,18 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Drops the incomplete frame if the node-wide budget is spent.
+    /// Drops a long incomplete frame if the client is over its share. Clients that waited instead could block each other.
     fn check_budget(&mut self) -> Result<(), ReadError> {
-        let full = self.unfinished.as_ref().filter(|part| part.is_full());
-        let (Some(part), Some(begun)) = (full, Frame::begun(&self.buffer)) else {
+        let (Some(unfinished), Some(begun)) = (&mut self.unfinished, Frame::begun(&self.buffer)) else {
             return Ok(());
         };
+        if unfinished.bytes() < MEMORY_UNIT || unfinished.account().has_room(0) {
+            return Ok(());
+        }
         self.dropping = begun.len.saturating_sub(self.buffer.len());
         // Replace the buffer, because clearing would not free the buffer's memory.
         self.buffer = BytesMut::new();
-        part.update(0);
+        unfinished.set(0);
         let Begun { kind, call, .. } = begun;
         Err(ReadError::OverBudget { kind, call })
     }
@@ -287,7 +297,7 @@ mod tests {
     fn a_burst_of_small_frames_is_returned_in_parts_within_the_credits() {
         let burst = 3 * FRAMES_AT_ONCE_MAX as u64 + 7;
         for len in [0, 5 * 1024] {
-            let mut reader = FrameReader::from_client(&b""[..], 10_000, &Arc::default());
+            let mut reader = FrameReader::from_client(&b""[..], 10_000);
             reader.buffer = encoded(burst, len);
             let mut calls = Vec::new();
             let mut frames = Vec::new();
@@ -328,7 +338,7 @@ mod tests {
     fn an_incomplete_frame_times_out_and_an_idle_connection_does_not() {
         block_on_paused(async {
             let (mut client, node) = tokio::io::duplex(1000);
-            let mut reader = FrameReader::from_client(node, 10_000, &Arc::default());
+            let mut reader = FrameReader::from_client(node, 10_000);
             let mut frames = Vec::new();
             let silent = timeout(100 * HALF_FRAME_TIMEOUT, reader.frames(&mut frames));
             assert!(silent.await.is_err(), "a connection may be idle");

@@ -1,7 +1,6 @@
 //! Connections as streams of frames: reading, queueing, writing, and reply handles.
 
 mod batch_reply;
-mod byte_budget;
 mod forwarded_replies;
 mod frame_reader;
 mod outbox;
@@ -14,7 +13,6 @@ use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::{Kind, encode};
 
 pub use batch_reply::BatchReply;
-pub use byte_budget::ByteBudget;
 pub use forwarded_replies::ForwardedReplies;
 pub use forwarded_replies::packed;
 pub use frame_reader::{FrameReader, ReadError};

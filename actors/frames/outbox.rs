@@ -5,7 +5,7 @@
 //! doesn't delay small records. The senders' credits bound the queue.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
@@ -14,24 +14,25 @@ use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
 use tokio::sync::Notify;
 
-use crate::frames::byte_budget::{ByteBudget, Part};
+use crate::runtime::{Account, Reservation};
 
 /// The kind of a chunk.
 pub const CHUNK_KIND: Kind = Kind(0);
+
+/// An idle client must not keep the buffer of a long reply, which no account counts.
+const KEPT_BUFFER_LEN: usize = 128 * 1024;
 
 /// Outgoing frames of one connection, and the requests in flight on it.
 #[derive(Debug)]
 pub struct Outbox {
     /// The most bytes of chunked frames that the remote side can reassemble at once; `None` if frames are never split.
     joined_max: Option<usize>,
-    /// On a client connection: the connection's usage of the budget for unread replies.
-    part: Option<Part>,
     queue: Mutex<Queue>,
     ready: Notify,
     requests: AtomicU32,
-    request_bytes: AtomicUsize,
+    request_bytes: Reservation,
     answered: Notify,
-    unwritten: AtomicUsize,
+    unwritten: Reservation,
     /// On a client connection: the epoch of the layout when the client's last request arrived.
     epoch: AtomicU64,
 }
@@ -60,24 +61,23 @@ pub struct Closed;
 impl Outbox {
     /// The outbox of a connection between nodes, which splits long frames.
     pub fn between_nodes() -> Self {
-        Self::new(Some(MESSAGE_LEN_MAX), None)
+        Self::new(Some(MESSAGE_LEN_MAX), &Arc::default())
     }
 
-    /// The outbox of a client's connection, whose frames are never split. `unread` is the node-wide budget.
-    pub fn to_client(unread: &Arc<ByteBudget>) -> Self {
-        Self::new(None, Some(Part::of(unread)))
+    /// The outbox of a client's connection, whose frames are never split.
+    pub fn to_client(account: &Arc<Account>) -> Self {
+        Self::new(None, account)
     }
 
-    fn new(joined_max: Option<usize>, part: Option<Part>) -> Self {
+    fn new(joined_max: Option<usize>, account: &Arc<Account>) -> Self {
         Self {
             joined_max,
-            part,
             queue: Mutex::default(),
             ready: Notify::new(),
             requests: AtomicU32::new(0),
-            request_bytes: AtomicUsize::new(0),
+            request_bytes: account.hold(0),
             answered: Notify::new(),
-            unwritten: AtomicUsize::new(0),
+            unwritten: account.hold(0),
             epoch: AtomicU64::new(0),
         }
     }
@@ -93,15 +93,14 @@ impl Outbox {
             queue.cuts += 1;
             let (stream, rest) = (queue.cuts, whole.freeze());
             let len = rest.len();
-            self.unwritten.fetch_add(len, Ordering::Relaxed);
+            self.unwritten.add(len);
             queue.cut.push_back(Cut { stream, len, rest });
         } else {
             let before = queue.frames.len();
             frame.encode(&mut queue.frames);
             let len = queue.frames.len() - before;
-            self.unwritten.fetch_add(len, Ordering::Relaxed);
+            self.unwritten.add(len);
         }
-        self.recount(&queue);
         drop(queue);
         self.ready.notify_one();
         Ok(())
@@ -127,7 +126,7 @@ impl Outbox {
                 break;
             };
             let piece = cut.rest.split_to(cut.rest.len().min(CHUNK_LEN));
-            self.unwritten.fetch_add(HEADER_LEN, Ordering::Relaxed);
+            self.unwritten.add(HEADER_LEN);
             chunk(cut.stream, piece, cut.rest.is_empty()).encode(&mut queue.frames);
             if !cut.rest.is_empty() {
                 // Requeue this frame ahead of the frames whose sending has not begun, so that no more frames are
@@ -136,6 +135,9 @@ impl Outbox {
                 let begun = self.begun(&queue);
                 queue.cut.make_contiguous()[..begun].rotate_left(1);
             }
+        }
+        if self.joined_max.is_none() && queue.frames.len() > KEPT_BUFFER_LEN {
+            return Some(std::mem::take(&mut queue.frames).freeze());
         }
         (!queue.frames.is_empty()).then(|| queue.frames.split().freeze())
     }
@@ -153,33 +155,22 @@ impl Outbox {
 
     /// Records that bytes from `take` were written to the socket.
     pub fn wrote(&self, bytes: usize) {
-        self.unwritten.fetch_sub(bytes, Ordering::Relaxed);
-        if self.part.as_ref().is_some_and(Part::is_counted) {
-            self.recount(&self.queue());
-        }
+        self.unwritten.release(bytes);
         self.answered.notify_one();
     }
 
-    /// Updates the budget for unread replies. The caller must hold the queue's lock, so that updates stay in order.
-    fn recount(&self, _: &MutexGuard<'_, Queue>) {
-        if let Some(part) = &self.part {
-            part.update(self.unwritten());
-        }
+    pub fn account(&self) -> &Arc<Account> {
+        self.unwritten.account()
     }
 
-    /// Whether the remote side has too many unread bytes for another large reply.
+    /// Whether the remote side has too many unread bytes for another large reply, whatever its share.
     pub fn is_full(&self) -> bool {
-        self.unwritten() > SESSION_ANSWER_BYTES_MAX || self.is_over_its_share()
-    }
-
-    /// Whether the node's budget for unread replies is spent and this client is above its share.
-    pub fn is_over_its_share(&self) -> bool {
-        self.part.as_ref().is_some_and(Part::is_full)
+        self.unwritten() > SESSION_ANSWER_BYTES_MAX
     }
 
     /// Queued bytes that are not written yet.
     pub fn unwritten(&self) -> usize {
-        self.unwritten.load(Ordering::Relaxed)
+        self.unwritten.bytes()
     }
 
     /// Closes the outbox. Queued frames may still be written.
@@ -206,20 +197,20 @@ impl Outbox {
     /// Counts a received request.
     pub fn request_received(&self, bytes: usize) {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        self.request_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.request_bytes.add(bytes);
     }
 
     /// Counts a request as answered.
     pub fn request_answered(&self, bytes: usize) {
         self.requests.fetch_sub(1, Ordering::Relaxed);
-        self.request_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.request_bytes.release(bytes);
         self.answered.notify_one();
     }
 
     /// The requests without a reply, and their bytes.
     pub fn requests_in_flight(&self) -> (u32, usize) {
         let requests = self.requests.load(Ordering::Relaxed);
-        (requests, self.request_bytes.load(Ordering::Relaxed))
+        (requests, self.request_bytes.bytes())
     }
 
     /// Whether a request is in flight or a reply unwritten.
@@ -267,7 +258,7 @@ mod tests {
     /// Sends frames of these lengths, in chunks, and returns the calls in the order received. Each end
     /// joins the given number of chunks.
     fn sent(lens: &[usize], outbox_joins: usize, reader_joins: usize) -> Result<Vec<u64>, ReadError> {
-        let outbox = Outbox::new(Some(outbox_joins * CHUNK_LEN), None);
+        let outbox = Outbox::new(Some(outbox_joins * CHUNK_LEN), &Arc::default());
         for (call, chunks) in lens.iter().enumerate() {
             outbox.push(&frame(call as u64, *chunks)).unwrap();
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::key::BucketId;
-use cartwheel::limits::CONTEXT_LEN_MAX;
+use cartwheel::limits::LONG_REPLY_LEN;
 use cartwheel::message::client::{ClientReply, GetBatch, RequestError};
 use cartwheel::message::replica::ForwardedItem;
 use cartwheel::message::{Access, Kind, Message};
@@ -15,6 +15,7 @@ use super::batch_reply::BatchReply;
 use super::forwarded_replies::{ForwardedReplies, send_forwarded};
 use super::outbox::Outbox;
 use super::reply_frame;
+use crate::runtime::{Account, Reservation};
 
 /// Delivers exactly one reply: to a client, a slot of a batch, another node, an extension or an actor of
 /// this node. A handle
@@ -29,6 +30,8 @@ pub struct ReplyTo {
     pub(crate) has_token: bool,
     /// The bucket for which the request was counted.
     pub(crate) bucket: Option<BucketId>,
+    /// The memory for a large record and its reply, until the reply is queued.
+    pub(crate) reserved: Option<Box<Reservation>>,
 }
 
 #[derive(Debug)]
@@ -52,6 +55,8 @@ enum Destination {
         sender: oneshot::Sender<Result<ClientReply, RequestError>>,
         /// The request's credit, which is released with the reply even if the sender has stopped waiting.
         credit: OwnedSemaphorePermit,
+        /// For a client of the gateway: the kind of the request, and the memory of the sender's replies.
+        replies: Option<(Kind, Arc<Reservation>)>,
     },
 }
 
@@ -59,19 +64,19 @@ impl ReplyTo {
     /// A handle that replies on a client's connection. The request holds `bytes` of the connection's credits.
     pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
         let target = Some(Destination::Client { outbox, kind, call, bytes });
-        Self { node, target, is_metered: true, has_token: false, bucket: None }
+        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None }
     }
 
     /// A handle that replies to one item of a client's batch.
     pub fn batch_slot(node: NodeId, batch: Arc<BatchReply>, slot: usize) -> Self {
         let target = Some(Destination::BatchSlot { batch, slot });
-        Self { node, target, is_metered: true, has_token: false, bucket: None }
+        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None }
     }
 
     /// A handle that replies to a request that another node has forwarded.
     pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
         let target = Some(Destination::Peer { outbox, kind, operation });
-        Self { node, target, is_metered: false, has_token: false, bucket: None }
+        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None }
     }
 
     /// A handle that replies to an extension or an actor of this node.
@@ -80,14 +85,36 @@ impl ReplyTo {
         sender: oneshot::Sender<Result<ClientReply, RequestError>>,
         credit: OwnedSemaphorePermit,
     ) -> Self {
-        let target = Some(Destination::Local { sender, credit });
-        Self { node, target, is_metered: false, has_token: false, bucket: None }
+        let target = Some(Destination::Local { sender, credit, replies: None });
+        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None }
     }
 
-    pub(crate) fn metered(mut self, has_token: bool) -> Self {
+    /// Makes a local request that of a client: it counts for its bucket, and its reply is added to `replies`.
+    pub(crate) fn metered(mut self, has_token: bool, kind: Kind, replies: &Arc<Reservation>) -> Self {
         self.has_token = has_token;
         self.is_metered = true;
+        if let Some(Destination::Local { replies: counted, .. }) = &mut self.target {
+            *counted = Some((kind, Arc::clone(replies)));
+        }
         self
+    }
+
+    /// The account that pays for the request; `None` for an actor of this node.
+    pub(crate) fn account(&self) -> Option<&Arc<Account>> {
+        match self.target.as_ref()? {
+            Destination::Client { outbox, .. } | Destination::Peer { outbox, .. } => Some(outbox.account()),
+            Destination::BatchSlot { batch, .. } => Some(batch.account()),
+            Destination::Local { replies, .. } => Some(replies.as_ref()?.1.account()),
+        }
+    }
+
+    /// Refuses a read whose reply of `len` bytes would be thrown away.
+    pub(crate) fn check_room(&self, len: usize) -> Result<(), RequestError> {
+        match &self.target {
+            Some(Destination::BatchSlot { batch, .. }) => batch.check_room(len),
+            Some(Destination::Client { outbox, .. }) if outbox.is_closed() => Err(RequestError::overloaded()),
+            _ => Ok(()),
+        }
     }
 
     /// Whether the request is a batch of reads.
@@ -97,23 +124,27 @@ impl ReplyTo {
 
     /// Whether the client has too many unread bytes for a large reply.
     pub(super) fn is_full(&self) -> bool {
-        matches!(&self.target, Some(Destination::Client { outbox, .. }) if outbox.is_full())
+        matches!(&self.target, Some(Destination::Client { outbox, .. }) if outbox.is_full() || !outbox.account().has_room(0))
     }
 
     pub fn reply(mut self, outcome: Result<ClientReply, RequestError>) {
         if let Some(target) = self.target.take() {
-            target.reply(outcome);
+            target.reply(outcome, self.reserved_bytes());
         }
+    }
+
+    fn reserved_bytes(&self) -> usize {
+        self.reserved.as_ref().map_or(0, |reserved| reserved.bytes())
     }
 
     /// Sends the reply. A reply to another node is added to the current burst's batch for that node.
     pub fn reply_in(mut self, burst: &mut ForwardedReplies, outcome: Result<ClientReply, RequestError>) {
         match self.target.take() {
             Some(Destination::Peer { outbox, kind, operation }) => {
-                let outcome = unless_full(&outbox, kind, encoded(outcome));
+                let outcome = unless_full(&outbox, kind, encoded(outcome), 0);
                 burst.push(outbox, ForwardedItem { operation, outcome });
             }
-            Some(target) => target.reply(outcome),
+            Some(target) => target.reply(outcome, self.reserved_bytes()),
             None => {}
         }
     }
@@ -122,32 +153,50 @@ impl ReplyTo {
 impl Drop for ReplyTo {
     fn drop(&mut self) {
         if let Some(target) = self.target.take() {
-            target.reply(Err(RequestError::Restarted { node: self.node }));
+            target.reply(Err(RequestError::Restarted { node: self.node }), 0);
         }
     }
 }
 
 impl Destination {
-    fn reply(self, outcome: Result<ClientReply, RequestError>) {
+    fn reply(self, mut outcome: Result<ClientReply, RequestError>, reserved: usize) {
         match self {
             Self::Client { outbox, kind, call, bytes } => {
-                let outcome = unless_full(&outbox, kind, encoded(outcome));
+                let outcome = unless_full(&outbox, kind, encoded(outcome), reserved);
                 // A closed connection gets no reply, but the request's credits are still released.
                 let _ = outbox.push(&reply_frame(kind, call, outcome).in_epoch(outbox.epoch()));
                 outbox.request_answered(bytes);
             }
-            Self::BatchSlot { batch, slot } => batch.fill(slot, encoded(outcome)),
-            Self::Local { sender, credit } => {
+            Self::BatchSlot { batch, slot } => batch.fill(slot, encoded(outcome), reserved),
+            Self::Local { sender, credit, replies } => {
+                if let (Some((kind, replies)), Ok(reply)) = (replies, &outcome) {
+                    let len = len_of(reply);
+                    if len < LONG_REPLY_LEN || len <= reserved || is_write(kind) || replies.account().has_room(len) {
+                        replies.add(len);
+                    } else {
+                        outcome = Err(RequestError::overloaded());
+                    }
+                }
                 // Release the credit before replying, because the sender may send its next request at once.
                 drop(credit);
                 // The sender may have stopped waiting.
                 let _ = sender.send(outcome);
             }
             Self::Peer { outbox, kind, operation } => {
-                let outcome = unless_full(&outbox, kind, encoded(outcome));
+                let outcome = unless_full(&outbox, kind, encoded(outcome), reserved);
                 send_forwarded(&outbox, vec![ForwardedItem { operation, outcome }]);
             }
         }
+    }
+}
+
+/// The bytes of the values in a reply.
+fn len_of(reply: &ClientReply) -> usize {
+    match reply {
+        ClientReply::Got(got) => got.values.iter().map(|sibling| sibling.value.len()).sum(),
+        ClientReply::Put(done) => done.replies.as_ref().map_or(0, Bytes::len),
+        ClientReply::Deleted(_) => 0,
+        ClientReply::Encoded(bytes) => bytes.len(),
     }
 }
 
@@ -155,15 +204,23 @@ fn encoded(outcome: Result<ClientReply, RequestError>) -> Result<Bytes, RequestE
     outcome.map(ClientReply::into_bytes)
 }
 
-/// Replaces a large reply by `Overloaded` while the receiver, client or node, has too many unread bytes. An
-/// acknowledged write is never replaced, however long its reply, because `Overloaded` tells the client that the request
-/// was not started.
-fn unless_full(outbox: &Outbox, kind: Kind, outcome: Result<Bytes, RequestError>) -> Result<Bytes, RequestError> {
-    let large = match &outcome {
-        Ok(body) => body.len() > CONTEXT_LEN_MAX * 2 && !is_write(kind),
-        Err(error) => error.values_len() > CONTEXT_LEN_MAX * 2,
+/// Replaces a large reply by `Overloaded` while the receiver, client or node, has too many unread bytes, or no
+/// room beyond the `reserved` bytes. An acknowledged write is never replaced, however long its reply, because
+/// `Overloaded` tells the client that the request was not started.
+fn unless_full(
+    outbox: &Outbox,
+    kind: Kind,
+    outcome: Result<Bytes, RequestError>,
+    reserved: usize,
+) -> Result<Bytes, RequestError> {
+    let len = match &outcome {
+        Ok(body) => body.len(),
+        Err(error) => error.values_len(),
     };
-    if large && outbox.is_full() {
+    if len < LONG_REPLY_LEN || outcome.is_ok() && is_write(kind) {
+        return outcome;
+    }
+    if outbox.is_full() || len > reserved && !outbox.account().has_room(len) {
         return Err(RequestError::overloaded());
     }
     outcome

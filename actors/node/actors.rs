@@ -136,6 +136,7 @@ impl NodeParts {
             shard,
             shards: self.options.shards,
             secret: config.cluster.secret.clone(),
+            large_records: Arc::clone(&self.services.shards.large_records),
             cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
             ring: self.ring.clone(),
             hint_quota: self.background.published.hint_quota.clone(),

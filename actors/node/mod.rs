@@ -44,6 +44,8 @@ pub struct NodeOptions {
     pub shards: u16,
     /// The capacity of the record cache in bytes, over all shards.
     pub record_cache_bytes: u64,
+    /// The most bytes of requests, replies and watches, over all ports.
+    pub client_bytes: u64,
     /// Actors of other crates, in the order in which they start.
     pub extensions: Vec<Extension>,
     /// The protocol versions that the node speaks: the default, except in tests of upgrades.

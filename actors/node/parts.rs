@@ -4,9 +4,8 @@
 
 use std::sync::Arc;
 
-use cartwheel::config::Config;
 use cartwheel::hints::{HintCounts, HintQuota};
-use cartwheel::limits::{EXTENSION_REQUESTS_MAX, UNFINISHED_SHARE_BYTES};
+use cartwheel::limits::EXTENSION_REQUESTS_MAX;
 use cartwheel::membership::{BootstrapError, Member, MemberList, NamedBySeeds};
 use cartwheel::message::hello::VersionRange;
 use cartwheel::node::{IncarnationId, ShardId};
@@ -28,11 +27,12 @@ use crate::cluster::{
     StoreRefusal, first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Observers, Registered};
-use crate::frames::ByteBudget;
-use crate::runtime::{Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
+use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::feed::Tails;
 use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
-use crate::shard::{BucketMeter, CoordinatorActor, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets};
+use crate::shard::{
+    BucketMeter, CoordinatorActor, LargeRecordMap, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets,
+};
 use crate::supervision::Supervision;
 
 pub struct Mailboxes {
@@ -141,9 +141,7 @@ impl NodeParts {
             links: links.clone(),
             peer_connections: Arc::new(PeerConnections::default()),
             connections_max: config.clients.connections_max,
-            unread: Arc::default(),
             refused_commands: Default::default(),
-            unfinished: Arc::new(unfinished(config)),
         };
         Ok(Self {
             buckets: layout_source(&peers, &ring, mailboxes),
@@ -225,12 +223,12 @@ fn rebuild(
 }
 
 fn authenticator(
-    NodeOptions { runtime, .. }: &NodeOptions,
+    NodeOptions { runtime, client_bytes, .. }: &NodeOptions,
     shards: &ShardDispatcher,
     rebuild: &Arc<StoreRebuild>,
 ) -> Authenticator {
     let users = UserSource::new(shards.node, shards.unknown.buckets.clone(), Arc::clone(rebuild));
-    Authenticator::new(runtime.tls.as_deref(), users, Arc::clone(&runtime.entropy))
+    Authenticator::new(runtime.tls.as_deref(), users, ClientMemory::new(*client_bytes), Arc::clone(&runtime.entropy))
 }
 
 fn layout_source(peers: &Peers, ring: &Snapshot<Ring>, mailboxes: &Mailboxes) -> LayoutSource {
@@ -263,6 +261,7 @@ fn dispatcher(options: &NodeOptions, mailboxes: &Mailboxes, ring: &Snapshot<Ring
         replica_states: shards.clone().map(|_| Arc::default()).collect(),
         stats: shards.map(|_| Arc::default()).collect(),
         meter: Arc::new(BucketMeter::new(options.shards)),
+        large_records: Arc::new(LargeRecordMap::new(ring.read().layout().partition_bits())),
     }
 }
 
@@ -296,10 +295,6 @@ fn background(
     }))
 }
 
-fn unfinished(config: &Config) -> ByteBudget {
-    let bytes_max = usize::try_from(config.clients.unfinished_bytes_max).unwrap_or(usize::MAX);
-    ByteBudget::new(bytes_max, UNFINISHED_SHARE_BYTES)
-}
 /// Errors of starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {

@@ -3,6 +3,7 @@
 //! actors.
 
 mod change_log;
+mod client_memory;
 mod clock;
 mod entropy;
 mod mailbox;
@@ -24,6 +25,7 @@ use cartwheel::store::ReplicaStore;
 use self::tls::Tls;
 
 pub(crate) use change_log::NodeLog;
+pub use client_memory::{Account, ClientMemory, Reservation};
 pub use clock::{Clock, MonotonicClock};
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};

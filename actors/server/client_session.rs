@@ -30,12 +30,13 @@ type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 pub async fn serve_client(
     services: Arc<Services>,
     caller: Caller,
-    reader: Reader,
+    mut reader: Reader,
     write: WriteHalf<Box<dyn Stream>>,
     state: Arc<ConnectionState>,
     welcome: &Frame,
 ) {
-    let outbox = Arc::new(Outbox::to_client(&services.unread));
+    reader.count_for(caller.account());
+    let outbox = Arc::new(Outbox::to_client(caller.account()));
     state.set_client(&outbox, services.shards.clock.now());
     // The push can't fail, because a new outbox is open.
     let _ = outbox.push(welcome);
@@ -119,8 +120,9 @@ impl Session {
         loop {
             let (requests, bytes) = self.outbox.requests_in_flight();
             let bytes = bytes + self.outbox.unwritten();
-            let spent =
-                requests >= SESSION_REQUESTS_MAX || bytes >= SESSION_BYTES_MAX || self.outbox.is_over_its_share();
+            // Only a reply ends the wait. The reader drops an unfinished request that is over the share by itself.
+            let is_over_its_share = self.outbox.is_busy() && !self.outbox.account().has_room(0);
+            let spent = requests >= SESSION_REQUESTS_MAX || bytes >= SESSION_BYTES_MAX || is_over_its_share;
             if !spent || self.outbox.is_closed() {
                 return;
             }

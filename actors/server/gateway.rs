@@ -30,7 +30,7 @@ use super::{AuthStats, Services};
 use crate::bridge::CallError;
 use crate::frames::ReplyTo;
 use crate::runtime::tls::{Security, TlsStats};
-use crate::runtime::{EntropySource, Snapshot};
+use crate::runtime::{EntropySource, Reservation, Snapshot};
 use crate::server::Caller;
 
 #[derive(Clone)]
@@ -74,10 +74,12 @@ impl Gateway {
     }
 
     /// Sends first attempts with one message to each shard, once there are credits for all. The caller stamps the writes.
-    /// `has_token` says that an earlier request of the operation has passed the rate limit.
+    /// `has_token` says that an earlier request of the operation has passed the rate limit. The replies are added to
+    /// `held` as they arrive.
     pub async fn send_all(
         &self,
         caller: &Caller,
+        held: &Arc<Reservation>,
         all: Vec<KeyRequest>,
         has_token: bool,
         timeout_ms: u32,
@@ -101,7 +103,7 @@ impl Gateway {
             let credit = credits.as_mut().and_then(|credits| credits.split(1)).ok_or_else(RequestError::overloaded)?;
             let (sender, reply) = oneshot::channel();
             requests.push(ClientRequest {
-                client: ReplyTo::local(node, sender, credit).metered(has_token),
+                client: ReplyTo::local(node, sender, credit).metered(has_token, kind, held),
                 key_request,
                 deadline,
                 repeated: false,
@@ -119,6 +121,16 @@ impl Gateway {
             });
         }
         outcomes
+    }
+
+    /// The most bytes of a large value in a Redis database; zero unless this node knows that the value may be large.
+    pub fn large_len(&self, database: u8, key: &[u8]) -> usize {
+        let shards = &self.services.shards;
+        if shards.large_records.is_empty() {
+            return 0;
+        }
+        let bucket = shards.ring.read().databases().get(&database).map(|bucket| bucket.id);
+        bucket.and_then(|bucket| shards.large_records.len_of(bucket, key)).unwrap_or(0)
     }
 
     /// Lists up to `limit` keys from a key hash on, and returns the hash at which to go on; zero at the end.
@@ -307,6 +319,7 @@ impl Gateway {
     pub(super) async fn request(
         &self,
         caller: &Caller,
+        held: &Arc<Reservation>,
         key_request: KeyRequest,
         repeated: bool,
         has_token: bool,
@@ -321,7 +334,7 @@ impl Gateway {
         let ((sender, reply), shards, node) = (oneshot::channel(), &self.services.shards, self.node());
         let mut requests = shards.requests();
         requests.push(ClientRequest {
-            client: ReplyTo::local(node, sender, credit).metered(has_token),
+            client: ReplyTo::local(node, sender, credit).metered(has_token, kind, held),
             key_request,
             deadline: shards.deadline(timeout_ms),
             repeated,
@@ -375,8 +388,7 @@ pub struct Vitals {
     /// The node has every write that the other owners had this long ago; the uptime until anti-entropy proves that.
     pub proof_age: Duration,
     pub record_cache_bytes: u64,
-    pub unread_bytes: u64,
-    pub unfinished_bytes: u64,
+    pub client_bytes: u64,
     pub auth: AuthStats,
     pub refused_commands: BTreeMap<String, u64>,
     pub tls: Option<TlsStats>,
@@ -399,8 +411,7 @@ impl Vitals {
             store: sources.store.upgrade().map(|store| store.stats()).unwrap_or_default(),
             proof_age: shards.clock.now().since(sources.proven.read().unwrap_or(sources.started)),
             record_cache_bytes: shards.stats.iter().map(|stats| stats.lock().cached_bytes as u64).sum(),
-            unread_bytes: services.unread.bytes() as u64,
-            unfinished_bytes: services.unfinished.bytes() as u64,
+            client_bytes: services.auth.memory.total(),
             auth: *services.auth.stats.lock(),
             refused_commands: services.refused_commands.lock().clone(),
             tls: services.tls.as_ref().map(|tls| tls.stats()),

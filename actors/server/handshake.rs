@@ -87,7 +87,7 @@ async fn serve(
     };
     let (read, write) = tokio::io::split(stream);
     let reader = match listener_kind {
-        ListenerKind::Client => FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished),
+        ListenerKind::Client => FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX),
         ListenerKind::Bridge => FrameReader::from_node(read, CLIENT_FRAME_LEN_MAX),
     };
     let handshake = timeout_at(deadline, shake_hands(&services, reader, listener_kind, (address, &security)));
@@ -267,7 +267,7 @@ impl Handshake {
             Self::Refused(mut reader, refusal) => tokio::select! {
                 biased;
                 () = state.replaced() => {}
-                () = refuse_with(&services, &refusal, &mut reader, write) => {}
+                () = refuse_with(&refusal, &mut reader, write) => {}
             },
             Self::Client(reader, caller, welcome) => {
                 serve_client(services, caller, reader, write, state, &welcome).await;

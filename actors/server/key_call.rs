@@ -18,6 +18,7 @@ use cartwheel::version::{Attributes, Issued, RequestId, Stamp, write_id};
 use tokio::time::Instant;
 
 use super::{Caller, Gateway};
+use crate::runtime::Reservation;
 
 /// The most rounds of an operation whose key others keep changing, and the most timestamps of one write.
 const ROUNDS_MAX: usize = 8;
@@ -34,6 +35,8 @@ pub struct KeyCall<'a> {
     pub has_left: Option<&'a dyn Fn() -> bool>,
     /// Whether the operation has passed the rate limit. It takes one token, or its read could starve its write.
     pub has_token: bool,
+    /// The memory to which the replies are added; by default, the call's own.
+    pub held: Arc<Reservation>,
     gateway: &'a Gateway,
     caller: &'a Caller,
     bucket: String,
@@ -91,6 +94,7 @@ impl<'a> KeyCall<'a> {
             idempotency_key: None,
             has_left: None,
             has_token: false,
+            held: Arc::new(caller.account().hold(0)),
             gateway,
             caller,
             bucket,
@@ -264,7 +268,8 @@ impl<'a> KeyCall<'a> {
 
     async fn send(&mut self, request: KeyRequest, repeated: bool) -> Result<ClientReply, RequestError> {
         let began = Instant::now();
-        let outcome = self.gateway.request(self.caller, request, repeated, self.has_token, self.remaining_ms()).await;
+        let outcome =
+            self.gateway.request(self.caller, &self.held, request, repeated, self.has_token, self.remaining_ms()).await;
         self.has_token = !matches!(outcome, Err(RequestError::RateLimited { .. }));
         self.remaining = self.remaining.saturating_sub(began.elapsed());
         outcome

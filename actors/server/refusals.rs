@@ -59,10 +59,10 @@ pub async fn refuse(services: &Services, listener_kind: ListenerKind, stream: Bo
             return;
         };
         let (read, write) = tokio::io::split(stream);
-        let mut reader = FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX, &services.unfinished);
+        let mut reader = FrameReader::from_client(read, CLIENT_FRAME_LEN_MAX);
         if let Ok(first) = reader.first_frame().await {
             let refusal = reply_frame(Hello::KIND, first.call, Err(services.limit_error(listener_kind)));
-            refuse_with(services, &refusal, &mut reader, write).await;
+            refuse_with(&refusal, &mut reader, write).await;
         }
     };
     let _ = tokio::time::timeout(REFUSAL_TIMEOUT, refusing).await;
@@ -70,12 +70,11 @@ pub async fn refuse(services: &Services, listener_kind: ListenerKind, stream: Bo
 
 /// Replies to `Hello` with an error, and ends the connection.
 pub async fn refuse_with(
-    services: &Services,
     refusal: &Frame,
     reader: &mut FrameReader<ReadHalf<Box<dyn Stream>>>,
     write: WriteHalf<Box<dyn Stream>>,
 ) {
-    let outbox = Arc::new(Outbox::to_client(&services.unread));
+    let outbox = Arc::new(Outbox::to_client(&Arc::default()));
     dismiss(&outbox, refusal, reader, write_out(&outbox, write)).await;
 }
 

@@ -10,7 +10,7 @@ use cartwheel::auth::Authority;
 use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX};
+use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX};
 use cartwheel::message::client::{Get, List, MetadataExport, Put, RequestError, Role, Scan, UserList, Watch};
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::{Kind, Message};
@@ -23,7 +23,6 @@ use super::drain::Drain;
 use crate::bridge::Envelope;
 use crate::bridge::{Links, PeerConnections, PeerIdentity, Peers, Router};
 use crate::cluster::{ClusterClock, LayoutSyncActor, Members, StoreRefusal, SyncBuckets};
-use crate::frames::ByteBudget;
 use crate::runtime::tls::{Accepted, Tls};
 use crate::runtime::{StoreRebuild, Stream, post};
 use crate::server::{Authenticator, Caller};
@@ -59,10 +58,6 @@ pub struct Services {
     pub peer_connections: Arc<PeerConnections>,
     /// The limit of client connections.
     pub connections_max: u32,
-    /// Bytes of replies that clients have not read.
-    pub unread: Arc<ByteBudget>,
-    /// Bytes of requests that clients have not finished sending.
-    pub unfinished: Arc<ByteBudget>,
     /// The refused Redis commands, by name.
     pub refused_commands: crate::runtime::SharedStats<std::collections::BTreeMap<String, u64>>,
 }
@@ -97,7 +92,18 @@ impl Services {
                 // Log before the command runs: the node may not live to log the outcome.
                 command.iter().for_each(|command| caller.audit(command, "received"));
                 let authority = Some(Authority { principal: caller.principal.clone(), kind, bucket: bucket.clone() });
-                let envelope = Envelope { is_repeated, authority, ..self.envelope(remaining_ms) };
+                let envelope = Envelope {
+                    is_repeated,
+                    authority,
+                    account: Some(Arc::clone(caller.account())),
+                    ..self.envelope(remaining_ms)
+                };
+                let _page = match kind {
+                    List::KIND | Scan::KIND => {
+                        Some(caller.account().reserve_read(RANGE_BYTES_MAX / 2, envelope.wait / 2).await?)
+                    }
+                    _ => None,
+                };
                 self.handle(kind, body, envelope, CLIENT_REPLY_LEN_MAX).await
             }
             Err(error) => Err(error),

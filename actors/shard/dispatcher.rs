@@ -7,16 +7,20 @@ use std::time::Duration;
 use actix::Addr;
 use arc_swap::Guard;
 use cartwheel::background::ClientLoad;
-use cartwheel::coordination::{ClientRequest, Missed, time_to_answer};
-use cartwheel::limits::REQUEST_TIMEOUT_MAX;
+use cartwheel::bucket::Bucket;
+use cartwheel::coordination::{ClientRequest, KeyRequest, Missed, time_to_answer};
+use cartwheel::key::KeyHash;
+use cartwheel::limits::{LARGE_RECORD_LEN, REQUEST_TIMEOUT_MAX};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::Command;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::time::Moment;
+use cartwheel::usage::ExpectedLen;
 
 use super::ReplicaState;
 use super::bucket_meter::BucketMeter;
 use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests};
+use super::large_records::{LargeRecordMap, send_once_reserved};
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::ShardStats;
 use super::unknown_buckets::UnknownBuckets;
@@ -40,6 +44,7 @@ pub struct ShardDispatcher {
     pub stats: Vec<Arc<SharedStats<ShardStats>>>,
     pub replica_states: Vec<Arc<ReplicaState>>,
     pub meter: Arc<BucketMeter>,
+    pub large_records: Arc<LargeRecordMap>,
 }
 
 impl ShardDispatcher {
@@ -86,6 +91,17 @@ impl ShardDispatcher {
         post(&self.coordinators[shard], RepairLocal(reply_to, Box::new(target)));
     }
 
+    /// What this node knows of the length of a key's values before a read.
+    pub fn expected_len(&self, bucket: &Bucket, key: &[u8]) -> ExpectedLen {
+        if let Some(len) = self.large_records.len_of(bucket.id, key) {
+            return ExpectedLen::Large(len);
+        }
+        let ring = self.ring.read();
+        let partition = KeyHash::of(bucket.id, key).partition(ring.layout().partition_bits());
+        let is_owner = ring.layout().placement(partition, bucket.n).readers().contains(&self.node);
+        if is_owner { ExpectedLen::Small } else { ExpectedLen::Unknown }
+    }
+
     pub fn requests(&self) -> RequestBatch<'_> {
         RequestBatch {
             dispatcher: self,
@@ -110,13 +126,32 @@ pub struct RequestBatch<'a> {
 }
 
 impl RequestBatch<'_> {
-    /// Adds a request to the shard of its key.
+    /// Adds a request to the shard of its key. A request for a large record is sent by itself, once it has its memory.
     pub fn push(&mut self, request: ClientRequest<ReplyTo>) {
         let (key_request, shards) = (&request.key_request, self.dispatcher.shards());
-        match self.ring.shard_of(key_request.bucket(), key_request.key(), shards) {
-            Some(shard) => self.by_shard[shard.index()].push(request),
-            None => self.unknown.push(request),
+        let Some(shard) = self.ring.shard_of(key_request.bucket(), key_request.key(), shards) else {
+            return self.unknown.push(request);
+        };
+        if let Some(len) = self.large_len(key_request)
+            && let Some(account) = request.client.account().cloned()
+        {
+            let coordinator = self.dispatcher.coordinators[shard.index()].clone();
+            // A write with little time would end in doubt.
+            let wait = request.deadline.since(self.dispatcher.clock.now()) * 3 / 4;
+            let send = move |request| post(&coordinator, Requests(vec![request]));
+            return send_once_reserved(request, account, (len, wait), send);
         }
+        self.by_shard[shard.index()].push(request);
+    }
+
+    /// The length of a request's record, if that is large and the request has to reserve it.
+    fn large_len(&self, request: &KeyRequest) -> Option<usize> {
+        let large_records = &self.dispatcher.large_records;
+        // A long write is counted by its own bytes, and would wait for the memory that it holds.
+        if large_records.is_empty() || request.is_write() && request.len() >= LARGE_RECORD_LEN {
+            return None;
+        }
+        large_records.len_of(self.ring.bucket(request.bucket()).ok()?.id, request.key())
     }
 
     /// Sends the requests to their shards. The sender's credits limit the number of requests.

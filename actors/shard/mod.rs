@@ -3,6 +3,7 @@
 mod bucket_meter;
 mod coordinator;
 mod dispatcher;
+mod large_records;
 mod peer_batches;
 mod replica;
 mod replica_replies;
@@ -14,6 +15,7 @@ pub use bucket_meter::BucketMeter;
 pub use coordinator::StartNumbers;
 pub use coordinator::{CoordinatorActor, CoordinatorParts};
 pub use dispatcher::{CommandBatch, RequestBatch, ShardDispatcher};
+pub use large_records::LargeRecordMap;
 pub use replica::{ReplicaActor, ReplicaParts, Requester};
 pub(crate) use replica_slices::AtReplica;
 pub use replica_slices::{JoinClocks, RemoveDirtySlices};

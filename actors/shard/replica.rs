@@ -28,6 +28,7 @@ use tokio::sync::mpsc;
 
 use super::ReplicaState;
 use super::coordinator::{CoordinatorActor, RecordsLost, ReplicaRestarted};
+use super::large_records::LargeRecordMap;
 use super::replica_replies::ReplicaReplies;
 use super::stats::ShardStats;
 use crate::cluster::ClusterClock;
@@ -69,6 +70,7 @@ pub struct ReplicaParts {
     /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
     pub state: Arc<ReplicaState>,
+    pub large_records: Arc<LargeRecordMap>,
     pub runtime: Runtime,
     pub cluster_clock: ClusterClock,
     pub log: Arc<NodeLog>,
@@ -267,6 +269,9 @@ impl ReplicaActor {
         self.machine.flush(&mut self.effects);
         // Publish the origin before the batches: a peer that reads a lost record's replacement must see the new origin.
         self.report();
+        while let Some((partition, buckets)) = self.machine.take_large_records() {
+            self.parts.large_records.publish(partition, buckets);
+        }
         let mut replies = ReplicaReplies::default();
         let (shard, mut accepted) = (self.parts.shard, Vec::new());
         let (mut lost, mut loads) = (Vec::new(), Vec::new());

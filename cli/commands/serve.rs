@@ -165,7 +165,7 @@ impl Serve {
         let mut options = options(config, memory, extensions, (store, host), bootstrap, &stopping);
         options.runtime.tls = tls;
         let shards = Arc::clone(&options.runtime.shards);
-        let reason = until_stopped(options, memory, &mut stopping, format).await;
+        let reason = until_stopped(options, &mut stopping, format).await;
         // Stop the shards even after a failed start: they hold references to the store, which is closed next.
         shards.stop();
         ended(id.to_string(), reason?)
@@ -175,13 +175,12 @@ impl Serve {
 /// Starts the node, prints when it is ready, and waits for a reason to stop, which may arrive during startup.
 async fn until_stopped(
     options: NodeOptions,
-    memory: MemoryParts,
     stopping: &mut Stopping,
     format: Option<Format>,
 ) -> Result<StopReason, Failure> {
     let (id, grace) = (options.config.node.id, Duration::from_millis(options.config.listen.drain_ms.into()));
     // Probes are answered while the node starts, which can take as long as its seeds are down.
-    let http = HttpServer::start(&options, memory).await.map_err(ServeError::from)?;
+    let http = HttpServer::start(&options).await.map_err(ServeError::from)?;
     let (config, runtime) = (options.config.clone(), options.runtime.clone());
     let node = tokio::select! {
         biased;
@@ -189,7 +188,7 @@ async fn until_stopped(
         reason = stopping.reason() => return Ok(reason),
     };
     http.iter().for_each(|http| http.serve(node.gateway.clone()));
-    let redis = RespServer::start(&config, runtime, memory, &node.gateway).await.map_err(ServeError::from)?;
+    let redis = RespServer::start(&config, runtime, &node.gateway).await.map_err(ServeError::from)?;
     announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), format)?;
     notify_systemd(NotifyState::Ready);
     let reason = tokio::select! {
@@ -248,6 +247,7 @@ fn options(
     NodeOptions {
         shards: shards(&config),
         record_cache_bytes: memory.record_cache,
+        client_bytes: memory.clients,
         runtime: Runtime {
             network: Arc::new(TcpNetwork),
             clock: Arc::new(MonotonicClock::new()),

@@ -6,6 +6,7 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use cartwheel::message::Message;
 use cartwheel::message::client::{EventKind, RequestError, Watch, Watched, WatchedKeys};
+use cartwheel_actors::Caller;
 use futures::{StreamExt, stream};
 use http_body_util::{Either, StreamBody};
 use hyper::body::Frame;
@@ -127,13 +128,16 @@ async fn events(call: Call<'_>) -> Result<Response, Problem> {
         first => first?,
     };
     let watch = Watch { cursor: first.cursor.clone(), wait_ms: watch.wait_ms.max(100), ..watch };
-    let first = call.shared.bodies.hold(message(first))?;
-    let state = (call.gateway.clone(), call.caller, call.shared.bodies.clone(), watch);
+    let first = message(&call.caller, first);
+    let state = (call.gateway.clone(), call.caller, watch);
     let rest = stream::unfold(Some(state), async |state| {
-        let (gateway, caller, bodies, watch) = state?;
+        let (gateway, caller, watch) = state?;
         let watched = gateway.ask(&caller, &watch, watch.wait_ms + PAGE_MS).await;
-        Some(match watched.and_then(|watched| Ok((watched.cursor.clone(), bodies.hold(message(watched))?))) {
-            Ok((cursor, message)) => (message, Some((gateway, caller, bodies, Watch { cursor, ..watch }))),
+        Some(match watched {
+            Ok(watched) => {
+                let next = Watch { cursor: watched.cursor.clone(), ..watch };
+                (message(&caller, watched), Some((gateway, caller, next)))
+            }
             Err(error) => (problem(error), None),
         })
     });
@@ -145,9 +149,11 @@ async fn events(call: Call<'_>) -> Result<Response, Problem> {
     Ok(response)
 }
 
-fn message(watched: Watched) -> Bytes {
+/// The watch has had room for its batch, which counts until the client has read it.
+fn message(caller: &Caller, watched: Watched) -> Bytes {
     let changes = Changes::of(watched);
-    [b"data: ", &to_json(&changes)[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat().into()
+    let message = [b"data: ", &to_json(&changes)[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat();
+    caller.account().hold(message.len()).attach_to(message.into())
 }
 
 fn problem(error: RequestError) -> Bytes {

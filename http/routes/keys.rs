@@ -13,7 +13,7 @@ use hyper::{Method, StatusCode};
 use super::contexts::{CONTEXT, GivenContext, ReadContext, original_tag};
 use super::options::KeyQuery;
 use super::values::{Elements, Values};
-use crate::body::{JSON, Response, response, whole};
+use crate::body::{JSON, Response, hold, response, whole};
 use crate::call::Call;
 use crate::problem::{Problem, with_version};
 use crate::route::ANY;
@@ -113,7 +113,7 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
         [total] if value_type == ValueType::Counter => response(StatusCode::OK, JSON, total.value.clone()),
         [Sibling { value, attributes, .. }] if !has_more => {
             let mut response =
-                response(StatusCode::OK, "application/octet-stream", call.shared.bodies.hold(value.clone())?);
+                response(StatusCode::OK, "application/octet-stream", hold(call.caller.account(), value.clone())?);
             let content_type = attributes.as_ref().and_then(|own| HeaderValue::from_str(&own.content_type).ok());
             if let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty()) {
                 response.headers_mut().insert(CONTENT_TYPE, content_type);

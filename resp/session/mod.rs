@@ -4,16 +4,18 @@ mod control;
 mod local;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};
+use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, MEMORY_UNIT, REDIS_ARGUMENTS_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
 use cartwheel::redis::{Call, Effect, Failure, Reply, is, printable};
 use cartwheel_actors::Caller;
+use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
 use tokio::time::Instant;
 
@@ -39,6 +41,8 @@ pub struct Session<'a> {
     id: u64,
     name: Option<Bytes>,
     caller: Option<Caller>,
+    /// The buffers of the connection, once it has logged in.
+    memory: Option<Reservation>,
     /// `None` after a failed `SELECT`, whose error some clients ignore.
     database: Option<u8>,
     batch: Batch,
@@ -69,6 +73,7 @@ impl<'a> Session<'a> {
             id: shared.next_id.fetch_add(1, Relaxed),
             name: None,
             caller: login.clone().ok(),
+            memory: None,
             database: Some(0),
             batch: Batch::default(),
             deadline: Instant::now(),
@@ -93,9 +98,25 @@ impl<'a> Session<'a> {
         self.subscriptions.len() > 0
     }
 
-    /// The memory of the queued transaction.
-    pub fn held(&self) -> usize {
-        self.transaction.as_ref().map_or(0, |Transaction { queued, .. }| queued.bytes + 64 * queued.words)
+    pub fn has_notifications(&self) -> bool {
+        self.subscriptions.has_pending()
+    }
+
+    /// Counts these bytes with the queued transaction and notifications. Returns whether the client is within its share.
+    pub fn count_memory(&mut self, mut bytes: usize) -> bool {
+        let Some(caller) = &self.caller else {
+            return true;
+        };
+        if let Some(Transaction { queued, .. }) = &self.transaction {
+            bytes += queued.bytes + 64 * queued.words;
+        }
+        bytes += self.subscriptions.held();
+        match &mut self.memory {
+            Some(memory) if Arc::ptr_eq(memory.account(), caller.account()) => memory.set(bytes),
+            // Each login opens another account.
+            memory => *memory = Some(caller.account().hold(bytes)),
+        }
+        bytes < MEMORY_UNIT || caller.account().has_room(0)
     }
 
     pub fn begin_batch(&mut self) {
@@ -103,7 +124,7 @@ impl<'a> Session<'a> {
     }
 
     pub fn is_batch_full(&self) -> bool {
-        self.batch.words > 4096 || self.batch.bytes > 1024 * 1024
+        self.batch.words > 4096 || self.batch.bytes > 1024 * 1024 || self.batch.large_bytes >= SESSION_READ_BYTES_MAX
     }
 
     /// Adds a command to the batch or to the transaction, or runs it after the batch.
@@ -168,6 +189,11 @@ impl<'a> Session<'a> {
         if let Err(Failure(text)) = &shape {
             calls.truncate(first);
             text.starts_with("CROSSSLOT").then(|| self.count_refusal(name));
+        }
+        if let Some(database) = self.database {
+            for (key, _) in &calls[first..] {
+                self.open_batch().large_bytes += self.shared.gateway.large_len(database, key);
+            }
         }
         self.open_batch().calls = calls;
         let Some(Transaction { queued, .. }) = &mut self.transaction else {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::config::{Config, MemoryParts};
+use cartwheel::config::Config;
 use cartwheel::membership::Bootstrap;
 use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
 use cartwheel::node::{ClusterId, NodeId, StoreId};
@@ -146,8 +146,7 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
     let mut dice = Dice::new(around.seed, &format!("{life} cache"));
     let cache = CACHE_BYTES_MAX * dice.below(2);
     let options = options(&around, seed_of(around.seed, &life), cache)?;
-    let memory = MemoryParts { record_cache: 0, block_cache: 0, memtable: 0 };
-    let http = HttpServer::start(&options, memory).await?;
+    let http = HttpServer::start(&options).await?;
     let (config, runtime) = (options.config.clone(), options.runtime.clone());
     let started = match start(options).await {
         Err(StartError::RefusedStore(reason)) => {
@@ -157,7 +156,7 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
         started => started?,
     };
     http.iter().for_each(|http| http.serve(started.gateway.clone()));
-    let redis = RespServer::start(&config, runtime, memory, &started.gateway).await?;
+    let redis = RespServer::start(&config, runtime, &started.gateway).await?;
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));
     tokio::select! {
@@ -208,6 +207,7 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
         extensions: around.extensions.iter().map(|(known, _)| known.clone()).collect(),
         shards: around.shards,
         record_cache_bytes,
+        client_bytes: 256 << 20,
         host: Arc::new(NoFacts),
         fatal: Arc::new(move |reason| exited_nodes.add(node, reason)),
         // The further version has no features.

@@ -29,6 +29,10 @@ const FIXED_BYTES: u64 = 96 * MIB;
 /// freed memory that the allocator still holds.
 const GROWING_PART: u64 = 5;
 
+/// Clients may hold as much as the growing part, within these bounds. The lower one has room for the longest request.
+const CLIENT_BYTES_MIN: u64 = 64 * MIB;
+const CLIENT_BYTES_MAX: u64 = 2048 * MIB;
+
 /// The block cache gets 1/16 of the cache memory. Blocks of records are not cached (decision 67).
 const BLOCKS_PART: u64 = 16;
 
@@ -49,13 +53,8 @@ pub struct MemoryParts {
     pub block_cache: u64,
     /// Bytes of the largest memtable.
     pub memtable: u64,
-}
-
-impl MemoryParts {
-    /// The bytes of HTTP bodies in flight: a quarter of the caches, from 16 to 256 MiB.
-    pub fn http_bodies(self) -> u32 {
-        ((self.record_cache + self.block_cache) / 4).clamp(16 * MIB, 256 * MIB) as u32
-    }
+    /// The most bytes of requests, replies and watches, over all ports.
+    pub clients: u64,
 }
 
 /// A memory budget that does not fit this machine.
@@ -125,7 +124,12 @@ impl MemoryBudget {
         let memtable = MEMTABLE_BYTES_MAX.min(bytes / MEMTABLE_PART);
         let reserve = FIXED_BYTES.min(bytes / 3) + bytes / GROWING_PART;
         let caches = bytes - reserve - memtable * MEMTABLES_PARTS;
-        Ok(MemoryParts { record_cache: caches - caches / BLOCKS_PART, block_cache: caches / BLOCKS_PART, memtable })
+        Ok(MemoryParts {
+            record_cache: caches - caches / BLOCKS_PART,
+            block_cache: caches / BLOCKS_PART,
+            memtable,
+            clients: (bytes / GROWING_PART).clamp(CLIENT_BYTES_MIN, CLIENT_BYTES_MAX),
+        })
     }
 }
 

@@ -7,7 +7,7 @@ use toml::Value;
 use super::address::listed;
 use super::memory::{BYTES_MIN, MemoryBudget, PERCENT_MAX};
 use super::{is_address, sections};
-use crate::limits::{CAPACITY_MAX, CLIENT_FRAME_LEN_MAX, ZONE_LEN_MAX};
+use crate::limits::{CAPACITY_MAX, ZONE_LEN_MAX};
 
 /// The most founding members. The limit exists because every node keeps links to all other nodes.
 const MEMBERS_MAX: usize = 128;
@@ -26,12 +26,6 @@ const CONNECTIONS_CEILING: i64 = 1_000_000;
 
 /// The longest idle timeout, one day, which in effect disables the timeout.
 const IDLE_TIMEOUT_MS_MAX: i64 = 86_400_000;
-
-/// The smallest budget for unfinished requests: twice the longest frame, so that one frame always fits.
-const UNFINISHED_BYTES_MIN: i64 = 2 * CLIENT_FRAME_LEN_MAX as i64;
-
-/// The largest memory size, one tebibyte. A larger value is probably in the wrong unit.
-const MEMORY_BYTES_MAX: i64 = 1 << 40;
 
 /// The largest disk size, one pebibyte. A larger value is probably in the wrong unit.
 const DISK_BYTES_MAX: i64 = 1 << 50;
@@ -74,7 +68,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 55] = [
+pub(super) const RULES: [(&str, Rule); 54] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -102,7 +96,6 @@ pub(super) const RULES: [(&str, Rule); 55] = [
     ("tls.mode", Rule::OneOf(&["allowed", "preferred", "required"])),
     ("clients.connections_max", Rule::Between(1, CONNECTIONS_CEILING)),
     ("clients.idle_timeout_ms", Rule::Between(1000, IDLE_TIMEOUT_MS_MAX)),
-    ("clients.unfinished_bytes_max", Rule::Between(UNFINISHED_BYTES_MIN, MEMORY_BYTES_MAX)),
     ("coordination.request_timeout_ms", Rule::Between(1, REQUEST_TIMEOUT_MS_MAX)),
     ("coordination.read_fanout", Rule::OneOf(&["quorum", "all"])),
     ("coordination.hedge_min_ms", Rule::Between(1, TIME_MS_MAX)),

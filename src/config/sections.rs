@@ -152,8 +152,6 @@ pub struct ClientsSection {
     pub connections_max: u32,
     /// The idle timeout while over 3/4 of the connections are in use.
     pub idle_timeout_ms: u32,
-    /// The most bytes of unfinished requests, of all connections together.
-    pub unfinished_bytes_max: u64,
 }
 
 /// The coordination of requests.

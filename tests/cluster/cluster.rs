@@ -263,6 +263,7 @@ async fn start_node(
         extensions,
         shards: 2,
         record_cache_bytes: 1 << 20,
+        client_bytes: 256 << 20,
         host: Arc::new(NoFacts),
         fatal,
         versions: VersionRange { max: newest.unwrap_or(PROTOCOL_VERSIONS.max), ..PROTOCOL_VERSIONS },

@@ -115,20 +115,19 @@ fn a_frame_one_byte_over_the_limit_is_refused_though_it_was_sent_whole() {
 }
 
 #[test]
-fn unfinished_frames_of_all_clients_share_a_budget() {
-    let settings = "[clients]\nunfinished_bytes_max = 20971520\n";
-    with_extensions(1, &[], settings, |cluster| async move {
+fn unfinished_frames_of_one_address_are_refused_beyond_its_share() {
+    with_extensions(1, &[], "", |cluster| async move {
         const WHOLE: usize = 10_000_000;
         const HALF: usize = 9_000_000;
         let body = Bytes::from(vec![0; WHOLE - HEADER_LEN]);
         let frame = encoded(Flags::REQUEST, Put::KIND, 7, body);
         let mut greedy = Vec::new();
-        for _ in 0..3 {
+        for _ in 0..23 {
             let mut raw = Raw::greeted(&cluster).await;
             raw.send(&frame[..HALF]).await;
             greedy.push(raw);
         }
-        // Two of them fit: one is told so before it has sent the rest, and can go on.
+        // 22 fit into three quarters of 256 MiB: one is told so before it has sent the rest, and can go on.
         let answers = greedy.iter_mut().map(|raw| Box::pin(raw.answer()));
         let (answer, at, others) = select_all(answers).await;
         drop(others);

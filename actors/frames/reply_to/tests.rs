@@ -1,9 +1,10 @@
-use cartwheel::limits::{REPLICA_BATCH_LEN_MAX, SESSION_ANSWER_BYTES_MAX, UNREAD_SHARE_BYTES};
+use cartwheel::limits::{CONTEXT_LEN_MAX, REPLICA_BATCH_LEN_MAX, SESSION_ANSWER_BYTES_MAX};
 use cartwheel::message::client::{DeleteBatch, Get, Put, PutBatch, Sibling};
 use futures::executor::block_on;
 
 use super::*;
-use crate::frames::{ByteBudget, FrameReader};
+use crate::frames::FrameReader;
+use crate::runtime::ClientMemory;
 
 fn too_many_siblings(value_len: usize) -> RequestError {
     let sibling = Sibling { value: Bytes::from(vec![7; value_len]), attributes: None, expires_ms: None };
@@ -88,14 +89,14 @@ fn an_accepted_write_never_gets_overloaded() {
 
 /// Otherwise four thousand such clients could hold more than any machine's memory.
 #[test]
-fn over_the_unread_budget_clients_above_their_share_get_no_large_replies() {
+fn clients_above_their_share_get_no_large_replies() {
     let large = Bytes::from(vec![0; CONTEXT_LEN_MAX * 2 + 1]);
-    for (budget, refused) in [(UNREAD_SHARE_BYTES, false), (0, true)] {
-        let unread = Arc::new(ByteBudget::new(budget, UNREAD_SHARE_BYTES));
-        let slow = Outbox::to_client(&unread);
-        let body = Bytes::from(vec![0; UNREAD_SHARE_BYTES + 1]);
+    for (budget, refused) in [(4 << 20, false), (2 << 20, true)] {
+        let memory = ClientMemory::new(budget);
+        let slow = Outbox::to_client(&memory.open(Vec::new()));
+        let body = Bytes::from(vec![0; 1 << 20]);
         slow.push(&reply_frame(Get::KIND, 1, Ok(body))).unwrap();
-        let others = Outbox::to_client(&unread);
+        let others = Outbox::to_client(&memory.open(Vec::new()));
         for (outbox, refused) in [(slow, refused), (others, false)] {
             let outbox = Arc::new(outbox);
             outbox.request_received(0);

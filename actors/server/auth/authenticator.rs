@@ -22,7 +22,7 @@ use super::Caller;
 use super::throttle::{FailedLogins, Throttle, Turn};
 use crate::cluster::{AskForBuckets, KnownBuckets};
 use crate::runtime::tls::{Security, Tls};
-use crate::runtime::{EntropySource, Locked, Passwords, SharedStats, Snapshot, StoreRebuild};
+use crate::runtime::{ClientMemory, EntropySource, Locked, Passwords, SharedStats, Snapshot, StoreRebuild};
 
 /// The delay of the reply to a wrong password.
 const PENALTY: Duration = Duration::from_secs(1);
@@ -41,6 +41,8 @@ pub struct Authenticator {
     accepts_plaintext: bool,
     pub passwords: Passwords,
     pub stats: SharedStats<AuthStats>,
+    /// Each login opens an account here.
+    pub memory: ClientMemory,
     users: UserSource,
     entropy: Arc<dyn EntropySource>,
     throttle: Throttle,
@@ -65,12 +67,13 @@ struct Attempt {
 }
 
 impl Authenticator {
-    pub fn new(tls: Option<&Tls>, users: UserSource, entropy: Arc<dyn EntropySource>) -> Self {
+    pub fn new(tls: Option<&Tls>, users: UserSource, memory: ClientMemory, entropy: Arc<dyn EntropySource>) -> Self {
         Self {
             is_on: tls.is_some(),
             accepts_plaintext: tls.is_none_or(Tls::accepts_plaintext),
             passwords: Passwords::default(),
             stats: SharedStats::default(),
+            memory,
             users,
             entropy,
             throttle: Throttle::default(),
@@ -106,7 +109,7 @@ impl Authenticator {
                 return Err(unauthenticated("give a user and password, or a client certificate"));
             }
         };
-        Ok(Caller { principal, address })
+        Ok(Caller::new(principal, address, &self.memory))
     }
 
     /// Checks that a connection has the certificate of the node that its `Hello` names.

@@ -1,9 +1,13 @@
 //! An authenticated client, and its lines in the audit log.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use cartwheel::auth::{Audited, Principal};
 use cartwheel::message::client::RequestError;
+use cartwheel::usage::Holder;
+
+use crate::runtime::{Account, ClientMemory};
 
 /// The most characters of an error in the audit log. An error may quote an argument of any length.
 const OUTCOME_LEN_MAX: usize = 1024;
@@ -12,12 +16,26 @@ const OUTCOME_LEN_MAX: usize = 1024;
 pub struct Caller {
     pub(crate) principal: Principal,
     pub(super) address: IpAddr,
+    account: Arc<Account>,
 }
 
 impl Caller {
+    pub(super) fn new(principal: Principal, address: IpAddr, memory: &ClientMemory) -> Self {
+        let mut holders = vec![Holder::Address(address)];
+        if let Principal::User { name, .. } = &principal {
+            holders.push(Holder::User(name.clone()));
+        }
+        Self { principal, address, account: memory.open(holders) }
+    }
+
+    /// The memory of the caller's connection. A server counts all that it buffers for the caller here.
+    pub fn account(&self) -> &Arc<Account> {
+        &self.account
+    }
+
     /// An extension may read and write every bucket.
     pub(crate) fn of_extension() -> Self {
-        Self { principal: Principal::Anonymous, address: std::net::Ipv4Addr::LOCALHOST.into() }
+        Self { principal: Principal::Anonymous, address: std::net::Ipv4Addr::LOCALHOST.into(), account: Arc::default() }
     }
 
     pub(crate) fn audit(&self, Audited { command, arguments }: &Audited, outcome: &str) {

@@ -9,14 +9,15 @@ use cartwheel::limits::WATCH_BYTES_MAX;
 use cartwheel::message::client::{Get, Got, Part, QuorumOptions, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::time::Moment;
+use cartwheel::usage::Pieces;
 use cartwheel::version::{Context, ContextSecret};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::frames::ReplyTo;
+use crate::runtime::Reservation;
 use crate::shard::ShardDispatcher;
 
-/// The gets of a page before the size of its values is known, and the most gets of all watches in flight.
-const FIRST_GETS: usize = 16;
+/// The most gets of all watches in flight.
 pub const GETS_MAX: usize = 400;
 
 pub struct Gets<'a> {
@@ -24,6 +25,8 @@ pub struct Gets<'a> {
     pub secret: &'a ContextSecret,
     pub credits: &'a Arc<Semaphore>,
     pub scope: &'a Scope,
+    /// The states that were read.
+    pub held: &'a Reservation,
     pub deadline: Moment,
 }
 
@@ -37,8 +40,14 @@ pub enum States {
 impl Gets<'_> {
     pub async fn states(&self, changed: &[Changed]) -> Result<States, RequestError> {
         let mut states = Vec::with_capacity(changed.len());
-        let (mut count, mut bytes) = (FIRST_GETS, 0);
-        while let Some(keys) = changed[states.len()..].chunks(count).next() {
+        let mut bytes = 0;
+        while states.len() < changed.len() {
+            let unread = &changed[states.len()..];
+            let (keys, _reserved) = match self.reserve(unread, Pieces { keys: states.len(), bytes }) {
+                Some((count, reserved)) => (&unread[..count], reserved),
+                None if states.is_empty() => return Err(RequestError::overloaded()),
+                None => break,
+            };
             for (key, got) in keys.iter().zip(self.get(keys).await?) {
                 let got = match got {
                     Err(RequestError::NotCaughtUp { asked }) if key.is_lost(self.scope, asked) => {
@@ -48,7 +57,9 @@ impl Gets<'_> {
                     }
                     got => got,
                 };
-                bytes += key.key.len() + got.as_ref().map_or(0, len_of);
+                let len = key.key.len() + got.as_ref().map_or(0, len_of);
+                self.held.add(len);
+                bytes += len;
                 match got {
                     Ok(got) if bytes <= WATCH_BYTES_MAX || states.is_empty() => states.push(got),
                     _ if !states.is_empty() => return Ok(States::Read(states)),
@@ -56,9 +67,25 @@ impl Gets<'_> {
                     failed => _ = failed?,
                 }
             }
-            count = (WATCH_BYTES_MAX.saturating_sub(bytes) / (bytes / states.len() + 1)).clamp(1, GETS_MAX);
         }
         Ok(States::Read(states))
+    }
+
+    /// The number of keys to read next, and their memory; `None` if the page or the client's share is full.
+    fn reserve(&self, unread: &[Changed], read: Pieces) -> Option<(usize, Reservation)> {
+        let room = WATCH_BYTES_MAX.saturating_sub(read.bytes);
+        // A client that is short of memory still gets one key.
+        for keys_max in [GETS_MAX, 1] {
+            let lens = unread.iter().take(keys_max).map(|key| self.shards.expected_len(&self.scope.bucket, &key.key));
+            let (count, bytes) = read.next(lens, room);
+            if read.keys > 0 && (bytes > room || !self.held.account().has_room(bytes)) {
+                return None;
+            }
+            if let Ok(reserved) = self.held.account().reserve(bytes) {
+                return Some((count, reserved));
+            }
+        }
+        None
     }
 
     async fn get(&self, keys: &[Changed]) -> Result<Vec<Result<Got, RequestError>>, RequestError> {

@@ -14,5 +14,5 @@ pub fn routes(watches: Watches, router: &mut crate::bridge::Router) {
     let node = std::sync::Arc::clone(&watches.node);
     router.route(move |read| source::changes(node.clone(), read));
     let watches = std::sync::Arc::new(watches);
-    router.route_within(move |watch, timeout| watches.clone().serve(watch, timeout));
+    router.route_command(move |watch, envelope| watches.clone().serve(watch, envelope));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::feed::{Cursor, Excerpt, Excerpts, Scope};
-use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_READS_MAX, WATCHES_MAX};
+use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_LEN, WATCH_READS_MAX};
 use cartwheel::message::client::{Event, EventKind, RequestError, Watch, Watched};
 use cartwheel::message::feed::{ChangesRead, Wanted};
 use cartwheel::version::ContextSecret;
@@ -16,8 +16,9 @@ use tokio::time::{Instant, sleep_until};
 use super::events::{GETS_MAX, Gets, States};
 use super::tails::{Tails, Waiter};
 use crate::background::NodeContext;
+use crate::bridge::Envelope;
 use crate::cluster::AskForBuckets;
-use crate::runtime::SharedStats;
+use crate::runtime::{Account, SharedStats};
 use crate::server::Drain;
 
 /// The longest wait for a member's excerpt, and for the gets of a page.
@@ -30,7 +31,6 @@ pub struct Watches {
     secret: ContextSecret,
     cluster: u64,
     pub outcomes: Arc<SharedStats<OutcomeCounters>>,
-    requests: Semaphore,
     /// Bounds the pages in memory, and the calls to each peer.
     pages: Semaphore,
     gets: Arc<Semaphore>,
@@ -40,6 +40,7 @@ pub struct Watches {
 struct Request<'a> {
     watches: &'a Watches,
     watch: &'a Watch,
+    account: Arc<Account>,
     deadline: Instant,
 }
 
@@ -57,17 +58,19 @@ impl Watches {
             secret: config.cluster.secret.clone(),
             cluster: config.cluster.id.0 as u64,
             outcomes: Arc::default(),
-            requests: Semaphore::new(WATCHES_MAX),
             pages: Semaphore::new(WATCH_READS_MAX),
             gets: Arc::new(Semaphore::new(GETS_MAX)),
         }
     }
 
-    pub(super) async fn serve(self: Arc<Self>, watch: Watch, timeout: Duration) -> Result<Watched, RequestError> {
-        let request = Request { watches: &self, watch: &watch, deadline: Instant::now() + timeout };
-        let outcome = match self.requests.try_acquire() {
-            Ok(_credit) => request.reply(timeout).await,
-            Err(_) => Err(RequestError::overloaded()),
+    pub(super) async fn serve(self: Arc<Self>, watch: Watch, envelope: Envelope) -> Result<Watched, RequestError> {
+        let account = envelope.account.unwrap_or_default();
+        // A decoded cursor is several times as long, and a request keeps two.
+        let reserved = account.reserve_watch(&watch.bucket, WATCH_LEN + 8 * envelope.len.unwrap_or(0));
+        let request = Request { watches: &self, watch: &watch, account, deadline: Instant::now() + envelope.wait };
+        let outcome = match reserved {
+            Ok(_reserved) => request.reply(envelope.wait).await,
+            Err(error) => Err(error),
         };
         self.outcomes.lock().count(&outcome);
         outcome
@@ -209,7 +212,8 @@ impl Request<'_> {
             excerpts.check()?;
             let mut page = excerpts.page(cursor, limit, may_wait);
             let deadline = node.now().after(self.step_timeout());
-            let gets = Gets { shards: &node.shards, secret, credits, scope, deadline };
+            let held = self.account.hold(0);
+            let gets = Gets { shards: &node.shards, held: &held, secret, credits, scope, deadline };
             match gets.states(&page.changed).await? {
                 States::Unreplicated(sources) => excerpts.of.retain(|member, _| !sources.contains(member)),
                 States::Read(states) => {

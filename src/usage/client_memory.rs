@@ -1,0 +1,121 @@
+//! The bytes that a node holds for clients, and each client's share of them.
+//!
+//! A share is a multiple of the memory that is still free (Choudhury, Hahne: "Dynamic Queue Length Thresholds for
+//! Shared-Memory Packet Switches", IEEE/ACM ToN 6(2), 1998, section II). One client can thus use much of an idle node,
+//! and any number of greedy clients leave room for a modest one.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+/// A connection is modest while it holds at most this part of the limit.
+const MODEST_PART: i64 = 32;
+
+/// Whoever has a share, besides each connection.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Holder {
+    Address(IpAddr),
+    User(String),
+    /// The waiting watches of the bucket with this name.
+    Watches(String),
+}
+
+/// The bytes are signed, since a release may be entered before the reservation that another thread has made.
+#[derive(Debug)]
+pub struct MemoryLedger {
+    limit: i64,
+    total: i64,
+    held: BTreeMap<Holder, i64>,
+}
+
+impl MemoryLedger {
+    pub fn new(limit_bytes: u64) -> Self {
+        Self { limit: i64::try_from(limit_bytes).unwrap_or(i64::MAX), total: 0, held: BTreeMap::new() }
+    }
+
+    /// The bytes that all clients hold.
+    pub fn total(&self) -> u64 {
+        self.total.max(0).unsigned_abs()
+    }
+
+    /// Enters bytes that these holders have taken together, or have released if `bytes` is negative.
+    pub fn add(&mut self, holders: &[Holder], bytes: i64) {
+        self.total += bytes;
+        for holder in holders {
+            match self.held.get_mut(holder) {
+                Some(held) if *held == -bytes => _ = self.held.remove(holder),
+                Some(held) => *held += bytes,
+                None => _ = self.held.insert(holder.clone(), bytes),
+            }
+        }
+    }
+
+    /// Whether a connection of these holders may take `wanted` bytes beside the `held` bytes that it has.
+    pub fn has_room(&self, holders: &[Holder], held: usize, wanted: usize) -> bool {
+        // Even the longest reply must fit into a node that is nearly idle.
+        let wanted = (wanted as i64).min(self.limit / 4);
+        let free = self.limit.saturating_sub(self.total + wanted);
+        let of_connection = held as i64 + wanted;
+        if of_connection > free {
+            return false;
+        }
+        holders.iter().all(|holder| {
+            let factor = match holder {
+                Holder::Watches(_) => 1,
+                // Many clients may be behind one address, or log in as one user.
+                Holder::Address(_) | Holder::User(_) if of_connection <= self.limit / MODEST_PART => 7,
+                Holder::Address(_) | Holder::User(_) => 3,
+            };
+            self.held.get(holder).unwrap_or(&0) + wanted <= free.saturating_mul(factor)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn client(host: u8, user: &str) -> [Holder; 2] {
+        [Holder::Address([10, 0, 0, host].into()), Holder::User(user.to_owned())]
+    }
+
+    /// One connection takes pieces of this size for as long as it may. Returns what it holds.
+    fn fill(ledger: &mut MemoryLedger, holders: &[Holder], piece: usize) -> usize {
+        let mut held = 0;
+        while ledger.has_room(holders, held, piece) {
+            ledger.add(holders, piece as i64);
+            held += piece;
+        }
+        held
+    }
+
+    #[test]
+    fn one_connection_gets_half_of_an_idle_node_and_leaves_no_entry_behind() {
+        let mut ledger = MemoryLedger::new(1000);
+        assert_eq!(fill(&mut ledger, &client(1, "ann"), 10), 500);
+        ledger.add(&client(1, "ann"), -500);
+        assert_eq!((ledger.total(), ledger.held.len()), (0, 0));
+    }
+
+    #[test]
+    fn neither_more_addresses_nor_more_users_raise_a_share() {
+        let by_addresses: fn(u8) -> _ = |number| client(number, "ann");
+        for greedy in [by_addresses, |number| client(1, &number.to_string())] {
+            let mut ledger = MemoryLedger::new(1000);
+            for number in 0..100 {
+                fill(&mut ledger, &greedy(number), 50);
+            }
+            assert_eq!(ledger.total(), 750);
+            assert!(ledger.has_room(&client(200, "bob"), 0, 100));
+            assert!(ledger.has_room(&client(1, "ann"), 0, 30), "a modest connection of the same client");
+        }
+    }
+
+    #[test]
+    fn any_number_of_greedy_clients_stay_within_the_limit() {
+        let mut ledger = MemoryLedger::new(1000);
+        for number in 0..200 {
+            fill(&mut ledger, &client(number, &number.to_string()), 10);
+        }
+        assert_eq!(ledger.total(), 990);
+    }
+}
