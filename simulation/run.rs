@@ -287,8 +287,8 @@ fn run_with_faults(
         }
     }
     if fault_injector.progress.has_hints() {
-        let hints: Vec<_> = fault_injector.disks.iter().flat_map(|disk| disk.hints()).collect();
-        let what = format!("the fallbacks still have hints for owners: {hints:?}");
+        let hints: Vec<_> = (1..).zip(fault_injector.disks.iter().map(|disk| disk.hints())).collect();
+        let what = format!("the fallbacks still have hints for owners, by node: {hints:?}");
         fault_injector.trace.fail(what);
     }
     let at_work = fault_injector.at_work(sim);

@@ -55,6 +55,10 @@ impl FaultInjector {
     }
 
     pub(super) fn roll_back(&mut self, sim: &mut Sim<'_>, node: u64) {
+        // The node of a destroyed disk never starts again, so nobody would deliver the hints of its snapshot.
+        if self.history.borrow().lost.contains(&node) {
+            return;
+        }
         self.crash(sim, node);
         let mut changed = false;
         let held = self.ledger.held_by(node);
