@@ -338,6 +338,8 @@ planted_bugs! {
     EndLeasesByTheClusterTime,
     /// A proposer starts a lease by its own clock alone, which may have stood still.
     StartLeasesByOneClock,
+    /// A shard coordinates a key that a truncation has just moved to another shard.
+    KeepTheShardAfterTruncation,
     /// The size of a bucket keeps the bytes of replaced values.
     CountReplacedValues,
     /// A merge consults no slice clock, and so keeps values whose tombstones are purged.

@@ -168,6 +168,7 @@ impl NodeParts {
             node: config.node.id,
             shard,
             starts: Arc::clone(starts),
+            coordinators: self.services.shards.coordinators.clone(),
             meter: Arc::clone(&self.services.shards.meter),
             ring: self.ring.clone(),
             cluster_clock: self.services.cluster_clock.clone(),

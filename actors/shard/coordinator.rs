@@ -62,6 +62,8 @@ pub struct CoordinatorParts {
     pub sweep: Duration,
     pub clock: Arc<dyn Clock>,
     pub replica: Addr<ReplicaActor>,
+    /// The coordinators of all shards, by shard.
+    pub coordinators: Vec<Addr<CoordinatorActor>>,
     pub links: Snapshot<ShardLinks>,
 }
 
@@ -129,6 +131,26 @@ impl CoordinatorActor {
         if self.machine.operations() > 0 && std::mem::take(&mut self.idle_sweeps) >= IDLE_SWEEPS {
             self.sweep_every(self.parts.sweep, context);
         }
+    }
+
+    /// Returns the requests that belong to this shard by its own ring, and sends the others to their shards. A truncated
+    /// bucket has a new id, which moves its keys, and two shards must never write to one slice.
+    fn pass_on_moved(&mut self, requests: Vec<ClientRequest<ReplyTo>>) -> Vec<ClientRequest<ReplyTo>> {
+        if failpoints::is_planted(PlantedBug::KeepTheShardAfterTruncation) {
+            return requests;
+        }
+        let ring = self.machine.ring_mut();
+        let shards = self.parts.coordinators.len() as u16;
+        let mut kept = Vec::new();
+        for request in requests {
+            match ring.shard_of(request.key_request.bucket(), request.key_request.key(), shards) {
+                Some(shard) if shard != self.parts.shard => {
+                    post(&self.parts.coordinators[shard.index()], Requests(vec![request], Arc::clone(ring)));
+                }
+                _ => kept.push(request),
+            }
+        }
+        kept
     }
 
     fn meter(&mut self, request: &mut ClientRequest<ReplyTo>, now: Moment) -> Result<(), RequestError> {
@@ -255,17 +277,20 @@ impl Supervised for CoordinatorActor {
     }
 }
 
-/// Client requests for keys of this shard.
+/// Client requests for keys of this shard, and the ring by which the sender has chosen the shard.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct Requests(pub Vec<ClientRequest<ReplyTo>>);
+pub struct Requests(pub Vec<ClientRequest<ReplyTo>>, pub Arc<Ring>);
 
 impl Handler<Requests> for CoordinatorActor {
     type Result = ();
 
-    fn handle(&mut self, Requests(requests): Requests, context: &mut Self::Context) {
+    fn handle(&mut self, Requests(mut requests, ring): Requests, context: &mut Self::Context) {
         let (now, wall) = (self.parts.clock.now(), self.parts.clock.wall());
         self.parts.ring.update(self.machine.ring_mut());
+        if !Arc::ptr_eq(&ring, self.machine.ring_mut()) {
+            requests = self.pass_on_moved(requests);
+        }
         let offsets = &self.parts.cluster_clock.offsets;
         offsets.update(self.machine.clocks_mut());
         let next_sweep = now.after(self.parts.sweep);

@@ -138,7 +138,8 @@ impl RequestBatch<'_> {
             let coordinator = self.dispatcher.coordinators[shard.index()].clone();
             // A write with little time would end in doubt.
             let wait = request.deadline.since(self.dispatcher.clock.now()) * 3 / 4;
-            let send = move |request| post(&coordinator, Requests(vec![request]));
+            let ring = Arc::clone(&self.ring);
+            let send = move |request| post(&coordinator, Requests(vec![request], ring));
             return send_once_reserved(request, account, (len, wait), send);
         }
         self.by_shard[shard.index()].push(request);
@@ -158,7 +159,7 @@ impl RequestBatch<'_> {
     pub fn send(self) {
         for (coordinator, requests) in self.dispatcher.coordinators.iter().zip(self.by_shard) {
             if !requests.is_empty() {
-                post(coordinator, Requests(requests));
+                post(coordinator, Requests(requests, Arc::clone(&self.ring)));
             }
         }
         let Self { dispatcher, unknown, .. } = self;

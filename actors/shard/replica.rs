@@ -13,6 +13,7 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::LogWriter;
 use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
+use cartwheel::key::shard_of;
 use cartwheel::merkle::{Forest, LeafLoad};
 use cartwheel::message::register::AcceptorRequest;
 use cartwheel::node::{NodeId, ShardId};
@@ -133,6 +134,7 @@ impl ReplicaActor {
         self.machine.prefetch(&commands);
         for mut command in commands {
             step(Step::ReplicaCommands);
+            debug_assert_eq!(shard_of(command.key.slice().partition, self.parts.shards), self.parts.shard);
             if let Action::Delivered(delivery) = &mut command.action
                 && delivery.on_fallback
             {

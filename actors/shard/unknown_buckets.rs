@@ -59,12 +59,12 @@ impl UnknownBuckets {
     }
 }
 
-fn send(coordinators: &[Addr<CoordinatorActor>], ring: &Ring, request: ClientRequest<ReplyTo>) {
+fn send(coordinators: &[Addr<CoordinatorActor>], ring: &Arc<Ring>, request: ClientRequest<ReplyTo>) {
     let (key_request, shards) = (&request.key_request, u16::try_from(coordinators.len()));
     let shard = ring.shard_of(key_request.bucket(), key_request.key(), shards.unwrap_or(u16::MAX));
     // Any shard can refuse a request for a bucket that does not exist.
     let coordinator = &coordinators[shard.unwrap_or(ShardId(0)).index()];
-    post(coordinator, Requests(vec![request]));
+    post(coordinator, Requests(vec![request], Arc::clone(ring)));
 }
 
 #[cfg(test)]

@@ -162,3 +162,8 @@ fn concurrent_creations_of_one_bucket_name_create_one_bucket() {
         assert_eq!(created, Some(&expected), "seed {seed}");
     }
 }
+
+#[test]
+fn a_request_follows_its_key_to_another_shard_after_a_truncation() {
+    crate::seeds::assert_clean(crate::cases::truncations::beside_requests);
+}

@@ -36,6 +36,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::TrustTheTimeAfterASuspend, In(cases::leases::after_a_suspend)),
     (PlantedBug::StartLeasesByOneClock, In(cases::leases::after_a_paused_vm)),
     (PlantedBug::CountReplacedValues, Only(&[Files, Fault(CrashOne)])),
+    (PlantedBug::KeepTheShardAfterTruncation, In(cases::truncations::beside_requests)),
     (PlantedBug::EndLeasesByTheClusterTime, In(cases::leases::across_a_step_of_the_cluster_time)),
     (PlantedBug::TransferFromOneOwner, In(cases::bulk_transfers::from_diverged_owners)),
     (PlantedBug::TrustTheFirstLog, Only(&[Feeds, Fault(Wipe)])),
