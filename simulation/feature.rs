@@ -71,6 +71,8 @@ pub enum Feature {
     Generations,
     /// After the faults, an operator follows the advice of `health` until the cluster is healthy, and joins a node.
     Recovery,
+    /// With `Recovery`: a node of the healthy cluster is stopped, and requests must succeed if the verdicts say so.
+    Verdicts,
     /// Read repair and anti-entropy are off.
     HintsAlone,
     /// Hinted handoff and anti-entropy are off.
@@ -114,7 +116,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 8] = [
+const LATER_CHANCES: [(Feature, u64); 9] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -123,6 +125,7 @@ const LATER_CHANCES: [(Feature, u64); 8] = [
     (Generations, 8),
     (SingleNode, 8),
     (Probes, 25),
+    (Verdicts, 35),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];

@@ -185,7 +185,11 @@ impl Action {
 
     async fn perform(self, client: &Client) -> Result<Vec<Row>, Failure> {
         let policy = match self {
-            Self::Create(create) => create_bucket(client, create.policy()).await?,
+            Self::Create(create) => {
+                let created = create_bucket(client, create.policy()).await?;
+                warn_of_needed_nodes(client, &created).await;
+                created
+            }
             Self::Update(update) => {
                 let mut changes = update.changes();
                 if update.feed == Some(true)
@@ -194,7 +198,9 @@ impl Action {
                 {
                     changes.feed_retention_ms = None;
                 }
-                client.update_bucket(&update.name, changes).await?
+                let updated = client.update_bucket(&update.name, changes).await?;
+                warn_of_needed_nodes(client, &updated).await;
+                updated
             }
             Self::Truncate(Doomed { name, .. }) => client.truncate_bucket(&name).await?,
             Self::Delete(Doomed { name, .. }) => {
@@ -247,6 +253,23 @@ impl Create {
             ..default
         }
         .resolved()
+    }
+}
+
+/// Warns if the quorums of a bucket bear no stopped node. With fewer than three members, those of no usual bucket do.
+async fn warn_of_needed_nodes(client: &Client, bucket: &Policy) {
+    // The bucket exists, so the command must not fail for its warning.
+    let Ok(ring) = client.ring().await else {
+        return;
+    };
+    let needed = cartwheel::health::needed_nodes(&ring, bucket).len();
+    let members = ring.members.len();
+    if needed > 0 && members >= 3 {
+        crate::output::note(&crate::output::wrapped(&format!(
+            "warning: the quorums of {} need {needed} of the {members} nodes, and none of those is ever safe to stop. For \
+             rolling restarts, lower r and w, or raise n: `local` and `each` need three replicas in each zone.",
+            bucket.name
+        )));
     }
 }
 

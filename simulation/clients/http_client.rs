@@ -75,6 +75,18 @@ pub(super) async fn send(
     Ok(Some((written, body["total"].as_i64())).filter(|_| found > 0 || *plain != Plain::Expire))
 }
 
+/// Whether `/health/ready` answers 200.
+pub(super) async fn is_ready(cluster: &Cluster, node: u64) -> bool {
+    let probe = async {
+        let mut wire = cluster.wires.connect(&cluster.host, &format!("{}:{HTTP_PORT}", name(node))).await?;
+        wire.write_all(b"GET /health/ready HTTP/1.1\r\nConnection: close\r\n\r\n").await?;
+        let mut response = String::new();
+        wire.read_to_string(&mut response).await?;
+        io::Result::Ok(response.starts_with("HTTP/1.1 200"))
+    };
+    matches!(tokio::time::timeout(Duration::from_secs(5), probe).await, Ok(Ok(true)))
+}
+
 fn failure(message: String, in_doubt: bool) -> Error {
     let attempt = Attempt { endpoint: "HTTP".into(), cause: AttemptError::NoReply, duration: Duration::ZERO, in_doubt };
     Error::Refused { refusal: RequestError::Other { kind: ErrorKind::Retry, message }, attempts: vec![attempt] }

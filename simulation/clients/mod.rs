@@ -23,6 +23,7 @@ mod redis_client;
 mod registers;
 mod typed_client;
 mod typed_worker;
+mod verdicts;
 mod work;
 mod worker;
 mod writing;

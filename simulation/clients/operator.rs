@@ -68,6 +68,9 @@ pub async fn operate(
     futures::join!(join_all(operators), backups);
     if features.has(Feature::Recovery) {
         recover(&cluster, &load).await;
+        if features.has(Feature::Verdicts) {
+            super::verdicts::check_verdicts(&cluster, features.has(Feature::Http)).await;
+        }
     }
     Ok(())
 }

@@ -2,22 +2,25 @@
 //!
 //! Only owners count, and no fallbacks: a planned stop must not make reads stale.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use super::Observations;
 use super::cause::Cause;
 use super::diagnosis::of_files;
+use super::quorums::{Quorums, Serving};
 use crate::bucket::Bucket;
 use crate::failure::PeerState;
 use crate::layout::Phase;
-use crate::message::client::StatusDescription;
+use crate::message::client::{RingDescription, StatusDescription};
 use crate::node::NodeId;
 use crate::store::{DiskPressure, DiskUsage};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StopVerdict {
     pub is_safe: bool,
-    /// True if waiting does not help: a bucket needs every owner, even in a healthy cluster.
+    /// True if waiting does not help: a bucket needs the node, even in a healthy cluster.
     pub is_permanent: bool,
     /// Why the stop is not safe.
     pub reasons: Vec<String>,
@@ -26,12 +29,18 @@ pub struct StopVerdict {
 impl StopVerdict {
     pub fn of(seen: &Observations<'_>, node: NodeId) -> Self {
         let others = seen.statuses.iter().filter(|status| status.node != node);
-        let able: Vec<NodeId> = others.filter(|status| serves(seen, status, node)).map(|status| status.node).collect();
-        let short = buckets_without_quorum(seen, node, |owner| able.contains(&owner));
-        let never = buckets_without_quorum(seen, node, |owner| owner != node);
+        let up = others.clone().map(|status| status.node).collect();
+        let able: BTreeSet<NodeId> =
+            others.filter(|status| serves(seen, status, node)).map(|status| status.node).collect();
+        let serving = Serving { up, reading: able.clone(), writing: able.clone(), counts_fallbacks: false };
+        let short = buckets_without_quorum(seen.ring, seen.buckets, node, serving);
+        let never = buckets_without_quorum(seen.ring, seen.buckets, node, all_but(seen.ring, node));
         let mut reasons = Vec::new();
         if !never.is_empty() {
-            reasons.push(format!("these buckets need every owner, whichever node stops: {}", never.join(", ")));
+            reasons.push(format!(
+                "the quorums of these buckets need {node}, even while all other nodes are up: {}",
+                never.join(", ")
+            ));
         } else if !short.is_empty() {
             let unable = seen.data_nodes().into_iter().filter(|other| *other != node && !able.contains(other));
             let unable: Vec<String> = unable.map(|node| node.to_string()).collect();
@@ -68,16 +77,35 @@ fn serves(seen: &Observations<'_>, status: &StatusDescription, stopped: NodeId) 
     is_connected && status.rebuild.is_none() && !status.disk.is_some_and(is_full)
 }
 
-fn buckets_without_quorum<'a>(seen: &Observations<'a>, node: NodeId, serves: impl Fn(NodeId) -> bool) -> Vec<&'a str> {
-    let lacks_quorum = |bucket: &Bucket, list: &[NodeId]| {
-        let owners = &list[..list.len().min(bucket.n.into())];
-        let n = owners.len() as u8;
-        let quorums = [bucket.r.without_zones(n), bucket.w.without_zones(n), bucket.pr, bucket.pw, bucket.dw];
-        let left = owners.iter().filter(|owner| serves(**owner)).count();
-        owners.contains(&node) && quorums.into_iter().any(|quorum| left < quorum.min(n).into())
-    };
-    let buckets = seen.buckets.iter().filter(|bucket| seen.ring.owners.iter().any(|list| lacks_quorum(bucket, list)));
-    buckets.map(|bucket| &*bucket.name).collect()
+/// The members that can never be stopped safely, since the quorums of this bucket need them.
+pub fn needed_nodes(ring: &RingDescription, bucket: &Bucket) -> Vec<NodeId> {
+    let buckets = std::slice::from_ref(bucket);
+    let members = ring.members.iter().map(|member| member.node);
+    members.filter(|node| !buckets_without_quorum(ring, buckets, *node, all_but(ring, *node)).is_empty()).collect()
+}
+
+fn all_but(ring: &RingDescription, stopped: NodeId) -> Serving {
+    let up = BTreeSet::from_iter(ring.members.iter().map(|member| member.node).filter(|node| *node != stopped));
+    Serving { reading: up.clone(), writing: up.clone(), up, counts_fallbacks: false }
+}
+
+/// The names of the buckets that lack a quorum in a partition of the `stopped` node.
+fn buckets_without_quorum<'a>(
+    ring: &RingDescription,
+    buckets: &'a [Bucket],
+    stopped: NodeId,
+    serving: Serving,
+) -> Vec<&'a str> {
+    let mut quorums = Quorums::new(ring, serving);
+    let mut names = Vec::new();
+    for bucket in buckets {
+        let is_owned =
+            |partition: usize| ring.owners[partition].iter().take(bucket.n.into()).any(|node| *node == stopped);
+        if quorums.failing_partitions(bucket).into_iter().any(is_owned) {
+            names.push(bucket.name.as_str());
+        }
+    }
+    names
 }
 
 /// The owners of each partition of a node, for the largest replication factor.

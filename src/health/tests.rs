@@ -322,3 +322,21 @@ fn a_member_without_the_extension_of_the_others_is_a_notice() {
     world.statuses[..2].iter_mut().for_each(|status| status.extensions.push(index.clone()));
     assert_eq!(world.health().notices, [Cause::ExtensionMissing { node: NodeId(3), extension: index.name }]);
 }
+
+#[test]
+fn the_verdicts_count_quorums_by_zone() {
+    let in_zones = |zones: [&str; 3], w: &str| {
+        let mut world = World::of(3);
+        for (member, zone) in world.ring.members.iter_mut().zip(zones) {
+            member.zone = zone.to_owned();
+        }
+        world.bucket = Bucket { r: "local".parse().unwrap(), w: w.parse().unwrap(), dw: 0, ..world.bucket };
+        world
+    };
+    let each = in_zones(["a", "b", "c"], "each");
+    assert!(!each.stop(3).is_safe && each.stop(3).is_permanent);
+    assert_eq!(each.without(&[3]).health().verdict, Verdict::Unavailable);
+    let local = in_zones(["a", "a", "b"], "local");
+    assert_eq!(super::needed_nodes(&local.ring, &local.bucket), [NodeId(1), NodeId(2)]);
+    assert_eq!(local.without(&[1, 2]).health().verdict, Verdict::Degraded, "the zone that is left serves its clients");
+}

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use zoning::Zoning;
+pub(crate) use zoning::Zoning;
 
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;

@@ -13,7 +13,7 @@ type Numbers = BTreeMap<NodeId, usize>;
 
 /// The zones in the newest epoch, and in the previous epoch during a layout change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Zoning {
+pub(crate) struct Zoning {
     zones: Numbers,
     /// Each node's zone in the previous epoch, or in the newest epoch for a node that has just joined.
     former: Numbers,
@@ -22,8 +22,12 @@ pub(super) struct Zoning {
 impl Zoning {
     /// The zones of these members. If a member is listed twice, its last entry counts.
     pub(super) fn new<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> Self {
-        let candidates: Vec<_> = candidates.collect();
-        Self { zones: numbers(candidates.iter().copied()), former: numbers(candidates.iter().rev().copied()) }
+        Self::of_names(&Vec::from_iter(candidates.map(|candidate| (candidate.node, candidate.zone.as_str()))))
+    }
+
+    /// Like [`Self::new`], from the name of each member's zone.
+    pub(crate) fn of_names(names: &[(NodeId, &str)]) -> Self {
+        Self { zones: numbers(names.iter().copied().collect()), former: numbers(names.iter().rev().copied().collect()) }
     }
 
     /// The places of the owners in the zone of `node`; none if there is only one zone.
@@ -37,7 +41,7 @@ impl Zoning {
     }
 
     /// The places of the owners, grouped by zone, with the zone of `node` first.
-    pub(super) fn zones(&self, owners: &[NodeId], node: NodeId) -> Zones {
+    pub(crate) fn zones(&self, owners: &[NodeId], node: NodeId) -> Zones {
         if self.zones.is_empty() {
             let own = Places::first(u8::try_from(owners.len()).unwrap_or(u8::MAX));
             return Zones { own, ..Zones::default() };
@@ -56,8 +60,7 @@ impl Zoning {
     }
 }
 
-fn numbers<'a>(candidates: impl Iterator<Item = &'a Candidate>) -> Numbers {
-    let names: BTreeMap<_, _> = candidates.map(|one| (one.node, one.zone.as_str())).collect();
+fn numbers(names: BTreeMap<NodeId, &str>) -> Numbers {
     let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
     for name in names.values() {
         let next = numbers.len();
