@@ -215,6 +215,10 @@ impl StatusAdmin {
             coordinators += shard.coordinator;
             replicas += shard.replica;
         }
+        // As in the health verdict, a node without data may be down.
+        let (ring, gossip) = (self.shards.ring.current(), self.members.current());
+        let mut peers = self.peers(&shards);
+        peers.retain(|peer| ring.may_have_data(peer.node, gossip.list()));
         CountersDescription {
             node: self.identity.node,
             coordinators,
@@ -228,7 +232,7 @@ impl StatusAdmin {
             restarts: self.restarts(),
             gossip_rounds: self.members.current().rounds(),
             hints: self.hints().owners,
-            peers: self.peers(&shards),
+            peers,
         }
     }
 

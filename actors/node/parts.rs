@@ -223,10 +223,13 @@ fn rebuild(
 }
 
 fn authenticator(
-    NodeOptions { runtime, client_bytes, .. }: &NodeOptions,
+    NodeOptions { config, runtime, client_bytes, .. }: &NodeOptions,
     shards: &ShardDispatcher,
     rebuild: &Arc<StoreRebuild>,
 ) -> Authenticator {
+    if let Some(tls) = &runtime.tls {
+        tls.set_host(cartwheel::config::host_of(config.public_client()));
+    }
     let users = UserSource::new(shards.node, shards.unknown.buckets.clone(), Arc::clone(rebuild));
     Authenticator::new(runtime.tls.as_deref(), users, ClientMemory::new(*client_bytes), Arc::clone(&runtime.entropy))
 }

@@ -12,7 +12,6 @@ use cartwheel::auth::{Principal, audited};
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::RedisDatabase;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
-use cartwheel::health::BLOCKED_MS;
 use cartwheel::key::KeyHash;
 use cartwheel::layout::View;
 use cartwheel::listing::{cursor_at, hash_after};
@@ -26,6 +25,7 @@ use cartwheel::version::{ConflictRule, Context, ContextSecret, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::key_call::KeyCall;
+use super::readiness::check_ready;
 use super::{AuthStats, Services};
 use crate::bridge::CallError;
 use crate::frames::ReplyTo;
@@ -371,9 +371,10 @@ impl Gateway {
         Some(shorten(Context::open(context, secret, bucket, key).ok()?).seal(secret, bucket, key))
     }
 
-    /// Whether every shard has reported lately. A shard stops reporting while it is blocked.
-    pub fn shards_run(&self) -> bool {
-        shards_run(&self.services)
+    /// Fails with `NotServing` if no request of a client can succeed at this node.
+    pub fn check_ready(&self) -> Result<(), RequestError> {
+        check_ready(&self.services)
+            .map_err(|cause| RequestError::NotServing { node: self.node(), cause: cause.to_owned() })
     }
 }
 
@@ -417,9 +418,4 @@ impl Vitals {
             tls: services.tls.as_ref().map(|tls| tls.stats()),
         }
     }
-}
-
-pub(super) fn shards_run(Services { shards, .. }: &Services) -> bool {
-    let (now, blocked) = (shards.clock.now(), Duration::from_millis(BLOCKED_MS));
-    shards.stats.iter().all(|stats| now.since(stats.lock().reported) < blocked)
 }

@@ -9,6 +9,7 @@ mod gateway;
 mod handshake;
 mod key_call;
 mod peer_session;
+mod readiness;
 mod refusals;
 mod services;
 

@@ -35,7 +35,7 @@ pub async fn scrape(call: &Call<'_>) -> Result<String, RequestError> {
     let mut own = NodePage { page: &mut page, node: counters.node.to_string() };
     own.counters(&counters);
     own.status(&status);
-    own.flag("ready", "1 unless a shard is blocked.", call.gateway.shards_run());
+    own.flag("ready", "1 if /health/ready answers 200.", call.gateway.check_ready().is_ok());
     own.jobs(&jobs.map(|own| own.jobs).unwrap_or_default());
     own.vitals(&call.gateway.vitals());
     Ok(page.into_text())

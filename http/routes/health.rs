@@ -22,7 +22,7 @@ pub fn routes() -> Vec<Route> {
         get("/health/live", "Whether the process runs", live).responds(200, "The process runs.", Content::of(TEXT)),
         get("/health/ready", "Whether this node serves, with or without a quorum", Action::Open(ready))
             .responds(200, "The node serves.", Content::of(TEXT))
-            .responds(503, "The node is starting, stopping or blocked.", None),
+            .responds(503, "No request can succeed at this node: `detail` says why.", None),
         get(
             "/health/cluster",
             "The verdict of `cartwheel health`",
@@ -47,12 +47,8 @@ pub fn routes() -> Vec<Route> {
 }
 
 fn ready(shared: &Shared, _: &[u8]) -> Result<Response, Problem> {
-    let cause = match shared.gateway()? {
-        gateway if !gateway.is_serving() => "it is stopping",
-        gateway if !gateway.shards_run() => "a shard is blocked",
-        _ => return Ok(response(StatusCode::OK, TEXT, "ready\n")),
-    };
-    Err(RequestError::NotServing { node: shared.node, cause: cause.to_owned() }.into())
+    shared.gateway()?.check_ready()?;
+    Ok(response(StatusCode::OK, TEXT, "ready\n"))
 }
 
 async fn scrape(call: Call<'_>) -> Result<Response, Problem> {

@@ -56,6 +56,8 @@ pub enum Cause {
     JobPaused { job: &'static str },
     /// A node's certificate or CA has expired, so new connections to the node fail.
     CertificateExpired { node: NodeId },
+    /// A node's certificate lacks the host of its address for clients, so clients refuse the node.
+    CertificateLacksHost { node: NodeId },
     /// A running node would not start again with its current files.
     WouldNotStart {
         node: NodeId,
@@ -119,6 +121,7 @@ impl Cause {
             }
             Self::SettingDiffers { setting, values } => format!("the setting {setting} differs: {}", by_node(values)),
             Self::JobPaused { job } => format!("the background job {job} is paused on all nodes"),
+            Self::CertificateLacksHost { node } => format!("the certificate of {node} lacks the host of its address"),
             Self::CertificateExpired { node } => {
                 format!("the certificate or the CA of {node} has expired")
             }
@@ -167,6 +170,7 @@ impl Cause {
                 "Give all nodes the same value, and restart the changed nodes one at a time."
             }
             Self::JobPaused { .. } => "Run `cartwheel jobs resume KIND` once the pause has served its purpose.",
+            Self::CertificateLacksHost { .. } => "Issue a certificate with that host: see `cartwheel cert node`.",
             Self::CertificateExpired { .. } => "Renew the certificate with `cartwheel cert node`, or replace the CA.",
             Self::WouldNotStart { .. } => "Correct the files: `cartwheel check-config` on that node names the fault.",
             Self::ExtensionStalled { .. } => {

@@ -110,6 +110,7 @@ pub(super) fn of_files(status: &StatusDescription) -> Vec<Cause> {
     let causes = [
         (tls.is_some_and(|tls| tls.has_expired), Cause::CertificateExpired { node }),
         (tls.is_some_and(|tls| tls.has_bad_files), Cause::WouldNotStart { node, files: "TLS files" }),
+        (tls.is_some_and(|tls| tls.lacks_host), Cause::CertificateLacksHost { node }),
         (status.has_bad_configuration, Cause::WouldNotStart { node, files: "configuration" }),
     ];
     causes.into_iter().filter_map(|(applies, cause)| applies.then_some(cause)).collect()

@@ -295,8 +295,12 @@ fn stopping_a_node_is_unsafe_for_a_rebuild_source_and_during_a_rebalance() {
 #[test]
 fn an_expired_certificate_degrades_health_and_makes_every_stop_unsafe() {
     let mut world = World::of(3);
-    world.statuses[1].tls =
-        Some(crate::message::client::TlsStatus { accepts_plaintext: false, has_expired: true, has_bad_files: false });
+    world.statuses[1].tls = Some(crate::message::client::TlsStatus {
+        accepts_plaintext: false,
+        has_expired: true,
+        has_bad_files: false,
+        lacks_host: false,
+    });
     assert_eq!(world.health().causes, [Cause::CertificateExpired { node: NodeId(2) }]);
     assert!(!world.stop(1).is_safe && !world.stop(2).is_safe);
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cartwheel::auth::node_of;
 use cartwheel::node::NodeId;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{
@@ -30,6 +30,7 @@ pub struct TlsPem {
 #[derive(Debug)]
 pub(super) struct Configs {
     pub(super) node: NodeId,
+    certificate: CertificateDer<'static>,
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
     pub(super) node_expires: i64,
@@ -46,6 +47,7 @@ impl Configs {
         let node = node_of(&found).ok_or(TlsError::NoNode { found })?;
         let (node_expires, ca_expires) = (expires(&chain), expires(&cas));
 
+        let certificate = chain[0].clone();
         let last_ca = cas.chunks(1).map(expires).max().unwrap_or(0);
         let mut roots = RootCertStore::empty();
         cas.into_iter().try_for_each(|ca| roots.add(ca)).map_err(|cause| bad("tls.ca", "certificate", cause))?;
@@ -80,12 +82,17 @@ impl Configs {
         client.resumption = Resumption::disabled();
         Ok(Self {
             node,
+            certificate,
             server: Arc::new(server),
             client: Arc::new(client),
             node_expires,
             ca_expires,
             usable_until: node_expires.min(last_ca),
         })
+    }
+
+    pub(super) fn is_valid_for(&self, host: &ServerName<'_>) -> bool {
+        ParsedCertificate::try_from(&self.certificate).is_ok_and(|parsed| verify_server_name(&parsed, host).is_ok())
     }
 
     pub(super) fn check_node(&self, node: NodeId) -> Result<(), TlsError> {

@@ -6,8 +6,8 @@
 mod configs;
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cartwheel::auth::node_of;
@@ -42,6 +42,8 @@ const ALERT_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Tls {
     pub mode: TlsMode,
     configs: Snapshot<Configs>,
+    /// The host by which clients reach the node.
+    host: OnceLock<ServerName<'static>>,
     failed_handshakes: AtomicU64,
     is_reload_failing: AtomicBool,
 }
@@ -77,6 +79,7 @@ impl Tls {
         Ok(Self {
             mode: TlsMode::Required,
             configs: Snapshot::new(Configs::new(pem)?),
+            host: OnceLock::new(),
             failed_handshakes: AtomicU64::new(0),
             is_reload_failing: AtomicBool::new(false),
         })
@@ -93,6 +96,13 @@ impl Tls {
         configs.check_node(self.configs.read().node)?;
         self.configs.replace(configs);
         Ok(())
+    }
+
+    /// Sets the host that the certificate must name.
+    pub(crate) fn set_host(&self, host: &str) {
+        if let Ok(host) = ServerName::try_from(host.to_owned()) {
+            self.host.get_or_init(|| host);
+        }
     }
 
     pub fn accepts_plaintext(&self) -> bool {
@@ -118,6 +128,7 @@ impl Tls {
         TlsStatus {
             has_expired: expires < now_ms / 1000,
             accepts_plaintext: self.accepts_plaintext(),
+            lacks_host: self.host.get().is_some_and(|host| !self.configs.read().is_valid_for(host)),
             has_bad_files: self.is_reload_failing.load(Ordering::Relaxed),
         }
     }

@@ -112,6 +112,23 @@ impl Authenticator {
         Ok(Caller::new(principal, address, &self.memory))
     }
 
+    /// Whether a client can log in. If not, the node asks the members for the users, as a login would: proxies send no
+    /// login to a node that is not ready.
+    pub fn accepts_logins(self: &Arc<Self>) -> bool {
+        if self.accepts_plaintext || self.users.are_known() {
+            return true;
+        }
+        if !self.users.is_fetching.swap(true, Ordering::Relaxed) {
+            let authenticator = Arc::clone(self);
+            actix_rt::spawn(async move {
+                // The next probe asks again.
+                let _ = authenticator.users.fetch().await;
+                authenticator.users.is_fetching.store(false, Ordering::Relaxed);
+            });
+        }
+        false
+    }
+
     /// Checks that a connection has the certificate of the node that its `Hello` names.
     pub fn check_peer(&self, address: IpAddr, security: &Security, peer: NodeId) -> Result<(), RequestError> {
         match security {
@@ -257,11 +274,13 @@ pub struct UserSource {
     rebuild: Arc<StoreRebuild>,
     /// Whether a majority of the members has sent its metadata since the start.
     has_asked: AtomicBool,
+    /// Whether a readiness probe is asking the members.
+    is_fetching: AtomicBool,
 }
 
 impl UserSource {
     pub fn new(node: NodeId, metadata: KnownBuckets, rebuild: Arc<StoreRebuild>) -> Self {
-        Self { node, metadata, rebuild, has_asked: AtomicBool::new(false) }
+        Self { node, metadata, rebuild, has_asked: AtomicBool::new(false), is_fetching: AtomicBool::new(false) }
     }
 
     pub(super) fn ring(&self) -> &Snapshot<Ring> {
@@ -270,7 +289,7 @@ impl UserSource {
 
     /// Fails unless the node has the users of its cluster, or gets them now from a majority of the members.
     pub(super) async fn fetch(&self) -> Result<(), RequestError> {
-        if self.has_asked.load(Ordering::Relaxed) || self.has_saved_users() {
+        if self.are_known() {
             return Ok(());
         }
         if !matches!(self.metadata.ask.send(AskForBuckets).await, Ok(Ok(()))) {
@@ -279,6 +298,10 @@ impl UserSource {
         }
         self.has_asked.store(true, Ordering::Relaxed);
         Ok(())
+    }
+
+    fn are_known(&self) -> bool {
+        self.has_asked.load(Ordering::Relaxed) || self.has_saved_users()
     }
 
     /// The store of a node without slices is complete before the node has heard from any member.

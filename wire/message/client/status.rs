@@ -69,6 +69,8 @@ pub struct TlsStatus {
     pub has_expired: bool,
     /// Whether the files have changed and can't be used, so that the node would not start again.
     pub has_bad_files: bool,
+    /// Whether the certificate lacks the host of the node's address for clients, so that clients refuse the node.
+    pub lacks_host: bool,
     /// Whether `tls.mode` still admits connections without TLS and without a login.
     pub accepts_plaintext: bool,
 }
