@@ -11,6 +11,7 @@ mod metadata;
 mod network;
 mod passwords;
 mod range_reader;
+mod resolver;
 mod shards;
 mod snapshot;
 mod store_rebuild;

@@ -16,7 +16,9 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::ReadBuf;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::tcp::OwnedReadHalf;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
+
+use super::resolver::Resolver;
 
 /// The kernel sends TCP keepalives on an accepted connection after this idle time. A node sends only replies on such a
 /// connection, so would otherwise never notice that the remote side closed during a network partition or lost power.
@@ -64,7 +66,9 @@ pub trait Arriving: Send {
 
 /// TCP with Nagle's algorithm disabled.
 #[derive(Debug, Default)]
-pub struct TcpNetwork;
+pub struct TcpNetwork {
+    resolver: Resolver,
+}
 
 impl Network for TcpNetwork {
     fn listen(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Listener>>> {
@@ -75,8 +79,11 @@ impl Network for TcpNetwork {
     }
 
     fn connect(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
+        let resolver = self.resolver.clone();
         Box::pin(async move {
-            let stream = TcpStream::connect(&address).await?;
+            let found = lookup_host(address.clone());
+            let addresses = resolver.resolve(&address, async { Ok(found.await?.collect()) }).await?;
+            let stream = TcpStream::connect(&addresses[..]).await?;
             stream.set_nodelay(true)?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })

@@ -249,7 +249,7 @@ fn options(
         record_cache_bytes: memory.record_cache,
         client_bytes: memory.clients,
         runtime: Runtime {
-            network: Arc::new(TcpNetwork),
+            network: Arc::new(TcpNetwork::default()),
             clock: Arc::new(MonotonicClock::new()),
             entropy: Arc::new(OsEntropy),
             shards: Arc::new(ArbiterShards::default()),

@@ -40,12 +40,12 @@ impl Network for BoundPorts {
     fn listen(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Listener>>> {
         match self.take(&address) {
             Some(bound) => Box::pin(ready(listening(bound))),
-            None => TcpNetwork.listen(address),
+            None => TcpNetwork::default().listen(address),
         }
     }
 
     fn connect(&self, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        TcpNetwork.connect(address)
+        TcpNetwork::default().connect(address)
     }
 }
 
