@@ -1,14 +1,14 @@
 //! A backup, from the check of the nodes to the finished manifest.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU64;
 use std::pin::pin;
 use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::message::client::{BackupEnd, MetadataExport};
+use cartwheel::message::client::{BackupEnd, ExportedMetadata, MetadataExport};
 use cartwheel::node::NodeId;
 use cartwheel::store::SliceId;
 use futures::future::join_all;
@@ -33,6 +33,8 @@ const SAVE_FIRST: Duration = Duration::from_secs(1);
 const SAVE_MAX: Duration = Duration::from_secs(60);
 
 pub struct BackupOptions {
+    /// The names of the buckets to back up; empty for all.
+    pub selection: BTreeSet<String>,
     pub rate: Option<NonZeroU64>,
     /// True to reuse no segment of an earlier backup.
     pub is_full: bool,
@@ -46,10 +48,11 @@ pub async fn create(
     options: &BackupOptions,
 ) -> Result<(Manifest, Totals), BackupError> {
     let nodes = Nodes::connect(target).await?;
-    let metadata = nodes.metadata().await?;
+    let mut metadata = nodes.metadata().await?;
     if let Some(backup) = metadata.restoring {
         return Err(BackupError::Restoring { backup });
     }
+    select(&mut metadata.buckets, &options.selection)?;
     let covered = check_coverage(&nodes, &metadata.buckets);
     let is_best_effort = covered.is_err();
     if !options.is_best_effort {
@@ -59,7 +62,7 @@ pub async fn create(
         repository.note(&format!("backing up without {}", nodes.down_as_text()));
     }
     let (backups, host) = (repository.backups().await?, &*repository.host);
-    let base = base(repository, &backups, &nodes.cluster, &metadata.buckets).await?;
+    let base = base(repository, &backups, &nodes.cluster, &metadata.buckets, &options.selection).await?;
     let newest = backups.first().map_or("", |newest| &newest.id);
     let number =
         number_of(newest).checked_add(1).ok_or_else(|| BackupError::LastNumber { backup: newest.to_owned() })?;
@@ -70,6 +73,7 @@ pub async fn create(
         is_finished: false,
         is_best_effort,
         saved: 0,
+        selection: options.selection.clone(),
         buckets: metadata.buckets,
         users: metadata.users,
         slices: if options.is_full { Vec::new() } else { base },
@@ -80,11 +84,14 @@ pub async fn create(
     // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
     repository.save(&mut manifest, 0).await?;
     let (totals, checkpoints) = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
-    check_buckets(&nodes, &manifest.buckets).await?;
+    follow_deletions(&nodes, repository, &mut manifest).await?;
     repository.check_files(&manifest).await?;
     manifest.is_finished = true;
     repository.save(&mut manifest, checkpoints + 1).await?;
-    if !is_best_effort && let Err(error) = target.client.ask(&BackupEnd {}).await {
+    if !is_best_effort
+        && options.selection.is_empty()
+        && let Err(error) = target.client.ask(&BackupEnd {}).await
+    {
         repository.note(&format!(
             "the backup is complete, but the cluster's metric of the last backup is not updated: {error}"
         ));
@@ -92,16 +99,41 @@ pub async fn create(
     Ok((manifest, totals))
 }
 
-/// Refuses a backup that has read a bucket while the nodes discarded its records.
-async fn check_buckets(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
+fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(), BackupError> {
+    if let Some(name) = selection.iter().find(|name| buckets.iter().all(|bucket| bucket.name != **name)) {
+        return Err(BackupError::NoSuchBucket { bucket: name.clone() });
+    }
+    buckets.retain(|bucket| selection.is_empty() || selection.contains(&bucket.name));
+    Ok(())
+}
+
+/// The backup has only some records of a bucket that the nodes discarded meanwhile. It takes the bucket's state right
+/// after the truncation or deletion instead.
+async fn follow_deletions(nodes: &Nodes, repository: &Repository, manifest: &mut Manifest) -> Result<(), BackupError> {
     let exports = join_all(nodes.up.values().map(|client| client.ask(&MetadataExport {}))).await;
     // A node may have failed during the backup, which then went on with the other owners.
     let newest = exports.into_iter().max_by_key(|export| export.as_ref().ok().map(|own| own.revision));
-    let current = newest.transpose()?.map(|own| own.buckets).unwrap_or_default();
-    match buckets.iter().find(|bucket| current.iter().all(|own| own.id != bucket.id)) {
-        Some(gone) => Err(BackupError::BucketGone { bucket: gone.name.clone() }),
-        None => Ok(()),
+    let Some(ExportedMetadata { buckets: current, users, .. }) = newest.transpose()? else {
+        return Ok(());
+    };
+    // The deletion of a bucket revokes its roles, which must not return for a new bucket of the same name.
+    manifest.users = users;
+    for bucket in std::mem::take(&mut manifest.buckets) {
+        let name = &bucket.name;
+        // The current policies of all buckets fit together: no two have the same Redis database.
+        match current.iter().find(|successor| successor.name == *name) {
+            Some(successor) => {
+                if successor.id != bucket.id {
+                    repository
+                        .note(&format!("warning: {name} was truncated during the backup, and is recorded as empty"));
+                }
+                manifest.buckets.push(successor.clone());
+            }
+            None => repository.note(&format!("warning: {name} was deleted during the backup, and is left out")),
+        }
     }
+    manifest.slices.retain(|slice| manifest.buckets.iter().any(|bucket| bucket.n == slice.n));
+    Ok(())
 }
 
 fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
@@ -122,9 +154,16 @@ async fn base(
     backups: &[Listed],
     cluster: &str,
     buckets: &[Bucket],
+    selection: &BTreeSet<String>,
 ) -> Result<Vec<SliceIndex>, BackupError> {
     for backup in backups {
         match repository.manifest(backup).await {
+            // A restore takes the newest backup, and a prune keeps the newest ones, so all must have the same buckets.
+            Ok(base) if base.cluster == cluster && base.selection != *selection => {
+                let names = Vec::from_iter(base.selection).join(", ");
+                let selection = if names.is_empty() { "all buckets".to_owned() } else { format!("only {names}") };
+                return Err(BackupError::OtherSelection { location: repository.name.clone(), selection });
+            }
             Ok(mut base) if base.cluster == cluster => {
                 // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
                 base.buckets.retain(|old| buckets.iter().all(|bucket| bucket.id != old.id));

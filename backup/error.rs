@@ -96,8 +96,10 @@ pub enum BackupError {
          continue with --resume; if that fails too, a client has written to the cluster, so restore into a new one"
     )]
     Differs { node: NodeId, partition: u16, leaves: usize },
-    #[error("the bucket {bucket:?} was truncated or deleted during the backup: run the backup again")]
-    BucketGone { bucket: String },
+    #[error("the cluster has no bucket {bucket:?}: `cartwheel bucket list` shows the names")]
+    NoSuchBucket { bucket: String },
+    #[error("{location} has backups of {selection}: give the same --bucket flags, or another location")]
+    OtherSelection { location: String, selection: String },
     #[error("the layout has changed during the restore: continue with --resume when it is stable")]
     LayoutChanged,
 }

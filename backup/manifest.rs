@@ -24,6 +24,9 @@ pub struct Manifest {
     pub is_best_effort: bool,
     /// The time of the last save, in seconds since 1970.
     pub saved: i64,
+    /// The buckets that the backup was limited to; empty for a backup of all buckets.
+    pub selection: BTreeSet<String>,
+    /// Segments may also have records of buckets that were truncated or deleted during a backup, which a restore skips.
     pub buckets: Vec<Bucket>,
     pub users: Vec<ExportedUser>,
     /// The slices, in order. A slice that is not listed is empty.
@@ -153,6 +156,7 @@ mod tests {
             partition_bits: 8,
             is_finished: true,
             is_best_effort: false,
+            selection: BTreeSet::new(),
             saved: 0,
             buckets: vec![Bucket::default_bucket(3)],
             users: Vec::new(),

@@ -40,12 +40,6 @@ pub struct Segment {
     pub current: Leaves,
 }
 
-impl Segment {
-    pub fn is_all_current(&self) -> bool {
-        self.current.count() == self.leaves
-    }
-}
-
 impl SliceIndex {
     pub fn empty(slice: SliceId) -> Self {
         Self {

@@ -1,7 +1,7 @@
 //! The restore of one segment: its current records go to every owner in the new cluster.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -43,10 +43,13 @@ impl SliceWriter<'_> {
         let bits = self.manifest.partition_bits;
         let records = Page::unpack(&packed, slice, bits);
         let mut records = records.map_err(|cause| self.repository.damaged(&segment.file, cause))?;
-        records.retain(|(key, _)| segment.current.contains(leaf_of(key.hash(), bits)));
+        let unpacked = records.len();
+        let buckets = BTreeSet::from_iter(self.manifest.buckets.iter().map(|bucket| bucket.id));
+        records
+            .retain(|(key, _)| segment.current.contains(leaf_of(key.hash(), bits)) && buckets.contains(&key.bucket()));
         if packed.len() <= PACKED_LEN_MAX {
             records.iter().for_each(|(key, record)| self.expect(key, record));
-            if segment.is_all_current() && bits == self.nodes.partition_bits() {
+            if records.len() == unpacked && bits == self.nodes.partition_bits() {
                 return self.write_packed(slice, packed).await;
             }
         }

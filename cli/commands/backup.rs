@@ -83,6 +83,9 @@ struct Create {
     /// Copy all records, and reuse no file of an earlier backup
     #[arg(long)]
     full: bool,
+    /// Back up only this bucket; may be repeated. All backups in one location must name the same buckets
+    #[arg(long, value_name = "NAME")]
+    bucket: Vec<String>,
     /// Back up even if acknowledged writes may be only on nodes that are down
     #[arg(long)]
     best_effort: bool,
@@ -146,6 +149,7 @@ impl Create {
         let (repository, began) = (self.location.open(true)?, Instant::now());
         let options = BackupOptions {
             rate: self.rate,
+            selection: self.bucket.iter().cloned().collect(),
             is_full: self.full,
             is_best_effort: self.best_effort,
             prepare_timeout: self.prepare_timeout,

@@ -65,8 +65,13 @@ struct Operator<'a> {
 
 impl Operator<'_> {
     async fn create(&self, load: &Workload, dice: &mut Dice) -> Option<Manifest> {
-        let options =
-            BackupOptions { rate: None, is_full: dice.one_in(8), is_best_effort: false, prepare_timeout: secs(8) };
+        let options = BackupOptions {
+            selection: Default::default(),
+            rate: None,
+            is_full: dice.one_in(8),
+            is_best_effort: false,
+            prepare_timeout: secs(8),
+        };
         let mut span = Span::begin(self.cluster.now());
         let (manifest, _) = self
             .run("command: backup create", cartwheel_backup::create(&self.target, self.repository, &options))

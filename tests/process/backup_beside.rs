@@ -78,10 +78,11 @@ async fn a_restore_does_not_end_while_the_cluster_differs_from_the_backup() {
 }
 
 #[tokio::test]
-async fn a_backup_fails_if_a_bucket_is_truncated_and_loaded_again_meanwhile() {
+async fn a_backup_records_a_bucket_that_is_truncated_meanwhile_as_empty() {
     let (original, repository, keys) = (start(1, 64).await, directory(), keys("key", 400));
     let (target, carts) = (repository.path().to_str().unwrap(), original.client().await.bucket("carts"));
     on(&original, &["bucket", "create", "carts"]).await.ok();
+    put_all(&original.client().await.bucket("default"), &keys[..7]).await;
     put_all(&carts, &keys).await;
     let operator = async {
         while run(&["backup", "list", target]).await.stdout.matches("unfinished").count() == 0 {
@@ -92,7 +93,11 @@ async fn a_backup_fails_if_a_bucket_is_truncated_and_loaded_again_meanwhile() {
     };
     let words = ["backup", "create", target, "--rate", "15kB"];
     let (backup, ()) = tokio::join!(on(&original, &words), operator);
-    let error = backup.failed(3);
-    assert!(error.contains("was truncated or deleted"), "{error}");
-    assert_eq!(on(&original, &["backup", "create", target]).await.json()["records"], 400);
+    assert!(backup.stderr.contains("carts was truncated"), "{}", backup.stderr);
+    backup.ok();
+    let restored = start(1, 4).await;
+    assert_eq!(on(&restored, &["restore", target]).await.json()["records"], 7);
+    assert!(on(&restored, &["bucket", "list"]).await.ok().contains("carts"));
+    on(&original, &["backup", "create", target]).await.ok();
+    assert_eq!(on(&start(1, 4).await, &["restore", target]).await.json()["records"], 407);
 }
