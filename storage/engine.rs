@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::{io, iter, mem};
 
 use bytes::{Bytes, BytesMut};
@@ -39,6 +39,8 @@ pub(crate) struct Engine {
     pub(crate) throttle: CompactionThrottle,
     pub(crate) raised_limits: TableLimits,
     pub(crate) blobs: BlobUse,
+    /// The bytes of values that were removed since the last compaction of all records, or since the opening.
+    pub(crate) freed_bytes: AtomicU64,
     from_memory: ReadOptions,
     from_disk: ReadOptions,
     pub(crate) uncached: ReadOptions,
@@ -49,13 +51,6 @@ pub(crate) struct Engine {
     is_closing: AtomicBool,
     /// The directory lock is the last field, so that it is released after the database is closed.
     _lock: Lock,
-}
-
-/// The entry counts of the records' column family in tables and memtables, old versions included.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Entries {
-    pub(crate) all: u64,
-    pub(crate) removals: u64,
 }
 
 impl Engine {
@@ -98,6 +93,7 @@ impl Engine {
             db,
             blobs,
             throttle,
+            freed_bytes: AtomicU64::new(0),
             raised_limits: TableLimits::raised(resources.open_files_max.map(tuning::open_tables_max)),
             from_memory: tuning::from_memory(),
             from_disk: ReadOptions::default(),
@@ -288,7 +284,10 @@ impl Engine {
 impl Journal for Arc<Engine> {
     fn write<'a>(&self, batches: impl Iterator<Item = &'a Batch>) -> Result<(), StoreError> {
         let mut bulks = Vec::new();
-        let batches = batches.inspect(|batch| bulks.extend(&batch.bulk));
+        let batches = batches.inspect(|batch| {
+            bulks.extend(&batch.bulk);
+            self.freed_bytes.fetch_add(batch.freed_bytes, Ordering::Relaxed);
+        });
         let mut entries: Vec<&BatchEntry> = batches.flat_map(Batch::entries).collect();
         // Sort by key, so that each insert finds the previous insert's search path in the CPU cache. The sort is
         // stable, so the last change of a key still wins.

@@ -158,8 +158,8 @@ impl RocksStore {
         }
         let (staging, stage_tables) = Staging::new(Arc::clone(&engine), limits);
         threads.push(spawn("staging", stage_tables)?);
-        let ((open, closed), own) = (sync_channel(0), Arc::clone(&engine));
-        let reclaiming = spawn("reclaim", move || reclaim::run(&own, partitions, &closed))?;
+        let ((open, closed), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
+        let reclaiming = spawn("reclaim", move || reclaim::run(&own, &watch, partitions, &closed))?;
         let ((collects, ended), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
         let collecting = spawn("blob-gc", move || blob_gc::run(&own, &watch, &ended))?;
         let ((watches, ended), watch) = (sync_channel(0), Arc::clone(&disk));

@@ -6,26 +6,31 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, SystemTime};
 use std::{io, thread};
 
 use bytes::Bytes;
 use cartwheel::key::PartitionId;
-use cartwheel::store::{SliceId, StoredKey};
+use cartwheel::store::{DiskPressure, DiskUsage, SliceId, StoredKey};
 use rocksdb::properties::LIVE_SST_FILES_SIZE;
 
-use crate::engine::{Engine, Entries};
+use crate::disk_watch::DiskWatch;
+use crate::engine::Engine;
 use crate::ingestion::named;
+use crate::maintenance::Entries;
 
 /// The interval between samples of the removal count. Tombstone GC, while it has work, purges more often than this.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 
-/// A compaction is due when one in this many entries is a removal. This bounds the entries rewritten per removal.
-const ENTRIES_PER_REMOVAL: u64 = 8;
+/// A compaction is due when this part of the entries or of the bytes is garbage, which bounds the write amplification.
+const GARBAGE_PART: u64 = 8;
+const GARBAGE_PART_ON_A_LOW_DISK: u64 = 64;
 
-/// Compact after this many samples (one hour), even if deletes continue.
+/// Compact after this many samples, even if deletes continue: an hour, or a minute on a low disk.
 const COUNTS_MAX: u32 = 360;
+const COUNTS_MAX_ON_A_LOW_DISK: u32 = 6;
 
 /// A marker file that exists from the start of a compaction until the compaction has succeeded. It is empty unless the
 /// compaction has failed, or follows an unfinished one: a single crash may have had another cause.
@@ -36,12 +41,12 @@ const MARK: &str = "cartwheel.compacting";
 const BACKOFF: Duration = Duration::from_secs(24 * 3600);
 
 /// Compacts the store after each wave of removals, until the sender of `closed` is dropped.
-pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
+pub(crate) fn run(engine: &Engine, disk: &DiskWatch, partitions: u32, closed: &Receiver<()>) {
     let (mut slices, mut logged) = (0, String::new());
     let (mut waves, mark) = (Waves::default(), engine.path().join(MARK));
     while closed.recv_timeout(COUNT_EVERY) == Err(RecvTimeoutError::Timeout) {
-        let reclaimed =
-            reclaim(engine, &mut waves, &mark).and_then(|()| reclaim_dropped(engine, partitions, &mut slices, &mark));
+        let reclaimed = reclaim(engine, disk.usage(), &mut waves, &mark)
+            .and_then(|()| reclaim_dropped(engine, partitions, &mut slices, &mark));
         engine.throttle.set_reclaiming(slices > 0 && reclaimed.is_ok());
         if let Err(error) = reclaimed
             && std::mem::replace(&mut logged, error.to_string()) != logged
@@ -51,8 +56,11 @@ pub(crate) fn run(engine: &Engine, partitions: u32, closed: &Receiver<()>) {
     }
 }
 
-fn reclaim(engine: &Engine, waves: &mut Waves, mark: &Path) -> io::Result<()> {
-    if waves.has_ended(engine.count_entries().map_err(io::Error::other)?) {
+fn reclaim(engine: &Engine, disk: DiskUsage, waves: &mut Waves, mark: &Path) -> io::Result<()> {
+    let entries = engine.count_entries().map_err(io::Error::other)?;
+    let freed_bytes = engine.freed_bytes.load(Relaxed);
+    if waves.has_ended(Garbage { entries, freed_bytes, disk }) {
+        engine.freed_bytes.fetch_sub(freed_bytes, Relaxed);
         engine.throttle.set_reclaiming(true);
         attempt(mark, BACKOFF, || flushing(engine, || engine.compact()))
     } else {
@@ -115,33 +123,71 @@ pub(super) fn attempt(mark: &Path, backoff: Duration, compact: impl FnOnce() -> 
     if compact() { fs::remove_file(mark) } else { back_off().and(Err(postponed())) }
 }
 
-impl Entries {
-    pub(crate) fn has_many_removals(self) -> bool {
-        self.removals > 0 && self.removals * ENTRIES_PER_REMOVAL >= self.all
+/// One sample of what a compaction would reclaim.
+#[derive(Clone, Copy)]
+struct Garbage {
+    entries: Entries,
+    /// A few removals may free most of the bytes.
+    freed_bytes: u64,
+    disk: DiskUsage,
+}
+
+impl Garbage {
+    /// Whether the disk is low, and still has room for the files of a compaction.
+    fn is_urgent(self) -> bool {
+        self.disk.pressure() >= DiskPressure::Low && self.disk.free_bytes > 0
+    }
+
+    fn is_worth_a_compaction(self) -> bool {
+        let part = if self.is_urgent() { GARBAGE_PART_ON_A_LOW_DISK } else { GARBAGE_PART };
+        let is_much = |garbage: u64, all: u64| garbage > 0 && garbage.saturating_mul(part) >= all;
+        is_much(self.entries.removals, self.entries.all) || is_much(self.freed_bytes, self.disk.data_bytes)
+    }
+}
+
+/// The growth of a count from sample to sample.
+#[derive(Default)]
+struct Rate {
+    last: u64,
+    /// The highest growth since the last compaction.
+    peak: u64,
+}
+
+impl Rate {
+    /// Takes a sample. Deletes never stop entirely, so an eighth of the peak counts as their end.
+    fn has_fallen(&mut self, count: u64) -> bool {
+        let growth = count.saturating_sub(self.last);
+        self.last = count;
+        self.peak = self.peak.max(growth);
+        growth <= self.peak / 8
     }
 }
 
 /// Finds the end of a wave of removals.
 #[derive(Default)]
 struct Waves {
-    /// The removal count at the last sample.
-    removals: u64,
-    /// The highest number of new removals per sample since the last compaction.
-    peak: u64,
-    /// The number of consecutive samples with many removals.
+    removals: Rate,
+    freed_bytes: Rate,
+    /// The number of consecutive samples with much garbage.
     counts: u32,
+    /// Until the first compaction, the bytes that were freed before the opening are unknown.
+    has_compacted: bool,
 }
 
 impl Waves {
-    /// A wave of removals ends when its rate falls to an eighth of the peak, since deletes never stop entirely.
-    fn has_ended(&mut self, entries: Entries) -> bool {
-        let (removals, are_many) = (entries.removals, entries.has_many_removals());
-        let new = removals.saturating_sub(self.removals);
-        (self.removals, self.peak) = (removals, self.peak.max(new));
-        self.counts = if are_many { self.counts + 1 } else { 0 };
-        let has_ended = are_many && new <= self.peak / 8 || self.counts > COUNTS_MAX;
+    fn has_ended(&mut self, garbage: Garbage) -> bool {
+        let removals_have_fallen = self.removals.has_fallen(garbage.entries.removals);
+        let bytes_have_fallen = self.freed_bytes.has_fallen(garbage.freed_bytes);
+        let may_hide_bytes = garbage.is_urgent() && !self.has_compacted && garbage.entries.removals > 0;
+        if !garbage.is_worth_a_compaction() && !may_hide_bytes {
+            self.counts = 0;
+            return false;
+        }
+        self.counts += 1;
+        let counts_max = if garbage.is_urgent() { COUNTS_MAX_ON_A_LOW_DISK } else { COUNTS_MAX };
+        let has_ended = removals_have_fallen && bytes_have_fallen || self.counts > counts_max;
         if has_ended {
-            *self = Self::default();
+            *self = Self { has_compacted: true, ..Self::default() };
         }
         has_ended
     }
@@ -186,7 +232,23 @@ mod tests {
 
     fn first_end(all: u64, counts: &[u64]) -> Option<usize> {
         let (mut waves, mut counts) = (Waves::default(), counts.iter());
-        counts.position(|&removals| waves.has_ended(Entries { all, removals }))
+        counts.position(|&removals| {
+            waves.has_ended(Garbage { entries: Entries { all, removals }, freed_bytes: 0, disk: ROOMY })
+        })
+    }
+
+    const ROOMY: DiskUsage = DiskUsage { data_bytes: 6400, free_bytes: 10_000, reserve_bytes: 100 };
+
+    #[test]
+    fn few_removals_are_compacted_if_they_free_many_bytes_or_the_disk_is_low() {
+        let mut waves = Waves::default();
+        let mut compacts = |freed_bytes, free_bytes| {
+            let entries = Entries { all: 1000, removals: 1 };
+            (0..2).any(|_| waves.has_ended(Garbage { entries, freed_bytes, disk: DiskUsage { free_bytes, ..ROOMY } }))
+        };
+        assert!(compacts(0, 90), "the removal may be from before a restart");
+        assert!(!compacts(99, 90) && compacts(100, 90));
+        assert!(!compacts(799, 10_000) && compacts(800, 10_000));
     }
 
     #[test]
