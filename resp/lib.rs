@@ -19,6 +19,7 @@ mod server;
 mod session;
 mod shared;
 mod table;
+mod unsupported;
 
 pub use parser::Parser;
 pub use server::{ListenError, RespServer};

@@ -42,9 +42,6 @@ pub struct Gateway {
     ids: Arc<RequestIds>,
 }
 
-/// Each name is a series of a metric.
-const REFUSED_NAMES_MAX: usize = 64;
-
 /// Request ids that count up from a random number: the system's entropy is too slow for every write.
 struct RequestIds {
     entropy: Arc<dyn EntropySource>,
@@ -160,23 +157,17 @@ impl Gateway {
         self.services.shards.ring.read().bucket(&create.bucket.name).cloned().or_else(|_| Ok(Arc::new(created?.bucket)))
     }
 
-    /// Counts a Redis command that this node does not run, and logs each name once.
-    pub fn count_refused_command(&self, name: &str) {
-        let (mut counts, name) = (self.services.refused_commands.lock(), name.to_ascii_lowercase());
-        let is_plain =
-            name.len() <= 32 && name.bytes().all(|byte| byte.is_ascii_lowercase() || b"._:-".contains(&byte));
-        let command = if is_plain && (counts.len() < REFUSED_NAMES_MAX || counts.contains_key(&name)) {
-            name
-        } else {
-            "other".to_owned()
-        };
-        if !counts.contains_key(&command) {
+    /// Counts a Redis command that this node does not run, and logs each name once. Each name is a series of a metric that
+    /// all users read, so it must come from a table, and not from the client.
+    pub fn count_refused_command(&self, command: &str) {
+        let mut counts = self.services.refused_commands.lock();
+        if !counts.contains_key(command) {
             tracing::warn!(
                 command,
                 "a Redis command is unknown, or not supported with its arguments; later ones are only counted"
             );
         }
-        *counts.entry(command).or_default() += 1;
+        *counts.entry(command.to_owned()).or_default() += 1;
     }
 
     /// Begins an operation on a key. A timeout of zero is the node's default.

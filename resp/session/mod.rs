@@ -13,7 +13,7 @@ use bytes::Bytes;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, MEMORY_UNIT, REDIS_ARGUMENTS_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
-use cartwheel::redis::{Call, Effect, Failure, Reply, is, printable};
+use cartwheel::redis::{Call, Effect, Failure, Reply, is};
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
@@ -26,6 +26,7 @@ use crate::notifications::Subscriptions;
 use crate::output::Output;
 use crate::shared::Shared;
 use crate::table::{self, Handling};
+use crate::unsupported;
 
 /// Client libraries send a command again after five seconds of silence.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -146,7 +147,7 @@ impl<'a> Session<'a> {
         let (name, handling) = table::find(words).ok_or_else(|| {
             // A web page can make a browser send a request to this port, whose body would be inline commands.
             self.is_closing |= is(&words[0], "post") || is(&words[0], "host:");
-            self.count_refusal(&printable(&words[0]));
+            self.count_refusal(unsupported::label_of(&words[0]));
             table::unknown(words)
         })??;
         if !self.is_logged_in() && !matches!(name, "auth" | "hello" | "quit") {
