@@ -63,4 +63,6 @@ pub mod supervision;
 
 pub use admin::HostFacts;
 pub use cluster::{Members, reason_of_refusal};
-pub use server::{Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, Slot, Vitals};
+pub use server::{
+    Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, Slot, Vitals, refuse_protocol,
+};

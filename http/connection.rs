@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use cartwheel::admission::Protocol;
 use cartwheel_actors::runtime::Arriving;
 use cartwheel_actors::runtime::tls::Accepted;
-use cartwheel_actors::{ConnectionState, Slot};
+use cartwheel_actors::{ConnectionState, Slot, refuse_protocol};
 use futures::StreamExt;
 use http_body_util::{Either, StreamBody};
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::{sleep, timeout};
 
 use crate::body::Response;
@@ -59,6 +61,15 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
             }
             None => Accepted::plaintext(stream),
         };
+        // The reads of hyper are longer, and bypass this buffer.
+        let mut stream = BufReader::with_capacity(4096, stream);
+        // A client that is silent at first is left to hyper, and to the timeouts below.
+        if let Ok(first) = timeout(LINGER, stream.fill_buf()).await
+            && let Some(refusal) = Protocol::Http.refusal_of(first.ok()?)
+        {
+            refuse_protocol(&refusal, stream).await;
+            return None;
+        }
         let peer = Peer { address, security, has_left, login: Default::default() };
         let service = service_fn(|request| async {
             let now = shared.clock.now();

@@ -10,10 +10,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use cartwheel::admission::Protocol;
 use cartwheel::limits::{HALF_FRAME_TIMEOUT, SESSION_ANSWER_BYTES_MAX};
 use cartwheel_actors::runtime::tls::Accepted;
 use cartwheel_actors::runtime::{Arriving, Stream};
-use cartwheel_actors::{ConnectionState, Slot};
+use cartwheel_actors::{ConnectionState, Slot, refuse_protocol};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
@@ -84,6 +85,7 @@ impl Connection<'_> {
             }
         });
         let mut has_backlog = false;
+        let mut is_first = true;
         while !self.session.is_closing {
             let may_go_on = self.check_memory().await;
             // Only a connection that holds memory has to make progress.
@@ -94,6 +96,12 @@ impl Connection<'_> {
                 () = &mut ending => break,
                 is_open = poll_fn(|task| self.poll_io(task, may_go_on, has_backlog)) => if !is_open? { break },
                 () = stuck => return Err(io::ErrorKind::TimedOut.into()),
+            }
+            if std::mem::take(&mut is_first)
+                && let Some(refusal) = Protocol::Redis.refusal_of(&self.input)
+            {
+                refuse_protocol(&refusal, &mut self.stream).await;
+                break;
             }
             if may_go_on {
                 state.set_busy(self.session.is_logged_in(), shared.clock.now());

@@ -126,6 +126,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
+    /// The bytes that are not parsed yet.
+    pub fn buffered(&self) -> &[u8] {
+        &self.buffer
+    }
+
     /// Total bytes received.
     pub fn received(&self) -> u64 {
         self.received

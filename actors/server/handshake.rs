@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cartwheel::admission::{Admission, ConnectionLimits, HandshakeCheck, ListenerKind, admission, read_hello};
+use cartwheel::admission::{
+    Admission, ConnectionLimits, HandshakeCheck, ListenerKind, Protocol, admission, read_hello,
+};
 use cartwheel::gc::Greeting;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, CONNECTIONS_CLOSING_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::RequestError;
@@ -21,7 +23,7 @@ use super::accept::{Acceptor, ConnectionState};
 use super::client_session::serve_client;
 use super::drain::stopping;
 use super::peer_session::serve_peer;
-use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse, refuse_with};
+use super::refusals::{REPLACED_TIMEOUT, bad_frame, last_frame, refuse, refuse_protocol, refuse_with};
 use super::services::Services;
 use crate::frames::{FrameReader, ReadError, reply_frame, send};
 use crate::runtime::tls::{Accepted, Security};
@@ -97,6 +99,9 @@ async fn serve(
         handshake = handshake => handshake,
     };
     match handshake {
+        Ok(Handshake::Refused(reader, _)) if let Some(refusal) = Protocol::Native.refusal_of(reader.buffered()) => {
+            refuse_protocol(&refusal, write).await;
+        }
         Ok(handshake) => handshake.proceed(services, write, state).await,
         Err(_) => {
             let cause = format!("no handshake within {HANDSHAKE_TIMEOUT:?}");

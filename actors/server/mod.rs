@@ -24,3 +24,4 @@ pub use key_call::{KeyCall, KeyError};
 pub use services::Services;
 
 pub(crate) use drain::stopping;
+pub use refusals::refuse_protocol;

@@ -10,7 +10,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
 use cartwheel::message::hello::Hello;
 use cartwheel::message::{Kind, Message};
-use tokio::io::{ReadHalf, WriteHalf};
+use tokio::io::{AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 
 use super::services::Services;
 use crate::frames::{FrameReader, Outbox, ReadError, reply_frame, write_out};
@@ -22,6 +22,16 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The timeout for the last frame of an evicted connection.
 pub const REPLACED_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Sends the refusal of [`Protocol::refusal_of`](cartwheel::admission::Protocol::refusal_of), and closes the connection.
+pub async fn refuse_protocol(refusal: &[u8], mut write: impl AsyncWrite + Unpin) {
+    let leaving = async {
+        write.write_all(refusal).await?;
+        write.shutdown().await
+    };
+    // The connection ends whether or not the client reads the refusal.
+    let _ = tokio::time::timeout(REFUSAL_TIMEOUT, leaving).await;
+}
 
 /// The error for malformed frames.
 pub fn bad_frame(error: &ReadError) -> RequestError {

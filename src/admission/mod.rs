@@ -4,6 +4,7 @@
 mod connections;
 mod file_budget;
 mod handshake;
+mod wrong_port;
 
 pub use connections::ClientAddress;
 pub use connections::{Activity, Admitted, Connection, ConnectionId, ConnectionLimits, Connections};
@@ -11,3 +12,4 @@ pub use connections::{Notices, Summary};
 pub use file_budget::{FileBudget, FileNeeds, TooFewFiles};
 pub use handshake::{Admission, admission};
 pub use handshake::{HandshakeCheck, ListenerKind, is_shut_out, read_hello};
+pub use wrong_port::Protocol;
