@@ -18,8 +18,9 @@ use super::local_records::LocalRecords;
 
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A step deletes this many times as many records as the throttle allows deliveries: it needs no other node.
-const RECORDS_PER_DELIVERY: usize = 4;
+/// The records of a step, which share its syncs. Clients set the rate of expiry, so the throttle only spaces the steps.
+/// More records would exceed the loads of a shard, and the refused ones would wait for a retry.
+const RECORDS_PER_STEP: usize = 256;
 
 pub async fn expire(node: Arc<NodeContext>) {
     let mut scan = ExpiryScan::default();
@@ -72,7 +73,7 @@ impl ExpiryPass<'_> {
         let Ok(permit) = self.node.scheduler.admit(JobKind::Gc).await else {
             return Ok(None);
         };
-        let entries = self.read(range, RECORDS_PER_DELIVERY * usize::from(permit.grant.size)).await?;
+        let entries = self.read(range, RECORDS_PER_STEP).await?;
         let (records, now) = (LocalRecords(self.node), self.now);
         let (mut actions, mut registers) = (Vec::new(), Vec::new());
         for (entry, (due, key)) in entries.iter().filter_map(|entry| Some((entry, index::parse_expiry_entry(entry)?))) {
@@ -82,8 +83,12 @@ impl ExpiryPass<'_> {
             }
             actions.push((target, Action::Expire { due, now }));
         }
-        let touches = registers.iter().map(|(_, target)| records.touch(target));
-        self.has_proposers = self.has_proposers && tokio::time::timeout(PASS_INTERVAL, join_all(touches)).await.is_ok();
+        if self.has_proposers {
+            let touches =
+                registers.iter().map(|(_, target)| tokio::time::timeout(PASS_INTERVAL, records.touch(target)));
+            let late = join_all(touches).await.into_iter().filter(Result::is_err).count();
+            self.has_proposers = late <= registers.len() / 2;
+        }
         let delivered = records.execute(actions).await;
         permit.finish(StepReport {
             outcome: Delivered { tried: delivered, delivered },
