@@ -338,6 +338,8 @@ planted_bugs! {
     EndLeasesByTheClusterTime,
     /// A proposer starts a lease by its own clock alone, which may have stood still.
     StartLeasesByOneClock,
+    /// A quota refuses a write that keeps the size of its record, such as the renewal of a lock.
+    RefuseRenewalsOverQuota,
     /// The health verdicts count `local` and `each` as a majority of all owners.
     JudgeWithoutZones,
     /// A shard coordinates a key that a truncation has just moved to another shard.

@@ -38,6 +38,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::CountReplacedValues, Only(&[Files, Fault(CrashOne)])),
     (PlantedBug::KeepTheShardAfterTruncation, In(cases::truncations::beside_requests)),
     (PlantedBug::JudgeWithoutZones, Only(&[Files, Zones, Recovery, Verdicts])),
+    (PlantedBug::RefuseRenewalsOverQuota, In(cases::full_disks::over_a_quota)),
     (PlantedBug::EndLeasesByTheClusterTime, In(cases::leases::across_a_step_of_the_cluster_time)),
     (PlantedBug::TransferFromOneOwner, In(cases::bulk_transfers::from_diverged_owners)),
     (PlantedBug::TrustTheFirstLog, Only(&[Feeds, Fault(Wipe)])),
