@@ -1,5 +1,6 @@
 """Blocking and asyncio client for the Cartwheel key-value store."""
 
+from ._core.mirror import Mirror
 from .async_client import AsyncBucket, AsyncClient
 from .async_data_types import AsyncCounter, AsyncSet
 from .async_lock import AsyncLock
@@ -57,6 +58,7 @@ from .options import (
     DeleteOptions,
     Duration,
     ExpiringOptions,
+    MirrorOptions,
     PutOptions,
     Quorum,
     ReadOptions,
@@ -122,6 +124,8 @@ __all__ = [
     "LeaseLost",
     "Lock",
     "LockHeld",
+    "Mirror",
+    "MirrorOptions",
     "NoFeed",
     "NotAllowed",
     "NotAnInteger",

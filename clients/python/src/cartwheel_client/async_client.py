@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
 from ._core import buckets, update
 from ._core.feed import Feed
+from ._core.mirror import Mirror
 from ._core.operations import Operations
 from ._io.asynchronous import Transport
 from .async_data_types import AsyncDataTypes
 from .codec import BYTES, Codec
+from .mirror import in_task
 from .options import (
     BucketOptions,
     DeleteOptions,
     Duration,
     ExpiringOptions,
+    MirrorOptions,
     PutOptions,
     ReadOptions,
     ReadWriteOptions,
@@ -203,6 +207,17 @@ class AsyncBucket(AsyncDataTypes[T]):
         After `StaleCursor`, discard what the events have built, and watch again without a cursor.
         """
         return _Watch(self._transport, Feed(self._operations, options))
+
+    def mirror(
+        self, *, resolve: Callable[[list[T]], T] | None = None, **options: Unpack[MirrorOptions]
+    ) -> AbstractAsyncContextManager[Mirror[T]]:
+        """A dictionary of the keys, which a task keeps current for one `async with` block.
+
+        The block begins when all keys are loaded. `resolve` merges two or more siblings; without
+        it, the read of a key with siblings raises `Conflict`.
+        If the watch fails, reads raise its error until the mirror has caught up again.
+        """
+        return in_task(self._transport, Mirror(self._operations, resolve, options))
 
 
 class _Watch(AsyncIterator[Changes[T]]):

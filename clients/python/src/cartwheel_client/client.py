@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
 from ._core import buckets, update
 from ._core.feed import Feed
+from ._core.mirror import Mirror
 from ._core.operations import Operations
 from ._io.blocking import Transport
 from .codec import BYTES, Codec
 from .data_types import DataTypes
+from .mirror import in_thread
 from .options import (
     BucketOptions,
     DeleteOptions,
     Duration,
     ExpiringOptions,
+    MirrorOptions,
     PutOptions,
     ReadOptions,
     ReadWriteOptions,
@@ -193,6 +197,17 @@ class Bucket(DataTypes[T]):
         After `StaleCursor`, discard what the events have built, and watch again without a cursor.
         """
         return _Watch(self._transport, Feed(self._operations, options))
+
+    def mirror(
+        self, *, resolve: Callable[[list[T]], T] | None = None, **options: Unpack[MirrorOptions]
+    ) -> AbstractContextManager[Mirror[T]]:
+        """A dictionary of the keys, which a thread keeps current for one `with` block.
+
+        The block begins when all keys are loaded. `resolve` merges two or more siblings; without
+        it, the read of a key with siblings raises `Conflict`.
+        If the watch fails, reads raise its error until the mirror has caught up again.
+        """
+        return in_thread(self._transport, Mirror(self._operations, resolve, options))
 
 
 class _Watch(Iterator[Changes[T]]):

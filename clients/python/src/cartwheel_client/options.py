@@ -119,6 +119,18 @@ class WatchOptions(TypedDict, total=False):
     """How long the watch retries while no node can serve it: a minute by default."""
 
 
+class MirrorOptions(TypedDict, total=False):
+    """Options of `mirror`, with the meanings of `WatchOptions`."""
+
+    prefix: str | bytes
+    key: str | bytes
+    share: tuple[int, int] | None
+    limit: int
+    heartbeat: Duration
+    outage_max: Duration
+    """How long reads return the last copy while no node can serve the feed: a minute by default."""
+
+
 class UpdateOptions(ReadOptions, ExpiringOptions, total=False):
     """Options of `update` and `replace`, which read and write."""
 

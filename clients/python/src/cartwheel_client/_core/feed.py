@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 _HEARTBEAT, _HEARTBEAT_MAX = 5.0, 50.0
 _OUTAGE_MAX = 60.0
-_RETRY_PAUSE = 0.25
+RETRY_PAUSE = 0.25
 
 
 class Feed(Generic[T]):
@@ -29,19 +29,23 @@ class Feed(Generic[T]):
         self._bucket = bucket
         self._cursor = as_bytes("a cursor", options.get("cursor", b""))
         self._fields = (_keys(options), bool(options.get("from_now")), options.get("limit", 0))
-        self._heartbeat = durations.seconds("heartbeat", options.get("heartbeat", _HEARTBEAT))
-        self._outage_max = durations.seconds("outage_max", options.get("outage_max", _OUTAGE_MAX))
+        heartbeat = durations.seconds("heartbeat", options.get("heartbeat", _HEARTBEAT))
+        self.heartbeat = min(heartbeat, _HEARTBEAT_MAX)
+        self.outage_max = durations.seconds("outage_max", options.get("outage_max", _OUTAGE_MAX))
+
+    def start_over(self) -> None:
+        self._cursor = b""
 
     def next(self) -> Steps[Changes[T]]:
         end = math.inf
         while True:
             try:
-                return (yield from self.poll(min(self._heartbeat, _HEARTBEAT_MAX)))
+                return (yield from self.poll(self.heartbeat))
             except Unavailable:
-                end = min(end, time.monotonic() + self._outage_max)
+                end = min(end, time.monotonic() + self.outage_max)
                 if time.monotonic() >= end:
                     raise
-            yield Sleep(_RETRY_PAUSE)
+            yield Sleep(RETRY_PAUSE)
 
     def poll(self, wait: float, deadline: float = math.inf) -> Steps[Changes[T]]:
         steps = self._bucket.watch((self._cursor, *self._fields), wait, deadline)
