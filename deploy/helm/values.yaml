@@ -10,27 +10,39 @@ cluster:
   # Required: cluster.id of the files that `cartwheel cluster init` has written.
   id: ""
   # The ids of the founding members. This list never changes, even when a founder leaves.
+  # A sole founder must be the only entry of `nodes` at the installation.
   founders: [1, 2, 3]
 
 # The nodes that run. Node N has the Secret RELEASE-N.
 # `zone` pins a node to the machines with that value of zoneLabel: give all nodes a zone, or none.
+# `extraArgs` has flags for one node, as in { id: 2, extraArgs: [--accept-lost-writes] }.
 nodes:
   - { id: 1, zone: "" }
   - { id: 2, zone: "" }
   - { id: 3, zone: "" }
 zoneLabel: topology.kubernetes.io/zone
 tolerations: []
+# required: each node needs its own machine. preferred: nodes may share a machine, and then fail together.
+antiAffinity: required
+
+# Further flags of `cartwheel serve`, for all nodes.
+extraArgs: []
+# Further variables of the nodes, in the form of a container's `env`.
+extraEnv: []
+# An existing ServiceAccount for the nodes. Empty: the namespace's default. No pod mounts a token of the Kubernetes API.
+serviceAccountName: ""
 
 # Further settings of config/default.toml, by section, as in { repair: { slow_request_ms: 50 } }.
 settings: {}
 
-# A node has one shard for each requested core, and sizes its caches by the memory limit.
+# A node has one shard for each requested core unless settings.node.shards is set, and sizes its caches by the memory limit.
 # A CPU limit would add pauses to requests.
 resources:
   requests: { cpu: "2", memory: 4Gi }
   limits: { memory: 4Gi }
 
 storage:
+  # The size can grow if the class has allowVolumeExpansion, and can never shrink.
   size: 50Gi
   # Empty: the default class.
   className: ""
@@ -67,5 +79,19 @@ backup:
   # For a directory: an existing PersistentVolumeClaim, which is mounted at /backups.
   claim: ""
   keep: 7
+  extraEnv: []
+  # For S3 with a web identity.
+  serviceAccountName: ""
   resources:
     requests: { cpu: 500m, memory: 512Mi }
+
+# A pod for the command line. Needs the Secret RELEASE-cli: whoever may exec in the pod acts as that Secret's user.
+cli:
+  enabled: false
+  # These four values are as under `backup`, and give a restore access to the backups.
+  envSecret: ""
+  claim: ""
+  extraEnv: []
+  serviceAccountName: ""
+  resources:
+    requests: { cpu: 10m, memory: 64Mi }

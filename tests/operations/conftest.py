@@ -46,4 +46,4 @@ def pytest_collection_modifyitems(items):
         if "cluster" in item.fixturenames:
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
     # The longest tests start first.
-    items.sort(key=lambda item: item.path.stem not in ("test_members", "test_proxies"))
+    items.sort(key=lambda item: item.path.stem not in ("test_helm_pods", "test_members", "test_proxies"))

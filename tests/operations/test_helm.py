@@ -1,20 +1,21 @@
 """The chart of deploy/helm, rendered by Helm, and checked without Kubernetes."""
 
 import json
+import re
 import shutil
-import subprocess
 
 import kubernetes_validate
 import pytest
 import yaml
 
-from documents import ROOT
+from chart import KUBERNETES, LEAST, helm, needs_helm, pod_of, render, run
+from documents import ROOT, read
 from machines import PROGRAM
 
-pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
+pytestmark = needs_helm
 
-KUBERNETES = "1.34"
-LEAST = {"cluster": {"id": "ab" * 16}}
+VARIABLE = {"name": "TZ", "value": "UTC"}
+POD = {"extraEnv": [VARIABLE], "serviceAccountName": "shop"}
 MOST = LEAST | {
     "nodes": [{"id": node, "zone": f"zone-{node}"} for node in (1, 3, 4)],
     "settings": {"repair": {"hint_bytes_max": 1 << 31}, "listen": {"drain_ms": 9000}, "memory": {"budget": "60%"}},
@@ -22,25 +23,12 @@ MOST = LEAST | {
     "redis": {"enabled": True},
     "networkPolicy": {"clients": []},
     "podMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
-    "backup": {"enabled": True, "target": "/backups/shop", "claim": "backups", "envSecret": "s3"},
+    "backup": {"enabled": True, "target": "/backups/shop", "claim": "backups", "envSecret": "s3", **POD},
+    "cli": {"enabled": True, "claim": "backups", "envSecret": "s3", **POD},
+    "antiAffinity": "preferred",
+    **POD,
 }
 each_values = pytest.mark.parametrize("values", [LEAST, MOST], ids=["least", "most"])
-
-
-def run(*command, **options):
-    done = subprocess.run(command, capture_output=True, text=True, **options)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
-def helm(values, *words):
-    flags = ["--namespace=db", f"--kube-version={KUBERNETES}.0", "--values=-"]
-    return run("helm", *words, ROOT / "deploy/helm", *flags, input=json.dumps(values))
-
-
-def render(values, kind=None):
-    objects = yaml.safe_load_all(helm(values, "template", "cartwheel"))
-    return [each for each in objects if kind in (None, each["kind"])]
 
 
 @each_values
@@ -60,7 +48,7 @@ def test_each_pod_has_a_valid_configuration_and_only_its_own_key(values, tmp_pat
     assert len(nodes) == 3
     for node in nodes:
         name = node["metadata"]["name"]
-        [volume] = node["spec"]["template"]["spec"]["volumes"]
+        volume = pod_of(node)["spec"]["volumes"][0]
         config, secret = volume["projected"]["sources"]
         assert secret["secret"]["name"] == name
         (mount := tmp_path / name).mkdir()
@@ -81,14 +69,79 @@ def test_an_empty_list_of_clients_does_not_admit_everyone():
     assert all(rule["from"] for rule in policy["spec"]["ingress"])
 
 
+def test_flags_reach_all_nodes_or_one_node():
+    nodes = [{"id": 1}, {"id": 2, "extraArgs": ["--accept-lost-writes"]}]
+    workloads = render(LEAST | {"nodes": nodes, "extraArgs": ["--log", "text"]}, "StatefulSet")
+    first, second = (pod_of(each)["spec"]["containers"][0]["args"] for each in workloads)
+    assert first[2:] == ["--log", "text"]
+    assert second == [*first, "--accept-lost-writes"]
+
+
+def test_each_pod_takes_variables_and_a_service_account():
+    for each in render(MOST):
+        if each["kind"] in ("StatefulSet", "Deployment", "CronJob"):
+            pod = pod_of(each)["spec"]
+            assert pod["serviceAccountName"] == "shop"
+            assert VARIABLE in pod["containers"][0]["env"]
+
+
+def test_no_variable_overrides_the_setting_of_the_shards():
+    assert "NODE__SHARDS" not in helm(LEAST | {"settings": {"node": {"shards": 1}}}, "template")
+
+
+def test_nodes_share_a_machine_only_on_request():
+    for values, rule in ((LEAST, "required"), (MOST, "preferred")):
+        affinity = pod_of(render(values, "StatefulSet")[0])["spec"]["affinity"]
+        assert list(affinity["podAntiAffinity"]) == [f"{rule}DuringSchedulingIgnoredDuringExecution"]
+
+
+def test_a_larger_disk_changes_only_the_claims_which_helm_never_deletes():
+    before = render(LEAST)
+    changed = [each for each in render(LEAST | {"storage": {"size": "80Gi"}}) if each not in before]
+    assert [each["kind"] for each in changed] == ["PersistentVolumeClaim"] * 3
+    for claim in changed:
+        assert claim["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
+
+
+def test_the_command_line_reaches_nodes_that_are_not_ready():
+    objects = {(each["kind"], each["metadata"]["name"]): each for each in render(MOST)}
+    cli, service = pod_of(objects["Deployment", "cartwheel-cli"]), objects["Service", "cartwheel"]["spec"]
+    assert cli["spec"]["containers"][0]["env"][0]["value"].startswith("cartwheel-1-0.cartwheel.db.svc:7400,")
+    assert service["publishNotReadyAddresses"]
+    labels = cli["metadata"]["labels"]
+    assert not service["selector"].items() <= labels.items()
+    rules = objects["NetworkPolicy", "cartwheel"]["spec"]["ingress"]
+    [rule] = [rule for rule in rules if rule["from"] == [{"podSelector": {"matchLabels": labels}}]]
+    assert {"port": 7400} in rule["ports"]
+
+
+def test_unready_pods_can_be_evicted():
+    [budget] = render(LEAST, "PodDisruptionBudget")
+    assert budget["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow"
+
+
+def test_a_sole_founder_beside_other_nodes_never_founds_a_second_cluster():
+    assert "--bootstrap" not in json.dumps(render({"cluster": LEAST["cluster"] | {"founders": [1]}}))
+
+
+def test_the_schema_has_each_section_of_the_settings():
+    sections = json.loads(read("deploy/helm/values.schema.json"))["properties"]["settings"]["properties"]
+    assert set(sections) == set(re.findall(r"^\[(\w+)\]", read("config/default.toml"), re.M))
+
+
 @pytest.mark.parametrize(
     ("values", "error"),
     [
         ({}, "cluster.id is empty"),
         (LEAST | {"nodes": [{"id": 1, "zone": "a"}, {"id": 2}]}, "only some nodes have a zone"),
         (LEAST | {"backup": {"enabled": True, "target": "/backups/shop"}}, "with backup.claim"),
+        (LEAST | {"replicas": 5}, "replicas"),
+        (LEAST | {"storage": {"classname": "ssd"}}, "classname"),
+        (LEAST | {"storage": {"size": "50GB"}}, "storage.size"),
+        (LEAST | {"redis": {"enabled": "false"}}, "redis.enabled"),
+        (LEAST | {"settings": {"repairs": {"interval_ms": 1000}}}, "repairs"),
     ],
 )
-def test_the_chart_refuses_incomplete_values(values, error):
+def test_the_chart_refuses_incomplete_or_mistyped_values(values, error):
     with pytest.raises(AssertionError, match=error):
         render(values)

@@ -1,4 +1,4 @@
-{{/* The labels of the nodes. Backup pods have another name, so that no Service or budget counts them. */}}
+{{/* The labels of the nodes. The other pods have other names, so that no Service or budget counts them. */}}
 {{- define "cartwheel.labels" -}}
 app.kubernetes.io/name: cartwheel
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -6,6 +6,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{- define "cartwheel.backupLabels" -}}
 app.kubernetes.io/name: cartwheel-backup
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "cartwheel.cliLabels" -}}
+app.kubernetes.io/name: cartwheel-cli
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 

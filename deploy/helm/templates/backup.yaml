@@ -4,6 +4,9 @@ env:
   - { name: CARTWHEEL_ENDPOINTS, value: "{{ include "cartwheel.endpoints" . }}" }
   - { name: CARTWHEEL_TLS, value: /etc/cartwheel }
   - { name: CARTWHEEL_BACKUP_KEY_FILE, value: /etc/cartwheel/backup.key }
+  {{- range .Values.backup.extraEnv }}
+  - {{ toJson . }}
+  {{- end }}
 {{- with .Values.backup.envSecret }}
 envFrom:
   - secretRef: { name: {{ quote . }} }
@@ -36,6 +39,9 @@ spec:
           labels: {{- include "cartwheel.backupLabels" . | nindent 12 }}
         spec:
           {{- include "cartwheel.pod" . | nindent 10 }}
+          {{- with $backup.serviceAccountName }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
           # A failed prune is repeated alone, so retries add no backups that would displace older ones.
           restartPolicy: OnFailure
           initContainers:

@@ -10,7 +10,9 @@ data:
     node.id = {{ .id }}
     node.client = "{{ $host }}:7400"
     node.bridge = "{{ $host }}:7401"
+    {{- if gt (len $.Values.nodes) 1 }}
     node.seed = "{{ include "cartwheel.endpoints" $ }}"
+    {{- end }}
     node.zone = {{ .zone | default "" | quote }}
     node.data_dir = "/var/lib/cartwheel/node-{{ .id }}"
     listen.client = "0.0.0.0:7400"

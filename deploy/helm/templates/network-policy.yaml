@@ -20,6 +20,12 @@ spec:
             matchLabels: {{- include "cartwheel.backupLabels" . | nindent 14 }}
       ports: [{ port: 7400 }]
     {{- end }}
+    {{- if .Values.cli.enabled }}
+    - from:
+        - podSelector:
+            matchLabels: {{- include "cartwheel.cliLabels" . | nindent 14 }}
+      ports: [{ port: 7400 }, { port: 7402 }]
+    {{- end }}
     {{- with .Values.networkPolicy.clients }}
     - from: {{ toJson . }}
       ports: [{ port: 7400 }, { port: 7402 }{{ if $.Values.redis.enabled }}, { port: 7403 }{{ end }}]

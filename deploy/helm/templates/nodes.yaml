@@ -6,6 +6,8 @@ metadata:
 spec:
   # With n = 3, any two nodes may own the same partition.
   minAvailable: {{ sub (len .Values.nodes) 1 }}
+  # Otherwise two unready pods, such as decommissioned nodes, could never be evicted.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "cartwheel.labels" . | nindent 6 }}
 {{- range .Values.nodes }}
@@ -34,6 +36,9 @@ spec:
         cartwheel-node: {{ quote .id }}
     spec:
       {{- include "cartwheel.pod" $ | nindent 6 }}
+      {{- with $.Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       # There is no preStop hook: a stopped pod stays a member, and returns with its volume.
       terminationGracePeriodSeconds: 120
       {{- with .zone }}
@@ -42,20 +47,52 @@ spec:
       {{- end }}
       affinity:
         podAntiAffinity:
+          {{- if eq $.Values.antiAffinity "required" }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {{- include "cartwheel.labels" $ | nindent 18 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "cartwheel.labels" $ | nindent 20 }}
+          {{- end }}
       containers:
         - name: cartwheel
           {{- include "cartwheel.container" $ | nindent 10 }}
-          args: [serve, --config, /etc/cartwheel/cartwheel.toml, --log, json]
+          {{- if and (eq (len $.Values.nodes) 1) (eq (join "," $.Values.cluster.founders) (toString .id)) }}
+          # A sole founder needs --bootstrap at its first start, and refuses the flag later.
+          # Beside other nodes it never gets the flag, so a lost volume founds no second cluster (decision 73).
+          command:
+            - sh
+            - -c
+            - if [ -e /var/lib/cartwheel/node-{{ .id }} ]; then exec cartwheel "$@"; else exec cartwheel "$@" --bootstrap; fi
+            - cartwheel
+          {{- end }}
+          {{- $extraArgs := concat $.Values.extraArgs (.extraArgs | default list) }}
+          args:
+            - serve
+            - --config=/etc/cartwheel/cartwheel.toml
+            {{- if not (regexMatch "(^| )--log[ =]" (join " " $extraArgs)) }}
+            - --log=json
+            {{- end }}
+            {{- range $extraArgs }}
+            - {{ quote . }}
+            {{- end }}
           env:
+            {{- if not (dig "node" "shards" 0 $.Values.settings) }}
             # Without a CPU limit, the default would be one shard for each core of the machine.
             - name: CARTWHEEL_NODE__SHARDS
               valueFrom:
                 resourceFieldRef:
                   resource: requests.cpu
+            {{- end }}
+            {{- range $.Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - { name: client, containerPort: 7400 }
             - { name: bridge, containerPort: 7401 }
@@ -66,18 +103,21 @@ spec:
           # Ten minutes to replay the log.
           startupProbe:
             httpGet: { path: /health/live, port: https, scheme: HTTPS }
-            periodSeconds: 5
+            periodSeconds: 1
             timeoutSeconds: 3
-            failureThreshold: 120
+            failureThreshold: 600
           livenessProbe:
             httpGet: { path: /health/live, port: https, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A decommissioned node exits while its pod stays, so only this probe takes the pod out of the Service.
+          # The probe must fail well within listen.drain_ms, which is five seconds.
           readinessProbe:
             httpGet: { path: /health/ready, port: https, scheme: HTTPS }
-            periodSeconds: 5
+            periodSeconds: 1
             timeoutSeconds: 3
+            failureThreshold: 2
           resources: {{ toJson $.Values.resources }}
           volumeMounts:
             # No subPath: a file that is mounted by subPath never gets a renewed certificate.
@@ -99,15 +139,25 @@ spec:
                     {{- range list "ca.crt" "node.crt" "node.key" "cluster.secret" }}
                     - { key: {{ . }}, path: {{ . }} }
                     {{- end }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with $.Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ $.Values.storage.size }}
+        - name: data
+          persistentVolumeClaim: { claimName: data-{{ $.Release.Name }}-{{ .id }}-0 }
+---
+# Kubernetes refuses a new size in the volumeClaimTemplates of a StatefulSet, but not in a claim.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-{{ $.Release.Name }}-{{ .id }}-0
+  labels: {{- include "cartwheel.labels" $ | nindent 4 }}
+  # The data outlives the release, and the node's entry in `nodes`.
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+spec:
+  accessModes: [ReadWriteOnce]
+  {{- with $.Values.storage.className }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+  resources:
+    requests:
+      storage: {{ quote $.Values.storage.size }}
 {{- end }}

@@ -6,7 +6,7 @@ metadata:
 spec:
   # Native clients and peers reach each node by its own name.
   clusterIP: None
-  # Nodes must find each other before they are ready.
+  # Nodes must find each other before they are ready, and operators must reach a cluster that is not ready.
   publishNotReadyAddresses: true
   selector: {{- include "cartwheel.labels" . | nindent 4 }}
   ports:
