@@ -117,9 +117,9 @@ mod tests {
     use crate::ring::Ring;
     use crate::version::LogId;
 
-    /// The proof of a cursor with the `witnesses` of some nodes, among the members 1 to 3. The members that are `up`
+    /// Asks about a cursor with the `witnesses` of some nodes, among the members 1 to 3. The members that are `up`
     /// know the witnesses of the nodes in `known`, and earlier ends of the other logs.
-    fn proof(witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {
+    fn ask<T>(witnesses: &[u64], up: &[u64], known: &[u64], question: fn(Excerpts<'_>, Cursor) -> T) -> T {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let bucket = Bucket { feed_retention_ms: 60_000, ..Bucket::default_bucket(3) };
         let ring = Arc::new(Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [bucket.clone()]));
@@ -143,11 +143,24 @@ mod tests {
             known: ends,
         };
         let of = up.iter().map(|node| (NodeId(*node), Excerpt { reply: reply.clone(), entries: Vec::new() })).collect();
-        match (Excerpts { scope: &scope, of, now: 20, grace: 0 }).prove(&cursor) {
+        question(Excerpts { scope: &scope, of, now: 20, grace: 0 }, cursor)
+    }
+
+    fn proof(witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {
+        match ask(witnesses, up, known, |excerpts, cursor| excerpts.prove(&cursor)) {
             Ok(()) => "valid",
             Err(RequestError::StaleCursor { .. }) => "stale",
             Err(_) => "undecided",
         }
+    }
+
+    #[test]
+    fn a_cursor_keeps_the_witness_of_a_member_that_has_not_replied() {
+        let kept = ask(&[1, 2, 3, 4], &[1, 2], &[], |excerpts, mut cursor| {
+            excerpts.witness(&mut cursor);
+            Vec::from_iter(cursor.witnesses.into_keys())
+        });
+        assert_eq!(kept, [NodeId(3)]);
     }
 
     #[test]

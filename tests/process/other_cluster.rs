@@ -4,7 +4,7 @@ use cartwheel_client::{Client, ClusterId, RequestError};
 
 use crate::cluster::Cluster;
 use crate::command::run;
-use crate::secure::eventually;
+use crate::secure::{PASSWORD, Secure, eventually};
 
 /// Starts the only node of a new cluster at this client address.
 async fn stranger_at(endpoint: &str) -> (Cluster, ClusterId) {
@@ -46,4 +46,13 @@ async fn clients_and_commands_take_a_node_of_another_cluster_for_a_member_that_i
     assert!(put(&taken).await.failed(3).contains(&refusal.to_string()));
     put(&endpoints).await.ok();
     assert_eq!(run(&["list", "default", "--endpoint", &taken]).await.ok(), "");
+}
+
+/// A refused login would end the user's locks and watches.
+#[tokio::test]
+async fn the_user_of_another_cluster_is_told_of_the_wrong_cluster_without_its_id() {
+    let secure = Secure::start().await;
+    let error = secure.builder(1).login("stranger", PASSWORD).cluster(ClusterId(7)).build().await.unwrap_err();
+    let refusal = RequestError::WrongCluster { wanted: ClusterId(7).to_string(), found: "(hidden)".to_owned() };
+    assert_eq!(error.refusal(), Some(&refusal), "{error}");
 }
