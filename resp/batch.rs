@@ -67,6 +67,11 @@ impl Group {
     }
 }
 
+/// Whether a call keeps the key's old value in memory until its reply.
+pub fn holds_value(call: &Call) -> bool {
+    matches!(call.effect(), Effect::Read | Effect::Update)
+}
+
 /// Whether some of the calls write, and not all have one key.
 pub fn write_several_keys(calls: &[(Bytes, Call)]) -> bool {
     calls.iter().any(|(key, _)| *key != calls[0].0) && calls.iter().any(|(_, call)| call.effect() != Effect::Read)

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::cluster::{RedisDatabase, first_database};
 use cartwheel::coordination::KeyRequest;
-use cartwheel::limits::{REDIS_REPLY_LEN_MAX, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
+use cartwheel::limits::{MEMORY_UNIT, REDIS_REPLY_LEN_MAX, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::{ClientReply, Expiry, Get, Got, Operation, Put, QuorumOptions, RequestError};
 use cartwheel::message::{Access, Message, decode};
 use cartwheel::redis::{Call, Effect, Environment, Failure, Key, Reply};
@@ -18,7 +18,7 @@ use cartwheel_actors::{Caller, Gateway};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::batch::Group;
+use crate::batch::{Group, holds_value};
 use crate::errors;
 use crate::output::SHARED_LEN;
 
@@ -108,22 +108,23 @@ impl<'a> Database<'a> {
         let mut bytes = 0;
         let mut waiting = VecDeque::from(Group::of(calls));
         while !waiting.is_empty() {
-            let (count, refusal) = match self.next_piece(&waiting, bytes) {
-                Ok(count) => (count, None),
-                Err(failure) => (waiting.len(), Some(failure)),
+            let (count, reserved) = match self.next_piece(&waiting, bytes).await {
+                Ok(piece) => piece,
+                Err(failure) => {
+                    for (index, _) in waiting.iter().flat_map(|group| &group.calls) {
+                        replies[*index] = Reply::Error(failure.clone());
+                    }
+                    if let Some(watched) = &mut watched {
+                        watched.is_touched |= watched.version.is_none();
+                    }
+                    break;
+                }
             };
             let mut groups: Vec<_> = waiting.drain(..count).collect();
-            if let Some(failure) = refusal {
-                for (index, _) in groups.iter().flat_map(|group| &group.calls) {
-                    replies[*index] = Reply::Error(failure.clone());
-                }
-                if let Some(watched) = &mut watched {
-                    watched.is_touched |= watched.version.is_none();
-                }
-                break;
-            }
             waiting.extend(groups.iter_mut().filter_map(Group::split_off_later));
-            let outcomes = self.run_groups(&groups, guard).await;
+            let piece = reserved.map(|reserved| Self { held: Arc::new(reserved), ..self.clone() });
+            let outcomes = piece.as_ref().unwrap_or(self).run_groups(&groups, guard).await;
+            let counted = self.held.bytes() + piece.as_ref().map_or(0, |piece| piece.held.bytes());
             for (group, outcome) in groups.into_iter().zip(outcomes) {
                 // The commands of a pipeline must not fail for their neighbours, which depend on how TCP splits them.
                 if !self.is_transaction && group.writes() && group.calls.len() > 1 && is_refused_whole(&outcome) {
@@ -135,8 +136,15 @@ impl<'a> Database<'a> {
                     .filter(|watched| watched.key == group.key)
                     .for_each(|watched| watched.observe(&group, &outcome));
                 let failure = |error| if group.writes() { errors::of_write(error) } else { errors::of_read(error) };
-                let own =
+                let mut own =
                     outcome.map_or_else(|error| vec![Reply::Error(failure(error)); group.calls.len()], |(own, _)| own);
+                // Many calls on one key repeat its value, which was counted once.
+                let uncounted = (bytes + own.iter().map(Reply::size).sum::<usize>()).saturating_sub(counted);
+                if !group.writes()
+                    && (uncounted > SESSION_ANSWER_BYTES_MAX || self.caller.account().reserve(uncounted).is_err())
+                {
+                    own.fill(Reply::Error(errors::OVER_SHARE.into()));
+                }
                 for ((index, _), reply) in group.calls.iter().zip(own) {
                     bytes += reply.size();
                     replies[*index] = reply;
@@ -147,8 +155,12 @@ impl<'a> Database<'a> {
         replies
     }
 
-    /// The number of groups to run next, after `bytes` of replies.
-    fn next_piece(&self, waiting: &VecDeque<Group>, bytes: usize) -> Result<usize, Failure> {
+    /// The number of groups to run next, after `bytes` of replies, and the memory for their large values.
+    async fn next_piece(
+        &self,
+        waiting: &VecDeque<Group>,
+        bytes: usize,
+    ) -> Result<(usize, Option<Reservation>), Failure> {
         // A write with little time would end in doubt.
         if self.remaining_ms() < 250 {
             return Err(TOO_LATE.into());
@@ -161,18 +173,21 @@ impl<'a> Database<'a> {
         let mut count = 0;
         let mut large_bytes = 0;
         for group in waiting.iter().take(KEYS_AT_ONCE) {
-            let len = self.gateway.large_len(database, &group.key);
+            let reads = group.calls.iter().any(|(_, call)| holds_value(call));
+            let len = if reads { self.gateway.large_len(database, &group.key) } else { 0 };
             if count > 0 && large_bytes + len > SESSION_READ_BYTES_MAX {
                 break;
             }
             count += 1;
             large_bytes += len;
         }
-        // The replies are sent only with the last one, so clients that waited with many of them could block each other.
-        if bytes > SESSION_READ_BYTES_MAX && !self.caller.account().has_room(2 * large_bytes) {
-            return Err(errors::OVER_SHARE.into());
+        if large_bytes == 0 {
+            return Ok((count, None));
         }
-        Ok(count)
+        let wait = Duration::from_millis(self.remaining_ms().into()) / 2;
+        let may_wait = || if bytes < MEMORY_UNIT { Ok(()) } else { Err(RequestError::overloaded()) };
+        let reserved = Box::pin(self.caller.account().reserve_read(large_bytes, wait, may_wait)).await;
+        Ok((count, Some(reserved.map_err(|_| errors::OVER_SHARE)?)))
     }
 
     /// Repeats the requests that were refused for a passing reason.

@@ -3,7 +3,7 @@
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel::redis::Failure;
 
-pub const OVER_SHARE: &str = "OOM not executed: this client holds its whole share of the node's memory; read the replies, use fewer keys in one command, or raise memory.budget";
+pub const OVER_SHARE: &str = "OOM this client holds its whole share of the node's memory; read the replies, use fewer keys in one command, or raise memory.budget";
 
 pub fn of_read(error: RequestError) -> Failure {
     let code = match (&error, error.kind()) {

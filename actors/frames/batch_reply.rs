@@ -57,13 +57,13 @@ impl BatchReply {
         &self.account
     }
 
-    /// Refuses a read of `len` bytes for which the batch's reply has no room.
-    pub(super) fn check_room(&self, len: usize) -> Result<(), RequestError> {
+    /// Refuses a read of `len` bytes that would take the values of the batch beyond `limit`, unless it is the first value.
+    pub(super) fn check_room(&self, len: usize, limit: usize) -> Result<(), RequestError> {
         let slots = self.slots();
-        if slots.reads && slots.bytes > 0 && slots.bytes + len > CLIENT_FRAME_LEN_MAX as usize {
+        if slots.reads && slots.bytes > 0 && slots.bytes + len > limit {
             return Err(RequestError::AnswerTooLarge {
                 len: (slots.bytes + len) as u64,
-                limit: CLIENT_FRAME_LEN_MAX.into(),
+                limit: limit.max(slots.bytes) as u64,
             });
         }
         Ok(())
@@ -127,7 +127,7 @@ impl Slots {
             let (len, limit) = (len as u64, u64::from(limit));
             return Err(RequestError::AnswerTooLarge { len, limit });
         }
-        if bytes >= LONG_REPLY_LEN && bytes > reserved && !self.held.account().has_room(bytes) {
+        if len >= LONG_REPLY_LEN && bytes > reserved && !self.held.account().has_room(bytes) {
             return Err(RequestError::overloaded());
         }
         self.held.add(bytes);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::key::BucketId;
-use cartwheel::limits::LONG_REPLY_LEN;
+use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, LONG_REPLY_LEN};
 use cartwheel::message::client::{ClientReply, GetBatch, RequestError};
 use cartwheel::message::replica::ForwardedItem;
 use cartwheel::message::{Access, Kind, Message};
@@ -99,19 +99,30 @@ impl ReplyTo {
         self
     }
 
-    /// The account that pays for the request; `None` for an actor of this node.
+    /// The account that pays for the request; `None` for an actor of this node, and if the sender has reserved the read.
     pub(crate) fn account(&self) -> Option<&Arc<Account>> {
         match self.target.as_ref()? {
             Destination::Client { outbox, .. } | Destination::Peer { outbox, .. } => Some(outbox.account()),
             Destination::BatchSlot { batch, .. } => Some(batch.account()),
-            Destination::Local { replies, .. } => Some(replies.as_ref()?.1.account()),
+            Destination::Local { replies: Some((_, replies)), .. } if !replies.is_for_reads() => {
+                Some(replies.account())
+            }
+            Destination::Local { .. } => None,
+        }
+    }
+
+    /// Refuses a read of `len` bytes that would wait for memory while its batch holds values. Clients send such items again.
+    pub(crate) fn check_wait(&self, len: usize) -> Result<(), RequestError> {
+        match &self.target {
+            Some(Destination::BatchSlot { batch, .. }) => batch.check_room(len, 0),
+            _ => self.check_room(len),
         }
     }
 
     /// Refuses a read whose reply of `len` bytes would be thrown away.
     pub(crate) fn check_room(&self, len: usize) -> Result<(), RequestError> {
         match &self.target {
-            Some(Destination::BatchSlot { batch, .. }) => batch.check_room(len),
+            Some(Destination::BatchSlot { batch, .. }) => batch.check_room(len, CLIENT_FRAME_LEN_MAX as usize),
             Some(Destination::Client { outbox, .. }) if outbox.is_closed() => Err(RequestError::overloaded()),
             _ => Ok(()),
         }
@@ -169,7 +180,9 @@ impl Destination {
             }
             Self::BatchSlot { batch, slot } => batch.fill(slot, encoded(outcome), reserved),
             Self::Local { sender, credit, replies } => {
-                if let (Some((kind, replies)), Ok(reply)) = (replies, &outcome) {
+                if let (Some((kind, replies)), Ok(reply)) = (replies, &outcome)
+                    && !replies.spend(len_of(reply))
+                {
                     let len = len_of(reply);
                     if len < LONG_REPLY_LEN || len <= reserved || is_write(kind) || replies.account().has_room(len) {
                         replies.add(len);

@@ -50,6 +50,8 @@ pub struct Account {
     held: AtomicUsize,
     /// The bytes of further reads that may begin.
     window: Arc<Semaphore>,
+    /// The one watch that a connection always gets.
+    first_watch: Arc<Semaphore>,
 }
 
 /// An account without a limit, for peers and extensions, which their credits bound.
@@ -62,7 +64,7 @@ impl Default for Account {
 impl Account {
     fn new(memory: ClientMemory, holders: Vec<Holder>, unit: usize) -> Self {
         let window = Arc::new(Semaphore::new(SESSION_READ_BYTES_MAX));
-        Self { memory, holders, unit, held: AtomicUsize::new(0), window }
+        Self { memory, holders, unit, held: AtomicUsize::new(0), window, first_watch: Arc::new(Semaphore::new(1)) }
     }
 
     /// Whether the connection stays within its share if it takes `wanted` more bytes.
@@ -73,7 +75,12 @@ impl Account {
 
     /// Counts bytes that exist already, whatever the share.
     pub fn hold(self: &Arc<Self>, bytes: usize) -> Reservation {
-        let reservation = Reservation { account: Arc::clone(self), bytes: AtomicUsize::new(0), window: None };
+        let reservation = Reservation {
+            account: Arc::clone(self),
+            bytes: AtomicUsize::new(0),
+            unspent: AtomicUsize::new(0),
+            permit: None,
+        };
         reservation.add(bytes);
         reservation
     }
@@ -84,26 +91,42 @@ impl Account {
     }
 
     /// Reserves the memory for a read of `len` bytes, after the connection's earlier reads. Fails with `Overloaded` if
-    /// that takes longer than `wait`.
-    pub async fn reserve_read(self: &Arc<Self>, len: usize, wait: Duration) -> Result<Reservation, RequestError> {
+    /// that takes longer than `wait`, and with the error of `may_wait` if there is no room: clients that waited with
+    /// parts of a reply could block each other.
+    pub async fn reserve_read(
+        self: &Arc<Self>,
+        len: usize,
+        wait: Duration,
+        may_wait: impl Fn() -> Result<(), RequestError>,
+    ) -> Result<Reservation, RequestError> {
         let reserved = async {
             let window = Arc::clone(&self.window).acquire_many_owned(len.min(SESSION_READ_BYTES_MAX) as u32).await;
             // The record and its encoded reply exist together.
             while !self.has_room(2 * len) {
+                may_wait()?;
                 sleep(LOOK_EVERY).await;
             }
             let mut reservation = self.hold(2 * len);
-            reservation.window = window.ok();
-            reservation
+            reservation.unspent = AtomicUsize::new(2 * len);
+            reservation.permit = window.ok();
+            Ok(reservation)
         };
-        timeout(wait, reserved).await.map_err(|_| RequestError::overloaded())
+        timeout(wait, reserved).await.map_err(|_| RequestError::overloaded())?
     }
 
     /// Reserves the memory of a watch that waits, or fails with `Overloaded`. The bytes count for the bucket, and not for
     /// the connection, whose other requests must not wait for a long poll.
     pub(crate) fn reserve_watch(&self, bucket: &str, bytes: usize) -> Result<Reservation, RequestError> {
         let holders = [&self.holders[..], &[Holder::Watches(bucket.to_owned())]].concat();
-        Arc::new(Self::new(self.memory.clone(), holders, 1)).reserve(bytes)
+        let of_watch = Arc::new(Self::new(self.memory.clone(), holders, 1));
+        if bytes < MEMORY_UNIT
+            && let Ok(permit) = Arc::clone(&self.first_watch).try_acquire_owned()
+        {
+            let mut reservation = of_watch.hold(bytes);
+            reservation.permit = Some(permit);
+            return Ok(reservation);
+        }
+        of_watch.reserve(bytes)
     }
 
     fn enter(&self, before: usize, after: usize) {
@@ -122,7 +145,9 @@ impl Account {
 pub struct Reservation {
     account: Arc<Account>,
     bytes: AtomicUsize,
-    window: Option<OwnedSemaphorePermit>,
+    /// The bytes of [`Account::reserve_read`] that no reply has taken yet.
+    unspent: AtomicUsize,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Reservation {
@@ -132,6 +157,16 @@ impl Reservation {
 
     pub fn bytes(&self) -> usize {
         self.bytes.load(Relaxed)
+    }
+
+    /// Whether the reservation was made for reads, which then need none of their own.
+    pub(crate) fn is_for_reads(&self) -> bool {
+        self.permit.is_some()
+    }
+
+    /// Takes the bytes of a reply from those that were reserved for reads. Returns false if too few are left.
+    pub(crate) fn spend(&self, bytes: usize) -> bool {
+        self.unspent.fetch_update(Relaxed, Relaxed, |unspent| unspent.checked_sub(bytes)).is_ok()
     }
 
     /// Counts more bytes, whatever the share.

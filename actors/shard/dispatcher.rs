@@ -10,7 +10,7 @@ use cartwheel::background::ClientLoad;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest, Missed, time_to_answer};
 use cartwheel::key::KeyHash;
-use cartwheel::limits::{LARGE_RECORD_LEN, REQUEST_TIMEOUT_MAX};
+use cartwheel::limits::{LONG_REPLY_LEN, REQUEST_TIMEOUT_MAX};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::Command;
 use cartwheel::ring::{Ring, Target};
@@ -148,8 +148,9 @@ impl RequestBatch<'_> {
     /// The length of a request's record, if that is large and the request has to reserve it.
     fn large_len(&self, request: &KeyRequest) -> Option<usize> {
         let large_records = &self.dispatcher.large_records;
-        // A long write is counted by its own bytes, and would wait for the memory that it holds.
-        if large_records.is_empty() || request.is_write() && request.len() >= LARGE_RECORD_LEN {
+        // Of the writes, only a failed condition returns the value. A long write would wait for the memory that it holds.
+        let is_like_a_read = || !request.is_write() || request.condition().is_some() && request.len() < LONG_REPLY_LEN;
+        if large_records.is_empty() || !is_like_a_read() {
             return None;
         }
         large_records.len_of(self.ring.bucket(request.bucket()).ok()?.id, request.key())

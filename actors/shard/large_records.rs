@@ -59,7 +59,7 @@ pub(super) fn send_once_reserved(
 ) {
     let waiting = account.hold(WAITING_LEN);
     actix_rt::spawn(async move {
-        let reserved = account.reserve_read(len, wait).await;
+        let reserved = account.reserve_read(len, wait, || request.client.check_wait(len)).await;
         drop(waiting);
         match request.client.check_room(len).and(reserved) {
             Ok(reserved) => {

@@ -19,7 +19,7 @@ use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
 use tokio::time::Instant;
 
-use crate::batch::{Batch, Shape, write_several_keys};
+use crate::batch::{Batch, Shape, holds_value, write_several_keys};
 use crate::database::{Database, Watched};
 use crate::errors;
 use crate::notifications::Subscriptions;
@@ -30,6 +30,9 @@ use crate::unsupported;
 
 /// Client libraries send a command again after five seconds of silence.
 const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The commands of a batch while the client is short of memory.
+const SHORT_BATCH: usize = 4;
 
 const NO_LOGIN: &str = "NOAUTH Authentication required.";
 const SEVERAL_KEYS: &str =
@@ -125,7 +128,15 @@ impl<'a> Session<'a> {
     }
 
     pub fn is_batch_full(&self) -> bool {
-        self.batch.words > 4096 || self.batch.bytes > 1024 * 1024 || self.batch.large_bytes >= SESSION_READ_BYTES_MAX
+        // A client that is short of memory gets backpressure after a few commands, instead of errors for many.
+        if self.batch.shapes.len() == SHORT_BATCH
+            && self.caller.as_ref().is_some_and(|caller| !caller.account().has_room(SESSION_READ_BYTES_MAX))
+        {
+            return true;
+        }
+        self.batch.words > 4096
+            || self.batch.bytes > 1024 * 1024
+            || self.batch.large_bytes >= SESSION_READ_BYTES_MAX / 2
     }
 
     /// Adds a command to the batch or to the transaction, or runs it after the batch.
@@ -192,7 +203,7 @@ impl<'a> Session<'a> {
             text.starts_with("CROSSSLOT").then(|| self.count_refusal(name));
         }
         if let Some(database) = self.database {
-            for (key, _) in &calls[first..] {
+            for (key, _) in calls[first..].iter().filter(|(_, call)| holds_value(call)) {
                 self.open_batch().large_bytes += self.shared.gateway.large_len(database, key);
             }
         }
