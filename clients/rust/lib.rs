@@ -52,7 +52,7 @@
 //!
 //! - *Siblings.* Values that no known write has replaced are returned together. Only the application can
 //!   merge them: [`Typed::update`] takes the function that does.
-//! - *Caching.* Every read is a request.
+//! - *Caching.* Every read is a request, except the reads of a [`Mirror`].
 //!
 //! # Compatibility
 //!
@@ -87,6 +87,7 @@ mod health;
 mod key_call;
 mod list;
 mod lock;
+mod mirror;
 mod object;
 mod options;
 mod pool;
@@ -117,6 +118,7 @@ pub use error::{Error, UrlError};
 pub use get::Get;
 pub use list::{List, Page};
 pub use lock::{Acquire, Lock};
+pub use mirror::Mirror;
 pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
 pub use replace::{Expire, Replace};

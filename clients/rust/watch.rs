@@ -11,10 +11,10 @@ use crate::error::Error;
 use crate::object::Object;
 use crate::shared::Target;
 
-const HEARTBEAT: Duration = Duration::from_secs(5);
+pub(crate) const HEARTBEAT: Duration = Duration::from_secs(5);
 const HEARTBEAT_MAX: Duration = Duration::from_secs(50);
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A watch of a bucket with a change feed, from [`Bucket::watch`](crate::Bucket::watch). It reads all keys, and then
 /// reports the latest state of each key that changes, at least once.
@@ -33,7 +33,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 #[must_use = "nothing is watched until a batch is awaited"]
 pub struct Watch {
     target: Target,
-    message: WatchMessage,
+    pub(crate) message: WatchMessage,
     outage_max: Duration,
 }
 
