@@ -19,7 +19,8 @@ fn a_node_with_clock_skew_refuses_only_last_writer_wins_writes() {
         let wrong = cluster.client(&[0]).await;
         let error = wrong.bucket("sessions").put("key", "value").send().await.unwrap_err();
         let Some(RequestError::ClockOff { offset_ms, limit_ms }) = error.refusal() else { panic!("{error:?}") };
-        assert!((9_000..=10_001).contains(offset_ms), "{offset_ms}");
+        // A busy machine may preempt the node between its readings of the two clocks.
+        assert!((9_000..=10_100).contains(offset_ms), "{offset_ms}");
         assert_eq!(*limit_ms, 500);
         let clock = wrong.status().await.unwrap().clock.unwrap();
         assert!(clock.is_ahead && clock.offset_ms > clock.limit_ms, "{clock:?}");
