@@ -11,8 +11,8 @@ use cartwheel::message::encode;
 use super::reply_to::ReplyTo;
 use crate::runtime::{Account, Reservation};
 
-/// The memory of an item in flight, which may take only five bytes of its frame.
-const ITEM_LEN: usize = 512;
+/// The memory of a request or an item in flight, which may take only five bytes of its frame.
+pub const ITEM_LEN: usize = 1024;
 
 /// Holds the outcomes of a batch until every slot is filled, then replies to the client once.
 #[derive(Debug)]

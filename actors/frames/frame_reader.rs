@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
 use cartwheel::limits::{
-    CHUNK_STREAMS_MAX, HALF_FRAME_TIMEOUT, HELLO_FRAME_LEN_MAX, MEMORY_UNIT, MESSAGE_LEN_MAX, SESSION_REQUESTS_MAX,
+    CHUNK_STREAMS_MAX, HALF_FRAME_TIMEOUT, HELLO_FRAME_LEN_MAX, MEMORY_UNIT, MESSAGE_LEN_MAX, SESSION_READ_BYTES_MAX,
+    SESSION_REQUESTS_MAX,
 };
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{Begun, Frame, FrameError, Parsed};
@@ -20,6 +21,9 @@ const READ_LEN: usize = 64 * 1024;
 /// The most frames returned per call. After a large frame the buffer may hold megabytes of small frames, and the caller
 /// checks its credits only between calls.
 const FRAMES_AT_ONCE_MAX: usize = SESSION_REQUESTS_MAX as usize;
+
+/// The most frames returned per call while the client is short of memory.
+const FRAMES_WHILE_SHORT: usize = 16;
 
 /// The most bytes of frames returned per call, not counting the last frame. The limit is needed because a batch can
 /// hold two hundred requests per kilobyte.
@@ -231,6 +235,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         // Chunks may yield no frame, so the byte cap applies only once a complete frame was found.
         while (frames.is_empty() || before - self.buffer.len() < BYTES_AT_ONCE_MAX)
             && frames.len() < FRAMES_AT_ONCE_MAX
+            && !(frames.len() == FRAMES_WHILE_SHORT && self.is_short_of_memory())
             && let Parsed::Frame(frame) = Frame::parse(&mut self.buffer, self.limit)?
         {
             if self.chunks.is_none() && frame.flags.is_reply() {
@@ -243,6 +248,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             }
         }
         Ok(())
+    }
+
+    fn is_short_of_memory(&self) -> bool {
+        self.unfinished.as_ref().is_some_and(|unfinished| !unfinished.account().has_room(SESSION_READ_BYTES_MAX))
     }
 
     fn join(&mut self, chunk: &Frame) -> Result<Option<Frame>, ReadError> {

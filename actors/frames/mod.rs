@@ -12,7 +12,7 @@ use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::{Kind, encode};
 
-pub use batch_reply::BatchReply;
+pub use batch_reply::{BatchReply, ITEM_LEN};
 pub use forwarded_replies::ForwardedReplies;
 pub use forwarded_replies::packed;
 pub use frame_reader::{FrameReader, ReadError};

@@ -19,7 +19,7 @@ use super::accept::ConnectionState;
 use super::drain::end_session;
 use super::refusals::{REPLACED_TIMEOUT, bad_frame, dismiss, last_frame};
 use super::services::Services;
-use crate::frames::{BatchReply, FrameReader, Outbox, ReadError, ReplyTo, reply_frame, write_out};
+use crate::frames::{BatchReply, FrameReader, ITEM_LEN, Outbox, ReadError, ReplyTo, reply_frame, write_out};
 use crate::runtime::Stream;
 use crate::server::Caller;
 use crate::shard::RequestBatch;
@@ -160,7 +160,7 @@ impl Session {
     }
 
     fn dispatch(&self, frame: Frame, requests: &mut RequestBatch<'_>) {
-        let bytes = frame.body.len();
+        let bytes = ITEM_LEN + frame.body.len();
         self.outbox.request_received(bytes);
         let outbox = Arc::clone(&self.outbox);
         let reply_to = ReplyTo::client(self.node(), outbox, frame.kind, frame.call, bytes);
@@ -205,6 +205,9 @@ impl Session {
             Ok(key_requests) => key_requests,
             Err(error) => return reply_to.reply(Err(error)),
         };
+        if let Err(error) = self.outbox.account().reserve(ITEM_LEN * key_requests.len()) {
+            return reply_to.reply(Err(error));
+        }
         let batch = BatchReply::new(key_requests.len(), reply_to);
         for (slot, key_request) in key_requests.into_iter().enumerate() {
             let slot = ReplyTo::batch_slot(self.node(), Arc::clone(&batch), slot);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cartwheel::coordination::ClientRequest;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::message::client::RequestError;
 use cartwheel::usage::LargeRecords;
 
 use crate::frames::ReplyTo;
@@ -57,6 +58,10 @@ pub(super) fn send_once_reserved(
     (len, wait): (usize, Duration),
     send: impl FnOnce(ClientRequest<ReplyTo>) + 'static,
 ) {
+    // A batch has a thousand items, each of which would wait in a task of its own.
+    if !account.has_room(WAITING_LEN) {
+        return request.client.reply(Err(RequestError::overloaded()));
+    }
     let waiting = account.hold(WAITING_LEN);
     actix_rt::spawn(async move {
         let reserved = account.reserve_read(len, wait, || request.client.check_wait(len)).await;
