@@ -70,6 +70,72 @@ tests:
         eval_time: 6m
         exp_samples: [{ labels: '{alertname="CartwheelNotReady",node="node-1"}', value: 1 }]
 
+  - name: "a member is not ready, and neither is the decommissioned node-3"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="up"}', values: 1x9 }
+      - { series: 'cartwheel_ready{job="cartwheel",node="node-1"}', values: 0x9 }
+      - { series: 'up{job="cartwheel",instance="db-2:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-2",state="up"}', values: 1x9 }
+      - { series: 'cartwheel_ready{job="cartwheel",node="node-2"}', values: 1x9 }
+      - { series: 'up{job="cartwheel",instance="db-3:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-3",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_ready{job="cartwheel",node="node-3"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelNotReady",node="node-1"}', value: 1 }]
+
+  - name: "a restore of some minutes is no alert"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_ready{job="cartwheel",node="node-1"}', values: 0x9 }
+      - { series: 'cartwheel_restoring{job="cartwheel",node="node-1"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: []
+
+  - name: "stopped nodes without data are no alert"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 0x9 }
+      - { series: 'up{job="cartwheel",instance="db-2:7402"}', values: 0x9 }
+      - { series: 'up{job="cartwheel",instance="db-3:7402"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: []
+
+  - name: "a member and a node without data are not several nodes"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 1x9 }
+      - { series: 'up{job="cartwheel",instance="db-2:7402"}', values: 0x9 }
+      - { series: 'up{job="cartwheel",instance="db-3:7402"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelNodeDown"}', value: 2 }]
+
+  - name: "a running node without data does not hide a member that fails only its scrapes"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="up"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="down"}', values: 0x9 }
+      - { series: 'up{job="cartwheel",instance="db-2:7402"}', values: 0x9 }
+      - { series: 'up{job="cartwheel",instance="db-3:7402"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-3",state="up"}', values: 2x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="CartwheelNodeDown"}', value: 1 }]
+
   - name: "three restarts, but not one"
     interval: 1m
     input_series:

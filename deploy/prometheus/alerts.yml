@@ -2,8 +2,21 @@
 groups:
   - name: cartwheel
     rules:
+      # Like `cartwheel health`, the alerts ignore a node without data: one that is decommissioned or has not joined.
+      # Only peers with data are counted, so a node without data has one peer more than a node with data.
+      - record: cartwheel:peers
+        expr: sum without (state) (cartwheel_peers)
+
+      # The number of nodes with data that don't answer scrapes.
+      - record: cartwheel:unscraped_nodes
+        expr: |
+          min by (job) (cartwheel:peers) + 1
+            - count by (job) (cartwheel:peers == on (job) group_left () min by (job) (cartwheel:peers))
+
       - alert: CartwheelNodeDown
-        expr: up{job=~"cartwheel.*"} == 0
+        expr: |
+          up{job=~"cartwheel.*"} == 0
+            unless on (job) (cartwheel:unscraped_nodes == 0 and max by (job) (cartwheel_peers{state="down"}) == 0)
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -12,7 +25,9 @@ groups:
 
       # With n = 3, two nodes may be a majority of the owners of a partition.
       - alert: CartwheelSeveralNodesDown
-        expr: count by (job) (up{job=~"cartwheel.*"} == 0) > 1
+        expr: |
+          count by (job) (up{job=~"cartwheel.*"} == 0) > 1
+            unless (cartwheel:unscraped_nodes <= 1 and max by (job) (cartwheel_peers{state="down"}) <= 1)
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -30,16 +45,20 @@ groups:
       # Nodes that Prometheus can't reach either have their own alert.
       - alert: CartwheelPeerUnreachable
         expr: |
-          cartwheel_peers{state="down"}
-            > on (job) group_left () (count by (job) (up) - sum by (job) (up))
+          cartwheel_peers{state="down"} > on (job) group_left () (count by (job) (up) - sum by (job) (up))
+            or (cartwheel_peers{state="down"} > 0) > on (job) group_left () cartwheel:unscraped_nodes
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} can't reach {{ $value }} of its peers."
           runbook: docs/MONITORING.md#cartwheelpeerunreachable
 
+      # A restore has its own alert, and a node with more peers than every ready node has no data.
       - alert: CartwheelNotReady
-        expr: cartwheel_ready == 0
+        expr: |
+          cartwheel_ready == 0
+            unless cartwheel_restoring == 1
+            unless cartwheel:peers > on (job) group_left () max by (job) (cartwheel:peers and cartwheel_ready == 1)
         for: 5m
         labels: { severity: warning }
         annotations:

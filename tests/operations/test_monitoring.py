@@ -122,7 +122,7 @@ def test_each_query_of_the_dashboard_returns_data(monitored, prometheus):
 @needs("prometheus")
 def test_a_healthy_cluster_raises_no_alert_and_a_dead_node_does(monitored, prometheus):
     def assert_alerts(expected):
-        rules = [rule for group in ask(prometheus, "rules")["groups"] for rule in group["rules"]]
+        rules = [rule for group in ask(prometheus, "rules", type="alert")["groups"] for rule in group["rules"]]
         assert {rule["health"] for rule in rules} == {"ok"}
         # A slow machine can raise these.
         slow = {"CartwheelSlowRequests", "CartwheelRequestsFailing"}
