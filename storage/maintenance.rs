@@ -7,18 +7,12 @@ use rocksdb::properties::{
 };
 use rocksdb::{FlushOptions, LiveFile};
 
+use crate::compaction::reclaim::Entries;
 use crate::engine::{Engine, failed};
 use crate::tuning;
 
 /// The assumed size of a record, if RocksDB has counted no table of records.
 const RECORD_BYTES: u128 = 1024;
-
-/// The entry counts of the records' column family in tables and memtables, old versions included.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Entries {
-    pub(crate) all: u64,
-    pub(crate) removals: u64,
-}
 
 impl Engine {
     /// Counts the entries from RocksDB's statistics, without reading a record.

@@ -19,7 +19,6 @@ use rocksdb::properties::LIVE_SST_FILES_SIZE;
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
 use crate::ingestion::named;
-use crate::maintenance::Entries;
 
 /// The interval between samples of the removal count. Tombstone GC, while it has work, purges more often than this.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
@@ -121,6 +120,13 @@ pub(super) fn attempt(mark: &Path, backoff: Duration, compact: impl FnOnce() -> 
         Err(_) => fs::write(mark, "")?,
     }
     if compact() { fs::remove_file(mark) } else { back_off().and(Err(postponed())) }
+}
+
+/// The entry counts of the records' column family in tables and memtables, old versions included.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Entries {
+    pub(crate) all: u64,
+    pub(crate) removals: u64,
 }
 
 /// One sample of what a compaction would reclaim.
