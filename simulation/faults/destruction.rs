@@ -55,7 +55,7 @@ impl FaultInjector {
     }
 
     pub(super) fn roll_back(&mut self, sim: &mut Sim<'_>, node: u64) {
-        // The node of a destroyed disk never starts again, so nobody would deliver the hints of its snapshot.
+        // The node of a destroyed disk never starts again, so hinted handoff from its snapshot would never end.
         if self.history.borrow().lost.contains(&node) {
             return;
         }

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 /// A connection is modest while it holds at most this part of the limit.
 const MODEST_PART: i64 = 32;
 
-/// Whoever has a share, besides each connection.
+/// A group of connections or watches with one share of the memory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holder {
     Address(IpAddr),
