@@ -378,6 +378,8 @@ planted_bugs! {
     KeepCursorAfterTruncate,
     /// An expiry enters no change log.
     ExpireInSilence,
+    /// The first owner's entry of an expiry covers the entries of the owners that get the expiry by repair.
+    ReportAnExpiryOnce,
     /// The rewrite of a register's version enters the change log as a change.
     ReportRewrites,
     /// A store without a fence has no tentative votes, so each get writes its register again.

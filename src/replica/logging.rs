@@ -53,7 +53,10 @@ impl<A: Clone> Pipeline<A> {
         self.batch_for(command.durability, effects);
         let now = u64::from(self.feed.time.seconds);
         let has_expired = before.and_then(Record::first_expiry_of).is_some_and(|expiry| expiry.0 / 1000 <= now);
-        let own = self.feed.append(&command.key, &record, arrival, has_expired);
+        // The event of another owner's expiry may have come from this replica's record, read by a clock that lags.
+        let is_expiry = arrival != Arrival::Own && before.is_some_and(|before| is_expiry(before, &record));
+        let logged_arrival = if is_expiry { Arrival::Own } else { arrival };
+        let own = self.feed.append(&command.key, &record, logged_arrival, has_expired);
         Record::with_feed_dot(record, if arrival == Arrival::Own { own } else { arrival.dot() })
     }
 }
@@ -62,6 +65,20 @@ impl<A: Clone> Pipeline<A> {
 fn has_same_state(one: &Bytes, other: &Bytes) -> bool {
     Record::digest_unchecked(one) == Record::digest_unchecked(other)
         && Record::first_expiry_of(one) == Record::first_expiry_of(other)
+}
+
+/// Whether a changed record has lost expiring values without a new write, so that no context tells the two states apart.
+fn is_expiry(before: &Bytes, record: &Bytes) -> bool {
+    if failpoints::is_planted(PlantedBug::ReportAnExpiryOnce) {
+        return false;
+    }
+    if version_of(record).is_some() || Record::first_expiry_of(before).is_none() {
+        return false;
+    }
+    match (Record::decode_unchecked(before), Record::decode_unchecked(record)) {
+        (Ok(before), Ok(record)) => before.history().includes(record.history()),
+        _ => true,
+    }
 }
 
 /// Whether a register has only got a new ballot or new dedup entries.

@@ -72,3 +72,8 @@ fn a_get_that_writes_its_register_again_causes_no_event() {
 fn a_vote_that_a_rewrite_chooses_is_reported_without_the_log_of_its_proposer() {
     assert_clean(feeds::vote_chosen_by_a_rewrite);
 }
+
+#[test]
+fn a_reader_hears_of_an_expiry_although_the_clock_of_its_node_lags() {
+    assert_clean(feeds::expiry_read_by_a_lagging_clock);
+}

@@ -9,8 +9,8 @@ use cartwheel_client::{
     BucketPolicy, BucketUpdate, Client, ConflictRule, Error, EventKind, MemberChange, MemberState, NodeId,
     RequestError, Watch,
 };
-use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};
-use futures::future::join_all;
+use cartwheel_simulation::{Cluster, Fault, MachineFault, Simulation, links, millis, secs};
+use futures::future::{join_all, try_join_all};
 
 async fn client_of(cluster: &Cluster, nodes: &[u64]) -> Client {
     cluster.client_of(nodes.iter().copied(), 4).await.unrecorded().clone()
@@ -416,4 +416,44 @@ pub fn vote_chosen_by_a_rewrite(seed: u64) -> Simulation {
         .at(secs(19), Fault::Mend(links(&[1], &[2, 3])))
         .at(secs(27), Fault::Kill(vec![1]))
         .at(secs(27), Fault::Restart(vec![3]))
+}
+
+/// Only node 3 deletes expired values, since the virtual machines of the other nodes are paused. Node 1 then serves
+/// the watch by a clock that lags, and read repair brings the expiries to the other owners.
+pub fn expiry_read_by_a_lagging_clock(seed: u64) -> Simulation {
+    let reader = async |cluster: Cluster| {
+        let client = client_of(&cluster, &[1]).await;
+        let mut watch = watched(&cluster, &client, 600).await?;
+        let news = client.bucket("news");
+        cluster.until(secs(5)).await;
+        let puts = (0..20).map(|key| news.put(format!("brief-{key}"), "value").ttl(secs(3)).w(3).into_future());
+        try_join_all(puts).await?;
+        let mut copy = BTreeSet::new();
+        for time in [secs(6), millis(10_110), secs(20)] {
+            cluster.until(time).await;
+            for event in events(&mut watch).await? {
+                match event.split_once(' ') {
+                    Some(("put", key)) => _ = copy.insert(key.to_owned()),
+                    Some((_, key)) => _ = copy.remove(key),
+                    None => unreachable!("an event has a kind and a key"),
+                }
+            }
+            let repairs = (0..20).map(|key| news.get(format!("brief-{key}")).r(3).into_future());
+            join_all(repairs).await;
+        }
+        if !copy.is_empty() {
+            cluster.fail(format!("the reader keeps expired keys: {copy:?}"));
+        }
+        Ok(())
+    };
+    let mut simulation =
+        Simulation::from_seed(seed).named("an expiry that a lagging clock reads").client("reader", reader);
+    for node in [1, 2] {
+        simulation = simulation
+            .at(millis(7_200), Fault::Machine(node, MachineFault::Suspend))
+            .at(millis(10_100), Fault::Machine(node, MachineFault::LoseTime(millis(2_900))))
+            .at(millis(10_100), Fault::Machine(node, MachineFault::RunAgain))
+            .at(secs(12), Fault::Machine(node, MachineFault::SetClockRight));
+    }
+    simulation
 }

@@ -47,6 +47,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::SkipPrefixBetweenPolls, Only(&[Feeds])),
     (PlantedBug::KeepCursorAfterTruncate, In(cases::feeds::stale_cursors)),
     (PlantedBug::ExpireInSilence, Only(&[Feeds, Cache, Expiry])),
+    (PlantedBug::ReportAnExpiryOnce, In(cases::feeds::expiry_read_by_a_lagging_clock)),
     (PlantedBug::LetAWatchFeedItself, Only(&[Feeds, Idle])),
     (PlantedBug::RewriteUntilFenced, Only(&[Feeds, Idle])),
     (PlantedBug::ReportRewrites, In(cases::feeds::rewrite_of_copies)),
