@@ -81,6 +81,8 @@ pub enum Feature {
     AntiEntropyAlone,
     /// A client checks that gets succeed while a majority of their key's owners is well.
     Probes,
+    /// A greedy client floods nodes with gets.
+    Floods,
     /// Actors panic.
     Panics,
     /// Backups, prunes, and restores of a bucket under another name.
@@ -116,7 +118,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 9] = [
+const LATER_CHANCES: [(Feature, u64); 10] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -126,6 +128,7 @@ const LATER_CHANCES: [(Feature, u64); 9] = [
     (SingleNode, 8),
     (Probes, 25),
     (Verdicts, 35),
+    (Floods, 12),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];

@@ -344,6 +344,8 @@ planted_bugs! {
     JudgeWithoutZones,
     /// A shard coordinates a key that a truncation has just moved to another shard.
     KeepTheShardAfterTruncation,
+    /// A shard starts all requests in the order of their arrival.
+    SkipTheFairQueue,
     /// The size of a bucket keeps the bytes of replaced values.
     CountReplacedValues,
     /// A merge consults no slice clock, and so keeps values whose tombstones are purged.

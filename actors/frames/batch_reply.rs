@@ -57,6 +57,10 @@ impl BatchReply {
         &self.account
     }
 
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.slots().reply_to.as_ref().is_some_and(ReplyTo::is_abandoned)
+    }
+
     /// Refuses a read of `len` bytes that would take the values of the batch beyond `limit`, unless it is the first value.
     pub(super) fn check_room(&self, len: usize, limit: usize) -> Result<(), RequestError> {
         let slots = self.slots();

@@ -18,6 +18,7 @@ pub use forwarded_replies::packed;
 pub use frame_reader::{FrameReader, ReadError};
 pub use outbox::{Closed, Outbox};
 pub use reply_to::ReplyTo;
+pub(crate) use reply_to::values_len;
 pub use writer::{send, write_out};
 /// Builds a request frame. Batches use the call id 0, since their items carry their own ids.
 pub fn request_frame(kind: Kind, call: u64, remaining_ms: u32, body: Bytes) -> Frame {

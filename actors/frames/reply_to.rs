@@ -9,6 +9,7 @@ use cartwheel::message::client::{ClientReply, GetBatch, RequestError};
 use cartwheel::message::replica::ForwardedItem;
 use cartwheel::message::{Access, Kind, Message};
 use cartwheel::node::{NodeId, OperationId};
+use cartwheel::usage::Flow;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::batch_reply::BatchReply;
@@ -32,6 +33,8 @@ pub struct ReplyTo {
     pub(crate) bucket: Option<BucketId>,
     /// The memory for a large record and its reply, until the reply is queued.
     pub(crate) reserved: Option<Box<Reservation>>,
+    /// The microseconds that the request has waited in the fair queue.
+    pub(crate) queued_us: u32,
 }
 
 #[derive(Debug)]
@@ -64,19 +67,19 @@ impl ReplyTo {
     /// A handle that replies on a client's connection. The request holds `bytes` of the connection's credits.
     pub fn client(node: NodeId, outbox: Arc<Outbox>, kind: Kind, call: u64, bytes: usize) -> Self {
         let target = Some(Destination::Client { outbox, kind, call, bytes });
-        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None }
+        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None, queued_us: 0 }
     }
 
     /// A handle that replies to one item of a client's batch.
     pub fn batch_slot(node: NodeId, batch: Arc<BatchReply>, slot: usize) -> Self {
         let target = Some(Destination::BatchSlot { batch, slot });
-        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None }
+        Self { node, target, is_metered: true, has_token: false, bucket: None, reserved: None, queued_us: 0 }
     }
 
     /// A handle that replies to a request that another node has forwarded.
     pub fn peer(node: NodeId, outbox: Arc<Outbox>, kind: Kind, operation: OperationId) -> Self {
         let target = Some(Destination::Peer { outbox, kind, operation });
-        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None }
+        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None, queued_us: 0 }
     }
 
     /// A handle that replies to an extension or an actor of this node.
@@ -86,7 +89,7 @@ impl ReplyTo {
         credit: OwnedSemaphorePermit,
     ) -> Self {
         let target = Some(Destination::Local { sender, credit, replies: None });
-        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None }
+        Self { node, target, is_metered: false, has_token: false, bucket: None, reserved: None, queued_us: 0 }
     }
 
     /// Makes a local request that of a client: it counts for its bucket, and its reply is added to `replies`.
@@ -108,6 +111,25 @@ impl ReplyTo {
                 Some(replies.account())
             }
             Destination::Local { .. } => None,
+        }
+    }
+
+    /// Whether the connection of the request is closed. The credits of local requests outlive their senders.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        match &self.target {
+            Some(Destination::Client { outbox, .. } | Destination::Peer { outbox, .. }) => outbox.is_closed(),
+            Some(Destination::BatchSlot { batch, .. }) => batch.is_abandoned(),
+            Some(Destination::Local { .. }) | None => false,
+        }
+    }
+
+    /// The sender of the request, for the fair queue.
+    pub(crate) fn flow(&self) -> Flow {
+        match &self.target {
+            Some(Destination::Client { outbox, .. } | Destination::Peer { outbox, .. }) => outbox.account().flow,
+            Some(Destination::BatchSlot { batch, .. }) => batch.account().flow,
+            Some(Destination::Local { replies: Some((_, replies)), .. }) => replies.account().flow,
+            Some(Destination::Local { replies: None, .. }) | None => Flow::INTERNAL,
         }
     }
 
@@ -181,9 +203,9 @@ impl Destination {
             Self::BatchSlot { batch, slot } => batch.fill(slot, encoded(outcome), reserved),
             Self::Local { sender, credit, replies } => {
                 if let (Some((kind, replies)), Ok(reply)) = (replies, &outcome)
-                    && !replies.spend(len_of(reply))
+                    && !replies.spend(values_len(reply))
                 {
-                    let len = len_of(reply);
+                    let len = values_len(reply);
                     if len < LONG_REPLY_LEN || len <= reserved || is_write(kind) || replies.account().has_room(len) {
                         replies.add(len);
                     } else {
@@ -204,7 +226,7 @@ impl Destination {
 }
 
 /// The bytes of the values in a reply.
-fn len_of(reply: &ClientReply) -> usize {
+pub(crate) fn values_len(reply: &ClientReply) -> usize {
     match reply {
         ClientReply::Got(got) => got.values.iter().map(|sibling| sibling.value.len()).sum(),
         ClientReply::Put(done) => done.replies.as_ref().map_or(0, Bytes::len),

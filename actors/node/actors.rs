@@ -168,6 +168,7 @@ impl NodeParts {
             node: config.node.id,
             shard,
             starts: Arc::clone(starts),
+            replica_state: Arc::clone(&self.services.shards.replica_states[shard.index()]),
             coordinators: self.services.shards.coordinators.clone(),
             meter: Arc::clone(&self.services.shards.meter),
             ring: self.ring.clone(),

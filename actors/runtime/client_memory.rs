@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::limits::{MEMORY_UNIT, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::RequestError;
-use cartwheel::usage::{Holder, MemoryLedger};
+use cartwheel::usage::{Flow, Holder, MemoryLedger};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
@@ -36,7 +36,8 @@ impl ClientMemory {
 
     /// Opens the account of a connection, whose bytes also count for these holders.
     pub fn open(&self, holders: Vec<Holder>) -> Arc<Account> {
-        Arc::new(Account::new(self.clone(), holders, MEMORY_UNIT))
+        let flow = Flow::of(&holders, self.0.lock().next_connection());
+        Arc::new(Account { flow, ..Account::new(self.clone(), holders, MEMORY_UNIT) })
     }
 }
 
@@ -45,6 +46,7 @@ impl ClientMemory {
 pub struct Account {
     memory: ClientMemory,
     holders: Vec<Holder>,
+    pub(crate) flow: Flow,
     /// The ledger has the whole units of `held`.
     unit: usize,
     held: AtomicUsize,
@@ -64,7 +66,15 @@ impl Default for Account {
 impl Account {
     fn new(memory: ClientMemory, holders: Vec<Holder>, unit: usize) -> Self {
         let window = Arc::new(Semaphore::new(SESSION_READ_BYTES_MAX));
-        Self { memory, holders, unit, held: AtomicUsize::new(0), window, first_watch: Arc::new(Semaphore::new(1)) }
+        Self {
+            memory,
+            holders,
+            flow: Flow::default(),
+            unit,
+            held: AtomicUsize::new(0),
+            window,
+            first_watch: Arc::new(Semaphore::new(1)),
+        }
     }
 
     /// Whether the connection stays within its share if it takes `wanted` more bytes.

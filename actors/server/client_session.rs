@@ -3,7 +3,9 @@
 //! The session takes all complete frames from a socket read, and sends each shard one message with that shard's
 //! requests. The session stops reading while the connection's credits are spent.
 
+use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cartwheel::admission::ListenerKind;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
@@ -26,6 +28,10 @@ use crate::shard::RequestBatch;
 
 type Reader = FrameReader<ReadHalf<Box<dyn Stream>>>;
 
+/// The backpressure after a batch was refused for lack of memory. A refusal frees its credits at once, so a client that
+/// ignores it would keep the thread decoding batches.
+const PAUSE_AFTER_REFUSAL: Duration = Duration::from_millis(250);
+
 /// Serves a client after the handshake, until the connection ends.
 pub async fn serve_client(
     services: Arc<Services>,
@@ -40,7 +46,7 @@ pub async fn serve_client(
     state.set_client(&outbox, services.shards.clock.now());
     // The push can't fail, because a new outbox is open.
     let _ = outbox.push(welcome);
-    let session = Session { services, caller, outbox: Arc::clone(&outbox), state };
+    let session = Session { services, caller, outbox: Arc::clone(&outbox), state, has_refused: Cell::new(false) };
     session.run(reader, write).await;
     let in_flight = outbox.requests_in_flight().0 > 0;
     if in_flight && failpoints::is_planted(PlantedBug::WaitForDeadClient) {
@@ -53,6 +59,8 @@ struct Session {
     caller: Caller,
     outbox: Arc<Outbox>,
     state: Arc<ConnectionState>,
+    /// Whether a batch of the last read was refused for lack of memory.
+    has_refused: Cell<bool>,
 }
 
 impl Session {
@@ -66,6 +74,9 @@ impl Session {
             let mut frames = Vec::new();
             loop {
                 self.take(&mut frames);
+                if self.has_refused.take() {
+                    tokio::time::sleep(PAUSE_AFTER_REFUSAL).await;
+                }
                 self.credits().await;
                 match reader.frames(&mut frames).await {
                     Ok(()) => {}
@@ -201,11 +212,15 @@ impl Session {
     }
 
     fn batch(&self, reply_to: ReplyTo, frame: &Frame, requests: &mut RequestBatch<'_>) {
+        if self.has_refused.get() {
+            return reply_to.reply(Err(RequestError::overloaded()));
+        }
         let key_requests = match key_requests(frame) {
             Ok(key_requests) => key_requests,
             Err(error) => return reply_to.reply(Err(error)),
         };
         if let Err(error) = self.outbox.account().reserve(ITEM_LEN * key_requests.len()) {
+            self.has_refused.set(true);
             return reply_to.reply(Err(error));
         }
         let batch = BatchReply::new(key_requests.len(), reply_to);

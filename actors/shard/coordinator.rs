@@ -3,6 +3,8 @@
 //! The actor translates messages into inputs, collects the effects of a burst, and sends the effects once per burst:
 //! one batch per peer, and one list of commands for the replica. A restart loses the operations in flight: their
 //! clients get `Restarted`, and a retry with the same request id is safe.
+//!
+//! A burst starts one quantum of requests. The others wait in a fair queue, so that a greedy client delays itself.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -19,17 +21,18 @@ use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
-use cartwheel::time::Moment;
+use cartwheel::time::{Moment, WallTime};
+use cartwheel::usage::{FairQueue, Quantum};
 use cartwheel::version::ContextSecret;
 
 use super::bucket_meter::BucketMeter;
 use super::peer_batches::PeerBatches;
 use super::replica::{Commands, ReplicaActor, Requester};
-use super::stats::{PeerStates, ShardStats};
+use super::stats::{PeerStates, ReplicaState, ShardStats};
 use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::ClusterClock;
 use crate::failpoints::{Step, step};
-use crate::frames::{ForwardedReplies, ReplyTo};
+use crate::frames::{ForwardedReplies, ReplyTo, values_len};
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
 
 /// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
@@ -62,6 +65,7 @@ pub struct CoordinatorParts {
     pub sweep: Duration,
     pub clock: Arc<dyn Clock>,
     pub replica: Addr<ReplicaActor>,
+    pub replica_state: Arc<ReplicaState>,
     /// The coordinators of all shards, by shard.
     pub coordinators: Vec<Addr<CoordinatorActor>>,
     pub links: Snapshot<ShardLinks>,
@@ -76,11 +80,33 @@ pub struct CoordinatorActor {
     local: Vec<Command<Requester>>,
     forwarded: ForwardedReplies,
     flushing: bool,
+    queue: FairQueue<QueuedRequest>,
+    quantum: Quantum,
+    /// Whether a `NextQuantum` is on its way.
+    is_yielding: bool,
     /// The timer for a request deadline that falls before the next sweep.
     deadline_timer: Option<SpawnHandle>,
     sweeps: Option<SpawnHandle>,
     /// The sweeps since the last operation.
     idle_sweeps: u32,
+}
+
+struct QueuedRequest {
+    request: ClientRequest<ReplyTo>,
+    /// The ring by which the sender has chosen the shard.
+    ring: Arc<Ring>,
+    arrived: Moment,
+}
+
+impl QueuedRequest {
+    /// Whether the request has waited for three quarters of its time. A write with less time would end in doubt.
+    fn is_late(&self, now: Moment) -> bool {
+        now.since(self.arrived) >= self.request.deadline.since(self.arrived) * 3 / 4
+    }
+
+    fn note_queue_time(&mut self, now: Moment) {
+        self.request.client.queued_us = u32::try_from(now.since(self.arrived).as_micros()).unwrap_or(u32::MAX);
+    }
 }
 
 impl CoordinatorActor {
@@ -93,6 +119,9 @@ impl CoordinatorActor {
             local: Vec::new(),
             forwarded: ForwardedReplies::default(),
             flushing: false,
+            queue: FairQueue::default(),
+            quantum: Quantum::default(),
+            is_yielding: false,
             deadline_timer: None,
             sweeps: None,
             idle_sweeps: 0,
@@ -111,7 +140,12 @@ impl CoordinatorActor {
             let shard = self.parts.shard;
             self.parts.peer_states.report(shard, peer, health);
         }
+        for mut queued in self.queue.expire(|queued| queued.is_late(now) || queued.request.client.is_abandoned()) {
+            queued.note_queue_time(now);
+            self.machine.refuse(queued.request, RequestError::overloaded(), &mut self.effects);
+        }
         self.report(now);
+        self.note_saturation(now);
         self.carry_out(context);
         self.set_deadline_timer(context);
         self.idle_sweeps = self.idle_sweeps.saturating_add(1);
@@ -128,29 +162,101 @@ impl CoordinatorActor {
 
     /// Returns to the configured sweep interval when an idle coordinator gets an operation.
     fn end_idleness(&mut self, context: &mut Context<Self>) {
-        if self.machine.operations() > 0 && std::mem::take(&mut self.idle_sweeps) >= IDLE_SWEEPS {
+        let has_work = self.machine.operations() > 0 || !self.queue.is_empty();
+        if has_work && std::mem::take(&mut self.idle_sweeps) >= IDLE_SWEEPS {
             self.sweep_every(self.parts.sweep, context);
         }
     }
 
-    /// Returns the requests that belong to this shard by its own ring, and sends the others to their shards. A truncated
-    /// bucket has a new id, which moves its keys, and two shards must never write to one slice.
-    fn pass_on_moved(&mut self, requests: Vec<ClientRequest<ReplyTo>>) -> Vec<ClientRequest<ReplyTo>> {
-        if failpoints::is_planted(PlantedBug::KeepTheShardAfterTruncation) {
-            return requests;
+    /// Starts the queued requests and then the new ones, as far as the quantum allows, and queues the other new ones.
+    fn start_quantum(&mut self, new: Option<Requests>, context: &mut Context<Self>) {
+        let now = self.parts.clock.now();
+        let wall = self.parts.clock.wall();
+        self.parts.ring.update(self.machine.ring_mut());
+        self.parts.cluster_clock.offsets.update(self.machine.clocks_mut());
+        self.note_saturation(now);
+        let next_sweep = now.after(self.parts.sweep);
+        let mut is_urgent = false;
+        while self.quantum.has_room(now)
+            && let Some(mut queued) = self.queue.pop()
+        {
+            queued.note_queue_time(now);
+            if queued.is_late(now) {
+                self.quantum.spend(0);
+                self.machine.refuse(queued.request, RequestError::overloaded(), &mut self.effects);
+                continue;
+            }
+            is_urgent |= queued.request.deadline < next_sweep;
+            self.start_request(queued.request, &queued.ring, now, wall);
         }
-        let ring = self.machine.ring_mut();
-        let shards = self.parts.coordinators.len() as u16;
-        let mut kept = Vec::new();
-        for request in requests {
-            match ring.shard_of(request.key_request.bucket(), request.key_request.key(), shards) {
-                Some(shard) if shard != self.parts.shard => {
-                    post(&self.parts.coordinators[shard.index()], Requests(vec![request], Arc::clone(ring)));
+        if let Some(Requests(requests, ring)) = new {
+            for request in requests {
+                if self.quantum.has_room(now) {
+                    is_urgent |= request.deadline < next_sweep;
+                    self.start_request(request, &ring, now, wall);
+                } else {
+                    let flow = request.client.flow();
+                    self.queue.push(flow, QueuedRequest { request, ring: Arc::clone(&ring), arrived: now });
                 }
-                _ => kept.push(request),
             }
         }
-        kept
+        self.carry_out(context);
+        if is_urgent {
+            self.set_deadline_timer(context);
+        }
+    }
+
+    /// `ring` is the ring by which the sender has chosen this shard.
+    fn start_request(&mut self, mut request: ClientRequest<ReplyTo>, ring: &Arc<Ring>, now: Moment, wall: WallTime) {
+        step(Step::CoordinatorRequests);
+        self.quantum.spend(request.key_request.len());
+        if !Arc::ptr_eq(ring, self.machine.ring_mut())
+            && let Some(shard) = self.new_shard_of(&request)
+        {
+            let ring = Arc::clone(self.machine.ring_mut());
+            return post(&self.parts.coordinators[shard.index()], Requests(vec![request], ring));
+        }
+        match self.meter(&mut request, now) {
+            Ok(()) => self.machine.start(request, now, wall, &mut self.effects),
+            Err(error) => self.effects.push(Effect::Reply(request.client, Err(error))),
+        }
+    }
+
+    /// The shard of a request's key, if that is no longer this shard. A truncated bucket has a new id, which moves its
+    /// keys, and two shards must never write to one slice.
+    fn new_shard_of(&mut self, request: &ClientRequest<ReplyTo>) -> Option<ShardId> {
+        if failpoints::is_planted(PlantedBug::KeepTheShardAfterTruncation) {
+            return None;
+        }
+        let shards = self.parts.coordinators.len() as u16;
+        let shard =
+            self.machine.ring_mut().shard_of(request.key_request.bucket(), request.key_request.key(), shards)?;
+        if shard == self.parts.shard { None } else { Some(shard) }
+    }
+
+    fn note_saturation(&mut self, now: Moment) {
+        let is_disk_saturated = self.parts.replica_state.is_saturated.load(Ordering::Relaxed);
+        self.quantum.set_saturated(self.machine.is_saturated(is_disk_saturated), now);
+    }
+
+    /// Schedules the next quantum of queued requests for after the replica and the sockets have had the thread.
+    fn schedule_queue(&mut self, context: &mut Context<Self>) {
+        if self.queue.is_empty() || self.is_yielding {
+            return;
+        }
+        let now = self.parts.clock.now();
+        self.note_saturation(now);
+        if self.quantum.is_blocked(now) {
+            // The next reply or sweep looks again.
+            return;
+        }
+        self.is_yielding = true;
+        // In a future of the actor, the yield would end at the actor's next message.
+        let address = context.address();
+        actix_rt::spawn(async move {
+            tokio::task::yield_now().await;
+            post(&address, NextQuantum);
+        });
     }
 
     fn meter(&mut self, request: &mut ClientRequest<ReplyTo>, now: Moment) -> Result<(), RequestError> {
@@ -199,6 +305,7 @@ impl CoordinatorActor {
                     if let (Err(error), Some(bucket)) = (&outcome, reply_to.bucket) {
                         self.parts.meter.count_error(self.parts.shard, bucket, error);
                     }
+                    self.quantum.note_reply(outcome.as_ref().map_or(0, values_len));
                     reply_to.reply_in(&mut self.forwarded, outcome);
                 }
                 Effect::HandedOff(reply_to, outcome) => {
@@ -216,6 +323,7 @@ impl CoordinatorActor {
         self.effects = effects;
         self.forwarded.send();
         self.end_idleness(context);
+        self.schedule_queue(context);
         let waiting = !self.local.is_empty() || !self.peer_batches.is_empty();
         if waiting && !self.flushing {
             self.flushing = true;
@@ -226,6 +334,9 @@ impl CoordinatorActor {
 
     fn flush(&mut self, context: &mut Context<Self>) {
         self.flushing = false;
+        if self.queue.is_empty() {
+            self.quantum.renew();
+        }
         if !self.local.is_empty() {
             post(&self.parts.replica, Commands(std::mem::take(&mut self.local)));
         }
@@ -244,7 +355,7 @@ impl CoordinatorActor {
 }
 
 fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
-    let mut machine = Coordinator::new(
+    let mut machine = Coordinator::<ReplyTo>::new(
         parts.node,
         parts.shard,
         parts.starts.next(),
@@ -253,6 +364,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
         parts.options,
     );
     machine.set_awaits_seed(parts.rebuild.awaits_seed());
+    machine.queue_time = |client| Duration::from_micros(client.queued_us.into());
     // Read the links' states directly: after a restart, no event reports the links that are already up.
     let links = parts.links.current();
     links.values().filter(|link| link.is_up()).for_each(|link| machine.on_peer_up(link.peer()));
@@ -285,28 +397,23 @@ pub struct Requests(pub Vec<ClientRequest<ReplyTo>>, pub Arc<Ring>);
 impl Handler<Requests> for CoordinatorActor {
     type Result = ();
 
-    fn handle(&mut self, Requests(mut requests, ring): Requests, context: &mut Self::Context) {
-        let (now, wall) = (self.parts.clock.now(), self.parts.clock.wall());
-        self.parts.ring.update(self.machine.ring_mut());
-        if !Arc::ptr_eq(&ring, self.machine.ring_mut()) {
-            requests = self.pass_on_moved(requests);
-        }
-        let offsets = &self.parts.cluster_clock.offsets;
-        offsets.update(self.machine.clocks_mut());
-        let next_sweep = now.after(self.parts.sweep);
-        let mut urgent = false;
-        for mut request in requests {
-            step(Step::CoordinatorRequests);
-            urgent |= request.deadline < next_sweep;
-            match self.meter(&mut request, now) {
-                Ok(()) => self.machine.start(request, now, wall, &mut self.effects),
-                Err(error) => self.effects.push(Effect::Reply(request.client, Err(error))),
-            }
-        }
-        self.carry_out(context);
-        if urgent {
-            self.set_deadline_timer(context);
-        }
+    fn handle(&mut self, requests: Requests, context: &mut Self::Context) {
+        self.start_quantum(Some(requests), context);
+    }
+}
+
+/// The other tasks of the thread have run since the last quantum.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct NextQuantum;
+
+impl Handler<NextQuantum> for CoordinatorActor {
+    type Result = ();
+
+    fn handle(&mut self, _: NextQuantum, context: &mut Self::Context) {
+        self.is_yielding = false;
+        self.quantum.renew();
+        self.start_quantum(None, context);
     }
 }
 

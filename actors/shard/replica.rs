@@ -4,6 +4,7 @@
 //! the committer has written the queued batches, the restarted replica begins with a new origin, and notifies the
 //! shard's coordinator.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
 use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Supervised, WrapFuture};
@@ -305,6 +306,7 @@ impl ReplicaActor {
     fn report(&self) {
         let has_unwritten = self.machine.unwritten() > 0;
         self.parts.state.publish(self.machine.origin(), has_unwritten);
+        self.parts.state.is_saturated.store(self.machine.is_saturated(), Relaxed);
         if has_unwritten {
             self.parts.rebuild.note_queued();
         }

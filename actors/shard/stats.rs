@@ -77,6 +77,8 @@ impl PeerStates {
 pub struct ReplicaState {
     origin: AtomicU64,
     has_unwritten: AtomicBool,
+    /// Backpressure for the coordinator, on which no safety depends.
+    pub(super) is_saturated: AtomicBool,
 }
 
 impl ReplicaState {

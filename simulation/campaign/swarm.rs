@@ -9,8 +9,8 @@ use cartwheel::version::ConflictRule;
 use futures::future::{OptionFuture, join, try_join};
 
 use crate::clients::{
-    CLIENT_OF_COPY, ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, keep_copies,
-    operate, probe, use_old_copy, work,
+    CLIENT_OF_COPY, ClientResult, Cluster, HTTP_PORT, REDIS_PORT, RetryPolicy, TypedLoad, WriteJournal, flood,
+    keep_copies, operate, probe, use_old_copy, work,
 };
 use crate::convergence::Alone;
 use crate::dice::Dice;
@@ -88,7 +88,8 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     // The prober shares the operator's host, since each host takes time at every step.
     simulation.client("operator", async move |cluster: Cluster| -> ClientResult {
         let probes = OptionFuture::from(features.has(Feature::Probes).then(|| probe(cluster.named("prober"))));
-        let (operated, _) = join(operate(cluster, features, typed, until), probes).await;
+        let floods = OptionFuture::from(features.has(Feature::Floods).then(|| flood(cluster.named("greedy"), until)));
+        let (operated, _) = join(operate(cluster, features, typed, until), join(probes, floods)).await;
         operated
     })
 }

@@ -7,6 +7,7 @@ mod bucket_sizes;
 mod cluster;
 mod copies;
 mod final_reads;
+mod greedy;
 mod http_client;
 mod idle;
 mod incarnations;
@@ -30,6 +31,7 @@ mod writing;
 
 pub(crate) use auditor::{AUDITOR, Auditor, heal_always};
 pub use cluster::{ClientResult, Cluster};
+pub(crate) use greedy::flood;
 pub(crate) use http_client::HTTP_PORT;
 pub(crate) use incarnations::{ClientCode, Incarnations, Killer, drop_remaining_tasks};
 pub use journal::WriteJournal;

@@ -47,6 +47,8 @@ pub struct Coordinator<C> {
     pub(super) operations: Slab<Operation<C>>,
     pub(super) linearizable: Linearizable<C>,
     pub(super) held: usize,
+    /// How long a client's request has waited before its start, which counts towards its latency.
+    pub queue_time: fn(&C) -> Duration,
     pub(super) peers: Peers,
     p95: ObservedP95,
     /// The heartbeats of the peers; `None` until the caller sets them.
@@ -77,6 +79,7 @@ impl<C> Coordinator<C> {
             operations: Slab::new(shard, start),
             linearizable: Linearizable::new(shard, start),
             held: 0,
+            queue_time: |_| Duration::ZERO,
             peers: Peers::new(options.detector()),
             gossip: None,
             bucket_sizes: Arc::default(),
@@ -146,12 +149,19 @@ impl<C> Coordinator<C> {
         };
         match plan {
             Ok(plan) => self.begin(request, plan, now, effects),
-            Err(error) => {
-                let overloaded = matches!(error, RequestError::Overloaded { .. });
-                self.counters.overloads.client += u64::from(overloaded);
-                effects.push(Effect::Reply(request.client, Err(error)));
-            }
+            Err(error) => return self.refuse(request, error, effects),
         }
+        self.count(kind, Duration::ZERO, &effects[before..]);
+    }
+
+    /// Fails a request that has not started, and counts the failure.
+    pub fn refuse(&mut self, request: ClientRequest<C>, error: RequestError, effects: &mut Vec<Effect<C>>) {
+        let before = effects.len();
+        let kind = request.kind();
+        if matches!(error, RequestError::Overloaded { .. }) {
+            self.counters.overloads.client += 1;
+        }
+        effects.push(Effect::Reply(request.client, Err(error)));
         self.count(kind, Duration::ZERO, &effects[before..]);
     }
 
@@ -432,7 +442,8 @@ impl<C> Coordinator<C> {
         let counters = &mut self.counters;
         for effect in effects {
             match effect {
-                Effect::Reply(_, outcome) => {
+                Effect::Reply(client, outcome) => {
+                    let waited = waited + (self.queue_time)(client);
                     requests_of(kind, &mut counters.requests).count(outcome);
                     counters.slow += u64::from(waited > self.options.slow_after);
                     match kind {

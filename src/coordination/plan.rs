@@ -7,7 +7,7 @@ use super::machine::Coordinator;
 use super::request::{ClientRequest, KeyRequest};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{
-    FORWARD_AGE_TOLERANCE, OPERATION_BYTES_MAX, OPERATIONS_MAX, REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME,
+    FORWARD_AGE_TOLERANCE, LOADS_MAX, OPERATION_BYTES_MAX, OPERATIONS_MAX, REPLY_TRAVEL_SHARE, REPLY_TRAVEL_TIME,
 };
 use crate::message::Message;
 use crate::message::client::{Get, Part, QuorumOptions, RequestError};
@@ -105,6 +105,15 @@ pub(super) fn options(key_request: &KeyRequest) -> QuorumOptions {
 }
 
 impl<C> Coordinator<C> {
+    /// Whether further requests should wait. The reads in flight may still need the rest of the bytes.
+    pub fn is_saturated(&self, is_disk_saturated: bool) -> bool {
+        // With fewer operations, the loads are those of peers, and a wait here would not lessen them.
+        if is_disk_saturated && self.operations() >= LOADS_MAX / 4 {
+            return true;
+        }
+        self.operations() >= OPERATIONS_MAX / 8 * 7 || self.held >= OPERATION_BYTES_MAX / 4 * 3
+    }
+
     /// Locates the key of a request, if the coordinator has room for the request.
     #[inline]
     pub(super) fn admit(&self, key_request: &KeyRequest) -> Result<Target, RequestError> {

@@ -30,6 +30,10 @@ impl<A> Loads<A> {
         self.queues.contains_key(key)
     }
 
+    pub(super) fn is_saturated(&self) -> bool {
+        self.keys.len() >= LOADS_MAX / 2
+    }
+
     /// Queues a command after the earlier commands for its key.
     pub(super) fn queue(&mut self, command: Command<A>) -> Result<(), LoadsFull<A>> {
         let queue = self.queues.entry(command.key.clone()).or_default();

@@ -154,6 +154,11 @@ impl<A: Clone> Replica<A> {
         &mut self.pipeline.feed
     }
 
+    /// Whether so many records are being loaded from disk that further requests should wait.
+    pub fn is_saturated(&self) -> bool {
+        self.loads.is_saturated()
+    }
+
     /// The origin of the replica's next dot.
     pub fn origin(&self) -> Origin {
         self.policy.origin()

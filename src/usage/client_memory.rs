@@ -25,11 +25,18 @@ pub struct MemoryLedger {
     limit: i64,
     total: i64,
     held: BTreeMap<Holder, i64>,
+    connections: u64,
 }
 
 impl MemoryLedger {
     pub fn new(limit_bytes: u64) -> Self {
-        Self { limit: i64::try_from(limit_bytes).unwrap_or(i64::MAX), total: 0, held: BTreeMap::new() }
+        Self { limit: i64::try_from(limit_bytes).unwrap_or(i64::MAX), total: 0, held: BTreeMap::new(), connections: 0 }
+    }
+
+    /// A number that no earlier connection has had.
+    pub fn next_connection(&mut self) -> u64 {
+        self.connections += 1;
+        self.connections
     }
 
     /// The bytes that all clients hold.

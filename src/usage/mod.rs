@@ -2,21 +2,25 @@
 
 mod client_memory;
 mod counts;
+mod fair_queue;
 mod growth;
 mod hot_keys;
 mod limits;
 mod pieces;
+mod quantum;
 mod size_check;
 mod size_survey;
 mod sizes;
 
 pub use client_memory::{Holder, MemoryLedger};
 pub use counts::{LargeRecords, Size};
+pub use fair_queue::{FairQueue, Flow};
 pub use growth::Shortage;
 pub(crate) use growth::{Growth, Role};
 pub use hot_keys::HotKeySketch;
 pub use limits::RateLimiter;
 pub use pieces::{ExpectedLen, Pieces};
+pub use quantum::Quantum;
 pub use size_check::LiveLen;
 pub use size_survey::SizeSurvey;
 pub use sizes::Sizes;

@@ -1,31 +1,60 @@
-//! A client that asks for more than a node can have under way: some of it is refused, at once and
-//! by type, and the rest is served.
+//! A client that asks for more than a node can have under way. A coordinator queues the requests fairly. A replica that
+//! several coordinators overload refuses some requests at once, and serves the rest.
 
 use std::time::Duration;
 
 use cartwheel::message::client::RequestError;
-use cartwheel_client::{Bucket, Error};
-use cartwheel_simulation::{ClientResult, Cluster, Simulation, secs};
-use futures::future::join_all;
+use cartwheel_client::{Bucket, BucketPolicy, Error, QuorumKind};
+use cartwheel_simulation::{ClientResult, Cluster, Simulation, millis, secs};
+use futures::future::{join_all, try_join_all};
 
-/// How many reads of as many keys are begun at once: a node's two shards wait for the disk to bring
-/// 512 records each, and every other record is not in memory.
-const READS: u64 = 4_000;
+/// How many reads of as many keys are begun at once: each reaches all five nodes, a shard waits for
+/// the disk to bring 512 records, and every other record is not in memory.
+const READS: u64 = 5_000;
 
 /// How long any of them may take: what is taken is served, and what is not is refused at once.
 const PATIENCE: Duration = secs(5);
 
 pub fn simulation(seed: u64) -> Simulation {
-    Simulation::from_seed(seed).named("a flood").nodes(1).client("everybody", everybody)
+    Simulation::from_seed(seed).named("a flood").nodes(5).shards(1).client("everybody", everybody)
+}
+
+/// While one host floods a node with reads from disk, the reads of another host succeed.
+pub fn beside_a_bystander(seed: u64) -> Simulation {
+    let greedy = async |cluster: Cluster| {
+        let mut buckets = Vec::new();
+        for _ in 0..20 {
+            buckets.push(cluster.client_of([1], 0).await.unrecorded().bucket("default"));
+        }
+        cluster.until(secs(3)).await;
+        join_all((0..20_000).map(|at| read(&buckets[at as usize % buckets.len()], at))).await;
+        cluster.note("the flood is over");
+        Ok(())
+    };
+    let bystander = async |cluster: Cluster| {
+        let bucket = cluster.client_of([1], 0).await.unrecorded().bucket("default");
+        let reads = (0..100).map(async |at| {
+            cluster.until(secs(3) + millis(at / 2)).await;
+            bucket.get(format!("modest-{at}")).timeout(millis(250)).await
+        });
+        try_join_all(reads).await?;
+        Ok(())
+    };
+    let simulation = Simulation::from_seed(seed).named("a flood beside a bystander").nodes(1);
+    simulation.client("greedy", greedy).client("bystander", bystander)
 }
 
 async fn everybody(cluster: Cluster) -> ClientResult {
     let mut buckets = Vec::new();
+    let wide = BucketPolicy { name: "wide".to_owned(), n: 5, ..BucketPolicy::default_bucket(3) };
+    cluster.until(secs(2)).await;
+    cluster.client().await.unrecorded().create_bucket(wide).await?;
     // A connection carries a thousand requests at once.
-    for _ in 0..READS / 1_000 {
-        let client = cluster.client_of([1], 0).await;
-        buckets.push(client.unrecorded().bucket("default"));
+    for connection in 0..READS / 1_000 {
+        let client = cluster.client_of([1 + connection], 0).await;
+        buckets.push(client.unrecorded().bucket("wide"));
     }
+    cluster.until(secs(3)).await;
     let begun = cluster.now();
     let reads = (0..READS).map(|at| read(&buckets[(at / 1_000) as usize], at));
     let answers = join_all(reads).await;
@@ -47,11 +76,12 @@ async fn everybody(cluster: Cluster) -> ClientResult {
 }
 
 async fn read(bucket: &Bucket, at: u64) -> Result<(), Error> {
-    let read = bucket.get(format!("key-{at}")).timeout(PATIENCE);
+    let read = bucket.get(format!("key-{at}")).r(QuorumKind::All).timeout(PATIENCE);
     read.await.map(|_| ())
 }
 
+/// A refusal by the replica of another node reaches the client as `QuorumUnreachable`.
 fn is_overloaded(answer: &Result<(), Error>) -> bool {
     let refusal = answer.as_ref().err().and_then(Error::refusal);
-    matches!(refusal, Some(RequestError::Overloaded { .. }))
+    matches!(refusal, Some(RequestError::Overloaded { .. } | RequestError::QuorumUnreachable { .. }))
 }

@@ -173,6 +173,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::KeepOriginOfLostDots, In(cases::lost_dots::simulation)),
     (PlantedBug::SkipLateReadRepair, In(cases::late_read_repair::simulation)),
     (PlantedBug::SkipLoadShedding, In(cases::flood::simulation)),
+    (PlantedBug::SkipTheFairQueue, In(cases::flood::beside_a_bystander)),
     (PlantedBug::AdmitDuplicateNode, In(cases::duplicate_nodes::simulation)),
     (PlantedBug::IgnoreContextStamp, In(cases::wrong_stamps::future_stamp_in_context)),
     (PlantedBug::KeepTheLowerStamp, With(&[])),

@@ -73,6 +73,11 @@ fn an_overloaded_node_refuses_some_requests_and_serves_the_rest() {
 }
 
 #[test]
+fn a_flood_of_one_host_fails_no_request_of_another_host() {
+    cases::flood::beside_a_bystander(1).run().assert_clean();
+}
+
+#[test]
 fn a_node_does_not_cover_in_flight_dots_that_it_lost_to_corruption() {
     assert_clean(cases::lost_dots::simulation);
 }
