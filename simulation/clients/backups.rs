@@ -41,6 +41,14 @@ pub(super) async fn back_up(cluster: Cluster, load: &Workload, until: Duration) 
         }),
     );
     let repository = Repository::new("backups", machine.clone(), machine);
+    // All backups of a repository have the same buckets.
+    let mut selection = BTreeSet::new();
+    let mut restorable = load.buckets.clone();
+    let mut selection_dice = Dice::new(cluster.seed, "backup selection");
+    if selection_dice.one_in(4) {
+        restorable = vec![*selection_dice.pick(&load.buckets)];
+        selection.insert(restorable[0].name().to_owned());
+    }
     while cluster.now() < until {
         cluster.sleep(millis(dice.below(4_000))).await;
         let Ok(client) = cluster.builder().build().await else {
@@ -48,10 +56,10 @@ pub(super) async fn back_up(cluster: Cluster, load: &Workload, until: Duration) 
         };
         let target = Target { client: &client, builder: &|| cluster.builder(), timeout: secs(2) };
         let operator = Operator { cluster: &cluster, target, repository: &repository };
-        if let Some(manifest) = operator.create(load, &mut dice).await {
+        if let Some(manifest) = operator.create(load, &selection, &mut dice).await {
             operator.prune(&manifest, &mut dice).await;
             if dice.one_in(2) {
-                operator.restore(&manifest, *dice.pick(&load.buckets), &mut dice).await;
+                operator.restore(&manifest, *dice.pick(&restorable), &mut dice).await;
             }
         }
     }
@@ -64,9 +72,9 @@ struct Operator<'a> {
 }
 
 impl Operator<'_> {
-    async fn create(&self, load: &Workload, dice: &mut Dice) -> Option<Manifest> {
+    async fn create(&self, load: &Workload, selection: &BTreeSet<String>, dice: &mut Dice) -> Option<Manifest> {
         let options = BackupOptions {
-            selection: Default::default(),
+            selection: selection.clone(),
             rate: None,
             is_full: dice.one_in(8),
             is_best_effort: false,
@@ -77,6 +85,10 @@ impl Operator<'_> {
             .run("command: backup create", cartwheel_backup::create(&self.target, self.repository, &options))
             .await?;
         span.end(self.cluster.now(), &Ok::<_, cartwheel_client::Error>(()));
+        let buckets: BTreeSet<_> = manifest.buckets.iter().map(|bucket| bucket.name.clone()).collect();
+        if !selection.is_empty() && buckets != *selection {
+            self.cluster.fail(format!("the backup of {selection:?} has {buckets:?}"));
+        }
         let keys = self.cluster.history.borrow().typed_keys.clone();
         for bucket in load.buckets.iter().filter(|bucket| manifest.buckets.iter().any(|own| own.name == bucket.name()))
         {
