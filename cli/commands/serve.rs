@@ -90,8 +90,16 @@ impl Serve {
         let clients = config.clients.connections_max;
         let http = HttpServer::connections_max(clients);
         let ports = 1 + u32::from(config.redis_address().is_some());
+        let wanted = (ports * clients).saturating_add(http);
+        if memory.connections < wanted {
+            tracing::info!(
+                connections = memory.connections,
+                wanted,
+                "memory.budget limits the connections of all ports"
+            );
+        }
         let files = divide_open_files(&FileNeeds {
-            connections_max: (ports * clients).saturating_add(http),
+            connections_max: wanted.min(memory.connections),
             members: config.cluster.members.len(),
             shards: shards(&config),
         })?;

@@ -33,6 +33,10 @@ const GROWING_PART: u64 = 5;
 const CLIENT_BYTES_MIN: u64 = 64 * MIB;
 const CLIENT_BYTES_MAX: u64 = 2048 * MIB;
 
+/// The budget for each connection. The buffers of a busy connection, which no share counts, take about half of this.
+const BYTES_PER_CONNECTION: u64 = 256 * 1024;
+const CONNECTIONS_MIN: u32 = 2048;
+
 /// The block cache gets 1/16 of the cache memory. Blocks of records are not cached (decision 67).
 const BLOCKS_PART: u64 = 16;
 
@@ -55,6 +59,8 @@ pub struct MemoryParts {
     pub memtable: u64,
     /// The most bytes of requests, replies and watches, over all ports.
     pub clients: u64,
+    /// The most connections of clients, over all ports.
+    pub connections: u32,
 }
 
 /// A memory budget that does not fit this machine.
@@ -129,6 +135,7 @@ impl MemoryBudget {
             block_cache: caches / BLOCKS_PART,
             memtable,
             clients: (bytes / GROWING_PART).clamp(CLIENT_BYTES_MIN, CLIENT_BYTES_MAX),
+            connections: u32::try_from(bytes / BYTES_PER_CONNECTION).unwrap_or(u32::MAX).max(CONNECTIONS_MIN),
         })
     }
 }
@@ -177,6 +184,13 @@ mod tests {
             let parts = MemoryBudget::Bytes(bytes).divide(16 * 1024 * MIB).unwrap();
             let whole = parts.record_cache + parts.block_cache + 8 * parts.memtable;
             assert!(whole < bytes / 5 * 4 && whole > bytes / 5 * 2, "{parts:?}");
+        }
+    }
+
+    #[test]
+    fn the_limit_of_connections_grows_with_the_budget() {
+        for (mib, connections) in [(64, 2048), (512, 2048), (4096, 16_384)] {
+            assert_eq!(MemoryBudget::Bytes(mib * MIB).divide(16 * 1024 * MIB).unwrap().connections, connections);
         }
     }
 
