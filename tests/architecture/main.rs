@@ -8,7 +8,6 @@ mod dependency_reasons;
 mod document_paths;
 mod exceptions;
 mod extending;
-mod file_length;
 mod lints;
 mod log_fields;
 mod no_rocksdb;
