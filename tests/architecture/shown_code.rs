@@ -5,9 +5,9 @@ use crate::workspace;
 const SCENARIO: &str = "tests/simulation/first_scenario.rs";
 
 #[test]
-fn the_rust_program_of_the_readme_is_the_example() {
+fn the_readme_of_the_rust_client_shows_the_example_verbatim() {
     let example = workspace::read("clients/rust/examples/cart.rs");
-    assert!(workspace::read("README.md").contains(&format!("```rust\n{example}```\n")));
+    assert!(workspace::read("clients/rust/README.md").contains(&format!("```rust\n{example}```\n")));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The Rust program of the README, run against a cluster.
+//! The program of the Rust client's README, run against a cluster.
 
 use tokio::process::Command;
 

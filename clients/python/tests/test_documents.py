@@ -108,9 +108,14 @@ def test_the_change_feed(reader: Reader, tmp_path: Path, monkeypatch: pytest.Mon
     reader.follow(text)
 
 
+def test_the_http_api(reader: Reader) -> None:
+    reader.follow((ROOT / "docs" / "HTTP.md").read_text())
+
+
 def test_the_readme_of_the_project(reader: Reader) -> None:
     text = (ROOT / "README.md").read_text()
-    reader.follow(section(text, "Python") + section(text, "HTTP"))
+    reader.follow(section(text, "First requests"))
+    reader.follow(section(text, "Siblings, a lock and a watch"))
 
 
 def test_the_readme_of_the_client(
