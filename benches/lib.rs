@@ -110,7 +110,7 @@ pub fn get(number: u32) -> Get {
 pub fn replica_put() -> ReplicaPut {
     let record = SHAPES[0].record().encode();
     let item = |slot| ReplicaPutItem {
-        operation: OperationId { shard: 1, start: 1, slot, generation: 70_000 },
+        operation: OperationId { shard: 1, start: 1, slot, reuses: 70_000 },
         address: Address { bucket: BucketId(0), key: key(slot) },
         record: record.clone(),
         synced: false,

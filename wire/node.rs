@@ -89,5 +89,5 @@ pub struct OperationId {
     /// Slot in the coordinator's slab.
     pub slot: u32,
     /// The number of earlier operations that used the same slot.
-    pub generation: u32,
+    pub reuses: u32,
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use actix::Recipient;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::key::{BucketId, PartitionId};
-use cartwheel::listing::{Excerpt, IndexWalk, Listing, ListingStep, NotListed, ScanPage};
+use cartwheel::listing::{IndexWalk, Listing, ListingStep, NotListed, OwnerScan, ScanPage};
 use cartwheel::message::client::{List, Listed, RequestError, Scan, Scanned};
 use cartwheel::message::replica::{ReplicaList, ReplicaListed, ReplicaScan, ReplicaScanned};
 use cartwheel::node::NodeId;
@@ -77,15 +77,15 @@ impl ListAdmin {
             let cause = "its store is being rebuilt".to_owned();
             return Err(RequestError::NotServing { node: self.node, cause });
         }
-        let excerpt = Excerpt::new(list, n);
-        let range = excerpt.range(&self.shards.read_buckets(slice).await, ring.layout().partition_bits());
+        let owner_scan = OwnerScan::new(list, n);
+        let range = owner_scan.range(&self.shards.read_buckets(slice).await, ring.layout().partition_bits());
         let is_empty = range.from >= range.until;
         let all =
             if is_empty { RangeRead { entries: Vec::new(), whole: true } } else { self.reader.read(range).await? };
         let now = self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN);
-        excerpt.check_time(&all, now)?;
+        owner_scan.check_time(&all, now)?;
         // Take the view after the read: cleanup may have dropped the slice meanwhile.
-        Ok(excerpt.answer(self.ring.read().layout().view(), all, now))
+        Ok(owner_scan.answer(self.ring.read().layout().view(), all, now))
     }
 
     /// The replication factor of a bucket that a peer names.

@@ -160,7 +160,7 @@ fn push(outbox: &Outbox, kind: Kind, body: bytes::Bytes) {
 mod tests {
     use super::*;
 
-    const ID: OperationId = OperationId { shard: 0, start: 0, slot: 0, generation: 0 };
+    const ID: OperationId = OperationId { shard: 0, start: 0, slot: 0, reuses: 0 };
 
     /// A peer with more unread replies than its credits cover.
     fn full() -> (PeerReplies, usize) {

@@ -9,7 +9,7 @@ use crate::crdt::{counter, set};
 use crate::limits::ANSWER_VALUES_LEN_MAX;
 use crate::message::client::Part;
 use crate::message::client::{Got, RequestError, Sibling};
-use crate::replica::{Excerpt, siblings_of};
+use crate::replica::{ShownSiblings, siblings_of};
 use crate::time::WallTime;
 use crate::version::Context;
 use crate::version::Record;
@@ -98,12 +98,12 @@ fn values_of(record: &Record, value_type: ValueType, now: WallTime) -> Vec<Sibli
 
 /// The error for a record that merges have made too large for one reply. The client resolves the siblings in parts.
 fn too_large<C>(record: &Record, step: &Step<'_, C>) -> RequestError {
-    let excerpt = Excerpt::of(record, ANSWER_VALUES_LEN_MAX);
+    let shown = ShownSiblings::of(record, ANSWER_VALUES_LEN_MAX);
     RequestError::RecordTooLarge {
         siblings: record.siblings() as u64,
         bytes: record.values_len() as u64,
         bytes_max: ANSWER_VALUES_LEN_MAX as u64,
-        values: excerpt.values,
-        context: step.seal(&excerpt.context),
+        values: shown.values,
+        context: step.seal(&shown.context),
     }
 }

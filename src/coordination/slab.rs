@@ -2,7 +2,7 @@
 
 use crate::node::{OperationId, ShardId};
 
-/// Each slot has a generation, which counts its uses.
+/// Each slot counts its reuses, and the count is part of an id.
 #[derive(Debug)]
 pub(super) struct Slab<T> {
     shard: ShardId,
@@ -13,7 +13,7 @@ pub(super) struct Slab<T> {
 
 #[derive(Debug)]
 struct Slot<T> {
-    generation: u32,
+    reuses: u32,
     operation: Option<T>,
 }
 
@@ -30,11 +30,11 @@ impl<T> Slab<T> {
     /// Adds the operation that `make` builds from the new id.
     pub(super) fn insert_with(&mut self, make: impl FnOnce(OperationId) -> T) -> OperationId {
         let slot = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(Slot { generation: 0, operation: None });
+            self.slots.push(Slot { reuses: 0, operation: None });
             u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
         });
-        let generation = self.slots[slot as usize].generation;
-        let id = OperationId { shard: self.shard.0, start: self.start, slot, generation };
+        let reuses = self.slots[slot as usize].reuses;
+        let id = OperationId { shard: self.shard.0, start: self.start, slot, reuses };
         self.slots[slot as usize].operation = Some(make(id));
         id
     }
@@ -44,7 +44,7 @@ impl<T> Slab<T> {
             return None;
         }
         let slot = self.slots.get_mut(id.slot as usize)?;
-        if slot.generation == id.generation { slot.operation.as_mut() } else { None }
+        if slot.reuses == id.reuses { slot.operation.as_mut() } else { None }
     }
 
     /// Takes an operation that matches `pick` out of its slot, which stays reserved for [`Self::give_back`].
@@ -57,13 +57,13 @@ impl<T> Slab<T> {
         self.slots[id.slot as usize].operation = Some(operation);
     }
 
-    /// Removes an operation. A slot whose generations are exhausted is never used again.
+    /// Removes an operation. A slot whose count of reuses is exhausted is never used again.
     pub(super) fn remove(&mut self, id: OperationId) -> Option<T> {
         self.get_mut(id)?;
         let slot = &mut self.slots[id.slot as usize];
         let operation = slot.operation.take();
-        if let Some(next) = slot.generation.checked_add(1) {
-            slot.generation = next;
+        if let Some(next) = slot.reuses.checked_add(1) {
+            slot.reuses = next;
             self.free.push(id.slot);
         }
         operation
@@ -80,7 +80,7 @@ impl<T> Slab<T> {
             shard: self.shard.0,
             start: self.start,
             slot: u32::try_from(at).unwrap_or(u32::MAX),
-            generation: slot.generation,
+            reuses: slot.reuses,
         };
         picked.map(id).collect()
     }

@@ -1,7 +1,7 @@
 //! A block of a change log: the entries of one bucket in one write batch, as one value of the family `index`.
 //!
 //! ```text
-//!   key     3 u8 | bucket u32 | generation of the log u32 | last position u64                    big-endian
+//!   key     3 u8 | bucket u32 | log number u32 | last position u64                    big-endian
 //!   value   service time u32 | verified time u32 | entries …                only the verified time once it is trimmed
 //!   entry   flags u8 | feed dot, if flagged | length u32 | key | length u32 | history and ballot
 //! ```
@@ -25,7 +25,7 @@ const HAS_EXPIRED: u8 = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockKey {
     pub bucket: BucketId,
-    pub generation: u32,
+    pub log_number: u32,
     pub last: u64,
 }
 
@@ -34,14 +34,14 @@ impl BlockKey {
     pub const RANGE: (Bytes, Bytes) = (Bytes::from_static(&[TAG]), Bytes::from_static(&[TAG + 1]));
 
     pub fn to_bytes(self) -> Bytes {
-        let Self { bucket, generation, last } = self;
-        [&[TAG][..], &bucket.0.to_be_bytes(), &generation.to_be_bytes(), &last.to_be_bytes()].concat().into()
+        let Self { bucket, log_number, last } = self;
+        [&[TAG][..], &bucket.0.to_be_bytes(), &log_number.to_be_bytes(), &last.to_be_bytes()].concat().into()
     }
 
     pub fn parse(key: &[u8]) -> Option<Self> {
         let mut key = key.strip_prefix(&[TAG])?;
         let bucket = BucketId(key.try_get_u32().ok()?);
-        Some(Self { bucket, generation: key.try_get_u32().ok()?, last: key.try_get_u64().ok()? })
+        Some(Self { bucket, log_number: key.try_get_u32().ok()?, last: key.try_get_u64().ok()? })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The change logs of a store: one for each start, shared by all shards and buckets.
 //!
 //! ```text
-//!   feed/ | generation u32 | shard u16  →  log u64 | complete u64 | last u64 | service time u32       big-endian
+//!   feed/ | log number u32 | shard u16  →  log u64 | complete u64 | last u64 | service time u32       big-endian
 //! ```
 //!
 //! A shard writes this checkpoint to the family `meta`, with each batch that has blocks.
@@ -28,9 +28,9 @@ pub trait SharedLog: std::fmt::Debug + Send + Sync {
 
 #[derive(Debug)]
 pub struct ChangeLog {
-    /// By generation. The current log is listed from its first commit on: no cursor names a log that a crash can undo.
+    /// By log number. The current log is listed from its first commit on: no cursor names a log that a crash can undo.
     logs: BTreeMap<u32, LogEnd>,
-    generation: u32,
+    log_number: u32,
     id: LogId,
     /// The last position of the newest block, and of the newest committed block.
     reserved: u64,
@@ -68,11 +68,11 @@ impl ChangeLog {
             log.last = log.last.max(value.try_get_u64().ok()?);
             service_time = service_time.max(value.try_get_u32().ok()?);
         }
-        let (generation, id) = logs.last_key_value().map_or((0, random), |(generation, last)| {
-            (generation.saturating_add(1), u64::from(last.id.store()) << 32 | random >> 32)
+        let (log_number, id) = logs.last_key_value().map_or((0, random), |(log_number, last)| {
+            (log_number.saturating_add(1), u64::from(last.id.store()) << 32 | random >> 32)
         });
         let (in_flight, last_of) = Default::default();
-        Some(Self { logs, generation, id: LogId(id), reserved: 0, committed: 0, in_flight, last_of, service_time })
+        Some(Self { logs, log_number, id: LogId(id), reserved: 0, committed: 0, in_flight, last_of, service_time })
     }
 
     pub fn id(&self) -> LogId {
@@ -89,7 +89,7 @@ impl ChangeLog {
         self.reserved += POSITIONS;
         self.in_flight.insert(self.reserved, shard);
         self.last_of.insert(bucket, self.reserved);
-        BlockKey { bucket, generation: self.generation, last: self.reserved }
+        BlockKey { bucket, log_number: self.log_number, last: self.reserved }
     }
 
     /// Adds the checkpoint to the batch that has the shard's newest block, which ends at `last`.
@@ -99,7 +99,7 @@ impl ChangeLog {
         let complete = of_others.map_or(self.reserved, |(last, _)| last - POSITIONS);
         let mut value = [self.id.0, complete, last.max(complete)].map(u64::to_be_bytes).concat();
         value.put_u32(self.service_time);
-        let key = [Self::RANGE.0, &self.generation.to_be_bytes(), &shard.0.to_be_bytes()].concat();
+        let key = [Self::RANGE.0, &self.log_number.to_be_bytes(), &shard.0.to_be_bytes()].concat();
         batch.put(Family::Meta, key.into(), value.into());
     }
 
@@ -108,7 +108,7 @@ impl ChangeLog {
         self.in_flight.retain(|position, of| *of != shard || *position > last);
         self.committed = self.committed.max(last);
         let head = self.in_flight.keys().next().map_or(self.committed, |first| first - POSITIONS);
-        self.logs.insert(self.generation, LogEnd { id: self.id, complete: head, last: head });
+        self.logs.insert(self.log_number, LogEnd { id: self.id, complete: head, last: head });
     }
 
     /// The newest block of a shard that is not known to be committed.
@@ -123,7 +123,7 @@ impl ChangeLog {
 
     /// The position up to which the current log can be read.
     pub fn head(&self) -> u64 {
-        self.logs.get(&self.generation).map_or(0, |log| log.last)
+        self.logs.get(&self.log_number).map_or(0, |log| log.last)
     }
 
     /// The ends of the last logs.
@@ -142,19 +142,19 @@ impl ChangeLog {
     /// The read for a reader at these positions. A reader reads a store's logs in order, so its newest log counts.
     pub fn read(&self, bucket: BucketId, after: &[(LogId, u64)], bytes: u32) -> LogRead {
         let own: BTreeMap<_, _> = after.iter().filter(|(log, _)| log.store() == self.id.store()).copied().collect();
-        let newest = self.logs.iter().rev().find_map(|(generation, log)| Some((*generation, *own.get(&log.id)?)));
-        let (generation, position) = newest.unwrap_or((0, 0));
-        let logs: Vec<_> = self.logs.range(generation..).take(LOGS_MAX).map(|(at, log)| (*at, *log)).collect();
-        let key = |generation, last: u64| BlockKey { bucket, generation, last: last.saturating_add(1) }.to_bytes();
+        let newest = self.logs.iter().rev().find_map(|(log_number, log)| Some((*log_number, *own.get(&log.id)?)));
+        let (log_number, position) = newest.unwrap_or((0, 0));
+        let logs: Vec<_> = self.logs.range(log_number..).take(LOGS_MAX).map(|(at, log)| (*at, *log)).collect();
+        let key = |log_number, last: u64| BlockKey { bucket, log_number, last: last.saturating_add(1) }.to_bytes();
         let range = logs.last().and_then(|&(newest, LogEnd { mut last, .. })| {
-            if newest == self.generation {
+            if newest == self.log_number {
                 last = last.min(self.last_of.get(&bucket).copied().unwrap_or(0));
             }
             let bytes = RANGE_BYTES_MAX.min(bytes as usize);
-            let range = Range::of_records(key(generation, position), key(newest, last), usize::MAX, bytes);
+            let range = Range::of_records(key(log_number, position), key(newest, last), usize::MAX, bytes);
             (range.from < range.until).then_some(Range { family: Family::Index, ..range })
         });
-        LogRead { range, is_whole: self.logs.range(generation..).nth(LOGS_MAX).is_none(), logs }
+        LogRead { range, is_whole: self.logs.range(log_number..).nth(LOGS_MAX).is_none(), logs }
     }
 }
 
@@ -163,7 +163,7 @@ impl LogRead {
     pub fn reply(mut self, read: RangeRead, reply: &mut Changes) {
         let blocks = read.entries.into_iter().filter_map(|(key, block)| {
             let key = BlockKey::parse(&key)?;
-            Some((self.logs.iter().position(|(generation, _)| *generation == key.generation)? as u32, key.last, block))
+            Some((self.logs.iter().position(|(log_number, _)| *log_number == key.log_number)? as u32, key.last, block))
         });
         reply.blocks = blocks.collect();
         if let Some((log, last, _)) = reply.blocks.last().filter(|_| !read.whole) {

@@ -53,7 +53,7 @@ impl Trim {
             self.from = None;
             return batch;
         };
-        let end = BlockKey { bucket, generation: u32::MAX, last: u64::MAX }.to_bytes();
+        let end = BlockKey { bucket, log_number: u32::MAX, last: u64::MAX }.to_bytes();
         let unknown = if ring.is_deleted(bucket) { 0 } else { u64::MAX };
         let retention_ms = ring.bucket_of(bucket).map_or(unknown, |bucket| bucket.feed_retention_ms);
         let is_old = |written: u32| {

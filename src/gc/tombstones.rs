@@ -36,11 +36,11 @@ pub struct GcRounds {
     stands_in: BTreeMap<NodeId, BTreeSet<SliceId>>,
     /// The floors of the slices that have passed all steps of the current GC round so far.
     candidates: SliceClocks,
-    step: Stage,
+    step: RoundStep,
 }
 
 #[derive(Debug)]
-enum Stage {
+enum RoundStep {
     /// The grace period: retries of the writes at or below the floor may still be in flight.
     Aging(Moment),
     /// The peers that have not reported their fallback slices since the grace period ended.
@@ -58,7 +58,7 @@ impl GcRounds {
             reported: BTreeMap::new(),
             stands_in: BTreeMap::new(),
             candidates: SliceClocks::new(),
-            step: Stage::Aging(Moment::default()),
+            step: RoundStep::Aging(Moment::default()),
         }
     }
 
@@ -75,26 +75,26 @@ impl GcRounds {
         let ignores =
             [PlantedBug::PurgeWithoutDownOwner, PlantedBug::PurgeTombstonesByTime, PlantedBug::CloseOriginWithNodeDown];
         let ignores = ignores.into_iter().any(failpoints::is_planted);
-        if let Stage::Aging(until) = self.step
+        if let RoundStep::Aging(until) = self.step
             && began >= until
             && !self.candidates.is_empty()
         {
-            self.step = Stage::Asking(self.peers.clone());
+            self.step = RoundStep::Asking(self.peers.clone());
             if failpoints::is_planted(PlantedBug::SkipLastGcExchanges) {
-                self.step = Stage::Exchanging(BTreeSet::new());
+                self.step = RoundStep::Exchanging(BTreeSet::new());
             }
         }
         let candidates = &mut self.candidates;
         match &mut self.step {
-            Stage::Aging(_) => {}
-            Stage::Asking(left) => {
+            RoundStep::Aging(_) => {}
+            RoundStep::Asking(left) => {
                 candidates.retain(|slice, _| !exchanged.stands_in.contains(slice));
                 left.remove(&peer);
                 if left.is_empty() || ignores {
-                    self.step = Stage::Exchanging(self.peers.clone());
+                    self.step = RoundStep::Exchanging(self.peers.clone());
                 }
             }
-            Stage::Exchanging(left) => {
+            RoundStep::Exchanging(left) => {
                 let Exchanged { clocks, complete, .. } = &exchanged;
                 candidates.retain(|slice, _| !clocks.contains_key(slice) || complete.contains_key(slice));
                 left.remove(&peer);
@@ -107,9 +107,9 @@ impl GcRounds {
         self.stands_in.insert(peer, exchanged.stands_in);
         if self.candidates.is_empty() {
             self.candidates = floors(&exchanged.own, &self.reported, others);
-            self.step = Stage::Aging(began.after(self.max_write_age));
+            self.step = RoundStep::Aging(began.after(self.max_write_age));
             if failpoints::is_planted(PlantedBug::SkipGcGracePeriod) {
-                self.step = Stage::Aging(began);
+                self.step = RoundStep::Aging(began);
             }
         }
         gc_watermark
@@ -177,12 +177,12 @@ impl GcRounds {
     /// The reasons why the current GC round can't advance.
     pub fn stage_waits(&self, now: Moment) -> Vec<TombstoneWait> {
         let peers = match &self.step {
-            Stage::Aging(until) if now < *until => {
+            RoundStep::Aging(until) if now < *until => {
                 let left_ms = until.since(now).as_millis() as u64;
                 return vec![TombstoneWait::GracePeriod { left_ms }];
             }
-            Stage::Aging(_) => &self.peers,
-            Stage::Asking(left) | Stage::Exchanging(left) => left,
+            RoundStep::Aging(_) => &self.peers,
+            RoundStep::Asking(left) | RoundStep::Exchanging(left) => left,
         };
         peers.iter().map(|&peer| TombstoneWait::Exchange { peer }).collect()
     }

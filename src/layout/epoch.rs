@@ -168,7 +168,7 @@ impl Value for Epoch {
 
     /// A voter keeps the last ordinary layout, and the last layout that begins a lineage.
     fn replaces(&self, accepted: &Self) -> bool {
-        self.lineage.generation() == accepted.lineage.generation()
+        self.lineage.fork_count() == accepted.lineage.fork_count()
     }
 }
 

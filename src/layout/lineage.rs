@@ -33,7 +33,7 @@ impl Lineage {
     }
 
     /// The number of forks.
-    pub fn generation(&self) -> usize {
+    pub fn fork_count(&self) -> usize {
         self.0.len()
     }
 

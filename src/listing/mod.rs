@@ -6,21 +6,21 @@
 //!
 //! ```text
 //!   Listing ── Ask(owner, ReplicaList) ──►  Range of the owner's store
-//!           ◄── ReplicaListed ────────────  Excerpt of the range
+//!           ◄── ReplicaListed ────────────  OwnerScan of the range
 //! ```
 
 mod cursor;
-mod excerpt;
 mod index_walk;
 mod leaves;
+mod owner_scan;
 mod scan;
 mod walk;
 
 pub use cartwheel_wire::listing::CursorError;
 pub use cursor::position_of;
-pub use excerpt::Excerpt;
 pub use index_walk::IndexWalk;
 pub use leaves::runs_of;
+pub use owner_scan::OwnerScan;
 pub use scan::ScanPage;
 pub use walk::{Listing, ListingStep, NotListed};
 

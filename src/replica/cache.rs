@@ -30,7 +30,7 @@ pub(super) struct RecordCache {
     clock: VecDeque<u64>,
     seed: u64,
     /// Added to the seed, by the low byte of a key's partition. A new number makes the partition's entries unreachable.
-    generations: Box<[u32; 256]>,
+    salts: Box<[u32; 256]>,
     refused: Seen,
     bytes: usize,
     bytes_max: usize,
@@ -42,7 +42,7 @@ impl RecordCache {
             tables: (0..TABLES).map(|_| UnorderedMap::default()).collect(),
             clock: VecDeque::new(),
             seed,
-            generations: Box::new([0; 256]),
+            salts: Box::new([0; 256]),
             refused: Seen::default(),
             bytes: 0,
             bytes_max,
@@ -95,8 +95,8 @@ impl RecordCache {
 
     /// Removes the records of a partition, and maybe of some others. The CLOCK hand frees their memory.
     pub(super) fn remove_partition(&mut self, partition: PartitionId) {
-        let generation = &mut self.generations[usize::from(partition.0 as u8)];
-        *generation = generation.wrapping_add(1);
+        let salt = &mut self.salts[usize::from(partition.0 as u8)];
+        *salt = salt.wrapping_add(1);
     }
 
     pub(super) fn clear(&mut self) {
@@ -104,8 +104,8 @@ impl RecordCache {
     }
 
     fn hash(&self, key: &StoredKey) -> u64 {
-        let generation = self.generations[usize::from(key.slice().partition.0 as u8)];
-        xxh3_64_with_seed(key.as_bytes(), self.seed.wrapping_add(generation.into()))
+        let salt = self.salts[usize::from(key.slice().partition.0 as u8)];
+        xxh3_64_with_seed(key.as_bytes(), self.seed.wrapping_add(salt.into()))
     }
 
     fn find(&mut self, key: &StoredKey) -> Option<&mut CacheEntry> {

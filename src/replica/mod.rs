@@ -20,7 +20,6 @@ mod command;
 mod condition;
 mod data_types;
 mod disk_space;
-mod excerpt;
 mod finished;
 mod found;
 mod hints;
@@ -36,6 +35,7 @@ mod pipeline;
 mod policy;
 mod pruning;
 mod reply;
+mod shown_siblings;
 mod sizes;
 mod write;
 
@@ -43,7 +43,7 @@ pub use command::{
     Action, BulkStep, ClientWrite, Command, Delivery, Effect, Prepared, PulledRecord, ReplicaReply, Terms, Update,
     WriteResult,
 };
-pub(crate) use excerpt::{Excerpt, siblings_of};
 pub use machine::Replica;
 pub use reply::Summary;
 pub use reply::{RecordReply, ReplicaError};
+pub(crate) use shown_siblings::{ShownSiblings, siblings_of};

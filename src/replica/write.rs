@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use super::command::ClientWrite;
-use super::excerpt::{Excerpt, obsolete_of};
 use super::merge::Processed;
 use super::pruning::Last;
+use super::shown_siblings::{ShownSiblings, obsolete_of};
 use crate::bucket::ValueType;
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{ANSWER_VALUES_LEN_MAX, RECORD_LEN_MAX};
@@ -126,14 +126,14 @@ impl Refusal {
         match self {
             Self::ContextRequired => RequestError::ContextRequired,
             Self::TooMany { existing, size } => {
-                let excerpt = Excerpt::of(&existing, ANSWER_VALUES_LEN_MAX);
+                let shown = ShownSiblings::of(&existing, ANSWER_VALUES_LEN_MAX);
                 RequestError::TooManySiblings {
                     siblings: size.siblings as u64,
                     siblings_max: u64::from(write.siblings_max),
                     bytes: size.bytes as u64,
                     bytes_max: RECORD_LEN_MAX as u64,
-                    values: excerpt.values,
-                    context: seal(&excerpt.context),
+                    values: shown.values,
+                    context: seal(&shown.context),
                 }
             }
         }

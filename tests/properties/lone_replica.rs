@@ -182,7 +182,7 @@ impl World {
 pub fn command(key: &StoredKey, action: Action) -> Command<()> {
     Command {
         requester: (),
-        operation: OperationId { shard: 0, start: 0, slot: 0, generation: 0 },
+        operation: OperationId { shard: 0, start: 0, slot: 0, reuses: 0 },
         key: key.clone(),
         rule: ConflictRule::Siblings,
         durability: Durability::Synced,

@@ -38,7 +38,7 @@ fn a_peer_that_does_not_read_gets_no_more_large_replies() {
 }
 
 fn operation(slot: u32) -> OperationId {
-    OperationId { shard: 0, start: 0, slot, generation: 0 }
+    OperationId { shard: 0, start: 0, slot, reuses: 0 }
 }
 
 /// Together they could exceed what the remote end of the link joins, and end it.

@@ -9,7 +9,7 @@ use cartwheel::feed::ChangeLog;
 use cartwheel::feed::block::{self, Arrival};
 use cartwheel::key::PartitionId;
 use cartwheel::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
-use cartwheel::listing::Excerpt;
+use cartwheel::listing::OwnerScan;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::feed::{Changes, ChangesRead, FeedId, Wanted};
 use cartwheel::message::replica::ReplicaList;
@@ -125,7 +125,7 @@ impl Source<'_> {
         for &partition in partitions {
             let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), n }).await;
             let list = ReplicaList { bucket, partition, after: Bytes::new(), limit };
-            let all = Excerpt::new(list, n).range(&leaves, self.node.partition_bits());
+            let all = OwnerScan::new(list, n).range(&leaves, self.node.partition_bits());
             let range = Range { from: all.from.max(keys.start.clone()), until: all.until.min(keys.end.clone()), ..all };
             let read = self.read(Some(range)).await?;
             for (key, record) in &read.entries {

@@ -44,7 +44,7 @@ impl<C> Linearizable<C> {
             waiting: BTreeMap::new(),
             rounds: BTreeMap::new(),
             probes: Probes::default(),
-            probe_id: OperationId { shard: shard.0, start, slot: u32::MAX, generation: 0 },
+            probe_id: OperationId { shard: shard.0, start, slot: u32::MAX, reuses: 0 },
             requests: 0,
             wall: Default::default(),
         }

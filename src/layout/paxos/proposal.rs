@@ -52,7 +52,7 @@ pub struct Proposal<V> {
     own: V,
     /// The value that a voter has accepted at the newest ballot. This value replaces the proposer's own value.
     adopted: Option<Accepted<V>>,
-    stage: Stage,
+    state: ProposalState,
     voters: Voters,
     tally: Tally,
     /// The newest ballot that a voter has promised.
@@ -60,7 +60,7 @@ pub struct Proposal<V> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Stage {
+enum ProposalState {
     Begun,
     Preparing,
     Accepting,
@@ -103,7 +103,7 @@ impl<V: Value> Proposal<V> {
             ballot,
             own: value,
             adopted: None,
-            stage: Stage::Begun,
+            state: ProposalState::Begun,
             tally: Tally::of(&voters, ballot),
             voters,
             newest: ballot,
@@ -116,14 +116,14 @@ impl<V: Value> Proposal<V> {
 
     /// The proposer's next step. Call this after `begin`, and after each reply.
     pub fn step(&mut self) -> ProposalStep<V> {
-        if self.stage == Stage::Begun {
-            return self.send(Stage::Preparing, Request::Prepare(self.ballot));
+        if self.state == ProposalState::Begun {
+            return self.send(ProposalState::Preparing, Request::Prepare(self.ballot));
         }
         match self.tally.outcome() {
             Outcome::Open => ProposalStep::Wait,
-            Outcome::Agreed if self.stage == Stage::Preparing => {
+            Outcome::Agreed if self.state == ProposalState::Preparing => {
                 let request = Request::Accept(self.ballot, self.value());
-                self.send(Stage::Accepting, request)
+                self.send(ProposalState::Accepting, request)
             }
             Outcome::Agreed => ProposalStep::Chosen(self.value()),
             Outcome::Preempted => ProposalStep::Preempted { round: self.next_round() },
@@ -140,15 +140,15 @@ impl<V: Value> Proposal<V> {
         self.newest.round.saturating_add(1)
     }
 
-    fn send(&mut self, stage: Stage, request: Request<V>) -> ProposalStep<V> {
-        self.stage = stage;
+    fn send(&mut self, state: ProposalState, request: Request<V>) -> ProposalStep<V> {
+        self.state = state;
         self.tally = Tally::of(&self.voters, self.ballot);
         ProposalStep::Send(request, self.tally.awaited())
     }
 
     /// Records a voter's reply to [`Request::Prepare`].
     pub fn on_promise(&mut self, voter: NodeId, reply: Result<Promise<V>, Refused>) {
-        if self.stage != Stage::Preparing {
+        if self.state != ProposalState::Preparing {
             return;
         }
         match reply {
@@ -168,7 +168,7 @@ impl<V: Value> Proposal<V> {
 
     /// Records a voter's reply to [`Request::Accept`].
     pub fn on_accepted(&mut self, voter: NodeId, reply: Result<Ballot, Refused>) {
-        if self.stage != Stage::Accepting {
+        if self.state != ProposalState::Accepting {
             return;
         }
         match reply {
@@ -191,8 +191,8 @@ impl<V: Value> Proposal<V> {
     /// Records that a voter does not reply to a request.
     pub fn on_silence(&mut self, voter: NodeId, request: &Request<V>) {
         let is_awaited = match request {
-            Request::Prepare(ballot) => *ballot == self.ballot && self.stage == Stage::Preparing,
-            Request::Accept(ballot, _) => *ballot == self.ballot && self.stage == Stage::Accepting,
+            Request::Prepare(ballot) => *ballot == self.ballot && self.state == ProposalState::Preparing,
+            Request::Accept(ballot, _) => *ballot == self.ballot && self.state == ProposalState::Accepting,
         };
         if is_awaited {
             self.tally.record(voter, Reply::Silent);

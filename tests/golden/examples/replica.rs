@@ -146,7 +146,7 @@ fn hints() -> Vec<Example> {
 const VIEW: View = View { epoch: 1, phase: Phase::Stable };
 
 fn operation(slot: u32) -> OperationId {
-    OperationId { shard: 1, start: 2, slot, generation: 3 }
+    OperationId { shard: 1, start: 2, slot, reuses: 3 }
 }
 
 fn address() -> Address {

@@ -62,7 +62,7 @@ impl fmt::Debug for Body {
 }
 
 fn id(id: OperationId) -> String {
-    format!("#{}.{}.{}", id.start, id.slot, id.generation)
+    format!("#{}.{}.{}", id.start, id.slot, id.reuses)
 }
 
 /// A record's values and history, short enough for a line.

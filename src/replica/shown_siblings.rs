@@ -6,15 +6,15 @@ use crate::message::client::Sibling;
 use crate::time::WallTime;
 use crate::version::{Context, History, Origin, Record, Value, Version};
 
-/// As many live values of a record as fit into one reply. The excerpt's context covers no omitted value, so a put with
+/// As many live values of a record as fit into one reply. Their context covers no omitted value, so a put with
 /// that context replaces only the values that the client has seen.
 #[derive(Debug)]
-pub(crate) struct Excerpt {
+pub(crate) struct ShownSiblings {
     pub(crate) values: Vec<Sibling>,
     pub(crate) context: Context,
 }
 
-impl Excerpt {
+impl ShownSiblings {
     /// Takes the first values of a record, up to `bytes_max` in total, but at least one value.
     pub(crate) fn of(record: &Record, bytes_max: usize) -> Self {
         let versions = record.versions();
@@ -105,12 +105,12 @@ mod tests {
     }
 
     #[test]
-    fn the_context_of_a_sibling_excerpt_covers_only_the_siblings_shown() {
+    fn the_context_of_a_partial_reply_covers_only_the_siblings_shown() {
         let record = record();
         for (bytes_max, shown) in [(0, 1), (10, 1), (19, 1), (20, 2), (30, 3), (49, 4), (50, 5)] {
-            let excerpt = Excerpt::of(&record, bytes_max);
-            assert_eq!(excerpt.values.len(), shown, "of {bytes_max} bytes");
-            let seen = &excerpt.context.history;
+            let reply = ShownSiblings::of(&record, bytes_max);
+            assert_eq!(reply.values.len(), shown, "of {bytes_max} bytes");
+            let seen = &reply.context.history;
             for (at, dot) in record.dots().enumerate() {
                 assert_eq!(seen.contains(dot), at < shown, "{dot:?} of {bytes_max} bytes");
             }
@@ -120,16 +120,16 @@ mod tests {
     }
 
     #[test]
-    fn an_excerpt_of_all_siblings_has_the_context_of_the_record() {
+    fn a_reply_with_all_siblings_has_the_context_of_the_record() {
         let record = record();
-        assert_eq!(Excerpt::of(&record, 50).context, record.context());
-        let empty = Excerpt::of(&Record::new(), 0);
+        assert_eq!(ShownSiblings::of(&record, 50).context, record.context());
+        let empty = ShownSiblings::of(&Record::new(), 0);
         assert_eq!((empty.values.len(), empty.context), (0, Context::default()));
     }
 
     /// No origin mints it, but a faulty peer could send it.
     #[test]
-    fn an_excerpt_does_not_cover_an_omitted_sibling_with_counter_zero() {
+    fn a_partial_reply_does_not_cover_an_omitted_sibling_with_counter_zero() {
         let mut record = record();
         let mut obsolete = History::new();
         obsolete.cover(Origin(9), 3);
@@ -137,19 +137,19 @@ mod tests {
         let mut version = record.versions()[0].clone();
         (version.dot, version.request) = (dot(9, 0), RequestId::new(9));
         record.write(version, ConflictRule::Siblings);
-        let excerpt = Excerpt::of(&record, 50);
-        assert_eq!(excerpt.values.len(), 5);
-        assert_eq!(excerpt.context.history.up_to(Origin(9)), 0);
+        let reply = ShownSiblings::of(&record, 50);
+        assert_eq!(reply.values.len(), 5);
+        assert_eq!(reply.context.history.up_to(Origin(9)), 0);
     }
 
     #[test]
-    fn resolving_siblings_excerpt_by_excerpt_terminates() {
+    fn resolving_siblings_reply_by_reply_terminates() {
         let mut record = record();
         let mut rounds = 0;
         while record.siblings() > 0 {
-            let excerpt = Excerpt::of(&record, 20);
-            let (before, shown) = (record.siblings(), excerpt.values.len());
-            record.cover(&excerpt.context.history);
+            let reply = ShownSiblings::of(&record, 20);
+            let (before, shown) = (record.siblings(), reply.values.len());
+            record.cover(&reply.context.history);
             assert_eq!(record.siblings(), before - shown);
             rounds += 1;
         }

@@ -15,12 +15,12 @@ use crate::version::Record;
 
 /// A listing's request for keys, as executed by one owner.
 #[derive(Clone, Debug)]
-pub struct Excerpt {
+pub struct OwnerScan {
     list: ReplicaList,
     n: u8,
 }
 
-impl Excerpt {
+impl OwnerScan {
     /// The request for keys of a bucket with n owners.
     pub fn new(list: ReplicaList, n: u8) -> Self {
         Self { list, n }
@@ -82,9 +82,9 @@ mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash};
 
-    fn excerpt(after: Bytes, limit: u32) -> Excerpt {
+    fn owner_scan(after: Bytes, limit: u32) -> OwnerScan {
         let list = ReplicaList { bucket: BucketId(5), partition: 2, after, limit };
-        Excerpt::new(list, 3)
+        OwnerScan::new(list, 3)
     }
 
     fn key(bucket: u32, hash: u64) -> Bytes {
@@ -103,18 +103,18 @@ mod tests {
     #[test]
     fn a_range_begins_behind_the_cursor_and_stays_within_the_slice() {
         let (first, until) = StoredKey::range_of(SliceId { partition: PartitionId(2), n: 3 });
-        assert!(excerpt(Bytes::new(), 1).range(&[u32::MAX; 1024], 2).from.starts_with(&first));
-        let behind = excerpt(key(5, 1 << 63 | 7), 1).range(&[u32::MAX; 1024], 2);
+        assert!(owner_scan(Bytes::new(), 1).range(&[u32::MAX; 1024], 2).from.starts_with(&first));
+        let behind = owner_scan(key(5, 1 << 63 | 7), 1).range(&[u32::MAX; 1024], 2);
         assert!(key(5, 1 << 63 | 7) < behind.from && behind.from < key(5, 1 << 63 | 8));
         assert_eq!(behind.until, until);
-        let before = excerpt(Bytes::from_static(b"\0"), 1).range(&[u32::MAX; 1024], 2);
+        let before = owner_scan(Bytes::from_static(b"\0"), 1).range(&[u32::MAX; 1024], 2);
         assert!(before.from.starts_with(&first), "no keys of another slice are read");
     }
 
     #[test]
     fn keys_of_other_buckets_are_skipped() {
         let keys = [key(4, 1), key(5, 2), key(6, 3)];
-        let answer = excerpt(Bytes::new(), 9).answer(View::default(), read(&keys, false), WallTime(0));
+        let answer = owner_scan(Bytes::new(), 9).answer(View::default(), read(&keys, false), WallTime(0));
         assert_eq!(answer.keys, [(key(5, 2), true)]);
         assert_eq!(answer.through, key(6, 3), "it is complete up to there");
     }
@@ -122,13 +122,13 @@ mod tests {
     #[test]
     fn a_listing_reply_reports_the_last_key_that_it_covers() {
         let keys = [key(5, 1), key(5, 2), key(5, 3)];
-        let whole = excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, true), WallTime(0));
+        let whole = owner_scan(Bytes::new(), 3).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!((whole.keys.len(), whole.through), (3, Bytes::new()));
-        let part = excerpt(Bytes::new(), 3).answer(View::default(), read(&keys, false), WallTime(0));
+        let part = owner_scan(Bytes::new(), 3).answer(View::default(), read(&keys, false), WallTime(0));
         assert_eq!((part.keys.len(), part.through), (3, key(5, 3)));
-        let limited = excerpt(Bytes::new(), 2).answer(View::default(), read(&keys, true), WallTime(0));
+        let limited = owner_scan(Bytes::new(), 2).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!((limited.keys.len(), limited.through), (2, key(5, 2)));
-        let none = excerpt(Bytes::new(), 0).answer(View::default(), read(&keys, true), WallTime(0));
+        let none = owner_scan(Bytes::new(), 0).answer(View::default(), read(&keys, true), WallTime(0));
         assert_eq!(none.through, key(5, 1), "a reply always makes progress");
     }
 }
