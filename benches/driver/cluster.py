@@ -1,7 +1,8 @@
-"""A cluster of real processes, operated through the command line."""
+"""A cluster of real processes, for the benchmarks and for the tests that choose each node's program or machine."""
 
 import json
 import os
+import secrets
 import shutil
 import signal
 import subprocess
@@ -18,6 +19,7 @@ from .processes import Failure, Process, environment, free_ports, poll, require,
 PARTITIONS = 256
 MEMORY_BUDGET = 2 << 30
 START_SECONDS = 60
+STOP_SECONDS = 120
 # An idle node takes about a hundredth of a core; a flush or a compaction takes far more.
 IDLE_CORES_PER_NODE = 0.04
 IDLE_SECONDS = 1.5
@@ -47,17 +49,40 @@ def positive(text: str) -> int:
 
 
 class Cluster:
+    """Nodes on loopback, numbered from 1, which are killed at the end of a `with` block.
+
+    Nodes and commands run in `directory`. A subclass may override `address`, `bridge`, `data`, `config` and `wrapper`.
+    """
+
     def __init__(self, build: Build, directory: Path, size: int, has_tls: bool = False) -> None:
         self.build = build
-        self.directory = directory
+        self.directory = directory.resolve()
         self.has_tls = has_tls
+        self.id = secrets.token_hex(16)
         self.ports = dict(enumerate(free_ports(size), 1))
         self.founders = list(self.ports)
         self.nodes: dict[int, Process] = {}
         self.variables = environment(CARTWHEEL_ENDPOINTS=self.endpoints())
+        self.directory.mkdir(exist_ok=True)
+        if has_tls:
+            self.run("cert", "ca")
+            self.run("cert", "client", "admin")
+            for node in self.founders:
+                self.run("cert", "node", node, "127.0.0.1")
+            self.variables["CARTWHEEL_TLS"] = str(self.directory / "admin")
+
+    def __enter__(self) -> "Cluster":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for process in self.nodes.values():
+            process.kill()
 
     def address(self, node: int) -> str:
         return f"127.0.0.1:{self.ports[node]}"
+
+    def bridge(self, node: int) -> str:
+        return f"127.0.0.1:{self.ports[node] + 1}"
 
     def endpoints(self, without: int | None = None) -> str:
         return ",".join(self.address(node) for node in self.founders if node != without)
@@ -65,14 +90,39 @@ class Cluster:
     def data(self, node: int) -> Path:
         return self.directory / f"data-{node}"
 
-    def run(self, *words: object, limit: float = 60) -> str:
+    def addresses(self, node: int) -> str:
+        """A node's addresses, as the fields of a TOML table."""
+        return f'client = "{self.address(node)}", bridge = "{self.bridge(node)}"'
+
+    def members(self) -> str:
+        """The founders, as the items of a TOML array."""
+        return ", ".join(f"{{ id = {node}, {self.addresses(node)} }}" for node in self.founders)
+
+    def config(self, node: int) -> str:
+        """The text of a node's configuration file, which the settings of the build override."""
+        lines = [
+            f'node = {{ id = {node}, data_dir = "{self.data(node).name}", shards = 1, {self.addresses(node)} }}',
+            f'memory = {{ budget = "{MEMORY_BUDGET >> 20}MiB" }}',
+            f'cluster = {{ id = "{self.id}", secret = "{self.id}", members = [{self.members()}] }}',
+        ]
+        if self.has_tls:
+            for setting, file in (("ca", "ca.crt"), ("certificate", "node.crt"), ("key", "node.key")):
+                lines.append(f'tls.{setting} = "node-{node}/{file}"')
+        return "\n".join(lines)
+
+    def wrapper(self, node: int) -> list[str]:
+        """A command that runs the rest of its arguments, such as `env`."""
+        return []
+
+    def run(self, *words: object, limit: float = 60, stdin: str = "") -> str:
         """The output of a command for this cluster."""
         command = [str(word) for word in words]
         try:
             done = subprocess.run(
                 [self.build.program, *command],
                 env=self.variables,
-                stdin=subprocess.DEVNULL,
+                cwd=self.directory,
+                input=stdin,
                 capture_output=True,
                 text=True,
                 errors="replace",
@@ -81,7 +131,7 @@ class Cluster:
         except subprocess.TimeoutExpired:
             raise Failure(f"`{' '.join(command)}` has not ended within {limit:g} s") from None
         if done.returncode:
-            raise Failure(f"`{' '.join(command)}` has failed: {done.stderr.strip()}")
+            raise Failure(f"`{' '.join(command)}` has failed: {(done.stderr or done.stdout).strip()}")
         return done.stdout
 
     def ask(self, *words: object, limit: float = 60) -> Any:
@@ -102,25 +152,34 @@ class Cluster:
         return Process([self.build.program, *words], self.directory / f"{name}.log", env=self.variables, **options)
 
     def found(self) -> None:
-        self.run("cluster", "init", *["--tls"] * self.has_tls, "--dir", self.directory, self.endpoints())
-        if self.has_tls:
-            self.variables["CARTWHEEL_TLS"] = str(self.directory / "admin")
         for node in self.founders:
             self.start(node)
         require("the cluster serves", self.is_serving, START_SECONDS)
 
-    def start(self, node: int, memory: int = MEMORY_BUDGET) -> None:
-        settings = [f"node.id={node}", "node.shards=1", f"memory.budget={memory >> 20}MiB", *self.build.settings]
-        if node not in self.founders:
-            settings += [
-                f"node.client={self.address(node)}",
-                f"node.bridge=127.0.0.1:{self.ports[node] + 1}",
-                f"node.seed={self.address(1)}",
-            ]
-        config = self.directory / (f"node-{node}/cartwheel.toml" if self.has_tls else "node-1.toml")
-        words = ["serve", "--config", config, "--data", self.data(node)]
-        flags = [f"--set={setting}" for setting in settings]
-        self.nodes[node] = self.spawn(f"node-{node}", *words, *flags)
+    def start(self, node: int, *settings: str) -> Process:
+        """Starts a node with the current build, without waiting for it. The node ends with the calling thread."""
+        config = self.directory / f"node-{node}.toml"
+        config.write_text(self.config(node))
+        command = [*self.wrapper(node), self.build.program, "serve", "--config", config]
+        command += [f"--set={setting}" for setting in (*self.build.settings, *settings)]
+        if self.founders == [node] and not self.data(node).exists():
+            command.append("--bootstrap")
+        self.nodes[node] = Process(command, self.directory / f"node-{node}.log", cwd=self.directory)
+        return self.nodes[node]
+
+    def stop(self, node: int) -> None:
+        """Sends SIGTERM, and waits until the node has drained and exited without an error."""
+        self.nodes[node].check()
+        with self.nodes.pop(node) as process:
+            process.child.terminate()
+            process.finish(STOP_SECONDS)
+
+    def kill(self, node: int) -> None:
+        """Crashes a node. Fails if the node has already exited with an error."""
+        process = self.nodes.pop(node)
+        if process.child.poll():
+            raise process.failure()
+        process.kill()
 
     def stage_new_node(self) -> int:
         """Starts a node that gets its share of the data with the next commit."""
@@ -132,7 +191,7 @@ class Cluster:
         return node
 
     def wipe(self, node: int) -> None:
-        self.nodes.pop(node).kill()
+        self.kill(node)
         shutil.rmtree(self.data(node))
 
     def check(self) -> None:
@@ -212,14 +271,9 @@ class Cluster:
 @contextmanager
 def running(build: Build, parent: Path, has_tls: bool = False) -> Iterator[Cluster]:
     """A new cluster of three nodes with one shard each, which leaves neither processes nor files behind."""
-    with scratch(parent, build.name) as directory:
-        cluster = Cluster(build, directory, 3, has_tls)
-        try:
-            cluster.found()
-            yield cluster
-        finally:
-            for process in cluster.nodes.values():
-                process.kill()
+    with scratch(parent, build.name) as directory, Cluster(build, directory, 3, has_tls) as cluster:
+        cluster.found()
+        yield cluster
 
 
 @contextmanager

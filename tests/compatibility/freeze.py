@@ -9,11 +9,13 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[2] / path) for path in ("clients/python/src", "tests/redis")]
+sys.path += [
+    str(Path(__file__).resolve().parents[2] / path) for path in ("benches", "clients/python/src", "tests/redis")
+]
 
 import contents
-from cluster import Cluster
-from node import GOLDEN, HERE, ORIGINAL_ID, PASSWORD, Node
+from cluster import ThreeNodes
+from node import GOLDEN, HERE, ORIGINAL_ID, PASSWORD, Node, until
 
 PARTS = ["data", "cluster", "context", "cursor", "backup", "encrypted-backup", "backup.key", "export", "golden"]
 
@@ -21,21 +23,21 @@ PARTS = ["data", "cluster", "context", "cursor", "backup", "encrypted-backup", "
 def fill(node):
     with node.serving(), node.client() as client, node.redis() as redis:
         contents.write(client, redis)
-        node.run("user add ada --role read --bucket carts", stdin=PASSWORD)
-        node.run("backup create backup")
+        node.command("user add ada --role read --bucket carts", stdin=PASSWORD)
+        node.command("backup create backup")
         cursor = next(batch.cursor for batch in client.bucket("carts").watch(heartbeat=0) if batch.is_caught_up)
         (node.directory / "cursor").write_bytes(cursor)
-    with node.serving() as process, node.client() as client:
+    with node.serving(), node.client() as client:
         contents.write_more(client)
         (node.directory / "context").write_bytes(client.bucket("carts").get("siblings").context)
-        node.run("backup create backup")
-        node.run("backup key backup.key")
-        node.run("backup create encrypted-backup --key-file backup.key")
+        node.command("backup create backup")
+        node.command("backup key backup.key")
+        node.command("backup create encrypted-backup --key-file backup.key")
         (node.directory / "export").mkdir()
         for bucket in contents.BUCKETS:
-            node.run(f"export {bucket} export/{bucket}{'' if bucket == 'files' else '.jsonl'}")
+            node.command(f"export {bucket} export/{bucket}{'' if bucket == 'files' else '.jsonl'}")
         # A crash leaves a write-ahead log to replay.
-        process.kill()
+        node.kill(1)
     shutil.copytree(GOLDEN, node.directory / "golden", ignore=shutil.ignore_patterns("*.rs", "examples", "protocol"))
 
 
@@ -43,16 +45,16 @@ def leave_a_hint(cluster):
     """Node 3 misses a write, which anti-entropy won't bring."""
     with cluster.serving(1), cluster.serving(2):
         with cluster.serving(3):
-            cluster.until(1, "health")
-            cluster.until(1, "jobs pause repair")
-            cluster.until(3, "jobs", lambda output: "paused" in output)
-        cluster.until(1, "put default hinted value")
+            until(cluster, 1, "health")
+            until(cluster, 1, "jobs pause repair")
+            until(cluster, 3, "jobs", lambda output: "paused" in output)
+        until(cluster, 1, "put default hinted value")
         cluster.until_hints("hints")
 
 
 def portable(member):
-    """Leaves out the ballast, RocksDB's info logs, and the owner and time of each file."""
-    if Path(member.name).name.startswith(("LOG", "cartwheel.ballast")):
+    """Leaves out the ballast, the info logs, the configuration files, and the owner and time of each file."""
+    if Path(member.name).name.startswith(("LOG", "cartwheel.ballast", "node-")):
         return None
     member.uid = member.gid = member.mtime = 0
     member.uname = member.gname = ""
@@ -63,7 +65,7 @@ if len(sys.argv) != 2:
     sys.exit(__doc__)
 with tempfile.TemporaryDirectory() as folder:
     fill(Node(Path(folder), ORIGINAL_ID))
-    leave_a_hint(Cluster(Path(folder) / "cluster"))
+    leave_a_hint(ThreeNodes(Path(folder) / "cluster"))
     with tarfile.open(HERE / f"{sys.argv[1]}.tar.xz", "x:xz") as archive:
         for part in PARTS:
             archive.add(Path(folder) / part, part, filter=portable)

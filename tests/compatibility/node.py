@@ -2,18 +2,17 @@
 
 import contextlib
 import os
-import subprocess
 import time
 from pathlib import Path
 
 from cartwheel_client import Client, Tls
-from cartwheel_client.testing import free_port
+from driver.cluster import Build, Cluster
+from driver.processes import Failure
 from wire import Connection
 
 HERE = Path(__file__).resolve().parent
 GOLDEN = HERE.parent / "golden"
 PROGRAM = Path(os.environ.get("CARTWHEEL", HERE.parents[1] / "target/debug/cartwheel")).resolve()
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CARTWHEEL")}
 PATIENCE = 120
 PASSWORD = "the password of ada"
 ORIGINAL_ID, OTHER_ID = "10" * 16, "20" * 16
@@ -33,36 +32,47 @@ members = [{{ id = 1, client = "127.0.0.1:{port}", bridge = "127.0.0.1:{bridge}"
 """
 
 
-class Node:
-    def __init__(self, directory, cluster_id):
-        self.directory, self.port = directory, free_port()
-        self.endpoint = f"127.0.0.1:{self.port}"
-        (directory / "node.toml").write_text(CONFIG.format(id=cluster_id, port=self.port, bridge=self.port + 1))
-        for command in ("ca", "node 1 127.0.0.1", "client admin"):
-            self.run(f"cert {command}")
+def until(cluster, node, command, is_wanted=lambda output: True):
+    """Repeats a command at a node until it succeeds with the wanted output."""
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        cluster.check()
+        try:
+            outcome = cluster.run(*command.split(), "--endpoint", cluster.address(node))
+            if is_wanted(outcome):
+                return
+        except Failure as failure:
+            outcome = failure
+        assert time.monotonic() < deadline, outcome
+        time.sleep(0.1)
 
-    def run(self, command, stdin="", check=True):
-        env = ENVIRONMENT | {"CARTWHEEL_ENDPOINTS": self.endpoint, "CARTWHEEL_TLS": "admin"}
-        streams = {"input": stdin, "capture_output": True, "text": True}
-        done = subprocess.run([PROGRAM, *command.split()], cwd=self.directory, env=env, timeout=PATIENCE, **streams)
-        assert not check or done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-        return done
+
+class Node(Cluster):
+    def __init__(self, directory, cluster_id):
+        super().__init__(Build("current", PROGRAM), directory, 1, has_tls=True)
+        self.id, self.port = cluster_id, self.ports[1]
+
+    def config(self, node):
+        return CONFIG.format(id=self.id, port=self.port, bridge=self.port + 1)
+
+    def data(self, node):
+        return self.directory / "data"
+
+    def command(self, line, stdin=""):
+        self.run(*line.split(), limit=PATIENCE, stdin=stdin)
 
     @contextlib.contextmanager
     def serving(self):
-        """Yields the node's process, once the cluster is healthy."""
-        flags = [] if (self.directory / "data").exists() else ["--bootstrap"]
-        command = [PROGRAM, "serve", "--config=node.toml", "--stop-on-stdin-close", *flags]
-        with subprocess.Popen(command, cwd=self.directory, env=ENVIRONMENT, stdin=subprocess.PIPE) as process:
-            deadline = time.monotonic() + PATIENCE
-            while (health := self.run("health", check=False)).returncode != 0:
-                assert process.poll() is None and time.monotonic() < deadline, health
-                time.sleep(0.1)
-            yield process
+        """Begins once the cluster is healthy, and stops the node unless the block has killed it."""
+        with self.start(1):
+            until(self, 1, "health")
+            yield
+            if self.nodes:
+                self.stop(1)
 
     def client(self, **login):
         tls = Tls.from_directory(self.directory / ("ca" if login else "admin"))
-        return Client(self.endpoint, tls=tls, timeout=60, attempt_timeout=30, **login)
+        return Client(self.address(1), tls=tls, timeout=60, attempt_timeout=30, **login)
 
     def redis(self):
         return contextlib.closing(Connection(self.port + 3, Tls.from_directory(self.directory / "admin").context))

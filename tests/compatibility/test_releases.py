@@ -7,8 +7,8 @@ import pytest
 from cartwheel_client import Forbidden, StaleCursor
 
 import contents
-from cluster import Cluster
-from node import GOLDEN, HERE, ORIGINAL_ID, OTHER_ID, PASSWORD, Node
+from cluster import ThreeNodes
+from node import GOLDEN, HERE, ORIGINAL_ID, OTHER_ID, PASSWORD, Node, until
 
 RELEASES = ["1.0"]
 
@@ -63,16 +63,16 @@ def test_an_old_cursor_resumes_unless_it_is_older_than_the_retention(release):
 
 
 def test_a_cluster_starts_on_its_data_directories_and_delivers_an_old_hint(release):
-    cluster = Cluster(release / "cluster")
+    cluster = ThreeNodes(release / "cluster")
     with cluster.serving(3):
         with cluster.serving(1), cluster.serving(2):
             cluster.until_hints("delivered")
-        cluster.until(3, "get default hinted -r 1", lambda output: "value" in output)
+        until(cluster, 3, "get default hinted -r 1", lambda output: "value" in output)
 
 
 @pytest.mark.parametrize("source", ["../backup", "../encrypted-backup --key-file ../backup.key"], ids=["plain", "key"])
 def test_the_backup_is_restored(empty_node, source):
-    empty_node.run(f"restore {source} --timeout 60s")
+    empty_node.command(f"restore {source} --timeout 60s")
     check_keys(empty_node)
     check_users(empty_node)
 
@@ -82,7 +82,7 @@ def test_the_exports_are_imported(release, empty_node):
         contents.buckets(client)
     for export in (release / "export").iterdir():
         if export.stem in contents.BUCKETS:
-            empty_node.run(f"import {export.stem} ../export/{export.name} --timeout 60s")
+            empty_node.command(f"import {export.stem} ../export/{export.name} --timeout 60s")
     check_keys(empty_node)
 
 
