@@ -1,4 +1,4 @@
-//! The way of a request to its proposer, and back to its client (CONSENSUS.md, "The proposer").
+//! Routes a request to its proposer, and the reply to the client (CONSENSUS.md, "The proposer").
 //!
 //! Safety does not depend on these rules: they only keep owners from preempting each other.
 
@@ -23,7 +23,7 @@ use crate::version::{Issued, Stamp};
 /// The backoff after the first failure of a request. It doubles five times.
 const BACKOFF: Duration = Duration::from_millis(5);
 
-/// Why a node that may be an old copy of a single node refuses requests for registers.
+/// The error of a single node whose data directory may be a copy from before its cluster grew.
 const AWAITS_SEED: &str = "it is the only member of its layout, and serves no linearizable bucket before it has heard from a node in node.seed, since its directory may be an old copy. Start a seed; if the cluster has only this node, remove node.seed and restart the node";
 
 /// The coordinator while it handles one input for linearizable buckets.
@@ -52,23 +52,39 @@ impl<C> Proposer<'_, C> {
         Voters::of(self.machine.ring.layout(), target.stored.slice())
     }
 
-    /// The cluster time, which may be a guess, and the verified time or [`WallTime::UNKNOWN`].
-    pub(super) fn times(&self) -> (WallTime, WallTime) {
-        let (read, wall) = self.machine.linearizable.wall;
-        let wall = WallTime(wall.0.saturating_add(self.now.since(read).as_millis() as u64));
-        let Some(clocks) = Option::as_ref(&self.machine.clocks) else {
-            return (wall, WallTime::UNKNOWN);
-        };
-        (clocks.cluster_time(self.now, wall), clocks.verified_time(self.now, wall).unwrap_or(WallTime::UNKNOWN))
+    /// The node's wall clock, extrapolated from its last reading.
+    fn wall_time(&self) -> WallTime {
+        let state = &self.machine.linearizable;
+        let elapsed_ms = self.now.since(state.wall_read_at).as_millis() as u64;
+        WallTime(state.wall.0.saturating_add(elapsed_ms))
     }
 
+    /// The node's estimate of the cluster time, which its peers may not have verified.
+    pub(super) fn cluster_time(&self) -> WallTime {
+        match Option::as_ref(&self.machine.clocks) {
+            Some(clocks) => clocks.cluster_time(self.now, self.wall_time()),
+            None => self.wall_time(),
+        }
+    }
+
+    /// The cluster time if it is verified, and otherwise [`WallTime::UNKNOWN`].
+    pub(super) fn verified_time(&self) -> WallTime {
+        match Option::as_ref(&self.machine.clocks) {
+            Some(clocks) => clocks.verified_time(self.now, self.wall_time()).unwrap_or(WallTime::UNKNOWN),
+            None => WallTime::UNKNOWN,
+        }
+    }
+
+    /// Starts a client's request: a get at an owner begins with a quorum read, and all others go to the proposer.
     pub(in crate::coordination) fn start(&mut self, from: ClientRequest<C>, target: Target, wall: WallTime) {
         let voters = self.voters(&target);
-        let explain = options(&from.key_request).explain.then(|| {
+        let mut explain = None;
+        if options(&from.key_request).explain {
             let view = self.machine.ring.layout().view();
-            explaining::begin(self.machine.node, from.forwarded_by, &target, view, voters.required)
-        });
-        self.state().wall = (self.now, wall);
+            explain = Some(explaining::begin(self.machine.node, from.forwarded_by, &target, view, voters.required));
+        }
+        self.state().wall = wall;
+        self.state().wall_read_at = self.now;
         self.state().requests += 1;
         self.machine.held += from.key_request.len();
         let mut request = Box::new(Request {
@@ -89,9 +105,10 @@ impl<C> Proposer<'_, C> {
         if let Err(error) = self.admit(&mut request, from.repeated, &voters) {
             return self.reply(&mut request, Err(error));
         }
-        // The votes of a key with a batch in flight are about to differ.
-        let reads = !request.operation.is_write() && !self.state().queues.contains_key(&request.target.stored);
-        if reads && voters.place(self.machine.node).is_some() {
+        // A quorum read would find differing votes while a batch of the key is in flight.
+        let may_read_directly =
+            !request.operation.is_write() && !self.state().queues.contains_key(&request.target.stored);
+        if may_read_directly && voters.place(self.machine.node).is_some() {
             self.get(request, voters)
         } else {
             self.dispatch(request)
@@ -115,7 +132,7 @@ impl<C> Proposer<'_, C> {
         if quorum.write_quorum() > majority || quorum.w.is_by_zone() {
             return Err(RequestError::BadQuorum { name: "w".to_owned(), wanted: quorum.write_quorum(), n: majority });
         }
-        let (time, _) = self.times();
+        let time = self.cluster_time();
         let stamp = match message.issued() {
             Some(issued) => issued.stamp,
             // Only the client's stamp tells whether the dedup entry of the earlier attempt may be evicted.
@@ -134,14 +151,15 @@ impl<C> Proposer<'_, C> {
             }
             checked => checked?,
         }
-        // Tombstone GC takes the dedup entries of older writes along.
+        // Tombstone GC may purge the dedup entry of a write that is older than `attempt_age_max`.
         let age = Duration::from_millis(time.0.saturating_sub(stamp.time().0));
-        request.deadline =
-            request.deadline.min(self.now.after(self.machine.options.attempt_age_max.saturating_sub(age)));
+        let time_left = self.machine.options.attempt_age_max.saturating_sub(age);
+        request.deadline = request.deadline.min(self.now.after(time_left));
         request.operation = Operation { stamp, is_repeat, ..operation };
         Ok(())
     }
 
+    /// Proposes a request at this node, forwards it to its proposer, or lets it wait.
     pub(super) fn dispatch(&mut self, mut request: Box<Request<C>>) {
         if !self.is_pending(&mut request) {
             return;
@@ -158,48 +176,62 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// The first owner that can propose; `None` if that may be an owner that is silent.
+    /// The first owner in the preference list that can propose; `None` if the request must wait for a suspected owner.
     fn proposer_of(&self, request: &Request<C>, voters: &Voters) -> Result<Option<NodeId>, RequestError> {
         let Coordinator { node, peers, linearizable, .. } = &*self.machine;
-        let place_of = |node| voters.place(node).filter(|place| voters.proposers.contains(*place));
-        let own = place_of(*node);
-        if own.is_none() && request.forwarded_by.is_some() {
+        let may_propose = proposer_place(voters, *node).is_some();
+        if !may_propose && request.forwarded_by.is_some() {
             return Err(RequestError::NotServing { node: *node, cause: "it does not propose for the key".to_owned() });
         }
-        // An earlier owner forwards only what it can't propose, and any other node has given up on the earlier owners.
-        let is_passed_over = |owner, sender| {
-            place_of(sender).is_some_and(|sender| Some(sender) < own)
-                || !linearizable.probes.has_just_replied(owner, self.now)
-        };
         let linked = voters.places(|owner| owner == *node || peers.is_linked(owner));
         let mut refusal = request.refusals.last().map(|(_, error)| error);
-        let mut has_silent = false;
+        let mut has_suspected_owner = false;
         for place in voters.proposers.and(linked).iter() {
             let owner = voters.node(place);
             if owner == *node {
-                let unfit = linearizable.rounds.get(&request.target.stored.slice()).and_then(|own| own.unfit.as_ref());
-                match unfit.filter(|(until, _)| self.now < *until) {
-                    None if voters.is_quorum(linked) => return Ok(Some(owner)),
-                    unfit => refusal = unfit.map(|(_, error)| error).or(refusal),
+                if let Some(round) = linearizable.rounds.get(&request.target.stored.slice())
+                    && let Some(cause) = round.unfit_cause(self.now)
+                {
+                    refusal = Some(cause);
+                } else if voters.is_quorum(linked) {
+                    return Ok(Some(owner));
                 }
             } else if linearizable.probes.is_suspected(owner) {
-                has_silent = true;
-            } else if request.refusals.iter().all(|(refuser, _)| *refuser != owner)
-                && !request.forwarded_by.is_some_and(|sender| Some(place) < own && is_passed_over(owner, sender))
-            {
+                has_suspected_owner = true;
+            } else if !request.was_refused_by(owner) && !self.is_ruled_out_by_sender(request, voters, place) {
                 return Ok(Some(owner));
             }
         }
-        let down = RequestError::OwnersDown { required: voters.required, up: linked.len(), owners: voters.all().len() };
-        // Only a proposer can tell whether a request needs space, so the last owner with a full disk proposes.
-        let proposes_anyway = own.is_some() && matches!(refusal, Some(RequestError::DiskFull { .. }));
-        if proposes_anyway {
-            Ok(Some(*node))
-        } else if has_silent {
-            Ok(None)
-        } else {
-            Err(refusal.cloned().unwrap_or(down))
+        match refusal {
+            // Only a proposer can tell whether a request needs space, so the last owner with a full disk proposes.
+            Some(RequestError::DiskFull { .. }) if may_propose => Ok(Some(*node)),
+            _ if has_suspected_owner => Ok(None),
+            Some(error) => Err(error.clone()),
+            None => Err(RequestError::OwnersDown {
+                required: voters.required,
+                up: linked.len(),
+                owners: voters.all().len(),
+            }),
         }
+    }
+
+    /// Whether a forwarded request must not go back to the owner at `place`, which its sender has skipped.
+    fn is_ruled_out_by_sender(&self, request: &Request<C>, voters: &Voters, place: usize) -> bool {
+        let Some(sender) = request.forwarded_by else {
+            return false;
+        };
+        let Some(local_place) = proposer_place(voters, self.machine.node) else {
+            return false;
+        };
+        if place >= local_place {
+            return false;
+        }
+        // An earlier owner forwards only the requests that it can't propose.
+        if proposer_place(voters, sender).is_some_and(|sender_place| sender_place < local_place) {
+            return true;
+        }
+        // Any other sender has given up on the earlier owners, perhaps only because of its own link.
+        !self.machine.linearizable.probes.has_just_replied(voters.node(place), self.now)
     }
 
     fn forward(&mut self, request: Box<Request<C>>, to: NodeId) {
@@ -217,6 +249,7 @@ impl<C> Proposer<'_, C> {
         self.effects.push(Effect::Forward(to, item));
     }
 
+    /// Handles a proposer's reply to a request that this node has forwarded.
     pub(in crate::coordination) fn on_forwarded(
         &mut self,
         from: NodeId,
@@ -242,7 +275,7 @@ impl<C> Proposer<'_, C> {
                 self.dispatch(request);
             }
             Err(RequestError::Restarted { .. }) => {
-                request.doubt();
+                request.mark_in_doubt();
                 self.retry(request);
             }
             outcome => self.reply(&mut request, outcome),
@@ -271,6 +304,7 @@ impl<C> Proposer<'_, C> {
         request.client.is_some()
     }
 
+    /// Replies to the client of a request, unless the client has a reply already.
     pub(super) fn reply(&mut self, request: &mut Request<C>, outcome: Result<ClientReply, RequestError>) {
         let Some(client) = request.client.take() else {
             return;
@@ -283,6 +317,8 @@ impl<C> Proposer<'_, C> {
         self.effects.extend(reply);
     }
 
+    /// The error for the client. If an earlier attempt may have been applied, a refusal of the last attempt becomes an
+    /// error that leaves the outcome open.
     fn error_of_all_attempts(&self, request: &Request<C>, error: RequestError) -> RequestError {
         if request.is_in_doubt && !error.leaves_the_outcome_open() && !error.settles_all_attempts() {
             let required = self.voters(&request.target).required;
@@ -290,4 +326,9 @@ impl<C> Proposer<'_, C> {
         }
         error
     }
+}
+
+/// A node's place in the preference list; `None` if the node may not propose.
+fn proposer_place(voters: &Voters, node: NodeId) -> Option<usize> {
+    voters.place(node).filter(|place| voters.proposers.contains(*place))
 }

@@ -10,7 +10,16 @@ use crate::replica::ReplicaError;
 use crate::ring::Target;
 use crate::time::{Moment, WallTime};
 
-/// A poll outlives its decision until no request is in flight, so that each credit is returned once.
+/// How a poll has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    Quorum,
+    NoQuorum,
+}
+
+/// The replies of a key's acceptors to one request.
+///
+/// A poll stays in memory until no request is in flight, so that each flow-control credit is returned exactly once.
 #[derive(Debug)]
 pub(super) struct Poll {
     pub(super) target: Target,
@@ -23,16 +32,17 @@ pub(super) struct Poll {
     pub(super) replied: Places,
     /// The owners that have granted the request, or in a read, that have a vote for `newest`.
     agreeing: Places,
+    /// The owners that have agreed with a recovered store, which can't have forgotten a promise or a vote.
     recovered: Places,
     /// The owners whose stores are being rebuilt, and so neither agree nor dissent.
     lost: Places,
-    /// Whether an owner that is up was too busy to reply, and so may have a newer record than unrecovered stores.
+    /// Whether an owner is up but was too busy to reply. That owner may have the newest record.
     pub(super) has_busy_owner: bool,
-    /// The highest promise in a refusal.
+    /// The highest round that an acceptor has named in a refusal.
     pub(super) refused: Option<Round>,
     /// The highest ballot in a reply.
     newest: Ballot,
-    /// The ballot whose votes a read needs; `None` until the local replica has replied.
+    /// The ballot of the local record, which a read must confirm; `None` until the local replica has replied.
     pub(super) wanted: Option<Ballot>,
     /// The newest record in a reply; empty if there is none.
     pub(super) record: Bytes,
@@ -69,6 +79,7 @@ impl Poll {
         self.agreeing
     }
 
+    /// Counts the reply of the owner at `place` in the preference list.
     pub(super) fn count(&mut self, place: usize, reply: AcceptorReply) {
         match reply {
             AcceptorReply::Failed(ReplicaError::Unreachable) => return,
@@ -78,7 +89,10 @@ impl Poll {
             AcceptorReply::Granted(standing, _) => self.agree(place, standing),
             AcceptorReply::Holds { standing, ballot, is_vote, record, time } => {
                 self.time = self.time.max(time);
-                let needs_votes = self.is_read() && !failpoints::is_planted(PlantedBug::ReadTheNewest);
+                let mut needs_votes = self.is_read();
+                if failpoints::is_planted(PlantedBug::ReadTheNewest) {
+                    needs_votes = false;
+                }
                 if ballot > self.newest && needs_votes {
                     self.agreeing = Places::default();
                 }
@@ -89,7 +103,8 @@ impl Poll {
                 if standing == Standing::Lost {
                     self.lost.insert(place);
                 }
-                if !needs_votes || ballot == self.newest && (is_vote || ballot == Ballot::NONE) {
+                let votes_for_newest = ballot == self.newest && (is_vote || ballot == Ballot::NONE);
+                if votes_for_newest || !needs_votes {
                     self.agree(place, standing);
                 }
             }
@@ -106,33 +121,38 @@ impl Poll {
         }
     }
 
-    /// Whether an owner has not confirmed a read, and so may know of a round that an unrecovered store has forgotten.
+    /// Whether an owner has replied to a read without confirming it. That owner may know of a round that an unrecovered
+    /// store has forgotten.
     fn has_dissenter(&self) -> bool {
         self.is_read() && !self.replied.without(self.agreeing).without(self.lost).is_empty()
     }
 
-    /// Whether these owners, with those that have agreed, are a quorum of recovered stores.
+    /// Whether the recovered stores that have agreed would be a quorum if the `awaited` owners agreed too.
     pub(super) fn is_enough(&self, awaited: Places) -> bool {
         self.voters.is_quorum(self.agreeing.and(self.recovered).or(awaited))
     }
 
-    /// Whether the poll has its quorum; `None` while it waits. `awaited` are the owners in flight that are not down.
-    pub(super) fn decision(&self, awaited: Places) -> Option<bool> {
-        if self.wanted.is_some_and(|wanted| wanted < self.newest) {
-            return Some(false);
+    /// The result of the poll; `None` while the poll must wait. `awaited` are the owners whose replies are still expected.
+    pub(super) fn decision(&self, awaited: Places) -> Option<Decision> {
+        let is_local_record_stale = self.wanted.is_some_and(|wanted| wanted < self.newest);
+        if is_local_record_stale {
+            return Some(Decision::NoQuorum);
         }
-        let is_on_target = !self.is_read() || self.wanted == Some(self.newest);
-        let is_unopposed = awaited.is_empty()
-            && self.refused.is_none()
-            && !self.has_busy_owner
-            && !self.has_dissenter()
-            && self.voters.is_quorum(self.agreeing);
-        if is_on_target && (self.is_enough(Places::default()) || is_unopposed) {
-            return Some(true);
+        let has_wanted_ballot = !self.is_read() || self.wanted == Some(self.newest);
+        if has_wanted_ballot && self.is_enough(Places::default()) {
+            return Some(Decision::Quorum);
         }
-        // Silent owners may still reply, and another attempt would need them too, unless it can win over a dissenter.
-        let may_do_better = self.in_flight.is_empty() || self.replied != self.agreeing || !is_on_target;
-        (awaited.is_empty() && may_do_better).then_some(false)
+        if !awaited.is_empty() {
+            return None;
+        }
+        // Unrecovered stores count only now that no reply is expected, and only if no owner may know better.
+        let is_opposed = self.refused.is_some() || self.has_busy_owner || self.has_dissenter();
+        if has_wanted_ballot && !is_opposed && self.voters.is_quorum(self.agreeing) {
+            return Some(Decision::Quorum);
+        }
+        // A retry would need the same silent owners, and they may still reply.
+        let lacks_only_silent_owners = has_wanted_ballot && !self.in_flight.is_empty() && self.replied == self.agreeing;
+        if lacks_only_silent_owners { None } else { Some(Decision::NoQuorum) }
     }
 }
 
@@ -147,7 +167,7 @@ mod tests {
     use crate::ring::Ring;
 
     /// The decision of a read that has the votes of a recovered and an unrecovered store, and this third reply.
-    fn decision_with(third: AcceptorReply) -> Option<bool> {
+    fn decision_with(third: AcceptorReply) -> Option<Decision> {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
         let ring = Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [Bucket::default_bucket(3)]);
         let target = ring.target(ring.bucket("default").unwrap(), &Bytes::from("key"));
@@ -172,9 +192,9 @@ mod tests {
 
     #[test]
     fn the_vote_of_an_unrecovered_store_counts_unless_an_owner_with_its_data_dissents() {
-        assert_eq!(decision_with(AcceptorReply::Failed(ReplicaError::Unreachable)), Some(true));
-        assert_eq!(decision_with(holds(Standing::Lost, 0, false)), Some(true));
-        assert_eq!(decision_with(holds(Standing::Recovered, 0, false)), Some(false));
-        assert_eq!(decision_with(holds(Standing::Recovered, 7, false)), Some(false));
+        assert_eq!(decision_with(AcceptorReply::Failed(ReplicaError::Unreachable)), Some(Decision::Quorum));
+        assert_eq!(decision_with(holds(Standing::Lost, 0, false)), Some(Decision::Quorum));
+        assert_eq!(decision_with(holds(Standing::Recovered, 0, false)), Some(Decision::NoQuorum));
+        assert_eq!(decision_with(holds(Standing::Recovered, 7, false)), Some(Decision::NoQuorum));
     }
 }

@@ -1,9 +1,9 @@
 //! Sends the requests of polls, and passes replies, broken links and time to the tasks that wait.
 
 use super::dispatch::Proposer;
-use super::poll::Poll;
+use super::poll::{Decision, Poll};
 use super::probes::PROBE_AFTER;
-use super::state::{Purpose, Task};
+use super::state::{Phase, Purpose, Task};
 use crate::coordination::peers::NoCredit;
 use crate::coordination::step::Effect;
 use crate::failpoints::{self, PlantedBug};
@@ -31,11 +31,11 @@ impl<C> Proposer<'_, C> {
             return;
         };
         input(self, &mut poll, &mut purpose);
-        let decision = purpose.as_ref().and_then(|_| self.advance(id, &mut poll));
-        if let Some(has_quorum) = decision
+        if purpose.is_some()
+            && let Some(decision) = self.advance(id, &mut poll)
             && let Some(purpose) = purpose.take()
         {
-            self.decided(&poll, purpose, has_quorum);
+            self.decided(&poll, purpose, decision);
         }
         let is_over = purpose.is_none() && poll.in_flight.is_empty();
         self.state().tasks.give_back(id, Task::Poll(poll, purpose));
@@ -44,9 +44,11 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<bool> {
+    /// Asks the owners that a poll still needs, responsive owners first. Returns `None` while the poll must wait.
+    fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<Decision> {
         let Some(request) = &poll.request else {
-            return poll.in_flight.is_empty().then_some(false);
+            // A local replica that has replied without a request for the other owners has failed.
+            return if poll.in_flight.is_empty() { Some(Decision::NoQuorum) } else { None };
         };
         let age = self.now.since(poll.began);
         let asks_all =
@@ -61,10 +63,12 @@ impl<C> Proposer<'_, C> {
         }
         // A peer whose disk hangs still answers probes.
         let is_overdue = age >= self.machine.options.silent_after;
-        poll.decision(if is_overdue { Places::default() } else { poll.in_flight.and(responsive) })
+        let awaited = if is_overdue { Places::default() } else { poll.in_flight.and(responsive) };
+        poll.decision(awaited)
     }
 
-    /// A silent peer is asked only if the quorum needs it, since each request keeps its poll in memory.
+    /// Sends the request of a poll to one owner. A silent peer is asked only if the quorum needs it, since each request
+    /// keeps its poll in memory.
     fn ask(&mut self, id: OperationId, poll: &mut Poll, place: usize, is_needed: bool) {
         let owner = poll.voters.node(place);
         let Some(request) = poll.request.clone() else {
@@ -73,14 +77,17 @@ impl<C> Proposer<'_, C> {
         if owner == self.machine.node {
             return self.execute(id, poll, Action::Acceptor(poll.voters.stage, request));
         }
-        let taken = self.machine.peers.take_replica(owner, request.record_len(), self.now, is_needed);
-        poll.has_busy_owner |= taken == Err(NoCredit::Spent) && self.machine.peers.detector.check(owner).is_ok();
-        if taken.is_ok() {
+        let credit = self.machine.peers.take_replica(owner, request.record_len(), self.now, is_needed);
+        if credit == Err(NoCredit::Spent) && self.machine.peers.detector.check(owner).is_ok() {
+            poll.has_busy_owner = true;
+        }
+        if credit.is_ok() {
             poll.in_flight.insert(place);
             self.send(owner, id, &poll.target, poll.voters.stage, request);
         }
     }
 
+    /// Sends an action of a poll to the local replica.
     fn execute(&mut self, operation: OperationId, poll: &mut Poll, action: Action) {
         poll.in_flight = poll.in_flight.or(poll.voters.places(|owner| owner == self.machine.node));
         self.effects.push(Effect::Execute(Box::new(Command {
@@ -109,29 +116,41 @@ impl<C> Proposer<'_, C> {
         }
     }
 
+    /// Ends the phase `Applying` of a batch with the result from the local replica.
     fn proposed(&mut self, id: OperationId, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, proposed: Proposed) {
         let Some(Purpose::Batch(batch)) = purpose else {
             return;
         };
         poll.began = self.now;
-        let request = match proposed {
+        match proposed {
             Proposed::Written(record, outcomes) => {
+                batch.phase = Phase::Accepting;
                 batch.outcomes = outcomes;
+                // The local replica votes for its own record without being asked.
                 poll.request = Some(AcceptorRequest::Accept(record, batch.accept_reason()));
-                return;
             }
-            Proposed::NeedsPull(known) => AcceptorRequest::Pull(batch.round, known),
+            Proposed::NeedsPull(local_ballot) => {
+                batch.phase = Phase::Pulling;
+                self.begin_request(id, poll, AcceptorRequest::Pull(batch.round, local_ballot));
+            }
             Proposed::Unchanged(ballot, outcomes) => {
+                batch.phase = Phase::Confirming;
                 batch.outcomes = outcomes;
                 poll.wanted = Some(ballot);
-                AcceptorRequest::Read
+                self.begin_request(id, poll, AcceptorRequest::Read);
+                if failpoints::is_planted(PlantedBug::FailLocally)
+                    && let Some(purpose) = purpose.take()
+                {
+                    self.decided(poll, purpose, Decision::Quorum);
+                }
             }
-        };
+        }
+    }
+
+    /// Sets the request of a poll, and sends it to the local replica. [`Self::advance`] asks the other owners.
+    fn begin_request(&mut self, id: OperationId, poll: &mut Poll, request: AcceptorRequest) {
         self.execute(id, poll, Action::Acceptor(poll.voters.stage, request.clone()));
         poll.request = Some(request);
-        if let Some(purpose) = purpose.take_if(|_| poll.is_read() && failpoints::is_planted(PlantedBug::FailLocally)) {
-            self.decided(poll, purpose, true);
-        }
     }
 
     pub(in crate::coordination) fn on_acceptor(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
@@ -140,19 +159,21 @@ impl<C> Proposer<'_, C> {
         self.on_reply(from, id, reply);
     }
 
+    /// Counts an acceptor's reply in its poll, and returns the flow-control credit of the request.
     fn on_reply(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
         self.step(id, |this, poll, purpose| {
-            let Some(place) = poll.voters.place(from).filter(|place| poll.in_flight.remove(*place)) else {
+            let Some(place) = poll.voters.place(from) else {
                 return;
             };
+            let was_in_flight = poll.in_flight.remove(place);
+            if !was_in_flight {
+                return;
+            }
             if from == this.machine.node {
                 this.own_reply(poll, purpose, &reply);
             } else if this.machine.peers.is_linked(from) {
-                this.machine.peers.give_replica(
-                    from,
-                    poll.request.as_ref().map_or(0, AcceptorRequest::record_len),
-                    this.now,
-                );
+                let sent_len = poll.request.as_ref().map_or(0, AcceptorRequest::record_len);
+                this.machine.peers.give_replica(from, sent_len, this.now);
             }
             if matches!(reply, AcceptorReply::Failed(ReplicaError::Corrupt)) {
                 this.machine.repair_at(from, None, poll.target.clone(), this.now, this.effects);
@@ -161,6 +182,7 @@ impl<C> Proposer<'_, C> {
         });
     }
 
+    /// Handles the reply of the local acceptor, which determines what the poll asks of the other owners.
     fn own_reply(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, reply: &AcceptorReply) {
         match (reply, purpose) {
             (AcceptorReply::Holds { ballot, .. }, Some(Purpose::Get(_))) => poll.wanted = Some(*ballot),
@@ -176,8 +198,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Fails all requests in flight to a peer whose link is down, or to the local replica after its restart. A peer that
-    /// `has_drained` has started no forwarded request that it has not answered.
+    /// Fails all requests in flight to a peer whose link is down, or to the local replica after its restart. If the
+    /// peer `has_drained`, it has applied none of the unanswered forwarded writes, so they are not in doubt.
     pub(in crate::coordination) fn on_down(&mut self, node: NodeId, has_drained: bool) {
         self.state().probes.link_down(node);
         let error = if node == self.machine.node { ReplicaError::Restarted } else { ReplicaError::Unreachable };
@@ -187,7 +209,7 @@ impl<C> Proposer<'_, C> {
         for id in self.state().tasks.ids_where(|task| matches!(task, Task::Forward { to, .. } if *to == node)) {
             if let Some(Task::Forward { request: Some(mut request), .. }) = self.state().tasks.remove(id) {
                 if !has_drained {
-                    request.doubt();
+                    request.mark_in_doubt();
                 }
                 self.dispatch(request);
             }
@@ -219,44 +241,66 @@ impl<C> Proposer<'_, C> {
         }
     }
 
+    /// Probes the owners for which a slow poll waits, and gives the poll up if nobody needs its result.
     fn sweep_poll(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>) {
         for place in poll.in_flight.iter() {
             self.probe(poll.voters.node(place), &poll.target);
         }
-        let pending = match purpose {
-            Some(Purpose::Get(request)) => self.is_pending(request).into(),
-            Some(Purpose::Batch(batch)) => {
-                batch.requests.iter_mut().map(|request| usize::from(self.is_pending(request))).sum()
-            }
-            Some(Purpose::Prepare) | None => usize::from(poll.voters.stage == self.voters(&poll.target).stage),
+        let Some(undecided) = purpose else {
+            return;
         };
-        if poll.request.is_some() {
-            purpose.take_if(|_| pending == 0).into_iter().for_each(|purpose| self.decided(poll, purpose, false));
-        } else if let Some(purpose) = purpose
-            && self.now.since(poll.began) >= self.machine.options.silent_after
-        {
-            self.failed_locally(&poll.target, purpose, &ReplicaError::Silent);
+        let is_needed = self.time_out_requests(poll, undecided);
+        let awaits_local_replica = poll.request.is_none();
+        if awaits_local_replica {
+            if self.now.since(poll.began) >= self.machine.options.silent_after {
+                self.failed_locally(&poll.target, undecided, &ReplicaError::Silent);
+            }
+        } else if !is_needed && let Some(purpose) = purpose.take() {
+            self.decided(poll, purpose, Decision::NoQuorum);
         }
     }
 
+    /// Times out the overdue requests of a poll. Returns whether the poll's result is still needed.
+    fn time_out_requests(&mut self, poll: &Poll, purpose: &mut Purpose<C>) -> bool {
+        match purpose {
+            Purpose::Get(request) => self.is_pending(request),
+            Purpose::Batch(batch) => {
+                let mut has_waiting_client = false;
+                for request in &mut batch.requests {
+                    if self.is_pending(request) {
+                        has_waiting_client = true;
+                    }
+                }
+                has_waiting_client
+            }
+            Purpose::Prepare => poll.voters.stage == self.voters(&poll.target).stage,
+        }
+    }
+
+    /// Probes the proposer of a slow forwarded request, and fails over if that proposer is suspected.
     fn sweep_forward(&mut self, id: OperationId) {
         let Some(Task::Forward { to, len, sent, mut request }) =
             self.state().tasks.lend(id, |task| matches!(task, Task::Forward { .. }))
         else {
             return;
         };
-        request.iter().for_each(|request| self.probe(to, &request.target));
-        let given_up = request.take_if(|request| !self.is_pending(request) || self.state().probes.is_suspected(to));
+        let mut given_up = None;
+        if let Some(forwarded) = &mut request {
+            self.probe(to, &forwarded.target);
+            if !self.is_pending(forwarded) || self.state().probes.is_suspected(to) {
+                given_up = request.take();
+            }
+        }
         self.state().tasks.give_back(id, Task::Forward { to, len, sent, request });
         if let Some(mut request) = given_up {
-            request.doubt();
+            request.mark_in_doubt();
             self.dispatch(request);
         }
     }
 
-    /// Probes take no credits, since a peer has at most one in flight.
+    /// Sends a probe if one is due. A probe takes no flow-control credit, since a peer has at most one in flight.
     fn probe(&mut self, peer: NodeId, target: &Target) {
-        if self.machine.peers.is_linked(peer) && self.machine.linearizable.probes.take(peer, self.now) {
+        if self.machine.peers.is_linked(peer) && self.machine.linearizable.probes.start_if_due(peer, self.now) {
             let stage = Stage::of(self.machine.ring.layout().view());
             self.send(peer, self.machine.linearizable.probe_id, target, stage, AcceptorRequest::Probe);
         }

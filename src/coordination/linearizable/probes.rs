@@ -12,7 +12,7 @@ use crate::time::Moment;
 /// A peer is probed once a request to it is this old, and at most this often.
 pub(super) const PROBE_AFTER: Duration = Duration::from_millis(20);
 
-/// The silence after which a peer is suspected, plus four round trips: a distant or overloaded peer gets longer.
+/// A peer is suspected after this much silence plus four round trips, so a distant or busy peer gets longer.
 const SUSPECT_AFTER: Duration = Duration::from_millis(100);
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(250);
 
@@ -28,13 +28,15 @@ struct Peer {
     probed: Moment,
     is_probing: bool,
     is_suspected: bool,
-    /// The shorter of the last two counts, since one may span a pause.
+    /// The round trips of the last two probes. The shorter one is used, since the other may include a pause.
     round_trips: [Duration; 2],
 }
 
 impl Peer {
+    /// How long the peer may leave a probe unanswered before it is suspected.
     fn patience(&self) -> Duration {
-        SUSPECT_AFTER + 4 * self.round_trips.into_iter().fold(ROUND_TRIP_MAX, Duration::min)
+        let [last, previous] = self.round_trips;
+        SUSPECT_AFTER + 4 * last.min(previous).min(ROUND_TRIP_MAX)
     }
 }
 
@@ -43,13 +45,13 @@ impl Probes {
         self.peers.get(&node).is_some_and(|peer| peer.is_suspected)
     }
 
-    /// Whether the peer has replied so lately that another node's suspicion must be due to its own link.
+    /// Whether the peer has replied within [`SUSPECT_AFTER`], and so is up even if another node suspects it.
     pub(super) fn has_just_replied(&self, node: NodeId, now: Moment) -> bool {
         self.peers.get(&node).and_then(|peer| peer.heard).is_some_and(|heard| now.since(heard) < SUSPECT_AFTER)
     }
 
-    /// Whether to send a probe now.
-    pub(super) fn take(&mut self, node: NodeId, now: Moment) -> bool {
+    /// Records a probe as sent if one is due. Returns whether the caller must send the probe.
+    pub(super) fn start_if_due(&mut self, node: NodeId, now: Moment) -> bool {
         let peer = self.peers.entry(node).or_default();
         let is_due = !peer.is_probing && now.since(peer.probed) >= PROBE_AFTER;
         if is_due {
@@ -63,7 +65,8 @@ impl Probes {
         let peer = self.peers.entry(node).or_default();
         peer.heard = Some(now);
         peer.is_suspected = false;
-        if is_probe && std::mem::take(&mut peer.is_probing) {
+        if is_probe && peer.is_probing {
+            peer.is_probing = false;
             peer.round_trips = [now.since(peer.probed), peer.round_trips[0]];
         }
     }
@@ -76,7 +79,8 @@ impl Probes {
         // Silence counts only up to the previous tick: if this node was paused since, replies may be waiting unread.
         let ticked = std::mem::replace(&mut self.ticked, now);
         for peer in self.peers.values_mut().filter(|peer| peer.is_probing) {
-            peer.is_suspected = ticked.since(peer.probed.max(peer.heard.unwrap_or_default())) >= peer.patience();
+            let silent_since = peer.probed.max(peer.heard.unwrap_or_default());
+            peer.is_suspected = ticked.since(silent_since) >= peer.patience();
         }
     }
 }

@@ -1,11 +1,11 @@
 //! Rounds, batches and gets: which poll follows which (CONSENSUS.md, "Rounds", "Writes" and "Reads").
 //!
 //! ```text
-//!   round   Begin at the own replica ─► Prepare
-//!   batch   the own replica applies it ─┬─ written ─► Accept ─► replies
-//!                ▲                      ├─ unchanged ─► Read ─► replies
-//!                │                      └─ Pull ─┐       │ too few votes
-//!                └───────────────────────────────┴───────┘
+//!   round   Begin at the local replica ─► Prepare
+//!   batch   Applying ─┬─ written ───► Accepting ──► replies
+//!              ▲      ├─ unchanged ─► Confirming ─► replies
+//!              │      └─► Pulling ─┐      │ too few votes
+//!              └───────────────────┴──────┘
 //! ```
 
 use std::time::Duration;
@@ -14,10 +14,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::dispatch::Proposer;
-use super::poll::Poll;
+use super::poll::{Decision, Poll};
 use super::request::Request;
-use super::state::{Batch, OwnRound, Purpose, WonRound};
-use crate::clock_offset::ClockOffsets;
+use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{ExplainStep, RequestError};
@@ -47,11 +46,15 @@ impl<C> Proposer<'_, C> {
         self.state().rounds.entry(target.stored.slice()).or_default()
     }
 
-    /// The largest offset of a node's cluster time.
+    /// The limit on the clock offset between a node and the cluster.
     fn offset_max(&self) -> Duration {
-        Option::as_ref(&self.machine.clocks).map_or(Duration::ZERO, ClockOffsets::limit)
+        match Option::as_ref(&self.machine.clocks) {
+            Some(clocks) => clocks.limit(),
+            None => Duration::ZERO,
+        }
     }
 
+    /// Starts a quorum read, which needs no round if a quorum has voted for the same record.
     pub(super) fn get(&mut self, request: Box<Request<C>>, voters: Voters) {
         let action = Action::Acceptor(voters.stage, AcceptorRequest::Fetch);
         let poll = Poll::new(request.target.clone(), voters, Some(AcceptorRequest::Read), self.now);
@@ -69,34 +72,37 @@ impl<C> Proposer<'_, C> {
         };
         let target = request.target.clone();
         self.state().queues.insert(target.stored.clone(), Vec::new());
-        self.propose(target, voters, new_batch(round, vec![request]));
+        self.propose(target, voters, Batch::new(round, vec![request]));
     }
 
-    /// This node's round for a key, with its clock if the node has a verified time; `None` if it has no round.
+    /// The round that this node has won for a key's slice; `None` if the node must prepare a new round. A round ends
+    /// when the layout or the round floor changes, or when its lease clock drifts from the cluster time.
     fn won_round(&mut self, target: &Target, voters: &Voters) -> Option<WonRound> {
         let now = self.now;
         let offset_max = self.offset_max();
         let floor_ms = self.round_floor_ms();
-        let (_, time) = self.times();
-        let own = self.round(target);
-        let won = own.won.as_mut().filter(|won| won.stage == voters.stage)?;
-        let mut is_current = own.floor_ms == floor_ms;
+        let time = self.verified_time();
+        let own_round = self.round(target);
+        let won = own_round.won.as_mut().filter(|won| won.stage == voters.stage)?;
+        let mut is_current = own_round.floor_ms == floor_ms;
         let mut clock = None;
         if time != WallTime::UNKNOWN {
             if failpoints::is_planted(PlantedBug::EndLeasesByTheClusterTime) {
                 won.clock = None;
             }
-            is_current &= won.clock.get_or_insert(LeaseClock::new(now, time)).follows(now, time, offset_max);
+            let lease_clock = won.clock.get_or_insert(LeaseClock::new(now, time));
+            is_current &= lease_clock.follows(now, time, offset_max);
             clock = won.clock;
         }
         if is_current {
             return Some(WonRound { clock, ..*won });
         }
         // No rival has ended the round, so the next one needs no backoff.
-        *own = OwnRound { unfit: own.unfit.take(), ..OwnRound::default() };
+        *own_round = OwnRound { unfit: own_round.unfit.take(), ..OwnRound::default() };
         None
     }
 
+    /// The time in milliseconds since 1970 below which no round may begin. A new bucket raises this floor.
     fn round_floor_ms(&self) -> u64 {
         if failpoints::is_planted(PlantedBug::IgnoreTheRoundFloor) {
             return 0;
@@ -104,54 +110,62 @@ impl<C> Proposer<'_, C> {
         self.machine.ring.layout().state().epoch.metadata.round_floor_ms
     }
 
-    /// The time from which a new round counts, since the key may have had versions of which no promise tells. `None`
-    /// until the node has heard a peer's clock: its own clock alone could put the round years ahead.
+    /// The time from which a new round is numbered, so that versions still rise after a truncation or a restore.
+    ///
+    /// `None` until the node has heard a peer's clock: its own clock alone could put the round years ahead.
     fn round_time(&self, voters: &Voters) -> Option<WallTime> {
-        let (guess, verified) = self.times();
         if failpoints::is_planted(PlantedBug::SkipTheUnverifiedTime) {
-            return Some(verified);
+            return Some(self.verified_time());
         }
-        let passed = Option::as_ref(&self.machine.clocks).and_then(|clocks| clocks.passed_time(self.now, guess));
-        if passed.is_none() && voters.all().len() == 1 {
-            return Some(guess);
+        let estimate = self.cluster_time();
+        if let Some(clocks) = Option::as_ref(&self.machine.clocks)
+            && let Some(passed) = clocks.passed_time(self.now, estimate)
+        {
+            return Some(passed);
         }
-        passed
+        let is_only_owner = voters.all().len() == 1;
+        if is_only_owner { Some(estimate) } else { None }
     }
 
-    /// Prepares a round for a key's slice, unless a Prepare is in flight, or it is too early.
+    /// Prepares a round for a key's slice, unless a Prepare is in flight, or the backoff has not ended.
     fn prepare(&mut self, target: &Target, voters: &Voters) {
         let now = self.now;
-        let own = self.round(target);
-        if own.is_preparing || now < own.not_before {
+        let own_round = self.round(target);
+        if own_round.is_preparing || now < own_round.not_before {
             return;
         }
         let Some(time) = self.round_time(voters) else {
             return;
         };
         let floor_ms = self.round_floor_ms();
+        // Between a half and one and a half, in 256ths.
         let jitter = 128 + xxh3_64_with_seed(&now.as_micros().to_be_bytes(), self.machine.node.0) as u32 % 256;
-        let own = self.round(target);
-        own.streak = if now.since(own.prepared) < STEADY_AFTER { (own.streak + 1).min(4) } else { 0 };
-        own.not_before = now.after(PREPARE_BACKOFF * (jitter << own.streak) / 256);
-        own.prepared = now;
-        own.is_preparing = true;
-        own.won = None;
-        own.floor_ms = floor_ms;
-        let least = own.refused.next().max(Round::at(time.max(WallTime(floor_ms))));
+        let own_round = self.round(target);
+        own_round.streak = if now.since(own_round.prepared) < STEADY_AFTER { (own_round.streak + 1).min(4) } else { 0 };
+        own_round.not_before = now.after(PREPARE_BACKOFF * (jitter << own_round.streak) / 256);
+        own_round.prepared = now;
+        own_round.is_preparing = true;
+        own_round.won = None;
+        own_round.floor_ms = floor_ms;
+        let least = own_round.refused.next().max(Round::at(time.max(WallTime(floor_ms))));
         let begin = Action::Acceptor(voters.stage, AcceptorRequest::Begin(least));
         self.machine.counters.consensus.prepares += 1;
         self.start_poll(Poll::new(target.clone(), voters.clone(), None, now), Purpose::Prepare, begin);
     }
 
+    /// Sends a batch to the local replica, which applies the operations.
     fn propose(&mut self, target: Target, voters: Voters, mut batch: Batch<C>) {
         batch.requests.retain_mut(|request| self.is_pending(request));
         if batch.requests.is_empty() {
             return self.next_batch(&target);
         }
-        let (time, lease_start) = match batch.clock {
-            Some(clock) => (clock.time(self.now), clock.lease_start(self.now, batch.quorum_time, self.offset_max())),
-            None => (WallTime::UNKNOWN, WallTime::UNKNOWN),
-        };
+        batch.phase = Phase::Applying;
+        let mut time = WallTime::UNKNOWN;
+        let mut lease_start = WallTime::UNKNOWN;
+        if let Some(clock) = batch.clock {
+            time = clock.time(self.now);
+            lease_start = clock.lease_start(self.now, batch.quorum_time, self.offset_max());
+        }
         let proposal = Proposal {
             round: batch.round,
             operations: batch.requests.iter().map(|request| request.operation.clone()).collect(),
@@ -167,11 +181,11 @@ impl<C> Proposer<'_, C> {
         self.start_poll(Poll::new(target, voters, None, self.now), Purpose::Batch(batch), action);
     }
 
+    /// The full disk or exceeded quota for which a batch must refuse writes that grow the key.
     fn shortage(&mut self, target: &Target, voters: &Voters) -> Option<Shortage> {
+        let now = self.now;
         // This owner proposes on a full disk only if no other owner can.
-        if let Some((until, RequestError::DiskFull { node, free_bytes, reserve_bytes })) = self.round(target).unfit
-            && self.now < until
-        {
+        if let Some(&RequestError::DiskFull { node, free_bytes, reserve_bytes }) = self.round(target).unfit_cause(now) {
             return Some(Shortage::Disk(node, DiskUsage { data_bytes: 0, free_bytes, reserve_bytes }));
         }
         self.machine.shortage(target, voters.required, false)
@@ -179,92 +193,119 @@ impl<C> Proposer<'_, C> {
 
     /// Ends the batch of a key, and proposes the requests that have queued behind it.
     pub(super) fn next_batch(&mut self, target: &Target) {
-        let Some(mut requests) = self.state().queues.remove(&target.stored).filter(|queue| !queue.is_empty()) else {
+        let mut requests = self.state().queues.remove(&target.stored).unwrap_or_default();
+        if requests.is_empty() {
             return;
-        };
+        }
         let voters = self.voters(target);
         let Some(round) = self.won_round(target, &voters) else {
-            return requests.into_iter().for_each(|request| self.dispatch(request));
+            for request in requests {
+                self.dispatch(request);
+            }
+            return;
         };
         let rest = requests.split_off(requests.len().min(BATCH_MAX));
         self.state().queues.insert(target.stored.clone(), rest);
-        self.propose(target.clone(), voters, new_batch(round, requests));
+        self.propose(target.clone(), voters, Batch::new(round, requests));
     }
 
     /// Takes the next step after a poll that has got its quorum, or can't get it.
-    pub(super) fn decided(&mut self, poll: &Poll, purpose: Purpose<C>, has_quorum: bool) {
+    pub(super) fn decided(&mut self, poll: &Poll, purpose: Purpose<C>, decision: Decision) {
         match purpose {
-            Purpose::Get(mut request) => match has_quorum.then(|| self.read(&poll.record, &request)).flatten() {
-                Some(outcome) => self.finish(&mut request, Ok(outcome), poll),
-                None => self.dispatch(request),
-            },
-            Purpose::Prepare => self.prepared(poll, has_quorum),
-            Purpose::Batch(batch) => self.batch_decided(poll, batch, has_quorum),
+            Purpose::Get(mut request) => {
+                if decision == Decision::Quorum
+                    && let Some(outcome) = self.read(&poll.record, &request)
+                {
+                    self.finish(&mut request, Ok(outcome), poll);
+                } else {
+                    self.dispatch(request);
+                }
+            }
+            Purpose::Prepare => self.prepared(poll, decision),
+            Purpose::Batch(batch) => self.batch_decided(poll, batch, decision),
         }
     }
 
+    /// The outcome of a get on a record that a quorum has confirmed; `None` if the get must go through a batch.
     fn read(&self, record: &Bytes, request: &Request<C>) -> Option<Outcome> {
         let record = if record.is_empty() { Record::new() } else { Record::decode_unchecked(record).ok()? };
-        Register::of(&record).filter(|_| !request.operation.knows_vote_above(record.stamp()))?.read(self.times().1)
+        let register = Register::of(&record)?;
+        if request.operation.knows_vote_above(record.stamp()) {
+            return None;
+        }
+        register.read(self.verified_time())
     }
 
-    fn prepared(&mut self, poll: &Poll, has_quorum: bool) {
-        let own = self.round(&poll.target);
-        own.is_preparing = false;
-        own.refused = own.refused.max(poll.refused.unwrap_or_default());
-        if let (Some(AcceptorRequest::Prepare(round)), true) = (&poll.request, has_quorum) {
-            own.won = Some(WonRound { round: *round, stage: poll.voters.stage, clock: None });
+    /// Records the result of a Prepare, and dispatches the requests that have waited for the round.
+    fn prepared(&mut self, poll: &Poll, decision: Decision) {
+        let own_round = self.round(&poll.target);
+        own_round.is_preparing = false;
+        own_round.refused = own_round.refused.max(poll.refused.unwrap_or_default());
+        if decision == Decision::Quorum
+            && let Some(AcceptorRequest::Prepare(round)) = &poll.request
+        {
+            own_round.won = Some(WonRound { round: *round, stage: poll.voters.stage, clock: None });
         }
         for request in self.state().waiting.remove(&poll.target.stored.slice()).unwrap_or_default() {
             self.dispatch(request);
         }
     }
 
-    fn batch_decided(&mut self, poll: &Poll, mut batch: Batch<C>, has_quorum: bool) {
+    /// Moves a batch to its next phase, or ends the batch.
+    fn batch_decided(&mut self, poll: &Poll, mut batch: Batch<C>, decision: Decision) {
         if let Some(promise) = poll.refused {
-            let own = self.round(&poll.target);
-            own.refused = own.refused.max(promise);
-            let has_ended = own.won.take_if(|won| won.round == batch.round).is_some();
-            self.machine.counters.consensus.preemptions += u64::from(has_ended);
+            let own_round = self.round(&poll.target);
+            own_round.refused = own_round.refused.max(promise);
+            if own_round.won.is_some_and(|won| won.round == batch.round) {
+                own_round.won = None;
+                self.machine.counters.consensus.preemptions += 1;
+            }
         }
-        match (&poll.request, has_quorum) {
-            (Some(AcceptorRequest::Pull(..)), true) => {
+        match (batch.phase, decision) {
+            (Phase::Pulling, Decision::Quorum) => {
                 batch.pulled = Some(poll.record.clone());
                 batch.quorum_time = poll.time;
+                self.propose(poll.target.clone(), poll.voters.clone(), batch);
             }
-            (Some(AcceptorRequest::Read), false) if poll.refused.is_none() => {
+            (Phase::Confirming, Decision::NoQuorum) if poll.refused.is_none() => {
                 self.machine.counters.consensus.rewrites += 1;
                 batch.must_write = true;
+                self.propose(poll.target.clone(), poll.voters.clone(), batch);
             }
-            (_, false) => return self.batch_failed(poll, batch),
-            (_, true) => {
-                for (mut request, outcome) in batch.requests.into_iter().zip(batch.outcomes) {
-                    self.finish(&mut request, outcome, poll);
-                }
-                if failpoints::is_planted(PlantedBug::JoinASentBatch) {
-                    self.answer_queued_gets(poll);
-                }
-                return self.next_batch(&poll.target);
-            }
+            (Phase::Confirming | Phase::Accepting, Decision::Quorum) => self.batch_succeeded(poll, batch),
+            (Phase::Applying, _) | (_, Decision::NoQuorum) => self.batch_failed(poll, batch),
         }
-        self.propose(poll.target.clone(), poll.voters.clone(), batch);
     }
 
+    fn batch_succeeded(&mut self, poll: &Poll, batch: Batch<C>) {
+        for (mut request, outcome) in batch.requests.into_iter().zip(batch.outcomes) {
+            self.finish(&mut request, outcome, poll);
+        }
+        if failpoints::is_planted(PlantedBug::JoinASentBatch) {
+            self.answer_queued_gets(poll);
+        }
+        self.next_batch(&poll.target);
+    }
+
+    /// The planted bug `JoinASentBatch`: answers gets from a record that was sent before the gets arrived.
     fn answer_queued_gets(&mut self, poll: &Poll) {
         let Some(AcceptorRequest::Accept(record, _)) = &poll.request else {
             return;
         };
         let mut queue = self.state().queues.remove(&poll.target.stored).unwrap_or_default();
         for request in queue.iter_mut().filter(|request| !request.operation.is_write()) {
-            self.read(record, request).into_iter().for_each(|outcome| self.finish(request, Ok(outcome), poll));
+            if let Some(outcome) = self.read(record, request) {
+                self.finish(request, Ok(outcome), poll);
+            }
         }
         self.state().queues.insert(poll.target.stored.clone(), queue);
     }
 
-    /// The queued requests stay behind the repeats, whose dedup entries they could evict.
+    /// Retries the requests of a failed batch, and then the requests queued behind it. In the other order, the queued
+    /// writes could evict the dedup entries that the retries need.
     fn batch_failed(&mut self, poll: &Poll, mut batch: Batch<C>) {
-        if matches!(poll.request, Some(AcceptorRequest::Accept(..))) {
-            batch.requests.iter_mut().for_each(|request| request.doubt());
+        if batch.phase == Phase::Accepting {
+            batch.mark_in_doubt();
         }
         let queued = self.state().queues.remove(&poll.target.stored).unwrap_or_default();
         for request in batch.requests.into_iter().chain(queued) {
@@ -277,7 +318,7 @@ impl<C> Proposer<'_, C> {
         let node = self.machine.node;
         let cause = match (error, purpose) {
             (ReplicaError::Restarted | ReplicaError::StoreFailed(_), Purpose::Batch(batch)) => {
-                return batch.requests.iter_mut().for_each(|request| request.doubt());
+                return batch.mark_in_doubt();
             }
             (ReplicaError::DiskFull(disk), _) => RequestError::disk_full(node, *disk),
             (ReplicaError::Rebuilding | ReplicaError::Silent | ReplicaError::Corrupt, _) => {
@@ -285,9 +326,10 @@ impl<C> Proposer<'_, C> {
             }
             _ => return,
         };
-        self.round(target).unfit = Some((self.now.after(UNFIT_FOR), cause));
+        self.round(target).unfit = Some(Unfit { until: self.now.after(UNFIT_FOR), cause });
     }
 
+    /// Sends the outcome of an operation to its client.
     fn finish(&mut self, request: &mut Request<C>, outcome: Result<Outcome, RequestError>, poll: &Poll) {
         if let Some(explain) = &mut request.explain {
             for place in poll.agreeing().iter() {
@@ -299,24 +341,12 @@ impl<C> Proposer<'_, C> {
             Ok(outcome) => request.reply_to(outcome, &self.machine.secret),
             // If the client still waits for this first attempt, then it has sent no repeat, and may stamp the write anew.
             Err(RequestError::RetryTooLate) if !request.operation.is_repeat => {
-                let time_ms = self.times().0.0;
+                let time_ms = self.cluster_time().0;
                 let age_ms = time_ms.saturating_sub(request.operation.stamp.time().0).max(1);
                 Err(RequestError::WrongStamp { offset_ms: -age_ms.cast_signed(), time_ms })
             }
             Err(error) => Err(error),
         };
         self.reply(request, reply);
-    }
-}
-
-fn new_batch<C>(WonRound { round, clock, .. }: WonRound, requests: Vec<Box<Request<C>>>) -> Batch<C> {
-    Batch {
-        round,
-        clock,
-        requests,
-        outcomes: Vec::new(),
-        pulled: None,
-        quorum_time: WallTime::UNKNOWN,
-        must_write: false,
     }
 }

@@ -17,7 +17,7 @@ use crate::ring::Target;
 use crate::time::Moment;
 use crate::version::{Context, ContextSecret, Stamp};
 
-/// The context of a register holds the version that was read. That of [`Part::Head`] holds this, and replaces any version.
+/// The version in the context of a [`Part::Head`] read. A write with that context replaces any version.
 const ANY_VERSION: u64 = u64::MAX;
 
 #[derive(Debug)]
@@ -43,118 +43,143 @@ pub(super) struct Request<C> {
 
 impl<C> Request<C> {
     /// Notes that the last attempt may have been applied, or may still be.
-    pub(super) fn doubt(&mut self) {
+    pub(super) fn mark_in_doubt(&mut self) {
         self.is_in_doubt = self.operation.is_write();
         self.operation.is_repeat = self.is_in_doubt;
     }
 
+    pub(super) fn was_refused_by(&self, owner: NodeId) -> bool {
+        self.refusals.iter().any(|(refuser, _)| *refuser == owner)
+    }
+
+    /// Translates the outcome of the operation into the reply for the client.
     pub(super) fn reply_to(&mut self, outcome: Outcome, secret: &ContextSecret) -> Result<ClientReply, RequestError> {
         let Outcome { verdict, version, value, replies } = outcome;
-        let replied = |replies| {
-            Ok(ClientReply::Put(PutDone {
-                context: Bytes::new(),
-                explain: None,
-                found: 0,
-                total: None,
-                version: Some(version),
-                replies: Some(replies),
-            }))
-        };
-        let number = match verdict {
-            Verdict::Changed(number) => Some(number),
-            Verdict::Unchanged => None,
-            Verdict::Integer(number) => return replied(encode(&[Reply::Integer(number)])),
-            Verdict::Ok => return replied(encode(&[Reply::Ok])),
-            Verdict::Nil => return replied(encode(&[Reply::Nil])),
-            Verdict::Replies => return replied(replies.ok_or(RequestError::RetryTooLate)?),
+        match verdict {
+            Verdict::Changed(total) => Ok(self.success(version, value, Some(total), secret)),
+            Verdict::Unchanged => Ok(self.success(version, value, None, secret)),
+            Verdict::Integer(number) => Ok(redis_reply(version, encode(&[Reply::Integer(number)]))),
+            Verdict::Ok => Ok(redis_reply(version, encode(&[Reply::Ok]))),
+            Verdict::Nil => Ok(redis_reply(version, encode(&[Reply::Nil]))),
+            Verdict::Replies => Ok(redis_reply(version, replies.ok_or(RequestError::RetryTooLate)?)),
             Verdict::ConditionFailed => {
                 let value = value.map(|found| found.value);
-                return Err(RequestError::ConditionFailed { exists: version > 0, version: Some(version), value });
+                Err(RequestError::ConditionFailed { exists: version > 0, version: Some(version), value })
             }
-            Verdict::OutOfRange(total) => return Err(out_of_range(&self.operation.change, total)),
-            Verdict::NotAnInteger => return Err(RequestError::NotAnInteger),
-        };
+            Verdict::OutOfRange(total) => Err(out_of_range(&self.operation.change, total)),
+            Verdict::NotAnInteger => Err(RequestError::NotAnInteger),
+        }
+    }
+
+    /// The reply to a get, put or delete. `changed` is `None` if the key is unchanged, and has the total of an increment.
+    fn success(
+        &mut self,
+        version: u64,
+        mut value: Option<Sibling>,
+        changed: Option<i64>,
+        secret: &ContextSecret,
+    ) -> ClientReply {
         let explain = self.explain.take();
         let Target { bucket, key, .. } = &self.target;
         let seal = |version| Context { stamp: Stamp(version), ..Context::default() }.seal(secret, bucket.id, key);
-        Ok(match &self.message {
-            KeyRequest::Get(Get { part, .. }) => {
-                let head = |found| Sibling { value: Bytes::new(), attributes: None, ..found };
-                let (value, read) =
-                    if *part == Some(Part::Head) { (value.map(head), ANY_VERSION) } else { (value, version) };
+        match &self.message {
+            KeyRequest::Get(get) => {
+                let is_head = get.part == Some(Part::Head);
+                if is_head && let Some(sibling) = &mut value {
+                    sibling.value = Bytes::new();
+                    sibling.attributes = None;
+                }
                 let values = Vec::from_iter(value);
-                ClientReply::Got(Got {
-                    values,
-                    context: seal(read),
-                    explain,
-                    from_fallbacks: false,
-                    version: Some(version),
-                })
+                let context = seal(if is_head { ANY_VERSION } else { version });
+                ClientReply::Got(Got { values, context, explain, from_fallbacks: false, version: Some(version) })
             }
             KeyRequest::Put(_) => {
-                let total = number.filter(|_| matches!(self.operation.change, Change::Increment { .. }));
-                ClientReply::Put(PutDone {
-                    context: seal(version),
-                    explain,
-                    found: 0,
-                    total,
-                    version: Some(version),
-                    replies: None,
-                })
+                let total = if matches!(self.operation.change, Change::Increment { .. }) { changed } else { None };
+                let context = seal(version);
+                ClientReply::Put(PutDone { context, explain, found: 0, total, version: Some(version), replies: None })
             }
             KeyRequest::Delete(_) => {
-                let found = number.is_some().into();
+                let found = changed.is_some().into();
                 ClientReply::Deleted(Deleted { context: seal(0), explain, found, version: Some(version) })
             }
-        })
+        }
     }
 }
 
-fn out_of_range(change: &Change, total: i64) -> RequestError {
-    let (delta, bound) = if let Change::Increment { delta, bound, .. } = *change { (delta, bound) } else { (0, None) };
-    RequestError::BoundExceeded { total, delta, bound: bound.unwrap_or(if delta < 0 { i64::MIN } else { i64::MAX }) }
+/// The reply to a put of Redis commands, with the commands' encoded `replies`.
+fn redis_reply(version: u64, replies: Bytes) -> ClientReply {
+    ClientReply::Put(PutDone {
+        context: Bytes::new(),
+        explain: None,
+        found: 0,
+        total: None,
+        version: Some(version),
+        replies: Some(replies),
+    })
 }
 
-/// The first attempt of a request, checked against its bucket, and without a stamp.
+fn out_of_range(change: &Change, total: i64) -> RequestError {
+    let Change::Increment { delta, bound, .. } = *change else {
+        return RequestError::BoundExceeded { total, delta: 0, bound: i64::MAX };
+    };
+    let overflow_bound = if delta < 0 { i64::MIN } else { i64::MAX };
+    RequestError::BoundExceeded { total, delta, bound: bound.unwrap_or(overflow_bound) }
+}
+
+/// Translates a request into an operation on a register, still without a timestamp. Fails if the bucket does not allow
+/// the request, or if the context is forged.
 pub(super) fn operation_of(
     message: &KeyRequest,
     target: &Target,
     secret: &ContextSecret,
 ) -> Result<Operation, RequestError> {
     let bucket = &target.bucket;
-    let (request, change, sealed) = match message {
-        KeyRequest::Get(Get { part: Some(Part::Elements(_)), .. }) => return Err(wrong_type(bucket, "on elements")),
+    match message {
+        KeyRequest::Get(Get { part: Some(Part::Elements(_)), .. }) => Err(wrong_type(bucket, "on elements")),
         KeyRequest::Get(Get { part: Some(Part::Settled), context, .. }) => {
             let stamp = Context::open(context, secret, bucket.id, &target.key)?.stamp;
-            return Ok(Operation { stamp, ..Operation::get() });
+            Ok(Operation { stamp, ..Operation::get() })
         }
-        KeyRequest::Get(_) => return Ok(Operation::get()),
-        KeyRequest::Delete(delete) => (delete.request, Change::Delete, &delete.context[..]),
-        KeyRequest::Put(put @ Put { operation: client::Operation::Store(store), .. }) => {
-            (put.request, change_of(put, bucket)?, &store.context[..])
+        KeyRequest::Get(_) => Ok(Operation::get()),
+        KeyRequest::Delete(delete) => {
+            let guard = guard_of(message, &delete.context, target, secret)?;
+            Ok(Operation { change: Change::Delete, guard, request: delete.request, ..Operation::get() })
         }
-        KeyRequest::Put(put @ Put { operation: client::Operation::Commands { version: Some(version), .. }, .. }) => {
-            return Ok(Operation {
-                change: change_of(put, bucket)?,
-                guard: Guard::Version(*version),
-                request: put.request,
-                ..Operation::get()
-            });
+        KeyRequest::Put(put) => {
+            let change = change_of(put, bucket)?;
+            let guard = match &put.operation {
+                client::Operation::Store(store) => guard_of(message, &store.context, target, secret)?,
+                client::Operation::Commands { version: Some(version), .. } => Guard::Version(*version),
+                _ => guard_of(message, &[], target, secret)?,
+            };
+            Ok(Operation { change, guard, request: put.request, ..Operation::get() })
         }
-        KeyRequest::Put(put) => (put.request, change_of(put, bucket)?, &[][..]),
-    };
-    let context = Context::open(sealed, secret, bucket.id, &target.key)?;
-    let guard = match (message.condition(), (!sealed.is_empty()).then_some(context.stamp.0)) {
+    }
+}
+
+/// The precondition of a write, from its condition and its `sealed` context, which may be empty.
+fn guard_of(
+    message: &KeyRequest,
+    sealed: &[u8],
+    target: &Target,
+    secret: &ContextSecret,
+) -> Result<Guard, RequestError> {
+    let context = Context::open(sealed, secret, target.bucket.id, &target.key)?;
+    let read_version = if sealed.is_empty() { None } else { Some(context.stamp.0) };
+    let guard = match (message.condition(), read_version) {
         (Some(Condition::Absent), _) => Guard::Version(0),
         (Some(Condition::Version(version)), _) => Guard::Version(*version),
-        (Some(Condition::Value(value)), _) => check_value(value, bucket).map(|()| Guard::Value(value.clone()))?,
+        (Some(Condition::Value(value)), _) => {
+            check_value(value, &target.bucket)?;
+            Guard::Value(value.clone())
+        }
         (Some(Condition::Unchanged), None) => return Err(RequestError::ContextRequired),
         (Some(Condition::Unchanged), Some(ANY_VERSION)) => Guard::Exists,
         (None, None | Some(ANY_VERSION)) => Guard::Always,
         // A context replaces only what its client has read, and a register has no room for a sibling.
         (_, Some(version)) => Guard::Version(version),
     };
-    Ok(Operation { change, guard, request, ..Operation::get() })
+    Ok(guard)
 }
 
 fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
@@ -169,9 +194,9 @@ fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
             Ok(Change::Increment { delta, bound: Some(bound), expiry })
         }
         client::Operation::Commands { ref calls, .. } => {
-            let malformed = || RequestError::Malformed {
-                kind: Put::KIND.0,
-                cause: "unknown or malformed Redis commands".to_owned(),
+            let Some(calls) = Call::decode_all(calls) else {
+                let cause = "unknown or malformed Redis commands".to_owned();
+                return Err(RequestError::Malformed { kind: Put::KIND.0, cause });
             };
             let Bucket { ttl_ms, value_len_max, .. } = *bucket;
             let environment = Environment {
@@ -180,7 +205,7 @@ fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
                 seed: u128::from_be_bytes(put.request.0) as u64,
                 ..Environment::default()
             };
-            Ok(Change::Commands(Arc::new((Call::decode_all(calls).ok_or_else(malformed)?, environment))))
+            Ok(Change::Commands(Arc::new((calls, environment))))
         }
         client::Operation::Add(_) => Err(wrong_type(bucket, "add")),
         client::Operation::MergeIncrements(_) => Err(wrong_type(bucket, "merge increments")),

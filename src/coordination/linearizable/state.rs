@@ -15,9 +15,10 @@ use crate::register::{LeaseClock, Outcome, Round, Stage};
 use crate::store::{SliceId, StoredKey};
 use crate::time::{Moment, WallTime};
 
-/// Tells the ids of tasks from those of the coordinator's other operations.
+/// The bit of `OperationId::start` that marks the ids of tasks, which no other operation of a coordinator has.
 const START_MARK: u32 = 1 << 31;
 
+/// The state that a coordinator keeps for its linearizable buckets. `C` is the reply handle of a client.
 #[derive(Debug)]
 pub(in crate::coordination) struct Linearizable<C> {
     pub(super) tasks: Slab<Task<C>>,
@@ -27,12 +28,13 @@ pub(in crate::coordination) struct Linearizable<C> {
     pub(super) waiting: BTreeMap<SliceId, Vec<Box<Request<C>>>>,
     pub(super) rounds: BTreeMap<SliceId, OwnRound>,
     pub(super) probes: Probes,
-    /// The id of all probes, which is that of no task.
+    /// The operation id that all probes share. No task has this id.
     pub(super) probe_id: OperationId,
-    /// The requests without a reply.
+    /// The number of requests whose clients still wait for a reply.
     pub(super) requests: usize,
-    /// The last reading of the wall clock.
-    pub(super) wall: (Moment, WallTime),
+    /// The last reading of the wall clock, and when the reading was taken.
+    pub(super) wall: WallTime,
+    pub(super) wall_read_at: Moment,
 }
 
 impl<C> Linearizable<C> {
@@ -46,10 +48,12 @@ impl<C> Linearizable<C> {
             probes: Probes::default(),
             probe_id: OperationId { shard: shard.0, start, slot: u32::MAX, reuses: 0 },
             requests: 0,
-            wall: Default::default(),
+            wall: WallTime::default(),
+            wall_read_at: Moment::default(),
         }
     }
 
+    /// Whether an operation id belongs to a task or a probe of this proposer.
     pub(in crate::coordination) fn owns(&self, id: OperationId) -> bool {
         id.start == self.probe_id.start
     }
@@ -62,35 +66,73 @@ impl<C> Linearizable<C> {
 /// Work that waits for replies.
 #[derive(Debug)]
 pub(super) enum Task<C> {
-    /// The purpose is `None` once the poll is decided.
+    /// A request to the acceptors of a key. The purpose is `None` once the poll is decided.
     Poll(Box<Poll>, Option<Purpose<C>>),
-    /// The request is `None` once it was sent elsewhere, or has timed out. The late reply then only returns credits.
+    /// A request of `len` bytes that was forwarded to its proposer. `request` is `None` after a timeout or a failover to
+    /// another proposer; a late reply then only returns the flow-control credits.
     Forward { to: NodeId, len: usize, sent: Moment, request: Option<Box<Request<C>>> },
 }
 
+/// The work that continues once a poll is decided.
 #[derive(Debug)]
 pub(super) enum Purpose<C> {
     Get(Box<Request<C>>),
     Prepare,
-    /// The request of the poll says how far the batch is.
     Batch(Batch<C>),
 }
 
+/// The step that a batch is in. `proposer.rs` has the diagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The local replica applies the operations to its record.
+    Applying,
+    /// The proposer reads the newest record from a quorum, and then applies the batch again.
+    Pulling,
+    /// The batch has changed nothing, and a quorum read must confirm that the local record is the chosen one.
+    Confirming,
+    /// The batch has produced a new record, which a quorum must accept.
+    Accepting,
+}
+
+/// The requests for one key that are proposed together.
 #[derive(Debug)]
 pub(super) struct Batch<C> {
+    pub(super) phase: Phase,
     pub(super) round: Round,
     /// The clock of the round; `None` without a verified time.
     pub(super) clock: Option<LeaseClock>,
     pub(super) requests: Vec<Box<Request<C>>>,
-    /// One for each request, once the replica has applied the batch.
+    /// The outcome of each request, once the local replica has applied the batch.
     pub(super) outcomes: Vec<Result<Outcome, RequestError>>,
+    /// The record that the pull has returned, empty if the local record is the newest; `None` before the pull.
     pub(super) pulled: Option<Bytes>,
     /// The latest verified time among the replies to the pull; unknown before the pull.
     pub(super) quorum_time: WallTime,
+    /// Whether to write the record even if it is unchanged, because a quorum read has failed to confirm it.
     pub(super) must_write: bool,
 }
 
 impl<C> Batch<C> {
+    pub(super) fn new(won: WonRound, requests: Vec<Box<Request<C>>>) -> Self {
+        Self {
+            phase: Phase::Applying,
+            round: won.round,
+            clock: won.clock,
+            requests,
+            outcomes: Vec::new(),
+            pulled: None,
+            quorum_time: WallTime::UNKNOWN,
+            must_write: false,
+        }
+    }
+
+    /// Notes that the writes of the batch may have been applied.
+    pub(super) fn mark_in_doubt(&mut self) {
+        for request in &mut self.requests {
+            request.mark_in_doubt();
+        }
+    }
+
     pub(super) fn accept_reason(&self) -> AcceptReason {
         let mut operations = self.requests.iter().map(|request| &request.operation);
         if operations.any(|operation| operation.is_write() && !operation.is_repeat) {
@@ -101,7 +143,7 @@ impl<C> Batch<C> {
     }
 }
 
-/// This node as the proposer of one slice.
+/// The Paxos round in which this node proposes for one slice, and the backoff between its Prepares.
 #[derive(Debug, Default)]
 pub(super) struct OwnRound {
     /// The round that a quorum has promised.
@@ -111,13 +153,30 @@ pub(super) struct OwnRound {
     pub(super) prepared: Moment,
     /// The round floor of the metadata when the last Prepare began.
     pub(super) floor_ms: u64,
-    /// The highest promise in a refusal.
+    /// The highest round that an acceptor has named in a refusal. The next Prepare must be above this round.
     pub(super) refused: Round,
-    /// The Prepares in quick succession, which lengthen the backoff.
+    /// The number of Prepares in quick succession. Each one doubles the backoff.
     pub(super) streak: u32,
+    /// The earliest time of the next Prepare.
     pub(super) not_before: Moment,
-    /// Until when, and why, the local store can't propose.
-    pub(super) unfit: Option<(Moment, RequestError)>,
+    pub(super) unfit: Option<Unfit>,
+}
+
+impl OwnRound {
+    /// The reason why the local store can't propose at `now`; `None` if it can.
+    pub(super) fn unfit_cause(&self, now: Moment) -> Option<&RequestError> {
+        match &self.unfit {
+            Some(unfit) if now < unfit.until => Some(&unfit.cause),
+            _ => None,
+        }
+    }
+}
+
+/// A failure of the local store, after which this node leaves a slice to the next owner for a while.
+#[derive(Debug)]
+pub(super) struct Unfit {
+    pub(super) until: Moment,
+    pub(super) cause: RequestError,
 }
 
 /// A round of this node that a quorum has promised.
