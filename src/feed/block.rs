@@ -11,10 +11,10 @@ use bytes::{Buf, BufMut, Bytes};
 use crate::key::BucketId;
 use crate::version::{FeedDot, Record};
 
-/// The positions of a block, each of which may have an entry. A block's last position is a multiple of this.
+/// The number of log positions in a block, and so its most entries. A block ends at a multiple of this number.
 pub const POSITIONS: u64 = 256;
 
-/// The first byte of the keys, which [`crate::store::index`] leaves free.
+/// The first byte of every block's key. No other key of [`crate::store::index`] begins with this byte.
 const TAG: u8 = 3;
 
 const PUSHED: u8 = 1;
@@ -41,14 +41,16 @@ impl BlockKey {
     pub fn parse(key: &[u8]) -> Option<Self> {
         let mut key = key.strip_prefix(&[TAG])?;
         let bucket = BucketId(key.try_get_u32().ok()?);
-        Some(Self { bucket, log_number: key.try_get_u32().ok()?, last: key.try_get_u64().ok()? })
+        let log_number = key.try_get_u32().ok()?;
+        let last = key.try_get_u64().ok()?;
+        Some(Self { bucket, log_number, last })
     }
 }
 
-/// How a state has reached the store that logs it.
+/// How a version of a record has reached the store that logs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
-    /// The store has made the state: by a write, an expiry, or a merge of concurrent records.
+    /// The store has created the version: by a write, an expiry, or a merge of concurrent records.
     Own,
     /// By replication, read repair or hinted handoff.
     Pushed(FeedDot),
@@ -66,21 +68,29 @@ impl Arrival {
     }
 }
 
+/// One change of one key in a change log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The index of the entry's log in its excerpt, and the position in that log.
-    pub at: (u32, u64),
+    pub at: EntryPosition,
     /// The verified time of the entry in seconds since 1970, or zero.
     pub time: u32,
     pub key: Bytes,
     pub arrival: Arrival,
     /// Whether a value of the replaced record had expired.
     pub has_expired: bool,
-    /// What a get must reflect, from [`Record::write_outline`].
+    /// The version vector and ballot that a get of the key must reflect, from [`Record::write_outline`].
     pub outline: Bytes,
 }
 
-/// The value of a block without entries.
+/// The position of an entry among the logs of one reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EntryPosition {
+    /// The index of the entry's log in the reply.
+    pub log_index: u32,
+    pub position: u64,
+}
+
+/// A new block without entries. `service_time` and the verified `time` are in seconds.
 pub fn begin(service_time: u32, time: u32) -> Vec<u8> {
     let mut block = Vec::with_capacity(256);
     block.put_u32(service_time);
@@ -88,17 +98,25 @@ pub fn begin(service_time: u32, time: u32) -> Vec<u8> {
     block
 }
 
-/// Adds the entry of a verified record.
+/// Appends the entry for a record, whose checksum the caller has verified.
 pub fn append(block: &mut Vec<u8>, key: &[u8], record: &Bytes, arrival: Arrival, has_expired: bool) {
-    let kind = match arrival {
+    let mut flags = match arrival {
         Arrival::Own => 0,
         Arrival::Pushed(_) => PUSHED,
         Arrival::Pulled(_) => PULLED,
     };
-    block.put_u8(kind | arrival.dot().map_or(0, |_| HAS_DOT) | if has_expired { HAS_EXPIRED } else { 0 });
-    arrival.dot().into_iter().for_each(|dot| dot.write(block));
+    if has_expired {
+        flags |= HAS_EXPIRED;
+    }
+    if let Some(dot) = arrival.dot() {
+        block.put_u8(flags | HAS_DOT);
+        dot.write(block);
+    } else {
+        block.put_u8(flags);
+    }
     block.put_u32(key.len() as u32);
     block.put_slice(key);
+    // The length of the outline is filled in below.
     block.put_u32(0);
     let start = block.len();
     Record::write_outline(record, block);
@@ -108,10 +126,11 @@ pub fn append(block: &mut Vec<u8>, key: &[u8], record: &Bytes, arrival: Arrival,
 
 /// The seconds that the store had served when it wrote the block; `None` for a trimmed block.
 pub fn service_time(mut block: &[u8]) -> Option<u32> {
-    block.try_get_u32().ok().filter(|_| !block.is_empty())
+    let seconds = block.try_get_u32().ok()?;
+    if block.is_empty() { None } else { Some(seconds) }
 }
 
-/// What stays of a block that is trimmed.
+/// The marker that replaces a trimmed block: the block's verified time alone.
 pub fn trimmed(block: &[u8]) -> Bytes {
     Bytes::copy_from_slice(block.get(4..8).unwrap_or(block))
 }
@@ -121,8 +140,8 @@ pub fn time_if_trimmed(block: &[u8]) -> Option<u32> {
     block.try_into().ok().map(u32::from_be_bytes)
 }
 
-/// Passes on the entries of a block; `None` if the block is trimmed or malformed.
-pub fn read((log, last, mut block): (u32, u64, Bytes), mut take: impl FnMut(Entry)) -> Option<()> {
+/// Calls `take` with each entry of the block that ends at `last`. Returns `None` if the block is trimmed or malformed.
+pub fn read(log_index: u32, last: u64, mut block: Bytes, mut take: impl FnMut(Entry)) -> Option<()> {
     let _service_time = block.try_get_u32().ok()?;
     let time = block.try_get_u32().ok()?;
     let mut position = last.saturating_sub(POSITIONS);
@@ -136,12 +155,14 @@ pub fn read((log, last, mut block): (u32, u64, Bytes), mut take: impl FnMut(Entr
         position = position.checked_add(1)?;
         let key = field(&mut block)?;
         let has_expired = flags & HAS_EXPIRED != 0;
-        take(Entry { at: (log, position), time, key, arrival, has_expired, outline: field(&mut block)? });
+        let outline = field(&mut block)?;
+        take(Entry { at: EntryPosition { log_index, position }, time, key, arrival, has_expired, outline });
     }
     Some(())
 }
 
+/// Takes a length-prefixed field from the front of a block.
 fn field(block: &mut Bytes) -> Option<Bytes> {
     let len = block.try_get_u32().ok()? as usize;
-    (len <= block.len()).then(|| block.split_to(len))
+    if len <= block.len() { Some(block.split_to(len)) } else { None }
 }

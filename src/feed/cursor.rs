@@ -13,14 +13,15 @@ use crate::message::client::{RequestError, Watch};
 use crate::message::feed::{FeedId, LogEnd, Wanted};
 use crate::message::{Message, decode, encode};
 use crate::node::NodeId;
-use crate::version::{ContextSecret, FeedDot, LogId};
+use crate::version::{ContextSecret, LogId};
 
-/// The most logs of a cursor besides one for each member. The changes of a dropped log may be reported again.
+/// The most logs that a cursor tracks besides one for each member. A log that the cursor drops may be reported again.
 const ENDED_LOGS_MAX: usize = 64;
 
 /// The typical bytes of an entry, from which a read is sized.
 const ENTRY_BYTES: usize = 80;
 
+/// How far a watch has read each change log. The client holds the cursor, and may send it to any node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
     feed: FeedId,
@@ -29,38 +30,48 @@ pub struct Cursor {
     keys: u64,
     /// The time in seconds since 1970 up to which the logs were read. The retention counts from this time.
     pub(super) time: u32,
-    /// When the watch has begun.
+    /// The start of the watch, in seconds since 1970.
     pub(super) began: u32,
-    /// Every state that an owner had logged before this time was reported.
+    /// The watch has reported every change that any owner logged before this time, in seconds since 1970.
     pub(super) horizon: u32,
-    /// Whether every member has taken part in the start of the watch, so that no state from before the feed is missing.
+    /// Whether every member replied at the start of the watch. If so, the watch misses no record that is older than the
+    /// feed.
     pub(super) has_all_unlogged: bool,
     pub is_caught_up: bool,
-    /// While the watch reads all keys, the stored key at which it goes on.
+    /// The stored key at which the initial scan of all keys continues; `None` after the scan.
     pub(super) unread: Option<Bytes>,
-    /// Whether the read of all keys pauses until the logs are read, so that a long read outlasts the retention.
+    /// Whether the initial scan pauses to catch up with the logs, which would otherwise be trimmed during a long scan.
     pub(super) reads_logs_first: bool,
     pub(super) logs: BTreeMap<LogId, Progress>,
     /// The end of each member's newest log after the last event. The cluster must prove that it still has these ends.
     pub(super) witnesses: BTreeMap<NodeId, Witness>,
-    /// The feed's `kept_from` when the cursor was last opened. A cursor is checked against each such time only once,
-    /// or a time from clocks that were ahead would refuse all later cursors.
+    /// The time from which the feed had all entries when its retention was last raised. A cursor is checked against
+    /// each such time only once, since a time from fast clocks would otherwise make all later cursors stale.
     kept_from: u32,
 }
 
+/// The end of a member's log at the time of a reply. A log that later ends before its witness was rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Witness {
     pub(super) log: LogId,
     pub(super) last: u64,
 }
 
+/// How far a watch has read one log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
     pub(super) read: u64,
-    /// The positions before `read` at which a crash may have lost entries. The cursor does not cover their dots.
+    /// The number of positions before `read` whose entries a crash may have lost.
     pub(super) doubtful: u64,
-    /// When the log's store has last named the log, in seconds since 1970.
+    /// When a reply has last listed the log, in seconds since 1970.
     pub(super) seen: u32,
+}
+
+impl Progress {
+    /// The last position up to which the watch has reported every entry.
+    fn covered(&self) -> u64 {
+        self.read - self.doubtful
+    }
 }
 
 impl Cursor {
@@ -87,17 +98,24 @@ impl Cursor {
         secret.seal_cursor(&encode(self))
     }
 
-    /// Opens a client's cursor. `self` is a new cursor for the same request.
+    fn unseal(sealed: &[u8], secret: &ContextSecret) -> Option<Self> {
+        let plain = secret.open_cursor(sealed).ok()?;
+        decode(Watch::KIND, &plain).ok()
+    }
+
+    /// Decodes a client's cursor, and checks it against `self`, a new cursor for the same request. Fails with
+    /// `StaleCursor` if the client's cursor is damaged, belongs to another watch, or is older than the retention.
     pub fn open(self, sealed: &[u8], secret: &ContextSecret, scope: &Scope) -> Result<Self, RequestError> {
-        let cursor = secret.open_cursor(sealed).ok().and_then(|plain| decode::<Self>(Watch::KIND, &plain).ok());
-        let cursor = cursor.filter(|cursor| cursor.cluster == self.cluster);
-        let mut cursor =
-            cursor.ok_or_else(|| stale("is damaged, or comes from another cluster or an earlier cluster secret"))?;
+        let mut cursor = match Self::unseal(sealed, secret) {
+            Some(cursor) if cursor.cluster == self.cluster => cursor,
+            _ => return Err(stale("is damaged, or comes from another cluster or an earlier cluster secret")),
+        };
         if cursor.keys != self.keys {
             return Err(stale("belongs to a watch of another key, prefix or share"));
         }
         cursor.check(scope)?;
-        let (age, retention) = (self.time.saturating_sub(cursor.time), scope.bucket.feed_retention_ms / 1000);
+        let age = self.time.saturating_sub(cursor.time);
+        let retention = scope.bucket.feed_retention_ms / 1000;
         if u64::from(age) > retention {
             return Err(stale(&format!("is {age} s old, and the feed's retention is {retention} s")));
         }
@@ -113,15 +131,22 @@ impl Cursor {
         cursor.kept_from = self.kept_from;
         // The clocks of a majority may have been ahead.
         cursor.time = cursor.time.min(self.time);
-        cursor.began =
-            if u64::from(cursor.began.saturating_sub(self.time)) > retention.min(60) { 0 } else { cursor.began };
-        cursor.horizon = if cursor.horizon > self.time { 0 } else { cursor.horizon };
+        let seconds_ahead = u64::from(cursor.began.saturating_sub(self.time));
+        if seconds_ahead > retention.min(60) {
+            cursor.began = 0;
+        }
+        if cursor.horizon > self.time {
+            cursor.horizon = 0;
+        }
         Ok(cursor)
     }
 
     /// Checks that the cursor's feed still exists.
     pub fn check(&self, scope: &Scope) -> Result<(), RequestError> {
-        if self.feed == scope.feed || failpoints::is_planted(PlantedBug::KeepCursorAfterTruncate) {
+        if failpoints::is_planted(PlantedBug::KeepCursorAfterTruncate) {
+            return Ok(());
+        }
+        if self.feed == scope.feed {
             Ok(())
         } else if self.feed.bucket != scope.feed.bucket {
             Err(stale("belongs to another bucket, or is from before a truncation"))
@@ -130,27 +155,33 @@ impl Cursor {
         }
     }
 
+    /// Whether the next page belongs to the initial scan of all keys.
     pub fn is_reading_all(&self) -> bool {
         self.next_record().is_some()
     }
 
-    /// The stored key at which the next page begins, unless that page is one of the logs.
+    /// The stored key at which the next page continues the initial scan; `None` if the page comes from the logs.
     pub(super) fn next_record(&self) -> Option<&Bytes> {
-        self.unread.as_ref().filter(|_| !self.reads_logs_first)
+        if self.reads_logs_first { None } else { self.unread.as_ref() }
     }
 
-    /// What a page of up to `limit` keys needs from each member.
+    /// The request to each member for a page of up to `limit` keys.
     pub fn wanted(&self, scope: &Scope, limit: usize) -> Wanted {
         if let Some(from) = self.next_record() {
-            return scope.records_from(from, limit).0;
+            return scope.records_from(from, limit).wanted;
         }
         let shares = scope.keys.share.map_or(1, |(_, count)| usize::from(count));
         let entries = limit * shares * usize::from(scope.bucket.n) / scope.ring.layout().members().len().max(1);
-        let bytes = u32::try_from(entries * ENTRY_BYTES).ok().filter(|_| scope.keys.prefix.is_empty());
-        Wanted::Entries { after: self.positions(), bytes: bytes.unwrap_or(u32::MAX).max(4096), wait_ms: 0 }
+        let bytes = if scope.keys.prefix.is_empty() {
+            u32::try_from(entries * ENTRY_BYTES).unwrap_or(u32::MAX).max(4096)
+        } else {
+            // Any number of entries may lie between two keys with the prefix.
+            u32::MAX
+        };
+        Wanted::Entries { after: self.positions(), bytes, wait_ms: 0 }
     }
 
-    /// What the proof of this cursor needs from each member.
+    /// The request to each member for the ends of the logs in which this cursor has witnesses.
     pub fn wanted_proof(&self) -> Wanted {
         Wanted::Proof(self.witnesses.values().map(|witness| witness.log).collect())
     }
@@ -159,6 +190,7 @@ impl Cursor {
         self.logs.iter().map(|(log, progress)| (*log, progress.read)).collect()
     }
 
+    /// The position up to which the watch has read a log; `None` if the cursor does not track the log.
     pub(super) fn read(&self, log: LogId) -> Option<u64> {
         self.logs.get(&log).map(|progress| progress.read)
     }
@@ -166,30 +198,38 @@ impl Cursor {
     /// Notes that all entries of a log up to `position` are reported.
     pub(super) fn advance(&mut self, log: &LogEnd, position: u64, now: u32) {
         let progress = self.logs.entry(log.id).or_default();
-        let covered = (progress.read - progress.doubtful).max(position.min(log.complete));
+        let covered = progress.covered().max(position.min(log.complete));
         let read = progress.read.max(position);
         *progress = Progress { read, doubtful: read - covered, seen: now };
     }
 
-    /// Whether the watch has reported the state of an entry already.
+    /// Whether the watch has already reported an entry's change, from the log of another owner.
     pub(super) fn covers(&self, arrival: Arrival) -> bool {
-        let is_covered = |dot: FeedDot| self.logs.get(&dot.log).map(|log| dot.position <= log.read - log.doubtful);
+        if failpoints::is_planted(PlantedBug::TrustTheFirstLog) {
+            return arrival != Arrival::Own;
+        }
+        if let Some(dot) = arrival.dot()
+            && let Some(progress) = self.logs.get(&dot.log)
+        {
+            return dot.position <= progress.covered();
+        }
         match arrival {
             Arrival::Own => false,
-            _ if failpoints::is_planted(PlantedBug::TrustTheFirstLog) => true,
             // A hint may be of any age, so the horizon says nothing about a pushed record.
-            Arrival::Pushed(dot) => is_covered(dot).unwrap_or(false),
-            Arrival::Pulled(Some(dot)) => {
-                is_covered(dot).unwrap_or(dot.time.is_verified && dot.time.seconds < self.horizon)
-            }
+            Arrival::Pushed(_) => false,
+            Arrival::Pulled(Some(dot)) => dot.time.is_verified && dot.time.seconds < self.horizon,
             Arrival::Pulled(None) => self.has_all_unlogged,
         }
     }
 
     /// Drops the logs that have ended before the horizon, and then the oldest ones while there are too many.
     pub(super) fn prune(&mut self, newest: &BTreeMap<NodeId, LogId>, members: usize) {
-        let ended = self.logs.iter().filter(|(log, _)| newest.values().all(|newest| newest != *log));
-        let mut ended: Vec<_> = ended.map(|(log, progress)| (progress.seen, *log)).collect();
+        let mut ended = Vec::new();
+        for (log, progress) in &self.logs {
+            if !newest.values().any(|newest_log| newest_log == log) {
+                ended.push((progress.seen, *log));
+            }
+        }
         ended.sort_unstable();
         for (seen, log) in ended {
             if seen < self.horizon || self.logs.len() > members + ENDED_LOGS_MAX {

@@ -1,11 +1,13 @@
 //! The entries that one member has for a watch.
 
-use super::block::{self, Entry};
+use super::block::{self, Entry, EntryPosition};
 use super::cursor::{Cursor, stale};
 use super::scope::Scope;
 use crate::message::client::RequestError;
 use crate::message::feed::Changes;
+use crate::version::FeedDot;
 
+/// The part of one member's change log that follows a cursor.
 #[derive(Clone, Debug)]
 pub struct Excerpt {
     /// The member's reply, without its blocks.
@@ -15,67 +17,87 @@ pub struct Excerpt {
 }
 
 impl Excerpt {
-    /// Fails with `StaleCursor` if the member has trimmed entries that the watch has not read.
+    /// Decodes a member's reply. Fails with `StaleCursor` if the member has trimmed entries that the watch has not read.
     pub fn of(mut reply: Changes, scope: &Scope, cursor: &Cursor) -> Result<Self, RequestError> {
-        let resumed = reply.logs.first().and_then(|log| cursor.read(log.id));
+        let resumed_at = reply.logs.first().and_then(|log| cursor.read(log.id));
+        let last_read = EntryPosition { log_index: 0, position: resumed_at.unwrap_or(0) };
+        let reported_until = cursor.began.max(cursor.horizon);
         let mut entries = Vec::new();
-        // The log of a member that has missed the start of the watch is read from its oldest entry, which may be trimmed next.
-        // So is the log of a node that rejoins with its old store.
-        let is_reported = |time| (1..cursor.began.max(cursor.horizon)).contains(&time);
-        reply.blocks.retain(|(.., block)| !block::time_if_trimmed(block).is_some_and(is_reported));
-        for block in std::mem::take(&mut reply.blocks) {
-            let is_wanted = |entry: &Entry| entry.at > (0, resumed.unwrap_or(0)) && scope.contains(&entry.key);
-            // What a store that is new to the watch has trimmed before the cursor's time, other logs have reported.
-            let is_needed = resumed.is_some() || block::time_if_trimmed(&block.2) >= Some(cursor.time);
-            let read = block::read(block, |entry| entries.extend(Some(entry).filter(is_wanted)));
-            if read.is_none() && is_needed {
+        for (log_index, last, block) in std::mem::take(&mut reply.blocks) {
+            let trimmed_time = block::time_if_trimmed(&block);
+            // A member that missed the start of the watch, or rejoined with its old store, is read from its oldest block.
+            // The watch does not need such old blocks. A time of zero is unverified.
+            if trimmed_time.is_some_and(|time| time != 0 && time < reported_until) {
+                continue;
+            }
+            let decoded = block::read(log_index, last, block, |entry| {
+                if entry.at > last_read && scope.contains(&entry.key) {
+                    entries.push(entry);
+                }
+            });
+            // If the store is new to the watch, other logs have reported its changes from before the cursor's time.
+            let is_needed = resumed_at.is_some() || trimmed_time.is_some_and(|time| time >= cursor.time);
+            if decoded.is_none() && is_needed {
                 return Err(stale("is older than the change log of a node"));
             }
         }
         Ok(Self { reply, entries })
     }
 
-    /// Moves a cursor to the entry with this index, or else to the end of the excerpt.
+    /// Moves a cursor to just before the entry with the index `next`, or to the end if there is no such entry.
     pub(super) fn advance(&self, cursor: &mut Cursor, next: usize, now: u32) {
-        let (until, position) = self.entries.get(next).map_or((u32::MAX, 0), |entry| entry.at);
-        for (index, log) in (0..=until).zip(&self.reply.logs) {
-            cursor.advance(log, if index == until { position - 1 } else { log.last }, now);
+        let next_entry = self.entries.get(next);
+        for (log_index, log) in self.reply.logs.iter().enumerate() {
+            if let Some(entry) = next_entry
+                && entry.at.log_index as usize == log_index
+            {
+                cursor.advance(log, entry.at.position - 1, now);
+                return;
+            }
+            cursor.advance(log, log.last, now);
         }
     }
 
-    /// The time up to which the log is read before the entry with this index; zero if it is unknown.
+    /// The time that a watch has reached in this log if `next` is its first unread entry; zero if the time is unknown.
     pub(super) fn time_before(&self, next: usize) -> u32 {
         match self.entries.get(next) {
+            Some(entry) => entry.time,
             None if self.reply.is_whole => self.reply.time,
-            entry => entry.or(self.entries.last()).map_or(0, |entry| entry.time),
+            None => self.entries.last().map_or(0, |entry| entry.time),
+        }
+    }
+
+    /// Whether the entry with this feed dot is certain to be in this excerpt, or in a later one of the same member.
+    pub(super) fn will_report(&self, dot: FeedDot) -> bool {
+        let reply = &self.reply;
+        if reply.current == dot.log {
+            return true;
+        }
+        match reply.logs.iter().find(|log| log.id == dot.log) {
+            Some(ended_log) => dot.position <= ended_log.complete,
+            // A partial read may not have reached the dot's log yet.
+            None => !reply.is_whole && reply.current.store() == dot.log.store(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use bytes::Bytes;
 
     use super::*;
-    use crate::bucket::Bucket;
-    use crate::layout::{Layout, LayoutMember};
-    use crate::message::client::WatchedKeys;
     use crate::message::feed::LogEnd;
-    use crate::node::NodeId;
-    use crate::ring::Ring;
     use crate::version::LogId;
 
     /// Whether a cursor with the horizon 85 survives that the next block of a log, written at `time`, is trimmed.
     fn survives_trim(time: u32) -> bool {
-        let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };
-        let bucket = Bucket { feed_retention_ms: 60_000, ..Bucket::default_bucket(3) };
-        let ring = Arc::new(Ring::new(Arc::new(Layout::first(vec![member], 2)), [bucket.clone()]));
-        let (view, feed) = (ring.layout().view(), ring.feed_of(bucket.id).unwrap());
-        let scope = Scope { ring, bucket: Arc::new(bucket), feed, keys: WatchedKeys::default() };
-        let (mut cursor, log) = (Cursor::new(&scope, 1, 20), LogEnd { id: LogId(7), complete: 900, last: 900 });
-        (cursor.time, cursor.horizon) = (95, 85);
+        let scope = Scope::example(1);
+        let view = scope.ring.layout().view();
+        let log = LogEnd { id: LogId(7), complete: 900, last: 900 };
+        let mut cursor = Cursor::new(&scope, 1, 20);
+        cursor.time = 95;
+        cursor.horizon = 85;
         cursor.advance(&log, 300, 95);
         let reply = Changes {
             view,

@@ -15,7 +15,7 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::store::{Batch, Family};
 use crate::version::LogId;
 
-/// About 40 kB. A cursor whose witnesses were dropped is stale.
+/// The most log ends that a store keeps, about 40 kB. A cursor whose witnesses were dropped is stale.
 const ENDS_MAX: usize = 2048;
 
 #[derive(Debug, Default)]
@@ -46,22 +46,22 @@ impl InheritedEnds {
         batch
     }
 
-    /// What a store knows of these logs. A log may have an inherited end and an end of the store's `own`.
-    pub fn of(&self, logs: &[LogId], own: &ChangeLog, now: u32) -> Vec<KnownEnd> {
+    /// The ends of these logs that the store knows: the inherited ones, and those of its `local` change log.
+    pub fn of(&self, logs: &[LogId], local: &ChangeLog, now: u32) -> Vec<KnownEnd> {
         let mut ends = Vec::new();
         for id in logs {
             ends.extend(self.0.get(id));
-            if let Some(last) = own.end_of(*id) {
+            if let Some(last) = local.end_of(*id) {
                 ends.push(KnownEnd { id: *id, last, told: now });
             }
         }
         ends
     }
 
-    /// What another store inherits from this store.
-    pub fn all(&self, own: &ChangeLog, now: u32) -> Vec<KnownEnd> {
-        let own = own.ends().into_iter().map(|log| KnownEnd { id: log.id, last: log.last, told: now });
-        self.0.values().copied().chain(own).collect()
+    /// All log ends that another store inherits from this store.
+    pub fn all(&self, local: &ChangeLog, now: u32) -> Vec<KnownEnd> {
+        let local_ends = local.ends().into_iter().map(|log| KnownEnd { id: log.id, last: log.last, told: now });
+        self.0.values().copied().chain(local_ends).collect()
     }
 }
 

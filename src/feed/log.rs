@@ -21,15 +21,18 @@ use crate::version::LogId;
 /// The most logs in one reply.
 const LOGS_MAX: usize = 16;
 
-/// A [`ChangeLog`] as the shards share it.
+/// Access to the [`ChangeLog`] that all shards share. The shell implements this trait with a lock.
 pub trait SharedLog: std::fmt::Debug + Send + Sync {
     fn change(&self, change: &mut dyn FnMut(&mut ChangeLog));
 }
 
+/// The positions of a store's change logs. The blocks themselves are in the store.
 #[derive(Debug)]
 pub struct ChangeLog {
-    /// By log number. The current log is listed from its first commit on: no cursor names a log that a crash can undo.
+    /// The end of each log, by log number. The current log is listed only after its first commit, so that no cursor
+    /// names a log that a crash can undo.
     logs: BTreeMap<u32, LogEnd>,
+    /// The number and the id of the current log.
     log_number: u32,
     id: LogId,
     /// The last position of the newest block, and of the newest committed block.
@@ -48,8 +51,14 @@ pub struct ChangeLog {
 pub struct LogRead {
     /// `None` if the logs have no such block.
     pub range: Option<Range>,
-    logs: Vec<(u32, LogEnd)>,
+    logs: Vec<NumberedLog>,
     is_whole: bool,
+}
+
+#[derive(Debug)]
+struct NumberedLog {
+    number: u32,
+    end: LogEnd,
 }
 
 impl ChangeLog {
@@ -61,18 +70,31 @@ impl ChangeLog {
         let mut logs: BTreeMap<u32, LogEnd> = BTreeMap::new();
         let mut service_time = 0;
         for (key, value) in checkpoints {
-            let log = logs.entry(key.strip_prefix(Self::RANGE.0)?.try_get_u32().ok()?).or_default();
+            let log_number = key.strip_prefix(Self::RANGE.0)?.try_get_u32().ok()?;
+            let log = logs.entry(log_number).or_default();
             let mut value = &value[..];
             log.id = LogId(value.try_get_u64().ok()?);
             log.complete = log.complete.max(value.try_get_u64().ok()?);
             log.last = log.last.max(value.try_get_u64().ok()?);
             service_time = service_time.max(value.try_get_u32().ok()?);
         }
-        let (log_number, id) = logs.last_key_value().map_or((0, random), |(log_number, last)| {
-            (log_number.saturating_add(1), u64::from(last.id.store()) << 32 | random >> 32)
-        });
-        let (in_flight, last_of) = Default::default();
-        Some(Self { logs, log_number, id: LogId(id), reserved: 0, committed: 0, in_flight, last_of, service_time })
+        let mut log_number = 0;
+        let mut id = LogId(random);
+        if let Some((previous_number, previous)) = logs.last_key_value() {
+            log_number = previous_number.saturating_add(1);
+            // All logs of a store share the upper half of their ids.
+            id = LogId((u64::from(previous.id.store()) << 32) | (random >> 32));
+        }
+        Some(Self {
+            logs,
+            log_number,
+            id,
+            reserved: 0,
+            committed: 0,
+            in_flight: BTreeMap::new(),
+            last_of: BTreeMap::new(),
+            service_time,
+        })
     }
 
     pub fn id(&self) -> LogId {
@@ -95,8 +117,10 @@ impl ChangeLog {
     /// Adds the checkpoint to the batch that has the shard's newest block, which ends at `last`.
     pub fn checkpoint(&self, shard: ShardId, last: u64, batch: &mut Batch) {
         // The shard's own earlier batches precede this batch in the write-ahead log.
-        let of_others = self.in_flight.iter().find(|(_, of)| **of != shard);
-        let complete = of_others.map_or(self.reserved, |(last, _)| last - POSITIONS);
+        let complete = match self.in_flight.iter().find(|(_, writer)| **writer != shard) {
+            Some((block_end, _)) => block_end - POSITIONS,
+            None => self.reserved,
+        };
         let mut value = [self.id.0, complete, last.max(complete)].map(u64::to_be_bytes).concat();
         value.put_u32(self.service_time);
         let key = [Self::RANGE.0, &self.log_number.to_be_bytes(), &shard.0.to_be_bytes()].concat();
@@ -105,7 +129,7 @@ impl ChangeLog {
 
     /// Notes that a shard's blocks up to `last` are synced, with a checkpoint.
     pub fn committed(&mut self, shard: ShardId, last: u64) {
-        self.in_flight.retain(|position, of| *of != shard || *position > last);
+        self.in_flight.retain(|position, writer| *writer != shard || *position > last);
         self.committed = self.committed.max(last);
         let head = self.in_flight.keys().next().map_or(self.committed, |first| first - POSITIONS);
         self.logs.insert(self.log_number, LogEnd { id: self.id, complete: head, last: head });
@@ -113,7 +137,7 @@ impl ChangeLog {
 
     /// The newest block of a shard that is not known to be committed.
     pub fn last_in_flight(&self, shard: ShardId) -> Option<u64> {
-        self.in_flight.iter().rfind(|(_, of)| **of == shard).map(|(last, _)| *last)
+        self.in_flight.iter().rfind(|(_, writer)| **writer == shard).map(|(last, _)| *last)
     }
 
     /// The last position of the blocks that were begun so far.
@@ -126,7 +150,7 @@ impl ChangeLog {
         self.logs.get(&self.log_number).map_or(0, |log| log.last)
     }
 
-    /// The ends of the last logs.
+    /// The ends of the store's newest logs, at most 16, oldest first.
     pub fn ends(&self) -> Vec<LogEnd> {
         self.logs.values().skip(self.logs.len().saturating_sub(LOGS_MAX)).copied().collect()
     }
@@ -139,38 +163,61 @@ impl ChangeLog {
         self.logs.values().rfind(|log| log.id == id).map(|log| log.last)
     }
 
-    /// The read for a reader at these positions. A reader reads a store's logs in order, so its newest log counts.
+    /// Plans the read of about `bytes` of a bucket's blocks, for a reader that has reached the positions in `after`.
     pub fn read(&self, bucket: BucketId, after: &[(LogId, u64)], bytes: u32) -> LogRead {
-        let own: BTreeMap<_, _> = after.iter().filter(|(log, _)| log.store() == self.id.store()).copied().collect();
-        let newest = self.logs.iter().rev().find_map(|(log_number, log)| Some((*log_number, *own.get(&log.id)?)));
-        let (log_number, position) = newest.unwrap_or((0, 0));
-        let logs: Vec<_> = self.logs.range(log_number..).take(LOGS_MAX).map(|(at, log)| (*at, *log)).collect();
-        let key = |log_number, last: u64| BlockKey { bucket, log_number, last: last.saturating_add(1) }.to_bytes();
-        let range = logs.last().and_then(|&(newest, LogEnd { mut last, .. })| {
-            if newest == self.log_number {
-                last = last.min(self.last_of.get(&bucket).copied().unwrap_or(0));
+        let from = self.first_unread(bucket, after);
+        let mut unread_logs = self.logs.range(from.log_number..);
+        let logs: Vec<_> =
+            unread_logs.by_ref().take(LOGS_MAX).map(|(&number, &end)| NumberedLog { number, end }).collect();
+        let is_whole = unread_logs.next().is_none();
+        let range = logs.last().and_then(|newest| self.block_range(from, newest, bytes));
+        LogRead { range, logs, is_whole }
+    }
+
+    /// The key at which a reader continues. A reader reads a store's logs in order, so only its newest log counts.
+    fn first_unread(&self, bucket: BucketId, after: &[(LogId, u64)]) -> BlockKey {
+        let positions: BTreeMap<_, _> =
+            after.iter().filter(|(log, _)| log.store() == self.id.store()).copied().collect();
+        for (&log_number, log) in self.logs.iter().rev() {
+            if let Some(position) = positions.get(&log.id) {
+                return BlockKey { bucket, log_number, last: position.saturating_add(1) };
             }
-            let bytes = RANGE_BYTES_MAX.min(bytes as usize);
-            let range = Range::of_records(key(log_number, position), key(newest, last), usize::MAX, bytes);
-            (range.from < range.until).then_some(Range { family: Family::Index, ..range })
-        });
-        LogRead { range, is_whole: self.logs.range(log_number..).nth(LOGS_MAX).is_none(), logs }
+        }
+        BlockKey { bucket, log_number: 0, last: 1 }
+    }
+
+    /// The key range of a bucket's blocks from `from` to the end of the log `newest`; `None` if the range is empty.
+    fn block_range(&self, from: BlockKey, newest: &NumberedLog, bytes: u32) -> Option<Range> {
+        let mut last = newest.end.last;
+        if newest.number == self.log_number {
+            let last_of_bucket = self.last_of.get(&from.bucket).copied().unwrap_or(0);
+            last = last.min(last_of_bucket);
+        }
+        let until = BlockKey { bucket: from.bucket, log_number: newest.number, last: last.saturating_add(1) };
+        let bytes = RANGE_BYTES_MAX.min(bytes as usize);
+        let range = Range::of_records(from.to_bytes(), until.to_bytes(), usize::MAX, bytes);
+        if range.from < range.until { Some(Range { family: Family::Index, ..range }) } else { None }
     }
 }
 
 impl LogRead {
-    /// Puts the blocks that were read into a reply, whose logs end where the read has ended.
+    /// Puts the blocks that were read into a reply. After a partial read, the reply's logs end at the last block.
     pub fn reply(mut self, read: RangeRead, reply: &mut Changes) {
-        let blocks = read.entries.into_iter().filter_map(|(key, block)| {
-            let key = BlockKey::parse(&key)?;
-            Some((self.logs.iter().position(|(log_number, _)| *log_number == key.log_number)? as u32, key.last, block))
-        });
-        reply.blocks = blocks.collect();
-        if let Some((log, last, _)) = reply.blocks.last().filter(|_| !read.whole) {
-            self.logs.truncate(*log as usize + 1);
-            self.logs[*log as usize].1.last = *last;
+        reply.blocks = Vec::with_capacity(read.entries.len());
+        for (key, block) in read.entries {
+            if let Some(key) = BlockKey::parse(&key)
+                && let Some(log_index) = self.logs.iter().position(|log| log.number == key.log_number)
+            {
+                reply.blocks.push((log_index as u32, key.last, block));
+            }
         }
-        reply.logs = self.logs.into_iter().map(|(_, log)| log).collect();
+        if !read.whole
+            && let Some(&(log_index, last, _)) = reply.blocks.last()
+        {
+            self.logs.truncate(log_index as usize + 1);
+            self.logs[log_index as usize].end.last = last;
+        }
+        reply.logs = self.logs.into_iter().map(|log| log.end).collect();
         reply.is_whole = self.is_whole && read.whole;
     }
 }

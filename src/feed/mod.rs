@@ -2,10 +2,10 @@
 //!
 //! ```text
 //!   a replica stores a record ─► an entry in the node's change log           writer.rs, log.rs, block.rs
-//!   a watch ─► an excerpt of each member's log, or of its cached tail        excerpt.rs, tail.rs
-//!           ─► the keys that the cursor does not cover                       page.rs, cursor.rs
-//!           ─► a quorum get of each key ─► events
-//!           ─► the ends of the logs, which prove the cursor and its successor  proof.rs, inheritance.rs
+//!   a watch ─► an excerpt of each member's log, or of its cached tail        excerpt.rs, tail.rs, tail_cache.rs
+//!           ─► the keys that the cursor does not cover                       page.rs, merge.rs, cursor.rs
+//!           ─► a quorum get of each key ─► events                            states.rs
+//!           ─► the ends of the logs, which rule out a rollback               proof.rs, inheritance.rs
 //! ```
 
 pub mod block;
@@ -13,11 +13,14 @@ mod cursor;
 mod excerpt;
 mod inheritance;
 mod log;
+mod merge;
 mod page;
 mod proof;
 mod retention;
 mod scope;
+mod states;
 mod tail;
+mod tail_cache;
 mod writer;
 
 pub use cursor::Cursor;
@@ -27,5 +30,6 @@ pub use log::{ChangeLog, SharedLog};
 pub use page::{Changed, Excerpts, Page};
 pub use retention::{Trim, tombstone_wait};
 pub use scope::Scope;
-pub use tail::Tail;
+pub use states::{PageStates, StateOutcome, state_of_reply};
+pub use tail_cache::{TailCache, Waiter};
 pub use writer::LogWriter;

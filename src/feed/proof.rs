@@ -12,10 +12,10 @@ use crate::message::client::RequestError;
 use crate::node::NodeId;
 
 impl Excerpts<'_> {
-    /// Whether each member shows its own witness in these excerpts, so that a page without events needs no other proof.
+    /// Whether every member's log still reaches the cursor's witness. If so, an empty page needs no further proof.
     pub fn show_witnesses(&self, cursor: &Cursor) -> bool {
         cursor.witnesses.iter().all(|(node, witness)| {
-            let Some(excerpt) = self.of.get(node) else {
+            let Some(excerpt) = self.by_member.get(node) else {
                 return false;
             };
             // A log that is still being written was not rolled back, even if its cached tail is behind the witness.
@@ -34,7 +34,7 @@ impl Excerpts<'_> {
                 continue;
             }
             unproven.insert(*node);
-            if self.of.contains_key(node) || !self.is_member(*node) {
+            if self.by_member.contains_key(node) || !self.is_member(*node) {
                 lost.insert(*node);
             }
         }
@@ -64,8 +64,8 @@ impl Excerpts<'_> {
     /// Makes the ends of the members' logs the witnesses of a cursor. The ends must be newer than the cursor's events.
     pub fn witness(&self, cursor: &mut Cursor) {
         // A member that has not replied may be one of the two that hold a reported state.
-        cursor.witnesses.retain(|node, _| self.is_member(*node) && !self.of.contains_key(node));
-        for (node, excerpt) in &self.of {
+        cursor.witnesses.retain(|node, _| self.is_member(*node) && !self.by_member.contains_key(node));
+        for (node, excerpt) in &self.by_member {
             let Some(newest) = excerpt.reply.logs.last() else {
                 continue;
             };
@@ -77,14 +77,12 @@ impl Excerpts<'_> {
         }
     }
 
-    /// Whether any member knows that the witness's log has reached the witness.
+    /// Whether any member confirms that the witness's log has reached the witness's position.
     fn knows(&self, witness: Witness) -> bool {
-        if failpoints::is_planted(PlantedBug::TrustUnknownLogs)
-            && self.of.values().all(|excerpt| excerpt.reply.current.store() != witness.log.store())
-        {
+        if failpoints::is_planted(PlantedBug::TrustUnknownLogs) && !self.has_reply_from_store_of(witness.log) {
             return true;
         }
-        let mut known = self.of.values().flat_map(|excerpt| &excerpt.reply.known);
+        let mut known = self.by_member.values().flat_map(|excerpt| &excerpt.reply.known);
         known.any(|end| end.id == witness.log && end.last >= witness.last)
     }
 
@@ -92,8 +90,8 @@ impl Excerpts<'_> {
         self.scope.ring.layout().members().iter().any(|member| member.node == node)
     }
 
-    /// How many of a partition's owners are among these nodes. An owner without a witness may have the place of a node
-    /// that is no member any more.
+    /// The number of a partition's owners that are among `nodes`. A former member among `nodes` counts too, if an owner
+    /// without a witness may have replaced it.
     fn count_among(&self, nodes: &BTreeSet<NodeId>, owners: &[NodeId], cursor: &Cursor) -> usize {
         let present = owners.iter().filter(|owner| nodes.contains(*owner)).count();
         let newcomers = owners.iter().filter(|owner| !cursor.witnesses.contains_key(*owner)).count();
@@ -104,27 +102,18 @@ impl Excerpts<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use bytes::Bytes;
 
     use super::*;
-    use crate::bucket::Bucket;
     use crate::feed::{Excerpt, Scope};
-    use crate::layout::{Layout, LayoutMember};
-    use crate::message::client::WatchedKeys;
     use crate::message::feed::{Changes, KnownEnd};
-    use crate::ring::Ring;
     use crate::version::LogId;
 
     /// Asks about a cursor with the `witnesses` of some nodes, among the members 1 to 3. The members that are `up`
     /// know the witnesses of the nodes in `known`, and earlier ends of the other logs.
     fn ask<T>(witnesses: &[u64], up: &[u64], known: &[u64], question: fn(Excerpts<'_>, Cursor) -> T) -> T {
-        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
-        let bucket = Bucket { feed_retention_ms: 60_000, ..Bucket::default_bucket(3) };
-        let ring = Arc::new(Ring::new(Arc::new(Layout::first((1..=3).map(member).collect(), 2)), [bucket.clone()]));
-        let feed = ring.feed_of(bucket.id).unwrap();
-        let scope = Scope { ring, bucket: Arc::new(bucket), feed, keys: WatchedKeys::default() };
+        let scope = Scope::example(3);
         let mut cursor = Cursor::new(&scope, 1, 20);
         let mut ends = Vec::new();
         for node in witnesses {
@@ -142,8 +131,9 @@ mod tests {
             is_whole: true,
             known: ends,
         };
-        let of = up.iter().map(|node| (NodeId(*node), Excerpt { reply: reply.clone(), entries: Vec::new() })).collect();
-        question(Excerpts { scope: &scope, of, now: 20, grace: 0 }, cursor)
+        let by_member =
+            up.iter().map(|node| (NodeId(*node), Excerpt { reply: reply.clone(), entries: Vec::new() })).collect();
+        question(Excerpts { scope: &scope, by_member, now: 20, grace: 0 }, cursor)
     }
 
     fn proof(witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {

@@ -16,15 +16,21 @@ const MARGIN_MS: u64 = 5000;
 pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTime) -> Option<u64> {
     let written = u64::from(Record::feed_dot(record)?.time.seconds) * 1000;
     let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_feed())?;
-    let is_kept =
-        Record::decode(record).ok()?.siblings() == 0 && !failpoints::is_planted(PlantedBug::PurgeWithinRetention);
+    let is_tombstone = Record::decode(record).ok()?.siblings() == 0;
+    if !is_tombstone {
+        return None;
+    }
+    if failpoints::is_planted(PlantedBug::PurgeWithinRetention) {
+        return None;
+    }
     // A clock that was years ahead must not keep the tombstone for years.
-    (bucket.feed_retention_ms + MARGIN_MS).checked_sub(now.0.abs_diff(written)).filter(|_| is_kept)
+    let age_ms = now.0.abs_diff(written);
+    (bucket.feed_retention_ms + MARGIN_MS).checked_sub(age_ms)
 }
 
 /// One pass over a store's blocks, which removes those that are older than their bucket's retention.
 ///
-/// The newest trimmed block of a feed stays without its entries, so that a watch can't pass the gap in silence.
+/// The newest trimmed block of a feed stays as a marker without entries, so that a watch notices the gap.
 #[derive(Debug)]
 pub struct Trim {
     from: Option<Bytes>,
@@ -46,7 +52,7 @@ impl Trim {
         Some(Range { family: Family::Index, ..range })
     }
 
-    /// The changes that trim the first bucket of a read. `ring` must be newer than the read.
+    /// The write batch that trims the blocks of the first bucket in `read`. Take `ring` after the read.
     pub fn read(&mut self, read: &RangeRead, ring: &Ring, service_time: u32) -> Batch {
         let mut batch = Batch::new();
         let Some(BlockKey { bucket, .. }) = read.entries.first().and_then(|(key, _)| BlockKey::parse(key)) else {
@@ -54,21 +60,40 @@ impl Trim {
             return batch;
         };
         let end = BlockKey { bucket, log_number: u32::MAX, last: u64::MAX }.to_bytes();
-        let unknown = if ring.is_deleted(bucket) { 0 } else { u64::MAX };
-        let retention_ms = ring.bucket_of(bucket).map_or(unknown, |bucket| bucket.feed_retention_ms);
-        let is_old = |written: u32| {
-            u64::from(service_time.saturating_sub(written)) * 1000 > retention_ms.saturating_add(MARGIN_MS)
+        let retention_ms = match ring.bucket_of(bucket) {
+            Some(bucket) => bucket.feed_retention_ms,
+            None if ring.is_deleted(bucket) => 0,
+            // The node may not have heard of the bucket yet.
+            None => u64::MAX,
         };
-        let is_due = |block: &Bytes| retention_ms == 0 || block::service_time(block).is_none_or(is_old);
-        let due: Vec<_> = read.entries.iter().take_while(|(key, block)| *key < end && is_due(block)).collect();
-        let (gone, marker) = due.split_at(due.len().saturating_sub(usize::from(retention_ms > 0)));
-        gone.iter().for_each(|(key, _)| batch.delete(Family::Index, key.clone()));
-        for (key, block) in marker.iter().filter(|(_, block)| block::service_time(block).is_some()) {
-            batch.put(Family::Index, key.clone(), block::trimmed(block));
+        let due: Vec<_> = read
+            .entries
+            .iter()
+            .take_while(|(key, block)| *key < end && is_due(block, retention_ms, service_time))
+            .collect();
+        for (index, (key, block)) in due.iter().enumerate() {
+            let stays_as_marker = retention_ms > 0 && index + 1 == due.len();
+            if !stays_as_marker {
+                batch.delete(Family::Index, key.clone());
+            } else if block::service_time(block).is_some() {
+                batch.put(Family::Index, key.clone(), block::trimmed(block));
+            }
         }
         self.is_behind = due.len() == read.entries.len() && !read.whole;
         // The next pass removes the markers between the reads of this pass.
-        self.from = Some(due.last().filter(|_| self.is_behind).map_or(end, |(key, _)| successor(key)));
+        self.from = match due.last() {
+            Some((key, _)) if self.is_behind => Some(successor(key)),
+            _ => Some(end),
+        };
         batch
     }
+}
+
+/// Whether a block is a marker, or has outlived the retention. `service_time` is the store's, in seconds.
+fn is_due(block: &[u8], retention_ms: u64, service_time: u32) -> bool {
+    let Some(written) = block::service_time(block) else {
+        return true;
+    };
+    let age_ms = u64::from(service_time.saturating_sub(written)) * 1000;
+    retention_ms == 0 || age_ms > retention_ms.saturating_add(MARGIN_MS)
 }

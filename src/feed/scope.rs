@@ -1,4 +1,4 @@
-//! The scope of a watch: a feed, and the keys that the watch wants of it.
+//! The scope of a watch: a bucket's feed, and the key, prefix or share of partitions that is watched.
 
 use std::sync::Arc;
 
@@ -23,17 +23,26 @@ pub struct Scope {
     pub keys: WatchedKeys,
 }
 
+/// One step of a watch's initial scan.
+pub(super) struct ScanStep {
+    /// The request to each member.
+    pub(super) wanted: Wanted,
+    /// The stored key after the requested partitions; `None` if they are the last ones.
+    pub(super) rest: Option<Bytes>,
+}
+
 impl Ring {
-    /// `None` for a bucket that is unknown or has no feed.
+    /// The id of a bucket's feed; `None` for a bucket that is unknown or has no feed.
     pub fn feed_of(&self, bucket: BucketId) -> Option<FeedId> {
         let epoch = &self.layout().state().epoch;
         let nonce = epoch.metadata.feed(bucket).nonce;
         let feed = FeedId { bucket, nonce, lineage: epoch.lineage.id(), was_restored: epoch.metadata.was_restored };
-        self.bucket_of(bucket)?.has_feed().then_some(feed)
+        if self.bucket_of(bucket)?.has_feed() { Some(feed) } else { None }
     }
 }
 
 impl Scope {
+    /// The scope of a request. Fails during a restore, for a bucket without a feed, and for an invalid key or share.
     pub fn of(ring: Arc<Ring>, watch: &Watch) -> Result<Self, RequestError> {
         ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&watch.bucket)?);
@@ -41,7 +50,9 @@ impl Scope {
         if watch.keys.is_key || !watch.keys.prefix.is_empty() {
             ring.locate(&bucket.name, &watch.keys.prefix)?;
         }
-        if let Some((index, count)) = watch.keys.share.filter(|(index, count)| index >= count) {
+        if let Some((index, count)) = watch.keys.share
+            && index >= count
+        {
             let cause = format!("the share {index} of {count} does not exist: shares count from 0");
             return Err(RequestError::Malformed { kind: Watch::KIND.0, cause });
         }
@@ -53,11 +64,12 @@ impl Scope {
         if self.keys.is_key { key == self.keys.prefix } else { key.starts_with(&self.keys.prefix) }
     }
 
+    /// Whether the watch reports changes of this key.
     pub fn contains(&self, key: &[u8]) -> bool {
-        self.spans(key) && (self.keys.share.is_none() || self.shares(self.partition_of(key)))
+        self.spans(key) && (self.keys.share.is_none() || self.is_in_share(self.partition_of(key)))
     }
 
-    fn shares(&self, partition: u16) -> bool {
+    fn is_in_share(&self, partition: u16) -> bool {
         self.keys.share.is_none_or(|(index, count)| partition % count == index)
     }
 
@@ -71,25 +83,48 @@ impl Scope {
 
     /// The slices that can have keys of the watch, in order.
     pub(super) fn slices(&self) -> impl Iterator<Item = SliceId> {
-        let only = self.keys.is_key.then(|| self.partition_of(&self.keys.prefix));
-        let all = 0..=(self.ring.layout().preference_lists().len() - 1) as u16;
-        let partitions = only.map_or(all, |only| only..=only).filter(|partition| self.shares(*partition));
+        let candidates = if self.keys.is_key {
+            let partition = self.partition_of(&self.keys.prefix);
+            partition..=partition
+        } else {
+            0..=(self.ring.layout().preference_lists().len() - 1) as u16
+        };
+        let partitions = candidates.filter(|partition| self.is_in_share(*partition));
         partitions.map(|partition| SliceId { partition: PartitionId(partition), n: self.bucket.n })
     }
 
-    /// The records to read from a stored key on, and the stored key after them; `None` after the last records.
-    pub(super) fn records_from(&self, from: &Bytes, limit: usize) -> (Wanted, Option<Bytes>) {
+    /// The step of the initial scan that reads up to `limit` keys from the stored key `from` on.
+    pub(super) fn records_from(&self, from: &Bytes, limit: usize) -> ScanStep {
         let mut slices = self.slices().skip_while(|slice| StoredKey::range_of(*slice).1 <= from).peekable();
         // A page ends where the first owner has stopped, so with large slices the owners of later slices would read in vain.
-        let is_within = slices.peek().is_some_and(|slice| StoredKey::range_of(*slice).0 < from);
+        let resumes_within_slice = slices.peek().is_some_and(|slice| StoredKey::range_of(*slice).0 < from);
         let has_other_owners = self.ring.layout().members().len() > self.bucket.n.into();
-        let count = if is_within && has_other_owners { 2 } else { PARTITIONS_AT_ONCE };
+        let count = if resumes_within_slice && has_other_owners { 2 } else { PARTITIONS_AT_ONCE };
         let partitions = slices.by_ref().take(count).map(|slice| slice.partition.0).collect();
-        let (from, until) = match self.keys.is_key.then(|| self.stored(&self.keys.prefix)) {
-            Some(key) => (key.clone(), successor(&key)),
-            None => (from.clone(), Bytes::from_static(&[u8::MAX; 4])),
-        };
+        let rest = slices.next().map(|slice| StoredKey::range_of(slice).0);
         let limit = if self.keys.prefix.is_empty() { limit as u32 + 1 } else { u32::MAX };
-        (Wanted::Records { partitions, from, until, limit }, slices.next().map(|slice| StoredKey::range_of(slice).0))
+        let wanted = if self.keys.is_key {
+            let key = self.stored(&self.keys.prefix);
+            Wanted::Records { partitions, until: successor(&key), from: key, limit }
+        } else {
+            Wanted::Records { partitions, from: from.clone(), until: Bytes::from_static(&[u8::MAX; 4]), limit }
+        };
+        ScanStep { wanted, rest }
+    }
+}
+
+#[cfg(test)]
+impl Scope {
+    /// A watch of a whole bucket with a retention of 60 s, in a cluster of the nodes 1 to `members`.
+    pub(super) fn example(members: u64) -> Self {
+        use crate::layout::{Layout, LayoutMember};
+        use crate::node::NodeId;
+
+        let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
+        let layout = Layout::first((1..=members).map(member).collect(), 2);
+        let bucket = Bucket { feed_retention_ms: 60_000, ..Bucket::default_bucket(3) };
+        let ring = Arc::new(Ring::new(Arc::new(layout), [bucket.clone()]));
+        let feed = ring.feed_of(bucket.id).unwrap();
+        Self { ring, bucket: Arc::new(bucket), feed, keys: WatchedKeys::default() }
     }
 }

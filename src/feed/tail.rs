@@ -45,6 +45,11 @@ impl Tail {
         self.reply.logs.first()
     }
 
+    /// The last position that the tail has reached in the member's log.
+    fn end(&self) -> u64 {
+        self.log().map_or(0, |log| log.last)
+    }
+
     /// The long poll for the next entries.
     pub fn wanted(&self, wait_ms: u32) -> Wanted {
         Wanted::Entries { after: Vec::from_iter(self.log().map(|log| (log.id, log.last))), bytes: u32::MAX, wait_ms }
@@ -53,33 +58,40 @@ impl Tail {
     /// Adds the reply to [`Self::wanted`]. Returns whether every waiting watch must advance its cursor now, before the
     /// tail drops the entries after that cursor.
     pub fn extend(&mut self, mut reply: Changes, poll: u64, bytes_max: usize) -> bool {
-        let mut entries = Vec::new();
-        let bytes: usize = reply.blocks.iter().map(|(.., block)| block.len()).sum();
-        // A block is a slice of its link's read buffer, all of which the entries would keep alive.
-        let is_read = reply.blocks.drain(..).all(|(log, last, block)| {
-            block::read((log, last, Bytes::copy_from_slice(&block)), |entry| entries.push(entry)).is_some()
-        });
-        let is_rolled_back = self.log().zip(reply.logs.first()).is_some_and(|(before, now)| now.last < before.last);
-        if !is_read || is_rolled_back || !reply.logs.iter().map(|log| log.id).eq(self.log().map(|log| log.id)) {
-            *self = Self::after(reply);
-            return true;
-        }
+        let chunk = match Chunk::decode(&mut reply, poll) {
+            Some(chunk) if self.is_continued_by(&reply) => chunk,
+            _ => {
+                *self = Self::after(reply);
+                return true;
+            }
+        };
         // A watch may wait for a log that has ended meanwhile.
         let has_restarted = self.reply.current != reply.current;
         self.reply = reply;
-        while let Some(oldest) = self.chunks.pop_front_if(|_| self.bytes > bytes_max) {
+        while self.bytes > bytes_max
+            && let Some(oldest) = self.chunks.pop_front()
+        {
             self.bytes -= oldest.bytes;
             self.from = oldest.last;
         }
-        self.chunks.pop_back_if(|chunk| chunk.entries.is_empty());
-        entries.sort_unstable_by(|one, other| one.key.cmp(&other.key));
-        let bytes = bytes + entries.capacity() * size_of::<Entry>();
-        self.chunks.push_back(Chunk { entries, last: self.log().map_or(0, |log| log.last), bytes, poll });
-        self.bytes += bytes;
-        self.added += bytes;
+        self.chunks.pop_back_if(|newest| newest.entries.is_empty());
+        self.bytes += chunk.bytes;
+        self.added += chunk.bytes;
+        self.chunks.push_back(chunk);
         let wakes_all = has_restarted || self.added > bytes_max / 2;
-        self.added = if wakes_all { 0 } else { self.added };
+        if wakes_all {
+            self.added = 0;
+        }
         wakes_all
+    }
+
+    /// Whether a reply has only the log of this tail, and that log was not rolled back.
+    fn is_continued_by(&self, reply: &Changes) -> bool {
+        match (self.log(), reply.logs.as_slice()) {
+            (None, []) => true,
+            (Some(before), [now]) => now.id == before.id && now.last >= before.last,
+            _ => false,
+        }
     }
 
     /// Whether the last reply has an entry for a watch.
@@ -87,28 +99,53 @@ impl Tail {
         self.chunks.back().is_some_and(|chunk| chunk.entries_of(scope).next().is_some())
     }
 
-    /// The entries after a cursor; `None` if only the member itself can tell.
+    /// The entries after a cursor; `None` on a cache miss, after which the watch must ask the member.
     /// The polls with the numbers in `searched` are known to have no entry for the watch.
     pub fn excerpt(&self, scope: &Scope, cursor: &Cursor, searched: &Range<u64>) -> Option<Excerpt> {
-        let read = self.log().map_or(Some(0), |log| cursor.read(log.id)).filter(|read| *read >= self.from)?;
-        // A cursor from another node may be a little ahead in the current log. Only the member can tell a rollback.
-        let has_ended = self.log().is_none_or(|log| log.id != self.reply.current);
-        let own = cursor.logs.keys().filter(|log| log.store() == self.reply.current.store());
-        if !self.reply.is_whole || has_ended && (read > self.log().map_or(0, |log| log.last) || own.count() > 1) {
+        let read = match self.log() {
+            Some(log) => cursor.read(log.id)?,
+            None => 0,
+        };
+        if read < self.from || !self.reply.is_whole {
             return None;
         }
-        let skips = !scope.keys.prefix.is_empty() && failpoints::is_planted(PlantedBug::SkipPrefixBetweenPolls);
-        let chunks =
-            self.chunks.iter().rev().take_while(|chunk| chunk.last > read).take(if skips { 1 } else { usize::MAX });
-        let chunks = chunks.filter(|chunk| !searched.contains(&chunk.poll));
-        let entries = chunks.flat_map(|chunk| chunk.entries_of(scope)).filter(|entry| entry.at.1 > read);
-        let mut entries: Vec<_> = entries.cloned().collect();
+        // A cursor from another node may be a little ahead in the current log. In a log that has ended, a cursor that is
+        // ahead may mean a rollback, which only the member can tell.
+        let has_ended = self.log().is_none_or(|log| log.id != self.reply.current);
+        let logs_of_member = cursor.logs.keys().filter(|log| log.store() == self.reply.current.store());
+        if has_ended && (read > self.end() || logs_of_member.count() > 1) {
+            return None;
+        }
+        let mut entries = Vec::new();
+        for chunk in self.chunks.iter().rev().take_while(|chunk| chunk.last > read) {
+            if !searched.contains(&chunk.poll) {
+                entries.extend(chunk.entries_of(scope).filter(|entry| entry.at.position > read).cloned());
+            }
+            if failpoints::is_planted(PlantedBug::SkipPrefixBetweenPolls) && !scope.keys.prefix.is_empty() {
+                break;
+            }
+        }
         entries.sort_unstable_by_key(|entry| entry.at);
         Some(Excerpt { reply: self.reply.clone(), entries })
     }
 }
 
 impl Chunk {
+    /// Takes the blocks out of a reply; `None` if a block is trimmed or malformed.
+    fn decode(reply: &mut Changes, poll: u64) -> Option<Self> {
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        for (log_index, last, block) in reply.blocks.drain(..) {
+            bytes += block.len();
+            // A block is a slice of its link's read buffer, all of which the entries would keep alive.
+            block::read(log_index, last, Bytes::copy_from_slice(&block), |entry| entries.push(entry))?;
+        }
+        entries.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        bytes += entries.capacity() * size_of::<Entry>();
+        let last = reply.logs.first().map_or(0, |log| log.last);
+        Some(Self { entries, last, bytes, poll })
+    }
+
     fn entries_of(&self, scope: &Scope) -> impl Iterator<Item = &Entry> {
         let entries = &self.entries[self.entries.partition_point(|entry| entry.key < scope.keys.prefix)..];
         entries.iter().take_while(|entry| scope.spans(&entry.key)).filter(|entry| scope.contains(&entry.key))

@@ -23,6 +23,7 @@ pub struct LogWriter {
     open: Vec<OpenBlock>,
     /// The last position for the checkpoint of the open batch.
     last: Option<u64>,
+    /// The batches that wait for their commit, each with the last position of its blocks.
     submitted: VecDeque<(Ticket, u64)>,
 }
 
@@ -35,18 +36,20 @@ struct OpenBlock {
 }
 
 impl LogWriter {
-    /// Call this once the shard's earlier batches are committed. Its next batch settles the blocks from before a restart:
-    /// each of them is committed, or was never submitted, and so its dots were never sent.
+    /// A writer for a shard whose submitted batches are all committed. After a restart of the shard, the next batch
+    /// releases the blocks that are still reserved: each was committed, or was never submitted and is unknown to peers.
     pub fn new(log: Arc<dyn SharedLog>, shard: ShardId) -> Self {
         let mut last = None;
         log.change(&mut |log| last = log.last_in_flight(shard));
         Self { log: Some(log), shard, last, ..Self::default() }
     }
 
+    /// Whether a checkpoint waits for the next write batch.
     pub fn needs_a_batch(&self) -> bool {
         self.last.is_some()
     }
 
+    /// Whether the key's bucket has a feed.
     #[inline]
     pub fn logs(&self, key: &StoredKey) -> bool {
         !self.buckets.is_empty() && self.buckets.binary_search(&key.bucket()).is_ok()
@@ -73,15 +76,22 @@ impl LogWriter {
 
     /// Adds the open blocks to the synced batch of their records.
     pub fn write(&mut self, ticket: Ticket, batch: &mut Batch) {
-        if let Some((last, log)) = self.last.take().zip(self.log.as_ref()) {
-            self.open.drain(..).for_each(|open| batch.put(Family::Index, open.key.to_bytes(), open.bytes.into()));
+        if let Some(last) = self.last.take()
+            && let Some(log) = &self.log
+        {
+            for open in self.open.drain(..) {
+                batch.put(Family::Index, open.key.to_bytes(), open.bytes.into());
+            }
             log.change(&mut |log| log.checkpoint(self.shard, last, batch));
             self.submitted.push_back((ticket, last));
         }
     }
 
+    /// Makes the blocks of a committed batch readable.
     pub fn committed(&mut self, ticket: Ticket) {
-        if let Some(((_, last), log)) = self.submitted.pop_front_if(|(own, _)| *own == ticket).zip(self.log.as_ref()) {
+        if let Some((_, last)) = self.submitted.pop_front_if(|(oldest, _)| *oldest == ticket)
+            && let Some(log) = &self.log
+        {
             log.change(&mut |log| log.committed(self.shard, last));
         }
     }

@@ -7,7 +7,8 @@ use crate::key::BucketId;
 use crate::layout::View;
 use crate::version::LogId;
 
-/// One life of a bucket's feed. A change of any field ends all cursors.
+/// The identity of a bucket's change feed. A truncation, a restore or a forced commit changes the id, which makes all
+/// cursors stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FeedId {
     pub bucket: BucketId,

@@ -19,7 +19,7 @@ pub use growth::Shortage;
 pub(crate) use growth::{Growth, Role};
 pub use hot_keys::HotKeySketch;
 pub use limits::RateLimiter;
-pub use pieces::{ExpectedLen, Pieces};
+pub use pieces::{ExpectedLen, Piece, Pieces};
 pub use quantum::Quantum;
 pub use size_check::LiveLen;
 pub use size_survey::SizeSurvey;

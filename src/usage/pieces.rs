@@ -24,9 +24,16 @@ pub struct Pieces {
     pub bytes: usize,
 }
 
+/// The number of keys to read at once, and the expected bytes of their replies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Piece {
+    pub keys: usize,
+    pub bytes: usize,
+}
+
 impl Pieces {
-    /// The number of the next keys that should fit into `room` bytes, and their expected bytes. The first key always fits.
-    pub fn next(self, keys: impl Iterator<Item = ExpectedLen>, room: usize) -> (usize, usize) {
+    /// As many of the next keys as should fit into `room` bytes. The first key always fits.
+    pub fn next(self, keys: impl Iterator<Item = ExpectedLen>, room: usize) -> Piece {
         let mean = self.bytes.checked_div(self.keys).unwrap_or(FIRST_SMALL_LEN);
         let mut unknown_left = FIRST_UNKNOWN.max(3 * self.keys);
         let mut count = 0;
@@ -47,7 +54,7 @@ impl Pieces {
             count += 1;
             bytes += len;
         }
-        (count, bytes)
+        Piece { keys: count, bytes }
     }
 }
 
@@ -63,15 +70,18 @@ mod tests {
     #[test]
     fn tiny_values_do_not_hide_the_large_values_behind_them() {
         let keys = repeat_n(Small, 16).chain(repeat(Large(1_000_000)));
-        assert_eq!(Pieces::default().next(keys, ROOM).0, 19);
-        assert_eq!(Pieces { keys: 16, bytes: 160 }.next(repeat(Large(1_000_000)), ROOM), (4, 4_000_000));
-        assert_eq!(Pieces::default().next(repeat(Large(2 * ROOM)), ROOM).0, 1);
+        assert_eq!(Pieces::default().next(keys, ROOM).keys, 19);
+        assert_eq!(
+            Pieces { keys: 16, bytes: 160 }.next(repeat(Large(1_000_000)), ROOM),
+            Piece { keys: 4, bytes: 4_000_000 }
+        );
+        assert_eq!(Pieces::default().next(repeat(Large(2 * ROOM)), ROOM).keys, 1);
     }
 
     #[test]
     fn pieces_of_unknown_keys_grow_only_while_the_values_are_small() {
-        assert_eq!(Pieces::default().next(repeat(Unknown), ROOM).0, 4);
-        assert_eq!(Pieces { keys: 16, bytes: 160 }.next(repeat(Unknown), ROOM).0, 48);
-        assert_eq!(Pieces { keys: 16, bytes: 16 << 20 }.next(repeat(Unknown), ROOM).0, 4);
+        assert_eq!(Pieces::default().next(repeat(Unknown), ROOM).keys, 4);
+        assert_eq!(Pieces { keys: 16, bytes: 160 }.next(repeat(Unknown), ROOM).keys, 48);
+        assert_eq!(Pieces { keys: 16, bytes: 16 << 20 }.next(repeat(Unknown), ROOM).keys, 4);
     }
 }

@@ -4,12 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::coordination::{ClientRequest, KeyRequest};
-use cartwheel::feed::{Changed, Scope};
-use cartwheel::limits::WATCH_BYTES_MAX;
+use cartwheel::feed::{Changed, PageStates, Scope, StateOutcome, state_of_reply};
 use cartwheel::message::client::{Get, Got, Part, QuorumOptions, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::time::Moment;
-use cartwheel::usage::Pieces;
 use cartwheel::version::{Context, ContextSecret};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -20,12 +18,13 @@ use crate::shard::ShardDispatcher;
 /// The most gets of all watches in flight.
 pub const GETS_MAX: usize = 400;
 
+/// The quorum gets for one page of a watch.
 pub struct Gets<'a> {
     pub shards: &'a ShardDispatcher,
     pub secret: &'a ContextSecret,
     pub credits: &'a Arc<Semaphore>,
     pub scope: &'a Scope,
-    /// The states that were read.
+    /// The client's memory for the states that were read.
     pub held: &'a Reservation,
     pub deadline: Moment,
 }
@@ -38,63 +37,66 @@ pub enum States {
 }
 
 impl Gets<'_> {
+    /// Reads the changed keys in order, until the page is full or a get fails.
     pub async fn states(&self, changed: &[Changed]) -> Result<States, RequestError> {
-        let mut states = Vec::with_capacity(changed.len());
-        let mut bytes = 0;
-        while states.len() < changed.len() {
-            let unread = &changed[states.len()..];
-            let (keys, _reserved) = match self.reserve(unread, Pieces { keys: states.len(), bytes }) {
-                Some((count, reserved)) => (&unread[..count], reserved),
-                None if states.is_empty() => return Err(RequestError::overloaded()),
-                None => break,
+        let mut page = PageStates::with_capacity(changed.len());
+        while page.states.len() < changed.len() {
+            let unread = &changed[page.states.len()..];
+            let Some((count, _reserved)) = self.reserve(unread, &page) else {
+                if page.states.is_empty() {
+                    return Err(RequestError::overloaded());
+                }
+                break;
             };
-            for (key, got) in keys.iter().zip(self.get(keys).await?) {
-                let got = match got {
-                    Err(RequestError::NotCaughtUp { asked }) if key.is_lost(self.scope, asked) => {
-                        let mut key = key.clone();
-                        key.context = Context::default();
-                        self.get(&[key]).await?.remove(0)
-                    }
-                    got => got,
-                };
-                let len = key.key.len() + got.as_ref().map_or(0, len_of);
-                self.held.add(len);
-                bytes += len;
-                match got {
-                    Ok(got) if bytes <= WATCH_BYTES_MAX || states.is_empty() => states.push(got),
-                    _ if !states.is_empty() => return Ok(States::Read(states)),
-                    Err(RequestError::NotCaughtUp { .. }) => return Ok(States::Unreplicated(key.sources.clone())),
-                    failed => _ = failed?,
+            let results = self.get(&unread[..count]).await?;
+            for (key, mut result) in unread.iter().zip(results) {
+                if let Err(RequestError::NotCaughtUp { asked }) = result
+                    && key.is_lost(self.scope, asked)
+                {
+                    // The logged write will never arrive, so the event has the state that is left.
+                    let mut without_context = key.clone();
+                    without_context.context = Context::default();
+                    result = self.get(&[without_context]).await?.remove(0);
+                }
+                let bytes_before = page.bytes();
+                let outcome = page.add(&key.key, result);
+                self.held.add(page.bytes() - bytes_before);
+                match outcome {
+                    StateOutcome::Added => {}
+                    StateOutcome::PageEnded => return Ok(States::Read(page.states)),
+                    StateOutcome::Unreplicated => return Ok(States::Unreplicated(key.sources.clone())),
+                    StateOutcome::Failed(error) => return Err(error),
                 }
             }
         }
-        Ok(States::Read(states))
+        Ok(States::Read(page.states))
     }
 
     /// The number of keys to read next, and their memory; `None` if the page or the client's share is full.
-    fn reserve(&self, unread: &[Changed], read: Pieces) -> Option<(usize, Reservation)> {
-        let room = WATCH_BYTES_MAX.saturating_sub(read.bytes);
+    fn reserve(&self, unread: &[Changed], page: &PageStates) -> Option<(usize, Reservation)> {
+        let account = self.held.account();
         // A client that is short of memory still gets one key.
         for keys_max in [GETS_MAX, 1] {
             let lens = unread.iter().take(keys_max).map(|key| self.shards.expected_len(&self.scope.bucket, &key.key));
-            let (count, bytes) = read.next(lens, room);
-            if read.keys > 0 && (bytes > room || !self.held.account().has_room(bytes)) {
-                return None;
-            }
-            if let Ok(reserved) = self.held.account().reserve(bytes) {
-                return Some((count, reserved));
+            let piece = page.next_piece(lens, |bytes| account.has_room(bytes))?;
+            if let Ok(reserved) = account.reserve(piece.bytes) {
+                return Some((piece.keys, reserved));
             }
         }
         None
     }
 
+    /// Sends the gets of all keys at once, and returns their results in the order of the keys.
     async fn get(&self, keys: &[Changed]) -> Result<Vec<Result<Got, RequestError>>, RequestError> {
         let node = self.shards.node;
         let credits = Arc::clone(self.credits).acquire_many_owned(keys.len() as u32).await;
         let mut credits = credits.map_err(|_| RequestError::Restarted { node })?;
         let mut replies = Vec::with_capacity(keys.len());
         let mut requests = self.shards.requests();
-        for (key, credit) in keys.iter().zip(std::iter::from_fn(|| credits.split(1))) {
+        for key in keys {
+            let Some(credit) = credits.split(1) else {
+                break;
+            };
             let (sender, reply) = oneshot::channel();
             requests.push(self.request(ReplyTo::local(node, sender, credit), &key.key, &key.context));
             replies.push(reply);
@@ -103,16 +105,8 @@ impl Gets<'_> {
         let mut states = Vec::with_capacity(keys.len());
         // The last reply tends to arrive last, so this order wakes the task least.
         for reply in replies.into_iter().rev() {
-            states.push(match reply.await.unwrap_or(Err(RequestError::Restarted { node })) {
-                Ok(reply) => reply.into_got().map_err(RequestError::bad_reply),
-                // One key with too many siblings must not stop the feed. Its context covers only these values.
-                Err(RequestError::RecordTooLarge { values, context, .. }) => {
-                    Ok(Got { values, context, explain: None, from_fallbacks: false, version: None })
-                }
-                // The coordinator has other metadata than this node, and the next request finds out which.
-                Err(RequestError::BadContext(_) | RequestError::BadQuorum { .. }) => Err(RequestError::overloaded()),
-                Err(error) => Err(error),
-            });
+            let reply = reply.await.unwrap_or(Err(RequestError::Restarted { node }));
+            states.push(state_of_reply(reply));
         }
         states.reverse();
         Ok(states)
@@ -129,9 +123,4 @@ impl Gets<'_> {
         });
         ClientRequest { client, key_request, deadline: self.deadline, repeated: false, forwarded_by: None }
     }
-}
-
-fn len_of(got: &Got) -> usize {
-    let values = got.values.iter().map(|one| 16 + one.value.len() + one.attributes.as_ref().map_or(0, |own| own.len()));
-    got.context.len() + values.sum::<usize>()
 }

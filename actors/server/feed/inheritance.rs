@@ -16,7 +16,7 @@ use crate::background::NodeContext;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Short, so that the ends arrive before the records of a rebuild do.
+/// The pause before a peer is asked again. It is short, so that the log ends arrive before a rebuild's records.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub async fn inherit_log_ends(node: Arc<NodeContext>) {
@@ -47,12 +47,12 @@ pub async fn inherit_log_ends(node: Arc<NodeContext>) {
     }
 }
 
-/// All feeds share the change logs, and a cluster without a feed has no cursor to prove.
+/// The id of any feed, since all feeds share the change logs; `None` if no bucket has a feed.
 fn any_feed(ring: &Ring) -> Option<FeedId> {
     ring.feed_of(*ring.feeds().first()?)
 }
 
-/// Returns the peer once its ends are stored.
+/// Fetches and stores the log ends that a peer knows. Returns the peer, or `None` after a failure.
 async fn inherit(node: &NodeContext, peer: NodeId, feed: FeedId) -> Option<NodeId> {
     let read = ChangesRead { feed, wanted: Wanted::Inheritance };
     let reply = node.peers.call_within(peer, read, CALL_TIMEOUT).await.ok()?;

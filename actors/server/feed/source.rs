@@ -1,4 +1,4 @@
-//! This node's part of the watches that any node serves: the blocks of its change log, or the keys of its records.
+//! Serves this node's change log, and the keys of its records, to the nodes that coordinate watches.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +13,14 @@ use cartwheel::listing::OwnerScan;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::feed::{Changes, ChangesRead, FeedId, Wanted};
 use cartwheel::message::replica::ReplicaList;
+use cartwheel::ring::Ring;
 use cartwheel::store::{Range, RangeRead, SliceId, StoredKey, successor};
 use cartwheel::version::Record;
 
 use crate::background::NodeContext;
 use crate::cluster::AskForBuckets;
 
+/// Answers a member's read of this node's change log. Fails with `NotServing` if the node does not know the feed.
 pub async fn changes(
     node: Arc<NodeContext>,
     ChangesRead { feed, wanted }: ChangesRead,
@@ -28,19 +30,21 @@ pub async fn changes(
         let _ = node.shards.unknown.buckets.ask.send(AskForBuckets).await;
     }
     let ring = node.ring();
-    let unknown = || RequestError::NotServing { node: node.node, cause: "it does not know the feed".to_owned() };
-    let bucket = ring.bucket_of(feed.bucket).filter(|_| ring.feed_of(feed.bucket) == Some(feed)).ok_or_else(unknown)?;
+    let bucket = match ring.bucket_of(feed.bucket) {
+        Some(bucket) if ring.feed_of(feed.bucket) == Some(feed) => bucket,
+        _ => return Err(RequestError::NotServing { node: node.node, cause: "it does not know the feed".to_owned() }),
+    };
     let source = Source { node: &node, bucket };
     source.wait_for(feed, &wanted).await?;
-    let mut reply = source.reply();
+    let mut reply = source.empty_reply();
     let now = node.cluster_clock.feed_time().seconds;
     match wanted {
         Wanted::Ends => reply.logs = node.log.read(ChangeLog::ends),
         Wanted::Proof(logs) => {
             reply.logs = node.log.read(ChangeLog::ends);
-            reply.known = node.log.read(|own| node.log.inherited.lock().of(&logs, own, now));
+            reply.known = node.log.read(|log| node.log.inherited.lock().of(&logs, log, now));
         }
-        Wanted::Inheritance => reply.known = node.log.read(|own| node.log.inherited.lock().all(own, now)),
+        Wanted::Inheritance => reply.known = node.log.read(|log| node.log.inherited.lock().all(log, now)),
         Wanted::Entries { after, bytes, .. } => {
             let mut read = node.log.read(|log| log.read(bucket.id, &after, bytes));
             let blocks = source.read(read.range.take()).await?;
@@ -60,6 +64,7 @@ struct Source<'a> {
 }
 
 impl Source<'_> {
+    /// Waits until a long poll has new entries, or else until all writes that have begun are in the log.
     async fn wait_for(&self, feed: FeedId, wanted: &Wanted) -> Result<(), RequestError> {
         let log = &self.node.log;
         match wanted {
@@ -67,7 +72,7 @@ impl Source<'_> {
             Wanted::Ends if !log.settled.lock().contains(&feed) => {
                 self.node.barrier().await?;
                 let mut settled = log.settled.lock();
-                settled.retain(|own| self.node.ring().feed_of(own.bucket) == Some(*own));
+                settled.retain(|known| self.node.ring().feed_of(known.bucket) == Some(*known));
                 settled.insert(feed);
             }
             Wanted::Entries { after, wait_ms: wait_ms @ 1.., .. } => {
@@ -85,15 +90,27 @@ impl Source<'_> {
         Ok(())
     }
 
-    fn reply(&self) -> Changes {
+    /// The partitions whose data a rebuild has not yet brought back.
+    fn lacking_partitions(&self, ring: &Ring) -> Vec<u16> {
         let NodeContext { node, rebuild, .. } = self.node;
+        if !rebuild.is_rebuilding() {
+            return Vec::new();
+        }
+        let mut lacking = Vec::new();
+        for slice in ring.slices().filter(|slice| slice.n == self.bucket.n) {
+            // A rebuilding node may own a slice in a layout that the node does not know yet.
+            if rebuild.lacks(slice) || !ring.placement(slice).owners().contains(node) {
+                lacking.push(slice.partition.0);
+            }
+        }
+        lacking
+    }
+
+    fn empty_reply(&self) -> Changes {
         let ring = self.node.ring();
-        // A rebuilding node may own a slice in a layout that the node does not know yet.
-        let lacks = |slice: &SliceId| rebuild.lacks(*slice) || !ring.placement(*slice).owners().contains(node);
-        let slices = rebuild.is_rebuilding().then(|| ring.slices().filter(|slice| slice.n == self.bucket.n));
         Changes {
             view: ring.layout().view(),
-            lacking: slices.into_iter().flatten().filter(lacks).map(|slice| slice.partition.0).collect(),
+            lacking: self.lacking_partitions(&ring),
             time: self.node.cluster_clock.feed_time().verified_seconds(),
             current: self.node.log.read(ChangeLog::id),
             logs: Vec::new(),
@@ -111,7 +128,8 @@ impl Source<'_> {
         }
     }
 
-    /// Lists tombstones too: a quorum may not have the delete yet.
+    /// Lists up to `limit` keys for a watch's initial scan, as one block of entries. Tombstones are listed too, since a
+    /// quorum may not have the delete yet.
     async fn records(
         &self,
         partitions: &[u16],
@@ -121,7 +139,8 @@ impl Source<'_> {
     ) -> Result<(), RequestError> {
         let Bucket { id: bucket, n, .. } = *self.bucket;
         let mut entries = block::begin(0, 0);
-        let (mut limit, mut bytes) = (limit.clamp(1, LIST_LIMIT_MAX), 0);
+        let mut limit = limit.clamp(1, LIST_LIMIT_MAX);
+        let mut bytes = 0;
         for &partition in partitions {
             let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), n }).await;
             let list = ReplicaList { bucket, partition, after: Bytes::new(), limit };
@@ -130,14 +149,17 @@ impl Source<'_> {
             let read = self.read(Some(range)).await?;
             for (key, record) in &read.entries {
                 bytes += record.len();
-                if let Some(key) = StoredKey::parse(key.clone()).ok().filter(|key| key.bucket() == bucket) {
+                if let Ok(key) = StoredKey::parse(key.clone())
+                    && key.bucket() == bucket
+                {
                     // The get of a corrupt record repairs it.
-                    let record = Record::check(record).map(|()| record.clone()).unwrap_or_default();
+                    let record = if Record::check(record).is_ok() { record.clone() } else { Bytes::new() };
                     block::append(&mut entries, &key.key(), &record, Arrival::Own, false);
                     limit -= 1;
                 }
             }
-            if let Some((last, _)) = read.entries.last().filter(|_| !read.whole || bytes > 4 * RANGE_BYTES_MAX) {
+            let is_full = !read.whole || bytes > 4 * RANGE_BYTES_MAX;
+            if is_full && let Some((last, _)) = read.entries.last() {
                 reply.rest = successor(last);
                 reply.is_whole = false;
                 break;

@@ -1,5 +1,6 @@
 //! The watches of clients. A node keeps nothing of a watch between two of its requests.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,36 +79,39 @@ impl Watches {
 }
 
 impl Request<'_> {
+    /// Reads pages until one has events, the watch has caught up, or the client is due a heartbeat.
     async fn reply(&self, timeout: Duration) -> Result<Watched, RequestError> {
         let Watches { node, tails, drain, secret, .. } = self.watches;
         // The rest of the timeout is for the last page.
         let last_page = self.deadline - STEP_TIMEOUT.min(timeout * 3 / 4);
         // If the reply is lost, the client's cursor must still be valid.
-        let wait_ms = node.ring().bucket(&self.watch.bucket).map_or(0, |bucket| bucket.feed_retention_ms / 3);
-        let heartbeat = last_page.min(Instant::now() + Duration::from_millis(wait_ms.min(self.watch.wait_ms.into())));
+        let wait_ms_max = node.ring().bucket(&self.watch.bucket).map_or(0, |bucket| bucket.feed_retention_ms / 3);
+        let wait = Duration::from_millis(wait_ms_max.min(self.watch.wait_ms.into()));
+        let heartbeat = last_page.min(Instant::now() + wait);
         let mut cursor = self.cursor().await?;
         let was_caught_up = cursor.is_caught_up;
-        let mut previous = None;
+        let mut previous: Option<Arc<Waiter>> = None;
         loop {
             if !drain.is_serving() {
                 return Err(crate::server::stopping(node.node));
             }
             let metadata = node.shards.ring.changed();
-            let waiter = tails.follow(Scope::of(node.ring(), self.watch)?, previous);
+            let waiter = tails.follow(Scope::of(node.ring(), self.watch)?, previous.as_deref());
             previous = Some(Arc::clone(&waiter));
             cursor.check(&waiter.scope)?;
             let before = cursor.clone();
             let events = self.page(&waiter, &mut cursor).await?;
             let is_caught_up = cursor.is_caught_up;
             let watched = |events| Watched { events, cursor: cursor.seal(secret), is_caught_up };
-            let is_due = Instant::now() >= if is_caught_up { heartbeat } else { last_page };
-            if !events.is_empty() || is_due || is_caught_up && !was_caught_up {
+            let reply_by = if is_caught_up { heartbeat } else { last_page };
+            let has_just_caught_up = is_caught_up && !was_caught_up;
+            if !events.is_empty() || has_just_caught_up || Instant::now() >= reply_by {
                 return Ok(watched(events));
             }
             if is_caught_up || cursor == before {
                 tokio::select! {
                     biased;
-                    // A role may be revoked, which the reply finds out.
+                    // The client's role may have been revoked, and sending the reply checks the role.
                     () = metadata => return Ok(watched(events)),
                     () = drain.begun() => {}
                     () = waiter.woken.notified() => {}
@@ -117,6 +121,7 @@ impl Request<'_> {
         }
     }
 
+    /// The client's cursor, or for a new watch a cursor at the ends of the members' logs.
     async fn cursor(&self) -> Result<Cursor, RequestError> {
         let buckets = &self.watches.node.shards.unknown.buckets;
         let (scope, mut cursor) = match self.open() {
@@ -148,23 +153,26 @@ impl Request<'_> {
         Ok((scope, cursor))
     }
 
+    /// The verified cluster time, in seconds since 1970.
     fn now(&self) -> Result<u32, RequestError> {
         let time = self.watches.node.cluster_clock.feed_time();
-        let cause = || "it has no verified time: start a majority of the members, and correct their clocks".to_owned();
-        time.is_verified
-            .then_some(time.seconds)
-            .ok_or_else(|| RequestError::NotServing { node: self.watches.node.node, cause: cause() })
+        if !time.is_verified {
+            let cause = "it has no verified time: start a majority of the members, and correct their clocks".to_owned();
+            return Err(RequestError::NotServing { node: self.watches.node.node, cause });
+        }
+        Ok(time.seconds)
     }
 
     async fn admit(&self) -> Result<SemaphorePermit<'_>, RequestError> {
         self.watches.pages.acquire().await.map_err(|_| RequestError::overloaded())
     }
 
+    /// The timeout of one call or one round of gets: at most half of the request's remaining time.
     fn step_timeout(&self) -> Duration {
         STEP_TIMEOUT.min(self.deadline.saturating_duration_since(Instant::now()) / 2)
     }
 
-    /// The members' excerpts: from their tails where that is possible, and else from the members.
+    /// The excerpts of the members that are up: from the cached tails if possible, and otherwise from the members.
     async fn excerpts<'a>(
         &self,
         waiter: &'a Waiter,
@@ -174,24 +182,24 @@ impl Request<'_> {
         let Watches { node, tails, .. } = self.watches;
         let scope = &waiter.scope;
         let may_lag = self.watch.wait_ms > 0 && matches!(wanted, Wanted::Entries { .. });
+        let cached = tails.excerpts(waiter, if may_lag { Some(cursor) } else { None });
         let read = &ChangesRead { feed: scope.feed, wanted };
-        let excerpts =
-            tails.excerpts(waiter, Some(cursor).filter(|_| may_lag)).into_iter().map(async |(member, cached)| {
-                let excerpt = match cached {
-                    Some(cached) => Ok(cached),
-                    None => {
-                        let reply = Box::pin(node.peers.call_within(member, read.clone(), self.step_timeout())).await;
-                        Excerpt::of(reply.ok()?, scope, cursor)
-                    }
-                };
-                Some(excerpt.map(|excerpt| (member, excerpt)))
-            });
-        let of = join_all(excerpts).await.into_iter().flatten().collect::<Result<_, _>>()?;
-        Ok(Excerpts { scope, of, now: self.now()?, grace: node.config.max_write_age_ms.div_ceil(1000) })
+        let fetches = cached.into_iter().map(async |(member, cached)| {
+            if let Some(excerpt) = cached {
+                return Some((member, Ok(excerpt)));
+            }
+            let reply = Box::pin(node.peers.call_within(member, read.clone(), self.step_timeout())).await.ok()?;
+            Some((member, Excerpt::of(reply, scope, cursor)))
+        });
+        let mut by_member = BTreeMap::new();
+        for (member, excerpt) in join_all(fetches).await.into_iter().flatten() {
+            by_member.insert(member, excerpt?);
+        }
+        Ok(Excerpts { scope, by_member, now: self.now()?, grace: node.config.max_write_age_ms.div_ceil(1000) })
     }
 
-    /// Proves a cursor, and gives it new witnesses. A get may return a newer state than the excerpts have logged, so
-    /// this follows the gets of a page.
+    /// Checks that no reported change was rolled back, and gives the cursor new witnesses. Call this after the gets of
+    /// a page, since a get may return a newer state than the excerpts have logged.
     async fn prove(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(), RequestError> {
         let ends = self.excerpts(waiter, cursor, cursor.wanted_proof()).await?;
         ends.check()?;
@@ -200,7 +208,7 @@ impl Request<'_> {
         Ok(())
     }
 
-    /// The next events. The cursor moves only if they are returned.
+    /// Reads the next page of events, and moves the cursor past them. An error leaves the cursor unchanged.
     async fn page(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<Vec<Event>, RequestError> {
         let Watches { node, secret, gets: credits, .. } = self.watches;
         let _page = self.admit().await?;
@@ -215,7 +223,7 @@ impl Request<'_> {
             let held = self.account.hold(0);
             let gets = Gets { shards: &node.shards, held: &held, secret, credits, scope, deadline };
             match gets.states(&page.changed).await? {
-                States::Unreplicated(sources) => excerpts.of.retain(|member, _| !sources.contains(member)),
+                States::Unreplicated(sources) => excerpts.by_member.retain(|member, _| !sources.contains(member)),
                 States::Read(states) => {
                     if states.len() < page.changed.len() {
                         page = excerpts.page(cursor, states.len(), may_wait);
@@ -223,9 +231,14 @@ impl Request<'_> {
                     if !page.changed.is_empty() || !excerpts.show_witnesses(cursor) {
                         self.prove(waiter, &mut page.cursor).await?;
                     }
-                    let lists_keys = std::mem::replace(cursor, page.cursor).is_reading_all();
-                    let events = page.changed.into_iter().zip(states).map(|(key, state)| key.into_event(state));
-                    return Ok(events.filter(|event| !lists_keys || event.kind == EventKind::Put).collect());
+                    let is_initial_scan = cursor.is_reading_all();
+                    *cursor = page.cursor;
+                    let mut events: Vec<_> =
+                        page.changed.into_iter().zip(states).map(|(key, state)| key.into_event(state)).collect();
+                    if is_initial_scan {
+                        events.retain(|event| event.kind == EventKind::Put);
+                    }
+                    return Ok(events);
                 }
             }
         }

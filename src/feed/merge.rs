@@ -1,0 +1,81 @@
+//! The order in which a page takes the entries of the members' logs.
+//!
+//! Every owner logs a change, and each replicated entry has the feed dot of the original entry. The merge takes the
+//! original first. The cursor then covers the replicated entries, and the watch reports the change once.
+
+use std::collections::BTreeMap;
+
+use super::block::Entry;
+use super::cursor::Cursor;
+use super::excerpt::Excerpt;
+use crate::node::NodeId;
+
+pub(super) struct Merge<'a> {
+    pub(super) logs: Vec<LogReader<'a>>,
+    /// The index of the log that had the last turn.
+    last_turn: usize,
+}
+
+/// One member's excerpt, and how far the merge has read it.
+pub(super) struct LogReader<'a> {
+    pub(super) member: NodeId,
+    pub(super) excerpt: &'a Excerpt,
+    /// The index of the first unread entry.
+    pub(super) next: usize,
+}
+
+impl<'a> LogReader<'a> {
+    pub(super) fn unread(&self) -> &'a [Entry] {
+        &self.excerpt.entries[self.next..]
+    }
+}
+
+impl<'a> Merge<'a> {
+    pub(super) fn new(excerpts: &'a BTreeMap<NodeId, Excerpt>) -> Self {
+        let logs = excerpts.iter().map(|(&member, excerpt)| LogReader { member, excerpt, next: 0 }).collect();
+        Self { logs, last_turn: 0 }
+    }
+
+    /// The log whose first unread entry comes next; `None` if each log is at its end, or waits for an original entry.
+    /// With `allows_duplicates`, no log waits for an original that is missing from the excerpts.
+    pub(super) fn next_log(&mut self, cursor: &Cursor, allows_duplicates: bool) -> Option<&mut LogReader<'a>> {
+        self.last_turn = self.choose(cursor, allows_duplicates)?;
+        Some(&mut self.logs[self.last_turn])
+    }
+
+    fn choose(&self, cursor: &Cursor, allows_duplicates: bool) -> Option<usize> {
+        if let Some(ready) = self.turns().find(|log| self.awaited_log(*log, cursor).is_none()) {
+            return Some(ready);
+        }
+        // Shards fill their blocks at the same time, so logs may wait for each other.
+        if let Some(deadlocked) = self.turns().find_map(|log| self.find_cycle(log, cursor)) {
+            return Some(deadlocked);
+        }
+        if allows_duplicates { self.turns().next() } else { None }
+    }
+
+    /// The logs with unread entries in round-robin order, so that a busy log delays no other.
+    fn turns(&self) -> impl Iterator<Item = usize> {
+        let count = self.logs.len();
+        let round_robin = (1..=count).map(move |turn| (self.last_turn + turn) % count);
+        round_robin.filter(|log| !self.logs[*log].unread().is_empty())
+    }
+
+    /// The log with the original of this log's next entry; `None` if the entry need not wait.
+    fn awaited_log(&self, log: usize, cursor: &Cursor) -> Option<usize> {
+        let entry = self.logs[log].unread().first()?;
+        if cursor.covers(entry.arrival) {
+            return None;
+        }
+        let dot = entry.arrival.dot()?;
+        self.logs.iter().position(|other| other.excerpt.will_report(dot))
+    }
+
+    /// Follows the waits from a log, and returns a log on their cycle; `None` if the waits form no cycle.
+    fn find_cycle(&self, mut log: usize, cursor: &Cursor) -> Option<usize> {
+        for _ in 0..self.logs.len() {
+            log = self.awaited_log(log, cursor)?;
+        }
+        Some(log)
+    }
+}

@@ -1,0 +1,133 @@
+//! The quorum gets of a page: how many keys to read at once, and at which key the page ends.
+
+use crate::limits::WATCH_BYTES_MAX;
+use crate::message::client::{ClientReply, Got, RequestError};
+use crate::usage::{ExpectedLen, Piece, Pieces};
+
+/// The bytes that a sibling takes in a reply besides its value and attributes.
+const SIBLING_OVERHEAD: usize = 16;
+
+/// The states of the first keys of a page, up to [`WATCH_BYTES_MAX`]. The first state may have any size.
+#[derive(Debug)]
+pub struct PageStates {
+    pub states: Vec<Got>,
+    /// The bytes of all keys and states that were read, also of a state that did not fit.
+    bytes: usize,
+}
+
+/// What the result of one get means for its page.
+#[derive(Debug, PartialEq, Eq)]
+pub enum StateOutcome {
+    Added,
+    /// The page ends before this key, whose state does not fit, or whose get has failed.
+    PageEnded,
+    /// The key is the page's first, and no reachable owner has its logged write.
+    Unreplicated,
+    /// The key is the page's first, and its get has failed.
+    Failed(RequestError),
+}
+
+impl PageStates {
+    pub fn with_capacity(keys: usize) -> Self {
+        Self { states: Vec::with_capacity(keys), bytes: 0 }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// How many of the `unread` keys to read next; `None` if the page or the client's share of memory is full.
+    /// `has_memory` tells whether the share has room for a number of bytes.
+    pub fn next_piece(
+        &self,
+        unread: impl Iterator<Item = ExpectedLen>,
+        has_memory: impl FnOnce(usize) -> bool,
+    ) -> Option<Piece> {
+        let room = WATCH_BYTES_MAX.saturating_sub(self.bytes);
+        let piece = Pieces { keys: self.states.len(), bytes: self.bytes }.next(unread, room);
+        if self.states.is_empty() || (piece.bytes <= room && has_memory(piece.bytes)) { Some(piece) } else { None }
+    }
+
+    /// Adds the result of the get of the page's next key.
+    pub fn add(&mut self, key: &[u8], result: Result<Got, RequestError>) -> StateOutcome {
+        self.bytes += key.len() + result.as_ref().map_or(0, len_of);
+        let is_first = self.states.is_empty();
+        match result {
+            Ok(state) if is_first || self.bytes <= WATCH_BYTES_MAX => {
+                self.states.push(state);
+                StateOutcome::Added
+            }
+            Err(RequestError::NotCaughtUp { .. }) if is_first => StateOutcome::Unreplicated,
+            Err(error) if is_first => StateOutcome::Failed(error),
+            Ok(_) | Err(_) => StateOutcome::PageEnded,
+        }
+    }
+}
+
+/// The state for an event, from the coordinator's reply to the get of its key.
+pub fn state_of_reply(reply: Result<ClientReply, RequestError>) -> Result<Got, RequestError> {
+    match reply {
+        Ok(reply) => reply.into_got().map_err(RequestError::bad_reply),
+        // One key with too many siblings must not stop the feed. Its context covers only these values.
+        Err(RequestError::RecordTooLarge { values, context, .. }) => {
+            Ok(Got { values, context, explain: None, from_fallbacks: false, version: None })
+        }
+        // The coordinator and this node disagree on the bucket's metadata, so the client must retry.
+        Err(RequestError::BadContext(_) | RequestError::BadQuorum { .. }) => Err(RequestError::overloaded()),
+        Err(error) => Err(error),
+    }
+}
+
+fn len_of(state: &Got) -> usize {
+    let mut len = state.context.len();
+    for sibling in &state.values {
+        len += SIBLING_OVERHEAD + sibling.value.len();
+        if let Some(attributes) = &sibling.attributes {
+            len += attributes.len();
+        }
+    }
+    len
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::repeat;
+
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::message::client::Sibling;
+
+    fn state(len: usize) -> Got {
+        let values = vec![Sibling { value: vec![0; len].into(), attributes: None, expires_ms: None }];
+        Got { values, context: Bytes::new(), explain: None, from_fallbacks: false, version: None }
+    }
+
+    #[test]
+    fn only_the_first_state_may_exceed_the_size_of_a_page() {
+        let mut page = PageStates::with_capacity(2);
+        assert_eq!(page.add(b"a", Ok(state(WATCH_BYTES_MAX))), StateOutcome::Added);
+        assert_eq!(page.add(b"b", Ok(state(1))), StateOutcome::PageEnded);
+        assert_eq!(page.states.len(), 1);
+    }
+
+    #[test]
+    fn a_failed_get_fails_only_a_page_without_states() {
+        let mut page = PageStates::with_capacity(2);
+        assert_eq!(page.add(b"a", Err(RequestError::NotCaughtUp { asked: 2 })), StateOutcome::Unreplicated);
+        assert_eq!(page.add(b"a", Err(RequestError::overloaded())), StateOutcome::Failed(RequestError::overloaded()));
+        page.add(b"a", Ok(state(1)));
+        assert_eq!(page.add(b"b", Err(RequestError::overloaded())), StateOutcome::PageEnded);
+    }
+
+    #[test]
+    fn later_keys_are_read_only_if_the_page_and_the_client_have_room() {
+        let large = |len| repeat(ExpectedLen::Large(len));
+        let mut page = PageStates::with_capacity(2);
+        assert_eq!(page.next_piece(large(2 * WATCH_BYTES_MAX), |_| false).unwrap().keys, 1);
+        page.add(b"a", Ok(state(1)));
+        assert_eq!(page.next_piece(large(WATCH_BYTES_MAX / 4), |_| true).unwrap().keys, 3);
+        assert_eq!(page.next_piece(large(WATCH_BYTES_MAX / 4), |_| false), None);
+        assert_eq!(page.next_piece(large(WATCH_BYTES_MAX), |_| true), None);
+    }
+}
