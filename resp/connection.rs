@@ -25,7 +25,7 @@ use crate::shared::Shared;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a closing connection waits for the client to close, whose last replies a reset could take.
+/// How long a closing connection waits for the client to close first. A TCP reset could discard the last replies.
 const LINGER: Duration = Duration::from_millis(200);
 
 const READ_LEN: usize = 16 * 1024;
@@ -75,6 +75,7 @@ struct Connection<'a> {
 }
 
 impl Connection<'_> {
+    /// Reads and executes batches until the client, the session or the server ends the connection.
     async fn run(&mut self, state: &ConnectionState) -> io::Result<()> {
         let shared = self.shared;
         let mut ending = pin!(async {
@@ -87,35 +88,36 @@ impl Connection<'_> {
         let mut has_backlog = false;
         let mut is_first = true;
         while !self.session.is_closing {
-            let may_go_on = self.check_memory().await;
+            let may_execute = self.check_memory().await;
             // Only a connection that holds memory has to make progress.
             let stuck =
-                async { if may_go_on { std::future::pending().await } else { sleep(HALF_FRAME_TIMEOUT).await } };
+                async { if may_execute { std::future::pending().await } else { sleep(HALF_FRAME_TIMEOUT).await } };
             tokio::select! {
                 biased;
                 () = &mut ending => break,
-                is_open = poll_fn(|task| self.poll_io(task, may_go_on, has_backlog)) => if !is_open? { break },
+                is_open = poll_fn(|task| self.poll_io(task, may_execute, has_backlog)) => if !is_open? { break },
                 () = stuck => return Err(io::ErrorKind::TimedOut.into()),
             }
-            if std::mem::take(&mut is_first)
-                && let Some(refusal) = Protocol::Redis.refusal_of(&self.input)
-            {
+            if is_first && let Some(refusal) = Protocol::Redis.refusal_of(&self.input) {
                 refuse_protocol(&refusal, &mut self.stream).await;
                 break;
             }
-            if may_go_on {
+            is_first = false;
+            if may_execute {
                 state.set_busy(self.session.is_logged_in(), shared.clock.now());
                 has_backlog = self.execute().await;
-                state
-                    .set_busy(self.session.is_subscribed() || self.session.output.len() > READ_LEN, shared.clock.now());
+                let stays_busy = self.session.is_subscribed() || self.session.output.len() > READ_LEN;
+                state.set_busy(stays_busy, shared.clock.now());
             }
         }
         Ok(())
     }
 
-    /// Returns false while the client has to read its replies first.
+    /// Charges the connection's buffers to its client, and closes a connection that can't get below its limit. Returns
+    /// false while the client must read its replies before further commands run.
     async fn check_memory(&mut self) -> bool {
-        let (unfinished, unread) = (self.input.len() + self.parser.held(), self.session.output.len());
+        let unfinished = self.input.len() + self.parser.held();
+        let unread = self.session.output.len();
         let is_over = !self.session.count_memory(unfinished + unread);
         if !self.session.is_logged_in() && unfinished + unread > ANONYMOUS_BYTES_MAX {
             self.session.close_with("ERR Protocol error: unauthenticated bulk length".into()).await;
@@ -125,15 +127,15 @@ impl Connection<'_> {
         !is_over && unread < SESSION_ANSWER_BYTES_MAX
     }
 
-    /// Writes, and is ready once there may be more to do. Returns false at the end of the input.
-    fn poll_io(&mut self, task: &mut Context<'_>, may_go_on: bool, has_backlog: bool) -> Poll<io::Result<bool>> {
+    /// Writes replies and reads input. Ready with true once there may be work, and with false at the end of the input.
+    fn poll_io(&mut self, task: &mut Context<'_>, may_execute: bool, has_backlog: bool) -> Poll<io::Result<bool>> {
         let unread = self.session.output.len();
         let _ = self.poll_write(task)?;
-        let has_freed_memory = self.session.output.len() < unread && (unread > READ_LEN || !may_go_on);
-        if has_freed_memory || self.session.is_closing || may_go_on && has_backlog {
+        let has_freed_memory = self.session.output.len() < unread && (unread > READ_LEN || !may_execute);
+        if has_freed_memory || self.session.is_closing || (may_execute && has_backlog) {
             return Poll::Ready(Ok(true));
         }
-        if !may_go_on {
+        if !may_execute {
             return Poll::Pending;
         }
         if self.input.capacity() - self.input.len() < READ_LEN / 4 {
@@ -163,7 +165,8 @@ impl Connection<'_> {
 
     /// Executes one batch, and returns whether more commands may have arrived.
     async fn execute(&mut self) -> bool {
-        let (arrived, unread) = (self.input.len(), self.session.output.len());
+        let arrived = self.input.len();
+        let unread = self.session.output.len();
         let mut room = BATCH_MAX;
         self.session.begin_batch();
         while room > 0 && !self.session.is_closing {
@@ -177,7 +180,7 @@ impl Connection<'_> {
         }
         self.session.flush().await;
         if arrived > 4 * READ_LEN && self.input.len() < READ_LEN {
-            // The rest would keep the buffer of a long command.
+            // Without a copy, the few remaining bytes would keep the large buffer alive.
             self.input = BytesMut::from(&self.input[..]);
         }
         if self.session.has_notifications() {

@@ -1,4 +1,4 @@
-//! The errors of the cluster as Redis errors. No code here makes a client library repeat a write by itself.
+//! The errors of the cluster as Redis errors. No error code here makes a client library retry a write on its own.
 
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel::redis::Failure;
@@ -28,11 +28,6 @@ pub fn no_database(number: u8) -> Failure {
     format!("ERR DB index is out of range: no bucket is the database {number}; run `cartwheel bucket create NAME --linearizable --redis-database {number}`, or `bucket update` with that flag").into()
 }
 
-/// Whether a request has had no effect, and may succeed a moment later, as during a start or a failover.
-pub fn is_passing(error: &RequestError, is_write: bool) -> bool {
-    match error {
-        RequestError::WrongStamp { .. } => true,
-        RequestError::DiskFull { .. } | RequestError::Restoring { .. } | RequestError::OwnersDown { .. } => false,
-        _ => error.is_worth_a_retry() && !(is_write && error.leaves_the_outcome_open()),
-    }
+pub fn needs_linearizable(command: &str, bucket: &str) -> Failure {
+    format!("ERR this '{command}' reads and then writes, which the last-writer-wins bucket {bucket:?} can't do atomically: use a database with a linearizable bucket").into()
 }

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes, RequestError};
-use cartwheel::redis::{Failure, Glob, KeyCommand, Reply, ScanOptions, is, printable};
+use cartwheel::redis::{Failure, Glob, Reply, ScanOptions, is, printable, retries};
 use tokio::time::{sleep, timeout};
 
 use crate::database::{Database, RETRY_PAUSE};
-use crate::errors;
+use crate::{errors, table};
 
 /// `DBSIZE` lists up to this many keys, for this long. Unlike the owners' counts, a listing has all acknowledged writes,
 /// and no expired key.
@@ -22,20 +22,26 @@ const LISTING_TIME: Duration = Duration::from_secs(1);
 const PAGE_MS: u32 = 500;
 
 impl Database<'_> {
-    /// The keys from a hash on that pass the options, and the hash at which to go on; zero at the end.
+    /// One page of the matching keys from the hash `from` on, and the hash of the next page, which is zero at the end.
     async fn page(&self, from: u64, options: &ScanOptions) -> Result<(Vec<Bytes>, u64), Failure> {
         let (mut keys, next) = self.list(from, options.count).await?;
         keys.retain(|key| options.matches(key));
-        // A listing has a key as long as one owner has missed its delete.
-        let command = KeyCommand::named(if options.of_type.is_some() { b"type" } else { b"exists" });
-        let calls = keys.iter().cloned().zip(command.and_then(|command| command.call(Vec::new())).into_iter().cycle());
-        let replies = Self { has_token: true, ..self.clone() }.run(calls.collect(), None).await;
-        let wanted = keys.into_iter().zip(replies).filter_map(|(key, reply)| match reply {
-            Reply::Error(failure) => Some(Err(failure)),
-            Reply::Status(name) if options.of_type.as_ref().is_some_and(|own| is(own, &name)) => Some(Ok(key)),
-            reply => (reply == Reply::Integer(1)).then_some(Ok(key)),
-        });
-        Ok((wanted.collect::<Result<_, _>>()?, next))
+        // A listing includes a deleted key while any owner lacks the tombstone, so a quorum read checks each key.
+        let check = table::call(if options.of_type.is_some() { "type" } else { "exists" }, Vec::new())?;
+        let calls = keys.iter().map(|key| (key.clone(), check.clone())).collect();
+        let replies = Self { has_token: true, ..self.clone() }.run(calls, None).await;
+        let mut wanted = Vec::with_capacity(keys.len());
+        for (key, reply) in keys.into_iter().zip(replies) {
+            let is_wanted = match (reply, &options.of_type) {
+                (Reply::Error(failure), _) => return Err(failure),
+                (Reply::Status(found_type), Some(wanted_type)) => is(wanted_type, &found_type),
+                (exists, _) => exists == Reply::Integer(1),
+            };
+            if is_wanted {
+                wanted.push(key);
+            }
+        }
+        Ok((wanted, next))
     }
 
     async fn list(&self, from: u64, count: u32) -> Result<(Vec<Bytes>, u64), Failure> {
@@ -44,30 +50,41 @@ impl Database<'_> {
         }
         loop {
             match self.gateway.list_from(self.caller, &self.bucket, (from, count), self.remaining_ms()).await {
-                Err(RequestError::RateLimited { .. }) if self.may_retry() => sleep(RETRY_PAUSE).await,
+                Err(RequestError::RateLimited { .. }) if retries::has_time_to_retry(self.remaining_ms()) => {
+                    sleep(RETRY_PAUSE).await
+                }
                 listed => return listed.map_err(errors::of_read),
             }
         }
     }
 
     pub async fn scan(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {
-        let (from, options) = (ScanOptions::cursor(&arguments[0])?, ScanOptions::parse("scan", &arguments[1..])?);
+        let from = ScanOptions::cursor(&arguments[0])?;
+        let options = ScanOptions::parse("scan", &arguments[1..])?;
         let is_known =
             |name: &Bytes| ["string", "hash", "set", "list", "zset", "stream"].iter().any(|known| is(name, known));
-        if let Some(name) = options.of_type.as_ref().filter(|name| !is_known(name)) {
+        if let Some(name) = &options.of_type
+            && !is_known(name)
+        {
             return Err(format!("ERR unknown type name '{}'", printable(name)).into());
         }
         let (keys, next) = self.page(from, &options).await?;
         Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys.into_iter().map(Reply::Bulk).collect())]))
     }
 
-    /// `None` if the keys are over `count_max`, or take too long.
+    /// All keys that match a pattern; `None` if the listing runs out of time, or outgrows `count_max` keys or a reply.
     async fn all(&self, pattern: Option<Glob>, count_max: usize) -> Result<Option<Vec<Reply>>, Failure> {
         let options = ScanOptions { pattern, count: LIST_LIMIT_MAX, of_type: None, without_values: false };
-        let (mut all, mut bytes, mut from) = (Vec::new(), 0, 0);
+        let mut all = Vec::new();
+        let mut bytes = 0;
+        let mut from = 0;
         while all.len() <= count_max && bytes <= REDIS_REPLY_LEN_MAX && self.remaining_ms() > PAGE_MS {
             let (keys, next) = self.page(from, &options).await?;
-            all.extend(keys.into_iter().map(Reply::Bulk).inspect(|key| bytes += key.size()));
+            for key in keys {
+                let reply = Reply::Bulk(key);
+                bytes += reply.size();
+                all.push(reply);
+            }
             from = next;
             if next == 0 {
                 return Ok(Some(all));
@@ -77,16 +94,18 @@ impl Database<'_> {
     }
 
     pub async fn keys(&self, pattern: &[u8]) -> Result<Reply, Failure> {
-        let all = self.all(Some(Glob::new(pattern)?), usize::MAX).await?;
-        all.map(Reply::Array)
-            .ok_or_else(|| "ERR the database is too large for KEYS within 4 seconds and 32 MiB: use SCAN".into())
+        match self.all(Some(Glob::new(pattern)?), usize::MAX).await? {
+            Some(keys) => Ok(Reply::Array(keys)),
+            None => Err("ERR the database is too large for KEYS within 4 seconds and 32 MiB: use SCAN".into()),
+        }
     }
 
+    /// `DBSIZE`: an exact count for a small database, and otherwise the owners' estimate.
     pub async fn size(&self) -> Result<Reply, Failure> {
         let sizes =
             self.gateway.ask(self.caller, &BucketSizes {}, self.remaining_ms()).await.map_err(errors::of_read)?;
         let counted = sizes.iter().find(|size| size.name == self.bucket.name).map(|size| size.keys as usize);
-        if counted <= Some(LISTED_MAX)
+        if counted.is_none_or(|count| count <= LISTED_MAX)
             && let Ok(listed) = timeout(LISTING_TIME, self.all(None, LISTED_MAX)).await
             && let Some(keys) = listed?
         {
@@ -95,6 +114,7 @@ impl Database<'_> {
         Ok(Reply::count(counted.ok_or("TRYAGAIN no owner of the database has reported its size")?))
     }
 
+    /// `FLUSHDB`, which truncates the bucket.
     pub async fn flush(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {
         if arguments.len() > 1 || !arguments.iter().all(|option| is(option, "sync") || is(option, "async")) {
             return Err(Failure::SYNTAX);
@@ -107,6 +127,7 @@ impl Database<'_> {
         }
         let truncate =
             BucketChange { name: self.bucket.name.clone(), id: None, change: BucketEdit::Truncate, request: 0 };
-        self.gateway.ask(self.caller, &truncate, self.remaining_ms()).await.map(|_| Reply::Ok).map_err(errors::of_write)
+        self.gateway.ask(self.caller, &truncate, self.remaining_ms()).await.map_err(errors::of_write)?;
+        Ok(Reply::Ok)
     }
 }

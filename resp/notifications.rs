@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::key::BucketId;
 use cartwheel::message::client::{EventKind, RequestError, Watch};
 use cartwheel::redis::{Failure, Glob, Reply, printable};
 use cartwheel_actors::{Caller, Gateway};
@@ -16,10 +17,10 @@ use tokio::time::{Instant, sleep};
 use crate::errors;
 use crate::shared::Shared;
 
-/// Each event is compared with each subscription of its connection.
+/// The most subscriptions of a connection, which compares each event with all of them.
 const SUBSCRIPTIONS_MAX: usize = 128;
 
-/// After this time without a batch, the connection ends with an error.
+/// A connection ends with an error if a feed is unavailable for this long.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
 
 /// The bytes of channels and messages that a connection compares with its subscriptions before other connections run.
@@ -29,17 +30,49 @@ const WAIT_MS: u32 = 5000;
 const EVENTS: [&str; 3] = ["set", "del", "expired"];
 
 /// A changed key, without its value.
-type Event = (Bytes, EventKind);
+struct Event {
+    database: u8,
+    key: Bytes,
+    kind: EventKind,
+}
 
+/// A message on a channel.
+struct Publication {
+    channel: Bytes,
+    message: Bytes,
+}
+
+/// Whether a subscription names one channel, or a glob pattern of channels.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Matching {
+    Channel,
+    Pattern,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct SubscriptionId {
+    matching: Matching,
+    name: Bytes,
+}
+
+/// How far an event has been sent.
+#[derive(Default)]
+struct Position {
+    /// The index of the current one of the event's two publications.
+    publication: usize,
+    /// The last subscription that was compared with that publication.
+    after: Option<SubscriptionId>,
+}
+
+/// The subscriptions of one connection, and the change feeds of their databases.
 #[derive(Default)]
 pub struct Subscriptions<'a> {
-    /// By whether it is a pattern, and its text.
-    all: BTreeMap<(bool, Bytes), Subscription>,
+    all: BTreeMap<SubscriptionId, Subscription>,
     feeds: BTreeMap<u8, LocalBoxStream<'a, Result<Vec<Event>, RequestError>>>,
-    /// The events that are not yet sent to all subscriptions, each with its database.
-    pending: VecDeque<(u8, Event)>,
-    /// Which of the first pending event's two channels is being sent, and the last subscription that has had it.
-    position: (usize, Option<(bool, Bytes)>),
+    /// The events that are not yet sent to all subscriptions.
+    pending: VecDeque<Event>,
+    /// The position in the first pending event.
+    position: Position,
 }
 
 struct Subscription {
@@ -52,58 +85,58 @@ impl<'a> Subscriptions<'a> {
         self.all.len()
     }
 
-    /// Returns once every later write will be notified.
+    /// Adds a subscription, and returns its confirmation. Every write after the return is notified.
     pub async fn add(
         &mut self,
         shared: &'a Shared,
         caller: &Caller,
         name: &Bytes,
-        is_pattern: bool,
+        matching: Matching,
     ) -> Result<Reply, Failure> {
         if self.len() >= SUBSCRIPTIONS_MAX {
             return Err(format!("ERR a connection has at most {SUBSCRIPTIONS_MAX} subscriptions: use a pattern").into());
         }
-        let pattern = Some(Glob::new(name)?).filter(|_| is_pattern);
-        let reaches = |database: &u8| {
-            let space = format!("__keyspace@{database}__:");
-            let mut events = EVENTS.iter().map(|event| format!("__keyevent@{database}__:{event}"));
-            match &pattern {
-                Some(pattern) => {
-                    pattern.allows_prefix(space.as_bytes()) || events.any(|own| pattern.matches(own.as_bytes()))
-                }
-                None => name.starts_with(space.as_bytes()) || events.any(|own| own == *name),
-            }
-        };
+        // The limits of a pattern apply to the name of a channel too.
+        let glob = Glob::new(name)?;
+        let pattern = if matching == Matching::Pattern { Some(glob) } else { None };
         let mut databases = shared.gateway.databases();
-        databases.retain(|database, _| reaches(database));
+        databases.retain(|database, _| matches_database(name, pattern.as_ref(), *database));
         if databases.is_empty() {
             return Err(format!("ERR no message would come on '{}': the only channels are __keyspace@DB__:KEY, and __keyevent@DB__: with set, del or expired, for a database DB that has a bucket", printable(name)).into());
         }
         let mut feeds = BTreeMap::new();
-        for (database, bucket) in databases.iter().filter(|(database, _)| !self.feeds.contains_key(*database)) {
-            feeds.insert(
-                *database,
-                follow(&shared.gateway, caller.clone(), *database, bucket).await.map_err(errors::of_read)?,
-            );
+        for (&database, bucket) in &databases {
+            if !self.feeds.contains_key(&database) {
+                let follower = Follower::start(&shared.gateway, caller.clone(), database, bucket)
+                    .await
+                    .map_err(errors::of_read)?;
+                feeds.insert(database, follower.into_stream());
+            }
         }
         self.feeds.append(&mut feeds);
         let databases = databases.into_keys().collect();
-        self.all.insert((is_pattern, Bytes::copy_from_slice(name)), Subscription { pattern, databases });
-        Ok(self.confirmation(if is_pattern { "psubscribe" } else { "subscribe" }, Some(name.clone())))
+        let id = SubscriptionId { matching, name: Bytes::copy_from_slice(name) };
+        self.all.insert(id, Subscription { pattern, databases });
+        let command = if matching == Matching::Pattern { "psubscribe" } else { "subscribe" };
+        Ok(self.confirmation(command, Some(name.clone())))
     }
 
-    /// Without names, removes all channels or all patterns.
-    pub fn remove(&mut self, mut names: Vec<Bytes>, is_pattern: bool) -> Vec<Reply> {
-        let command = if is_pattern { "punsubscribe" } else { "unsubscribe" };
+    /// Removes subscriptions, and returns the confirmations. Empty `names` stand for all channels or all patterns.
+    pub fn remove(&mut self, mut names: Vec<Bytes>, matching: Matching) -> Vec<Reply> {
+        let command = if matching == Matching::Pattern { "punsubscribe" } else { "unsubscribe" };
         if names.is_empty() {
-            names.extend(self.all.keys().filter(|(own, _)| *own == is_pattern).map(|(_, name)| name.clone()));
+            names.extend(self.all.keys().filter(|id| id.matching == matching).map(|id| id.name.clone()));
         }
-        let mut replies = Vec::from_iter(names.is_empty().then(|| self.confirmation(command, None)));
+        let mut replies = Vec::new();
+        if names.is_empty() {
+            replies.push(self.confirmation(command, None));
+        }
         for name in names {
-            self.all.remove(&(is_pattern, name.clone()));
+            self.all.remove(&SubscriptionId { matching, name: name.clone() });
             replies.push(self.confirmation(command, Some(name)));
         }
-        self.feeds.retain(|database, _| self.all.values().any(|own| own.databases.contains(database)));
+        self.feeds
+            .retain(|database, _| self.all.values().any(|subscription| subscription.databases.contains(database)));
         replies
     }
 
@@ -117,8 +150,9 @@ impl<'a> Subscriptions<'a> {
 
     /// The bytes of the subscriptions and of the pending events.
     pub fn held(&self) -> usize {
-        let names = self.all.keys().map(|(_, name)| name.len());
-        names.chain(self.pending.iter().map(|(_, (key, _))| key.len())).sum()
+        let names: usize = self.all.keys().map(|id| id.name.len()).sum();
+        let keys: usize = self.pending.iter().map(|event| event.key.len()).sum();
+        names + keys
     }
 
     /// The next piece of messages, which may be empty. The feeds are read only once all earlier events are sent.
@@ -127,27 +161,30 @@ impl<'a> Subscriptions<'a> {
             return Poll::Ready(Ok(self.next_piece()));
         }
         let mut has_batch = false;
-        for (database, feed) in &mut self.feeds {
+        for feed in self.feeds.values_mut() {
             if let Poll::Ready(Some(events)) = feed.poll_next_unpin(task) {
                 has_batch = true;
-                self.pending.extend(events.map_err(errors::of_read)?.into_iter().map(|event| (*database, event)));
+                self.pending.extend(events.map_err(errors::of_read)?);
             }
         }
         if has_batch { Poll::Ready(Ok(self.next_piece())) } else { Poll::Pending }
     }
 
+    /// Matches pending events with the subscriptions, and stops after [`PIECE_LEN`] compared bytes.
     fn next_piece(&mut self) -> Vec<Reply> {
         let mut messages = Vec::new();
         let mut compared = 0;
-        while let Some((database, event)) = self.pending.front() {
-            let (first_channel, mut last) = std::mem::take(&mut self.position);
-            for (at, (channel, message)) in published(*database, event).iter().enumerate().skip(first_channel) {
-                let start = last.take().map_or(Bound::Unbounded, Bound::Excluded);
-                for (id @ (_, name), subscription) in self.all.range((start, Bound::Unbounded)) {
-                    messages.extend(subscription.message(name, channel, message));
-                    compared += name.len() + channel.len() + message.len();
+        while let Some(event) = self.pending.front() {
+            let mut resumed = std::mem::take(&mut self.position);
+            for (index, publication) in event.publications().iter().enumerate().skip(resumed.publication) {
+                let start = resumed.after.take().map_or(Bound::Unbounded, Bound::Excluded);
+                for (id, subscription) in self.all.range((start, Bound::Unbounded)) {
+                    if let Some(message) = subscription.message(&id.name, publication) {
+                        messages.push(message);
+                    }
+                    compared += id.name.len() + publication.channel.len() + publication.message.len();
                     if compared >= PIECE_LEN {
-                        self.position = (at, Some(id.clone()));
+                        self.position = Position { publication: index, after: Some(id.clone()) };
                         return messages;
                     }
                 }
@@ -159,66 +196,112 @@ impl<'a> Subscriptions<'a> {
 }
 
 impl Subscription {
-    fn message(&self, name: &Bytes, channel: &Bytes, message: &Bytes) -> Option<Reply> {
-        let head = match &self.pattern {
-            Some(pattern) => pattern.matches(channel).then(|| vec!["pmessage".into(), name.clone()])?,
-            None => (name == channel).then(|| vec!["message".into()])?,
+    /// The push message for a publication; `None` if the subscription does not match its channel.
+    fn message(&self, name: &Bytes, Publication { channel, message }: &Publication) -> Option<Reply> {
+        let words = match &self.pattern {
+            Some(pattern) if pattern.matches(channel) => {
+                vec!["pmessage".into(), name.clone(), channel.clone(), message.clone()]
+            }
+            None if name == channel => vec!["message".into(), channel.clone(), message.clone()],
+            _ => return None,
         };
-        Some(Reply::Push(head.into_iter().chain([channel.clone(), message.clone()]).map(Reply::Bulk).collect()))
+        Some(Reply::Push(words.into_iter().map(Reply::Bulk).collect()))
     }
 }
 
-/// The channels of an event, each with its message.
-fn published(database: u8, (key, kind): &Event) -> [(Bytes, Bytes); 2] {
-    let event = match kind {
-        EventKind::Put => "set",
-        EventKind::Delete => "del",
-        EventKind::Expire => "expired",
-    };
-    let space = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
-    [(space.into(), event.into()), (format!("__keyevent@{database}__:{event}").into(), key.clone())]
+/// Whether a subscription can match any channel of a database.
+fn matches_database(name: &Bytes, pattern: Option<&Glob>, database: u8) -> bool {
+    let keyspace = format!("__keyspace@{database}__:");
+    let mut keyevents = EVENTS.iter().map(|event| format!("__keyevent@{database}__:{event}"));
+    match pattern {
+        Some(pattern) => {
+            pattern.allows_prefix(keyspace.as_bytes()) || keyevents.any(|channel| pattern.matches(channel.as_bytes()))
+        }
+        None => name.starts_with(keyspace.as_bytes()) || keyevents.any(|channel| channel == *name),
+    }
 }
 
-async fn follow<'a>(
-    gateway: &'a Gateway,
+impl Event {
+    /// The event on its keyspace channel, and on its keyevent channel.
+    fn publications(&self) -> [Publication; 2] {
+        let Self { database, key, kind } = self;
+        let event = match kind {
+            EventKind::Put => "set",
+            EventKind::Delete => "del",
+            EventKind::Expire => "expired",
+        };
+        let keyspace = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
+        let keyevent = format!("__keyevent@{database}__:{event}");
+        [
+            Publication { channel: keyspace.into(), message: event.into() },
+            Publication { channel: keyevent.into(), message: key.clone() },
+        ]
+    }
+}
+
+/// A watch of the change feed of one database.
+struct Follower {
+    gateway: Gateway,
     caller: Caller,
     database: u8,
-    bucket: &Bucket,
-) -> Result<LocalBoxStream<'a, Result<Vec<Event>, RequestError>>, RequestError> {
-    let first = Watch { bucket: bucket.name.clone(), from_now: true, limit: 100, ..Watch::default() };
-    let cursor = gateway.ask(&caller, &first, 3000).await?.cursor;
-    let state = (gateway.clone(), caller, bucket.id, Watch { cursor, from_now: false, wait_ms: WAIT_MS, ..first });
-    let batches = stream::try_unfold(state, move |(gateway, caller, mut id, mut watch)| async move {
-        // A task of its own ends the request even while the connection does not poll, so no credit waits for a slow client.
-        let node = gateway.node();
-        let batch = actix_rt::spawn(async move {
-            let began = Instant::now();
-            loop {
-                let outcome = gateway.ask(&caller, &watch, 2 * WAIT_MS).await;
-                if gateway.databases().get(&database).is_none_or(|bucket| bucket.name != watch.bucket) {
-                    let cause = format!("the bucket {} is no longer the Redis database {database}", watch.bucket);
-                    return Err(RequestError::NotServing { node, cause });
-                }
-                match outcome {
-                    Ok(batch) => {
-                        return Ok(Some((
-                            batch.events.into_iter().map(|event| (event.key, event.kind)).collect(),
-                            (gateway, caller, id, Watch { cursor: batch.cursor, ..watch }),
-                        )));
-                    }
-                    // After FLUSHDB, all keys are new.
-                    Err(error @ RequestError::StaleCursor { .. }) => {
-                        id = Some(gateway.bucket(&watch.bucket, 0).await?.id).filter(|new| *new != id).ok_or(error)?;
-                        watch.cursor.clear();
-                    }
-                    Err(error) if error.is_worth_a_retry() && began.elapsed() < OUTAGE_MAX => {
-                        sleep(Duration::from_millis(250)).await
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
+    bucket: BucketId,
+    /// The next request, with the cursor.
+    watch: Watch,
+}
+
+impl Follower {
+    /// Begins a watch at the end of the feed.
+    async fn start(gateway: &Gateway, caller: Caller, database: u8, bucket: &Bucket) -> Result<Self, RequestError> {
+        let first = Watch { bucket: bucket.name.clone(), from_now: true, limit: 100, ..Watch::default() };
+        let cursor = gateway.ask(&caller, &first, 3000).await?.cursor;
+        let watch = Watch { cursor, from_now: false, wait_ms: WAIT_MS, ..first };
+        Ok(Self { gateway: gateway.clone(), caller, database, bucket: bucket.id, watch })
+    }
+
+    fn into_stream<'a>(self) -> LocalBoxStream<'a, Result<Vec<Event>, RequestError>> {
+        let batches = stream::try_unfold(self, |mut follower| async move {
+            let node = follower.gateway.node();
+            // A separate task finishes the request without being polled, so that a slow client holds no credit.
+            let task = actix_rt::spawn(async move {
+                let events = follower.next_events().await?;
+                Ok(Some((events, follower)))
+            });
+            task.await.unwrap_or(Err(RequestError::Restarted { node }))
         });
-        batch.await.unwrap_or(Err(RequestError::Restarted { node }))
-    });
-    Ok(batches.boxed_local())
+        batches.boxed_local()
+    }
+
+    /// Waits for the next batch of events, and retries transient errors for up to [`OUTAGE_MAX`].
+    async fn next_events(&mut self) -> Result<Vec<Event>, RequestError> {
+        let database = self.database;
+        let began = Instant::now();
+        loop {
+            let outcome = self.gateway.ask(&self.caller, &self.watch, 2 * WAIT_MS).await;
+            if self.gateway.databases().get(&database).is_none_or(|bucket| bucket.name != self.watch.bucket) {
+                let cause = format!("the bucket {} is no longer the Redis database {database}", self.watch.bucket);
+                return Err(RequestError::NotServing { node: self.gateway.node(), cause });
+            }
+            match outcome {
+                Ok(batch) => {
+                    self.watch.cursor = batch.cursor;
+                    let events =
+                        batch.events.into_iter().map(|event| Event { database, key: event.key, kind: event.kind });
+                    return Ok(events.collect());
+                }
+                Err(error @ RequestError::StaleCursor { .. }) => {
+                    let current = self.gateway.bucket(&self.watch.bucket, 0).await?.id;
+                    if current == self.bucket {
+                        return Err(error);
+                    }
+                    // FLUSHDB has given the bucket a new id. All its keys are new, so the watch starts over.
+                    self.bucket = current;
+                    self.watch.cursor.clear();
+                }
+                Err(error) if error.is_worth_a_retry() && began.elapsed() < OUTAGE_MAX => {
+                    sleep(Duration::from_millis(250)).await
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
 }

@@ -4,16 +4,14 @@ use std::collections::VecDeque;
 use std::fmt::Write;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use cartwheel::redis::{Failure, Reply};
-
-/// A value of this length is queued by reference, and not copied.
-pub const SHARED_LEN: usize = 16 * 1024;
+use cartwheel::redis::{Failure, Reply, SHARED_LEN};
 
 #[derive(Default)]
 pub struct Output {
     pub is_resp3: bool,
     queued: VecDeque<Bytes>,
     queued_len: usize,
+    /// The buffer for new replies, which follows the buffers in `queued`.
     last: BytesMut,
 }
 
@@ -27,6 +25,7 @@ impl Output {
         self.queued.front().map_or(&self.last, |bytes| bytes)
     }
 
+    /// Drops the first `len` bytes of [`Self::front`], which the socket has taken.
     pub fn written(&mut self, len: usize) {
         match self.queued.front_mut() {
             Some(front) => {
@@ -71,7 +70,9 @@ impl Output {
 
     fn list(&mut self, mark: char, len: usize, all: Vec<Reply>) {
         self.line(mark, len);
-        all.into_iter().for_each(|reply| self.push(reply));
+        for reply in all {
+            self.push(reply);
+        }
     }
 
     fn bulk(&mut self, bytes: Bytes) {

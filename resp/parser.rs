@@ -13,6 +13,7 @@ const LINE_LEN_MAX: usize = 64 * 1024;
 #[derive(Debug, Default)]
 pub struct Parser {
     words: Vec<Bytes>,
+    /// The number of words that the command still lacks.
     missing: usize,
     /// The length of the next word, once its header is read.
     len: Option<usize>,
@@ -46,6 +47,7 @@ impl Parser {
         Ok(Some(std::mem::take(&mut self.words)))
     }
 
+    /// Takes a bulk string of `len` bytes. Returns false if it has not arrived whole.
     fn word(&mut self, input: &mut BytesMut, len: usize) -> Result<bool, Failure> {
         match input.get(len..len + 2) {
             None => return Ok(false),
@@ -60,73 +62,95 @@ impl Parser {
         Ok(true)
     }
 
+    /// Takes a header or an inline command. Returns false if the line has not arrived whole.
     fn line(&mut self, input: &mut BytesMut) -> Result<bool, Failure> {
         let window = &input[..input.len().min(LINE_LEN_MAX)];
-        let Some(end) = window[self.searched..].iter().position(|byte| *byte == b'\n').map(|at| self.searched + at)
-        else {
+        let Some(offset) = window[self.searched..].iter().position(|byte| *byte == b'\n') else {
             self.searched = window.len();
             return if window.len() < LINE_LEN_MAX { Ok(false) } else { Err(violation("too big inline request")) };
         };
-        match (window[..end].strip_suffix(b"\r").unwrap_or(&window[..end]), self.missing) {
-            ([b'*', count @ ..], 0) => {
-                let count = integer(count).ok().filter(|count| *count <= REDIS_ARGUMENTS_MAX as i64);
-                let invalid =
-                    || violation(format_args!("invalid multibulk length (the limit is {REDIS_ARGUMENTS_MAX})"));
-                self.missing = count.ok_or_else(invalid)?.max(0) as usize;
-                self.words.reserve(self.missing.min(16));
-            }
-            (line, 0) => self.words = inline(line).ok_or_else(|| violation("unbalanced quotes in request"))?,
-            ([b'$', len @ ..], _) => {
-                let len = integer(len)
-                    .ok()
-                    .filter(|len| (0..=i64::from(CLIENT_FRAME_LEN_MAX) - self.bytes as i64).contains(len));
-                let invalid = || {
-                    violation(format_args!("invalid bulk length (a command has at most {CLIENT_FRAME_LEN_MAX} bytes)"))
-                };
-                self.len = Some(len.ok_or_else(invalid)? as usize);
-            }
-            _ => return Err(violation(format_args!("expected '$', got '{}'", window[0].escape_ascii()))),
+        let end = self.searched + offset;
+        let line = window[..end].strip_suffix(b"\r").unwrap_or(&window[..end]);
+        if self.missing > 0 {
+            let Some(digits) = line.strip_prefix(b"$") else {
+                return Err(violation(format_args!("expected '$', got '{}'", window[0].escape_ascii())));
+            };
+            self.len = Some(self.word_len(digits)?);
+        } else if let Some(digits) = line.strip_prefix(b"*") {
+            self.missing = word_count(digits)?;
+            self.words.reserve(self.missing.min(16));
+        } else {
+            self.words = inline(line).ok_or_else(|| violation("unbalanced quotes in request"))?;
         }
         input.advance(end + 1);
         self.searched = 0;
         Ok(true)
     }
+
+    fn word_len(&self, digits: &[u8]) -> Result<usize, Failure> {
+        let room = i64::from(CLIENT_FRAME_LEN_MAX) - self.bytes as i64;
+        match integer(digits) {
+            Ok(len) if (0..=room).contains(&len) => Ok(len as usize),
+            _ => {
+                Err(violation(format_args!("invalid bulk length (a command has at most {CLIENT_FRAME_LEN_MAX} bytes)")))
+            }
+        }
+    }
 }
 
+fn word_count(digits: &[u8]) -> Result<usize, Failure> {
+    match integer(digits) {
+        Ok(count) if count <= REDIS_ARGUMENTS_MAX as i64 => Ok(count.max(0) as usize),
+        _ => Err(violation(format_args!("invalid multibulk length (the limit is {REDIS_ARGUMENTS_MAX})"))),
+    }
+}
+
+/// Splits an inline command into words; `None` if a quote is not closed.
 fn inline(mut line: &[u8]) -> Option<Vec<Bytes>> {
     let mut words = Vec::new();
-    while let rest @ [_, ..] = line.trim_ascii_start() {
-        let (word, rest) = inline_word(rest)?;
-        words.push(word.into());
-        line = rest;
+    loop {
+        line = line.trim_ascii_start();
+        if line.is_empty() {
+            return Some(words);
+        }
+        words.push(take_inline_word(&mut line)?.into());
     }
-    Some(words)
 }
 
-fn inline_word(mut line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
-    let hex = |digit: &u8| char::from(*digit).to_digit(16).unwrap_or(0) as u8;
-    let (mut word, mut quote) = (Vec::new(), None);
-    loop {
-        let (byte, rest) = match (quote, line) {
-            (_, []) => return quote.is_none().then_some((word, line)),
-            (None, [space, ..]) if space.is_ascii_whitespace() => return Some((word, line)),
-            (_, [mark @ (b'"' | b'\''), rest @ ..]) if quote.is_none_or(|open| open == *mark) => {
-                quote = quote.xor(Some(*mark));
-                (None, rest)
-            }
-            (Some(b'"'), [b'\\', b'x', high, low, rest @ ..])
-                if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
-            {
-                (Some(hex(high) << 4 | hex(low)), rest)
-            }
-            (Some(b'"'), [b'\\', byte, rest @ ..]) => {
-                (Some(b"nrtba".iter().position(|own| own == byte).map_or(*byte, |at| b"\n\r\t\x08\x07"[at])), rest)
-            }
-            (Some(b'\''), [b'\\', byte @ b'\'', rest @ ..]) | (_, [byte, rest @ ..]) => (Some(*byte), rest),
-        };
-        word.extend(byte);
-        line = rest;
+/// Takes the first word of a line, without its quotes and escapes; `None` if a quote is not closed.
+fn take_inline_word(line: &mut &[u8]) -> Option<Vec<u8>> {
+    let mut word = Vec::new();
+    let mut quote = None;
+    while let Some(&byte) = line.split_off_first() {
+        match (quote, byte) {
+            (None, _) if byte.is_ascii_whitespace() => break,
+            (None, b'"' | b'\'') => quote = Some(byte),
+            (Some(open), _) if byte == open => quote = None,
+            (Some(b'"'), b'\\') => word.push(take_escape(line)?),
+            (Some(b'\''), b'\\') if line.starts_with(b"'") => word.push(*line.split_off_first()?),
+            _ => word.push(byte),
+        }
     }
+    if quote.is_none() { Some(word) } else { None }
+}
+
+/// Takes the escape sequence after a backslash in double quotes, and returns its byte.
+fn take_escape(line: &mut &[u8]) -> Option<u8> {
+    if let [b'x', high, low, rest @ ..] = *line
+        && let Some(high) = char::from(*high).to_digit(16)
+        && let Some(low) = char::from(*low).to_digit(16)
+    {
+        *line = rest;
+        return Some((16 * high + low) as u8);
+    }
+    Some(match *line.split_off_first()? {
+        b'n' => b'\n',
+        b'r' => b'\r',
+        b't' => b'\t',
+        b'b' => 0x08,
+        b'a' => 0x07,
+        other => other,
+    })
 }
 
 #[cfg(test)]
@@ -134,7 +158,9 @@ mod tests {
     use super::*;
 
     fn parsed(input: &[u8], piece: usize) -> Result<Vec<Vec<Bytes>>, Failure> {
-        let (mut parser, mut buffer, mut commands) = (Parser::default(), BytesMut::new(), Vec::new());
+        let mut parser = Parser::default();
+        let mut buffer = BytesMut::new();
+        let mut commands = Vec::new();
         for piece in input.chunks(piece) {
             buffer.extend_from_slice(piece);
             while let Some(command) = parser.next(&mut buffer)? {
@@ -159,5 +185,12 @@ mod tests {
         {
             assert!(parsed(input, 7).is_err());
         }
+    }
+
+    #[test]
+    fn each_kind_of_quote_has_its_own_escapes_and_must_be_closed() {
+        assert_eq!(inline(br#"a"b 'c" '\'\n' "\"\xZ" '' \n"#).unwrap(), ["ab 'c", "'\\n", "\"xZ", "", "\\n"]);
+        assert_eq!(inline(br#""a\"#), None);
+        assert_eq!(inline(br"'a\'"), None);
     }
 }

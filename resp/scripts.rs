@@ -31,13 +31,20 @@ const KNOWN: &[(&str, &str)] = &[
 /// The most spellings of known scripts that a node remembers. A client loads a forgotten script again.
 const LOADED_MAX: usize = 1024;
 
+/// A known script that a client has sent.
+pub struct Loaded {
+    /// The SHA-1 of the script's text, in hexadecimal.
+    pub sha: String,
+    pub command: &'static str,
+}
+
 /// The commands of the loaded scripts, by the SHA-1 of their texts.
 #[derive(Default)]
 pub struct Scripts(Mutex<BTreeMap<String, &'static str>>);
 
 impl Scripts {
-    /// Returns the SHA-1 and the command of a known script.
-    pub fn load(&self, text: &[u8]) -> Result<(String, &'static str), Failure> {
+    /// Remembers a script for `EVALSHA`. Fails if the script is not a known one.
+    pub fn load(&self, text: &[u8]) -> Result<Loaded, Failure> {
         let fingerprint = fingerprint(text);
         let unknown = || {
             format!(
@@ -51,7 +58,7 @@ impl Scripts {
             loaded.clear();
         }
         loaded.insert(sha.clone(), command);
-        Ok((sha, command))
+        Ok(Loaded { sha, command })
     }
 
     pub fn find(&self, sha: &[u8]) -> Result<&'static str, Failure> {
@@ -63,11 +70,17 @@ impl Scripts {
 /// The SHA-1 of a script in lower case, with single quotes, and without comments, spaces and semicolons.
 fn fingerprint(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text).to_ascii_lowercase().replace('"', "'");
-    // Code may follow a block comment on its line, so such a line stays whole.
-    let code = text
-        .split(['\n', '\r'])
-        .map(|line| line.split_once("--").filter(|(_, rest)| !rest.starts_with('[')).map_or(line, |(code, _)| code));
-    sha1(&Vec::from_iter(code.flat_map(str::bytes).filter(|byte| !byte.is_ascii_whitespace() && *byte != b';')))
+    let mut code = Vec::new();
+    for mut line in text.split(['\n', '\r']) {
+        // Code may follow a block comment on its line, so such a line stays whole.
+        if let Some((before, comment)) = line.split_once("--")
+            && !comment.starts_with('[')
+        {
+            line = before;
+        }
+        code.extend(line.bytes().filter(|byte| !byte.is_ascii_whitespace() && *byte != b';'));
+    }
+    sha1(&code)
 }
 
 fn sha1(bytes: &[u8]) -> String {

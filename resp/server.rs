@@ -57,7 +57,8 @@ impl RespServer {
             closed: Default::default(),
         });
         let mut turns = (0..gateway.shards()).cycle();
-        let (address, (stop, stopped)) = (listener.address(), oneshot::channel());
+        let address = listener.address();
+        let (stop, stopped) = oneshot::channel();
         let ended = actix_rt::spawn(async move {
             let serve = |arriving, slot| {
                 let shared = Arc::clone(&shared);
@@ -66,6 +67,7 @@ impl RespServer {
             };
             let _stopped = acceptor.run(listener, stopped, serve).await;
             let _ = shared.closed.set(());
+            // Each open connection holds a reference.
             while Arc::strong_count(&shared) > 1 {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
@@ -73,7 +75,7 @@ impl RespServer {
         Ok(Some(Self { address, stop, ended }))
     }
 
-    /// Closes the listener, and each connection after the replies to the commands that it has begun.
+    /// Closes the listener. Each connection closes once it has answered the commands that it has begun.
     pub async fn close(self) {
         drop(self.stop);
         if tokio::time::timeout(CLOSE_TIMEOUT, self.ended).await.is_err() {

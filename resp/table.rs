@@ -1,75 +1,118 @@
-//! The table of commands, and the calls of those on keys. `src/redis/table.rs` has the commands on one key.
+//! The table of commands, and how multi-key commands become calls. `src/redis/table.rs` has the commands on one key.
 
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use cartwheel::redis::{Call, Failure, KeyCommand, integer, is, printable};
+use cartwheel::redis::{Call, Failure, Flag, KeyCommand, integer, is, printable};
 
 use crate::batch::Shape;
-use Handling::{Control, Keys, Local};
+use crate::notifications::Matching::{self, Channel, Pattern};
+use Allowed::{BeforeLogin, InTransaction, WhileSubscribed};
+use Handling::{Control, Discard, Eval, EvalSha, Exec, Keys, Local, Multi, Subscribe, Unsubscribe};
 
 type Calls = Vec<(Bytes, Call)>;
 
+/// How a session executes a command.
 #[derive(Clone, Copy)]
 pub enum Handling {
+    /// One call on one key.
     Key(&'static KeyCommand),
-    /// Adds the command's calls to a batch.
+    /// Calls on several keys, which the function adds to the batch.
     Keys(fn(&[Bytes], &mut Calls) -> Result<Shape, Failure>),
-    /// The session needs no other node for the reply, or for the call of a script.
+    /// The call that stands for a known script, given by its text.
+    Eval,
+    /// The call that stands for a known script, given by its SHA-1.
+    EvalSha,
+    /// The session replies without asking another node.
     Local,
-    /// The command waits for all earlier ones, and can't be queued in a transaction.
+    Multi,
+    Discard,
+    Exec,
+    /// The command runs alone, after all earlier commands of its connection.
     Control,
+    Subscribe(Matching),
+    Unsubscribe(Matching),
+}
+
+/// A state of a connection in which only the commands with this flag may run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Allowed {
+    BeforeLogin,
+    /// After `MULTI`.
+    InTransaction,
+    /// While a RESP2 connection has subscriptions.
+    WhileSubscribed,
+}
+
+/// A row of the table.
+#[derive(Clone)]
+pub struct Command {
+    /// In lower case.
+    pub name: &'static str,
+    /// The number of words after the name.
+    pub arguments: RangeInclusive<usize>,
+    pub allowed: &'static [Allowed],
+    pub handling: Handling,
+}
+
+const fn row(
+    name: &'static str,
+    arguments: RangeInclusive<usize>,
+    allowed: &'static [Allowed],
+    handling: Handling,
+) -> Command {
+    Command { name, arguments, allowed, handling }
 }
 
 const MANY: usize = usize::MAX;
 
-/// Each command with the number of its arguments.
-const COMMANDS: &[(&str, RangeInclusive<usize>, Handling)] = &[
-    ("del", 1..=MANY, Keys(|keys, calls| each("del", keys, calls).map(Shape::Sum))),
-    ("unlink", 1..=MANY, Keys(|keys, calls| each("del", keys, calls).map(Shape::Sum))),
-    ("exists", 1..=MANY, Keys(|keys, calls| each("exists", keys, calls).map(Shape::Sum))),
-    ("touch", 1..=MANY, Keys(|keys, calls| each("exists", keys, calls).map(Shape::Sum))),
-    ("mget", 1..=MANY, Keys(|keys, calls| each("mget", keys, calls).map(Shape::Array))),
-    ("mset", 2..=MANY, Keys(|pairs, calls| set_each("mset", pairs, &[], calls).map(Shape::Ok))),
-    ("msetnx", 2..=MANY, Keys(|pairs, calls| set_each("msetnx", pairs, &["nx".into()], calls).map(Shape::AllSet))),
-    ("msetex", 3..=MANY, Keys(msetex)),
-    ("eval", 2..=MANY, Local),
-    ("evalsha", 2..=MANY, Local),
-    ("script", 1..=MANY, Local),
-    ("ping", 0..=1, Local),
-    ("echo", 1..=1, Local),
-    ("time", 0..=0, Local),
-    ("info", 0..=MANY, Local),
-    ("client", 1..=MANY, Local),
-    ("unwatch", 0..=0, Local),
-    ("multi", 0..=0, Local),
-    ("discard", 0..=0, Local),
-    ("exec", 0..=0, Local),
-    ("watch", 1..=MANY, Control),
-    ("hello", 0..=MANY, Control),
-    ("auth", 1..=2, Control),
-    ("select", 1..=1, Control),
-    ("quit", 0..=MANY, Control),
-    ("scan", 1..=MANY, Control),
-    ("keys", 1..=1, Control),
-    ("dbsize", 0..=0, Control),
-    ("flushdb", 0..=MANY, Control),
-    ("subscribe", 1..=MANY, Control),
-    ("psubscribe", 1..=MANY, Control),
-    ("unsubscribe", 0..=MANY, Control),
-    ("punsubscribe", 0..=MANY, Control),
+const COMMANDS: &[Command] = &[
+    row("del", 1..=MANY, &[InTransaction], Keys(|keys, calls| each("del", keys, calls).map(Shape::Sum))),
+    row("unlink", 1..=MANY, &[InTransaction], Keys(|keys, calls| each("del", keys, calls).map(Shape::Sum))),
+    row("exists", 1..=MANY, &[InTransaction], Keys(|keys, calls| each("exists", keys, calls).map(Shape::Sum))),
+    row("touch", 1..=MANY, &[InTransaction], Keys(|keys, calls| each("exists", keys, calls).map(Shape::Sum))),
+    row("mget", 1..=MANY, &[InTransaction], Keys(|keys, calls| each("mget", keys, calls).map(Shape::Array))),
+    row("mset", 2..=MANY, &[InTransaction], Keys(mset)),
+    row("msetnx", 2..=MANY, &[InTransaction], Keys(msetnx)),
+    row("msetex", 3..=MANY, &[InTransaction], Keys(msetex)),
+    row("eval", 2..=MANY, &[InTransaction], Eval),
+    row("evalsha", 2..=MANY, &[InTransaction], EvalSha),
+    row("script", 1..=MANY, &[InTransaction], Local),
+    row("ping", 0..=1, &[InTransaction, WhileSubscribed], Local),
+    row("echo", 1..=1, &[InTransaction], Local),
+    row("time", 0..=0, &[InTransaction], Local),
+    row("info", 0..=MANY, &[InTransaction], Local),
+    row("client", 1..=MANY, &[InTransaction], Local),
+    row("unwatch", 0..=0, &[InTransaction], Local),
+    row("multi", 0..=0, &[], Multi),
+    row("discard", 0..=0, &[InTransaction], Discard),
+    row("exec", 0..=0, &[InTransaction], Exec),
+    row("watch", 1..=MANY, &[], Control),
+    row("hello", 0..=MANY, &[BeforeLogin], Control),
+    row("auth", 1..=2, &[BeforeLogin], Control),
+    row("select", 1..=1, &[], Control),
+    row("quit", 0..=MANY, &[BeforeLogin, InTransaction, WhileSubscribed], Control),
+    row("scan", 1..=MANY, &[], Control),
+    row("keys", 1..=1, &[], Control),
+    row("dbsize", 0..=0, &[], Control),
+    row("flushdb", 0..=MANY, &[], Control),
+    row("subscribe", 1..=MANY, &[WhileSubscribed], Subscribe(Channel)),
+    row("psubscribe", 1..=MANY, &[WhileSubscribed], Subscribe(Pattern)),
+    row("unsubscribe", 0..=MANY, &[WhileSubscribed], Unsubscribe(Channel)),
+    row("punsubscribe", 0..=MANY, &[WhileSubscribed], Unsubscribe(Pattern)),
 ];
 
-/// The name and handling of a command; `None` if it is unknown.
-pub fn find(words: &[Bytes]) -> Option<Result<(&'static str, Handling), Failure>> {
-    let (name, fits, handling) = match COMMANDS.iter().find(|(name, ..)| is(&words[0], name)) {
-        Some((name, arguments, handling)) => (*name, arguments.contains(&(words.len() - 1)), *handling),
-        None => {
-            let command = KeyCommand::named(&words[0]).filter(|command| !command.name.contains(':'))?;
-            (command.name, words.len() > 1 && command.arguments.contains(&(words.len() - 2)), Handling::Key(command))
-        }
-    };
-    Some(if fits { Ok((name, handling)) } else { Err(Failure::arity(name)) })
+/// The command with this name in any case, from either table; `None` if it is unknown.
+pub fn find(name: &[u8]) -> Option<Command> {
+    if let Some(command) = COMMANDS.iter().find(|command| is(name, command.name)) {
+        return Some(command.clone());
+    }
+    let command = KeyCommand::named(name)?;
+    if command.has(Flag::Script) {
+        return None;
+    }
+    let with_key = command.arguments.start() + 1..=command.arguments.end().saturating_add(1);
+    Some(row(command.name, with_key, &[InTransaction], Handling::Key(command)))
 }
 
 pub fn unknown(words: &[Bytes]) -> Failure {
@@ -77,17 +120,35 @@ pub fn unknown(words: &[Bytes]) -> Failure {
     format!("ERR unknown command '{}', with args beginning with: {arguments}", printable(&words[0])).into()
 }
 
+/// A call of the single-key command `name`, with the arguments after the key.
 pub fn call(name: &str, arguments: Vec<Bytes>) -> Result<Call, Failure> {
     KeyCommand::named(name.as_bytes()).and_then(|command| command.call(arguments)).ok_or_else(|| Failure::arity(name))
 }
 
+/// The key and call for a script that stands for the command `name`. The `arguments` begin with the number of keys.
+pub fn script_call(name: &str, arguments: &[Bytes]) -> Result<(Bytes, Call), Failure> {
+    let key_count = integer(&arguments[0])?;
+    match &arguments[1..] {
+        [key, rest @ ..] if key_count == 1 => Ok((key.clone(), call(name, rest.to_vec())?)),
+        _ => Err("CROSSSLOT a script takes exactly one key".into()),
+    }
+}
+
+/// Adds one call of the command `name` for each key. Returns the number of calls.
 fn each(name: &str, keys: &[Bytes], calls: &mut Calls) -> Result<usize, Failure> {
     let call = call(name, Vec::new())?;
     calls.extend(keys.iter().map(|key| (key.clone(), call.clone())));
     Ok(keys.len())
 }
 
-fn set_each(command: &str, pairs: &[Bytes], options: &[Bytes], calls: &mut Calls) -> Result<usize, Failure> {
+/// Adds one call of `setter` for each key and value in `pairs`. Returns the number of calls. Errors name `command`.
+fn set_each(
+    command: &str,
+    setter: &str,
+    pairs: &[Bytes],
+    options: &[Bytes],
+    calls: &mut Calls,
+) -> Result<usize, Failure> {
     let (mut pairs, []) = pairs.as_chunks::<2>() else {
         return Err(Failure::arity(command));
     };
@@ -98,24 +159,37 @@ fn set_each(command: &str, pairs: &[Bytes], options: &[Bytes], calls: &mut Calls
             )
             .into());
         }
+        // All pairs have the same key, and the last value wins.
         pairs = &pairs[pairs.len() - 1..];
     }
-    let name = if command == "msetex" { command } else { "set" };
     for [key, value] in pairs {
-        calls.push((key.clone(), call(name, [value].into_iter().chain(options).cloned().collect())?));
+        let arguments = std::iter::once(value).chain(options).cloned().collect();
+        calls.push((key.clone(), call(setter, arguments)?));
     }
     Ok(pairs.len())
 }
 
+fn mset(pairs: &[Bytes], calls: &mut Calls) -> Result<Shape, Failure> {
+    set_each("mset", "set", pairs, &[], calls).map(Shape::Ok)
+}
+
+fn msetnx(pairs: &[Bytes], calls: &mut Calls) -> Result<Shape, Failure> {
+    set_each("msetnx", "set", pairs, &["nx".into()], calls).map(Shape::AllSet)
+}
+
+/// `MSETEX numkeys key value [key value …] [option …]`
 fn msetex(arguments: &[Bytes], calls: &mut Calls) -> Result<Shape, Failure> {
-    let count = integer(&arguments[0]).ok().filter(|count| (1..=i32::MAX.into()).contains(count));
-    let count = count.ok_or("ERR invalid numkeys value or out of range")? as usize;
+    let count = match integer(&arguments[0]) {
+        Ok(count) if (1..=i32::MAX.into()).contains(&count) => count as usize,
+        _ => return Err("ERR invalid numkeys value or out of range".into()),
+    };
     let (pairs, options) = arguments[1..].split_at_checked(2 * count).ok_or(Failure::SYNTAX)?;
-    let is_only_for_set = |option: &Bytes| ["get", "ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|own| is(option, own));
+    let is_only_for_set =
+        |option: &Bytes| ["get", "ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|name| is(option, name));
     if options.len() > 6 || options.iter().any(|option| option.len() > 32 || is_only_for_set(option)) {
         return Err(Failure::SYNTAX);
     }
-    set_each("msetex", pairs, options, calls).map(Shape::AllSet)
+    set_each("msetex", "msetex", pairs, options, calls).map(Shape::AllSet)
 }
 
 #[cfg(test)]
@@ -128,18 +202,23 @@ mod tests {
     fn the_document_has_the_table_of_commands() {
         let of_keys = KEY_COMMANDS
             .iter()
-            .filter(|own| !own.name.contains(':') && COMMANDS.iter().all(|other| other.0 != own.name));
-        let with = |effect| of_keys.clone().filter(|own| own.effect == effect).map(|own| own.name).collect::<Vec<_>>();
+            .filter(|command| !command.has(Flag::Script) && COMMANDS.iter().all(|other| other.name != command.name));
+        let with = |effect| {
+            of_keys.clone().filter(|command| command.effect == effect).map(|command| command.name).collect::<Vec<_>>()
+        };
         let others = |is_wanted: fn(&Handling) -> bool| {
-            COMMANDS.iter().filter(|own| is_wanted(&own.2)).map(|own| own.0).collect()
+            COMMANDS.iter().filter(|command| is_wanted(&command.handling)).map(|command| command.name).collect()
         };
         let rows = [
             ("read one key", with(Effect::Read)),
             ("overwrite one key", with(Effect::Overwrite)),
             ("read and write one key", with(Effect::Update)),
-            ("several keys, as a batch", others(|own| matches!(own, Keys(_)))),
-            ("connection, transactions, scripts", others(|own| matches!(own, Local))),
-            ("not within `MULTI`", others(|own| matches!(own, Control))),
+            ("several keys, as a batch", others(|handling| matches!(handling, Keys(_)))),
+            (
+                "connection, transactions, scripts",
+                others(|handling| matches!(handling, Local | Eval | EvalSha | Multi | Discard | Exec)),
+            ),
+            ("not within `MULTI`", others(|handling| matches!(handling, Control | Subscribe(_) | Unsubscribe(_)))),
         ];
         let table = rows.map(|(kind, mut names)| {
             names.sort_unstable();

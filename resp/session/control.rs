@@ -4,12 +4,12 @@ use bytes::Bytes;
 use cartwheel::cluster::RedisDatabase;
 use cartwheel::message::Access;
 use cartwheel::message::client::{Login, Password, RequestError};
-use cartwheel::redis::{Failure, Reply, integer, is, printable};
+use cartwheel::redis::{Failure, Reply, Watched, integer, is, printable};
 use cartwheel_actors::runtime::tls::Security;
 
 use super::local::REDIS_VERSION;
 use super::{NO_LOGIN, Session};
-use crate::database::Watched;
+use crate::notifications::Matching;
 use crate::{errors, table};
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
@@ -17,13 +17,8 @@ const NO_PASSWORD: &str = "ERR AUTH <password> called without any password confi
 impl Session<'_> {
     pub(super) async fn control(&mut self, name: &str, arguments: &[Bytes]) {
         self.flush().await;
-        let is_pattern = name.starts_with('p');
-        let replies = match name {
-            "subscribe" | "psubscribe" => self.subscribe(arguments, is_pattern).await,
-            "unsubscribe" | "punsubscribe" => self.subscriptions.remove(arguments.to_vec(), is_pattern),
-            _ => vec![self.reply_to(name, arguments).await.unwrap_or_else(Reply::Error)],
-        };
-        replies.into_iter().for_each(|reply| self.output.push(reply));
+        let reply = self.reply_to(name, arguments).await.unwrap_or_else(Reply::Error);
+        self.output.push(reply);
     }
 
     async fn reply_to(&mut self, name: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
@@ -37,8 +32,14 @@ impl Session<'_> {
             ("auth", [password]) => self.log_in(b"default", password).await?,
             ("auth", [user, password]) => self.log_in(user, password).await?,
             ("select", [number]) => self.select(number).await?,
-            ("watch", _) => self.watch(arguments).await.inspect_err(|_| self.lacks_a_watch = true)?,
-            _ => self.is_closing = true,
+            ("watch", _) => {
+                if let Err(failure) = self.watch(arguments).await {
+                    self.lacks_a_watch = true;
+                    return Err(failure);
+                }
+            }
+            ("quit", _) => self.is_closing = true,
+            _ => return Err(Failure::arity(name)),
         }
         Ok(Reply::Ok)
     }
@@ -58,19 +59,29 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// `HELLO [version [AUTH user password] [SETNAME name]]`
     async fn hello(&mut self, arguments: &[Bytes]) -> Result<Reply, Failure> {
-        let version = arguments.first().map_or(Ok(2 + i64::from(self.output.is_resp3)), |version| integer(version));
-        let version = version.map_err(|_| "ERR Protocol version is not an integer or out of range")?;
+        let version = match arguments.first() {
+            Some(version) => integer(version).map_err(|_| "ERR Protocol version is not an integer or out of range")?,
+            None if self.output.is_resp3 => 3,
+            None => 2,
+        };
         if !matches!(version, 2 | 3) {
             return Err("NOPROTO unsupported protocol version".into());
         }
-        let (mut options, mut login, mut name) = (arguments.get(1..).unwrap_or_default(), None, None);
+        let mut options = arguments.get(1..).unwrap_or_default();
+        let mut login = None;
+        let mut name = None;
         loop {
             match options {
                 [option, user, password, rest @ ..] if is(option, "auth") => {
-                    (login, options) = (Some((user, password)), rest)
+                    login = Some((user, password));
+                    options = rest;
                 }
-                [option, own, rest @ ..] if is(option, "setname") => (name, options) = (Some(own), rest),
+                [option, new_name, rest @ ..] if is(option, "setname") => {
+                    name = Some(new_name);
+                    options = rest;
+                }
                 [option, ..] => return Err(format!("ERR Syntax error in HELLO option '{}'", printable(option)).into()),
                 [] => break,
             }
@@ -78,8 +89,12 @@ impl Session<'_> {
         if let Some((user, password)) = login {
             self.log_in(user, password).await?;
         }
-        self.caller.as_ref().ok_or(NO_LOGIN)?;
-        name.map(|name| self.set_name(name)).transpose()?;
+        if !self.is_logged_in() {
+            return Err(NO_LOGIN.into());
+        }
+        if let Some(name) = name {
+            self.set_name(name)?;
+        }
         self.output.is_resp3 = version == 3;
         let fields = [
             ("server", Reply::text("cartwheel")),
@@ -96,11 +111,16 @@ impl Session<'_> {
     async fn select(&mut self, number: &[u8]) -> Result<(), Failure> {
         let found = self.find_database(number).await;
         let selected = found.as_ref().ok().copied();
-        if selected != self.database && self.watched.take().is_some() {
+        if selected != self.database && self.watched.is_some() {
+            self.watched = None;
             self.lacks_a_watch = true;
         }
         self.database = selected;
-        found.map(drop).inspect_err(|_| self.count_refusal("select"))
+        if let Err(failure) = found {
+            self.count_refusal("select");
+            return Err(failure);
+        }
+        Ok(())
     }
 
     async fn find_database(&self, number: &[u8]) -> Result<u8, Failure> {
@@ -115,9 +135,11 @@ impl Session<'_> {
         }
     }
 
+    /// `WATCH`: reads the version of a key, on which the next transaction is conditional.
     async fn watch(&mut self, keys: &[Bytes]) -> Result<(), Failure> {
         let key = Bytes::copy_from_slice(&keys[0]);
-        if keys.iter().chain(self.watched.as_ref().map(|watched| &watched.key)).any(|other| *other != key) {
+        let watches_another = self.watched.as_ref().is_some_and(|watched| watched.key != key);
+        if watches_another || keys.iter().any(|other| *other != key) {
             self.count_refusal("watch");
             return Err("CROSSSLOT WATCH takes only one key: atomicity is for one key".into());
         }
@@ -125,7 +147,9 @@ impl Session<'_> {
             self.count_refusal("watch");
             return Err("ERR WATCH needs a database with a linearizable bucket".into());
         }
-        self.watched.get_or_insert(Watched { key: key.clone(), version: None, is_touched: false, guards: false });
+        if self.watched.is_none() {
+            self.watched = Some(Watched::new(key.clone()));
+        }
         match self.run(vec![(key, table::call("exists", Vec::new())?)], false).await.pop() {
             Some(Reply::Error(failure)) => {
                 self.watched = None;
@@ -135,17 +159,28 @@ impl Session<'_> {
         }
     }
 
-    /// An error ends the command.
-    async fn subscribe(&mut self, names: &[Bytes], is_pattern: bool) -> Vec<Reply> {
-        let mut replies = Vec::new();
-        for (name, caller) in names.iter().zip(self.caller.iter().cycle()) {
-            replies
-                .push(self.subscriptions.add(self.shared, caller, name, is_pattern).await.unwrap_or_else(Reply::Error));
-            if let Some(Reply::Error(_)) = replies.last() {
-                self.count_refusal("subscribe");
-                break;
+    /// Subscribes to each channel or pattern in turn, and stops at the first error.
+    pub(super) async fn subscribe(&mut self, names: &[Bytes], matching: Matching) {
+        self.flush().await;
+        let Some(caller) = &self.caller else {
+            return;
+        };
+        for name in names {
+            match self.subscriptions.add(self.shared, caller, name, matching).await {
+                Ok(confirmation) => self.output.push(confirmation),
+                Err(failure) => {
+                    self.count_refusal("subscribe");
+                    self.output.push(Reply::Error(failure));
+                    return;
+                }
             }
         }
-        replies
+    }
+
+    pub(super) async fn unsubscribe(&mut self, names: &[Bytes], matching: Matching) {
+        self.flush().await;
+        for confirmation in self.subscriptions.remove(names.to_vec(), matching) {
+            self.output.push(confirmation);
+        }
     }
 }

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use cartwheel::limits::CLIENT_NAME_LEN_MAX;
-use cartwheel::redis::{Call, Failure, Reply, integer, is, printable};
+use cartwheel::redis::{Failure, Reply, is, printable};
 
 use super::Session;
-use crate::table;
+use crate::scripts::Loaded;
 
 /// Clients choose their commands by this version, which Valkey reports too.
 pub(super) const REDIS_VERSION: &str = "7.2.4";
@@ -20,15 +20,20 @@ impl Session<'_> {
             ("ping" | "echo", [text]) => Reply::Bulk(text.clone()),
             ("time", _) => {
                 let ms = self.shared.gateway.time().0;
-                Reply::Array([ms / 1000, ms % 1000 * 1000].map(|part| Reply::text(part.to_string())).into())
+                let seconds = ms / 1000;
+                let micros = ms % 1000 * 1000;
+                Reply::Array(vec![Reply::text(seconds.to_string()), Reply::text(micros.to_string())])
             }
             ("info", sections) => self.info(sections),
-            (_, [subcommand, arguments @ ..]) => self.subcommand(name, &printable(subcommand), arguments)?,
-            _ => {
+            ("unwatch", _) => {
                 // Within a transaction, UNWATCH comes too late.
-                self.transaction.is_none().then(|| self.unwatch());
+                if self.transaction.is_none() {
+                    self.unwatch();
+                }
                 Reply::Ok
             }
+            (_, [subcommand, arguments @ ..]) => self.subcommand(name, &printable(subcommand), arguments)?,
+            _ => return Err(Failure::arity(name)),
         })
     }
 
@@ -37,17 +42,20 @@ impl Session<'_> {
         Ok(match (name, &*subcommand.to_lowercase(), arguments) {
             ("client", "id", []) => Reply::Integer(self.id.cast_signed()),
             ("client", "getname", []) => self.name.clone().into(),
-            ("client", "setname", [name]) => self.set_name(name).map(|()| Reply::Ok)?,
-            ("client", "setinfo", [_, _]) => Reply::Ok,
-            ("script", "load", [text]) => {
-                Reply::text(scripts.load(text).inspect_err(|_| self.count_refusal("eval"))?.0)
+            ("client", "setname", [name]) => {
+                self.set_name(name)?;
+                Reply::Ok
             }
+            ("client", "setinfo", [_, _]) => Reply::Ok,
+            ("script", "load", [text]) => Reply::text(self.load_script(text)?.sha),
             ("script", "exists", [_, ..]) => {
                 Reply::Array(arguments.iter().map(|sha| scripts.find(sha).is_ok().into()).collect())
             }
             (_, lower, _) => {
                 // Most clients ask for these notifications when they connect, and expect a refusal.
-                (lower != "maint_notifications").then(|| self.count_refusal(name));
+                if lower != "maint_notifications" {
+                    self.count_refusal(name);
+                }
                 return Err(format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'").into());
             }
         })
@@ -60,24 +68,17 @@ impl Session<'_> {
         if name.len() > CLIENT_NAME_LEN_MAX {
             return Err(format!("ERR a client name has at most {CLIENT_NAME_LEN_MAX} bytes").into());
         }
-        self.name = (!name.is_empty()).then(|| Bytes::copy_from_slice(name));
+        self.name = if name.is_empty() { None } else { Some(Bytes::copy_from_slice(name)) };
         Ok(())
     }
 
-    pub(super) fn script_call(&self, name: &str, arguments: &[Bytes]) -> Result<(Bytes, Call), Failure> {
-        let scripts = &self.shared.scripts;
-        let command = match name {
-            "eval" => scripts.load(&arguments[0]).inspect_err(|_| self.count_refusal(name))?.1,
-            _ => scripts.find(&arguments[0])?,
-        };
-        match (integer(&arguments[1])?, &arguments[2..]) {
-            (1, [key, rest @ ..]) => Ok((key.clone(), table::call(command, rest.to_vec())?)),
-            _ => Err("CROSSSLOT a script takes exactly one key".into()),
-        }
+    pub(super) fn load_script(&self, text: &[u8]) -> Result<Loaded, Failure> {
+        self.shared.scripts.load(text).inspect_err(|_| self.count_refusal("eval"))
     }
 
     fn info(&self, wanted: &[Bytes]) -> Reply {
-        let (version, node) = (env!("CARGO_PKG_VERSION"), self.shared.gateway.node());
+        let version = env!("CARGO_PKG_VERSION");
+        let node = self.shared.gateway.node();
         let server = format!(
             "redis_version:{REDIS_VERSION} server_name:cartwheel cartwheel_version:{version} cartwheel_node:{node} redis_mode:standalone arch_bits:64"
         );
@@ -88,14 +89,14 @@ impl Session<'_> {
             ("Replication", "role:master"),
             ("Cluster", "cluster_enabled:0"),
         ];
-        let is_wanted = |name| {
-            wanted.is_empty()
-                || wanted.iter().any(|own| [name, "all", "default", "everything"].iter().any(|name| is(own, name)))
-        };
-        let sections = sections.into_iter().filter(|(name, _)| is_wanted(*name));
-        Reply::text(
-            Vec::from_iter(sections.map(|(name, fields)| format!("# {name}\r\n{}\r\n", fields.replace(' ', "\r\n"))))
-                .join("\r\n"),
-        )
+        let asks_for = |name| wanted.iter().any(|argument| is(argument, name));
+        let wants_all = wanted.is_empty() || asks_for("all") || asks_for("default") || asks_for("everything");
+        let mut texts = Vec::new();
+        for (name, fields) in sections {
+            if wants_all || asks_for(name) {
+                texts.push(format!("# {name}\r\n{}\r\n", fields.replace(' ', "\r\n")));
+            }
+        }
+        Reply::text(texts.join("\r\n"))
     }
 }

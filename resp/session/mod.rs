@@ -13,25 +13,25 @@ use bytes::Bytes;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, MEMORY_UNIT, REDIS_ARGUMENTS_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
-use cartwheel::redis::{Call, Effect, Failure, Reply, is};
+use cartwheel::redis::{Call, Code, Effect, Failure, Reply, Watched, is};
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
 use tokio::time::Instant;
 
-use crate::batch::{Batch, Shape, holds_value, write_several_keys};
-use crate::database::{Database, Watched};
+use crate::batch::{Batch, Shape, write_several_keys};
+use crate::database::Database;
 use crate::errors;
 use crate::notifications::Subscriptions;
 use crate::output::Output;
 use crate::shared::Shared;
-use crate::table::{self, Handling};
+use crate::table::{self, Allowed, Command, Handling};
 use crate::unsupported;
 
-/// Client libraries send a command again after five seconds of silence.
+/// The time limit of a batch. Client libraries send a command again after five seconds of silence.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The commands of a batch while the client is short of memory.
+/// The most commands of a batch while the client is short of memory.
 const SHORT_BATCH: usize = 4;
 
 const NO_LOGIN: &str = "NOAUTH Authentication required.";
@@ -64,6 +64,21 @@ pub struct Session<'a> {
 struct Transaction {
     queued: Batch,
     has_failed: bool,
+}
+
+impl Transaction {
+    /// Keeps a command's reply for `EXEC`, and returns `QUEUED`. Fails if the transaction has grown too large.
+    fn queue(&mut self, shape: Shape) -> Result<Shape, Failure> {
+        let queued = &mut self.queued;
+        if let Shape::Ready(reply) = &shape {
+            queued.bytes += reply.size();
+        }
+        if queued.words > REDIS_ARGUMENTS_MAX || queued.bytes > CLIENT_FRAME_LEN_MAX as usize {
+            return Err(format!("ERR a transaction has at most {REDIS_ARGUMENTS_MAX} words and {CLIENT_FRAME_LEN_MAX} bytes: use a pipeline without MULTI").into());
+        }
+        queued.shapes.push(shape);
+        Ok(Shape::Ready(Reply::Status("QUEUED".into())))
+    }
 }
 
 impl<'a> Session<'a> {
@@ -106,7 +121,8 @@ impl<'a> Session<'a> {
         self.subscriptions.has_pending()
     }
 
-    /// Counts these bytes with the queued transaction and notifications. Returns whether the client is within its share.
+    /// Charges the client for `bytes` of buffers, the queued transaction and the pending notifications. Returns whether
+    /// the client is within its share of memory.
     pub fn count_memory(&mut self, mut bytes: usize) -> bool {
         let Some(caller) = &self.caller else {
             return true;
@@ -141,115 +157,140 @@ impl<'a> Session<'a> {
 
     /// Adds a command to the batch or to the transaction, or runs it after the batch.
     pub async fn accept(&mut self, words: Vec<Bytes>) {
-        let shape = match self.admit(&words) {
-            Ok(("exec", _)) => return Box::pin(self.exec()).await,
-            Ok((name @ ("multi" | "discard"), _)) => self.begin_or_discard(name),
-            Ok((name, Handling::Control)) => return Box::pin(self.control(name, &words[1..])).await,
-            Ok((name, handling)) => self.plan(name, handling, words),
-            Err(failure) => Err(failure),
+        let command = match self.admit(&words) {
+            Ok(command) => command,
+            Err(failure) => return self.reject(failure),
         };
-        if let (Err(_), Some(transaction)) = (&shape, &mut self.transaction) {
+        let shape = match command.handling {
+            Handling::Exec => return Box::pin(self.exec()).await,
+            Handling::Control => return Box::pin(self.control(command.name, &words[1..])).await,
+            Handling::Subscribe(matching) => return Box::pin(self.subscribe(&words[1..], matching)).await,
+            Handling::Unsubscribe(matching) => return Box::pin(self.unsubscribe(&words[1..], matching)).await,
+            Handling::Multi => {
+                self.transaction = Some(Transaction::default());
+                Ok(Shape::Ready(Reply::Ok))
+            }
+            Handling::Discard => self.discard(),
+            Handling::Key(_) | Handling::Keys(_) | Handling::Eval | Handling::EvalSha | Handling::Local => {
+                self.plan(&command, words)
+            }
+        };
+        match shape {
+            Ok(shape) => self.batch.shapes.push(shape),
+            Err(failure) => self.reject(failure),
+        }
+    }
+
+    /// Answers a command with an error, which also aborts an open transaction.
+    fn reject(&mut self, failure: Failure) {
+        if let Some(transaction) = &mut self.transaction {
             *transaction = Transaction { queued: Batch::default(), has_failed: true };
         }
-        self.batch.shapes.push(shape.unwrap_or_else(|failure| Shape::Ready(Reply::Error(failure))));
+        self.batch.shapes.push(Shape::Ready(Reply::Error(failure)));
     }
 
-    fn admit(&mut self, words: &[Bytes]) -> Result<(&'static str, Handling), Failure> {
-        let (name, handling) = table::find(words).ok_or_else(|| {
+    /// Looks a command up, and checks its number of arguments and that the connection's state allows it.
+    fn admit(&mut self, words: &[Bytes]) -> Result<Command, Failure> {
+        let Some(command) = table::find(&words[0]) else {
             // A web page can make a browser send a request to this port, whose body would be inline commands.
-            self.is_closing |= is(&words[0], "post") || is(&words[0], "host:");
+            if is(&words[0], "post") || is(&words[0], "host:") {
+                self.is_closing = true;
+            }
             self.count_refusal(unsupported::label_of(&words[0]));
-            table::unknown(words)
-        })??;
-        if !self.is_logged_in() && !matches!(name, "auth" | "hello" | "quit") {
+            return Err(table::unknown(words));
+        };
+        let Command { name, allowed, .. } = command;
+        if !command.arguments.contains(&(words.len() - 1)) {
+            return Err(Failure::arity(name));
+        }
+        if !self.is_logged_in() && !allowed.contains(&Allowed::BeforeLogin) {
             return Err(NO_LOGIN.into());
         }
-        if self.is_subscribed()
-            && !self.output.is_resp3
-            && !name.ends_with("subscribe")
-            && !matches!(name, "ping" | "quit")
-        {
+        if self.is_subscribed() && !self.output.is_resp3 && !allowed.contains(&Allowed::WhileSubscribed) {
             return Err(format!("ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context").into());
         }
-        if self.transaction.is_some() && (matches!(handling, Handling::Control) && name != "quit" || name == "multi") {
+        if self.transaction.is_some() && !allowed.contains(&Allowed::InTransaction) {
             return Err(format!("ERR Command '{name}' not allowed inside a transaction").into());
         }
-        Ok((name, handling))
+        Ok(command)
     }
 
-    /// Some libraries swallow errors, so only the node can tell the operator.
+    /// Counts a refused command for the operator, since some client libraries swallow errors.
     fn count_refusal(&self, command: &str) {
         if self.is_logged_in() {
             self.shared.gateway.count_refused_command(command);
         }
     }
 
-    fn plan(&mut self, name: &'static str, handling: Handling, mut words: Vec<Bytes>) -> Result<Shape, Failure> {
+    /// Adds the calls of a command to the open batch, and returns how to build the command's reply.
+    fn plan(&mut self, command: &Command, mut words: Vec<Bytes>) -> Result<Shape, Failure> {
         if self.transaction.is_some() {
             // A queued word would keep its whole read buffer.
-            words.iter_mut().for_each(|word| *word = Bytes::copy_from_slice(word));
+            for word in &mut words {
+                *word = Bytes::copy_from_slice(word);
+            }
         }
         let batch = self.open_batch();
         batch.words += words.len();
         batch.bytes += words.iter().map(Bytes::len).sum::<usize>();
         let mut calls = std::mem::take(&mut batch.calls);
         let first = calls.len();
-        let mut shape = self.calls_of(name, handling, words, &mut calls);
+        let mut shape = self.add_calls(command, words, &mut calls);
         if !self.shared.config.multi_key_writes && write_several_keys(&calls[first..]) {
             shape = Err(SEVERAL_KEYS.into());
         }
-        if let Err(Failure(text)) = &shape {
+        if let Err(failure) = &shape {
             calls.truncate(first);
-            text.starts_with("CROSSSLOT").then(|| self.count_refusal(name));
+            if failure.code() == Code::CrossSlot {
+                self.count_refusal(command.name);
+            }
         }
         if let Some(database) = self.database {
-            for (key, _) in calls[first..].iter().filter(|(_, call)| holds_value(call)) {
+            for (key, _) in calls[first..].iter().filter(|(_, call)| call.holds_value()) {
                 self.open_batch().large_bytes += self.shared.gateway.large_len(database, key);
             }
         }
         self.open_batch().calls = calls;
-        let Some(Transaction { queued, .. }) = &mut self.transaction else {
-            return shape;
-        };
-        let shape = shape?;
-        queued.bytes += if let Shape::Ready(reply) = &shape { reply.size() } else { 0 };
-        if queued.words > REDIS_ARGUMENTS_MAX || queued.bytes > CLIENT_FRAME_LEN_MAX as usize {
-            return Err(format!("ERR a transaction has at most {REDIS_ARGUMENTS_MAX} words and {CLIENT_FRAME_LEN_MAX} bytes: use a pipeline without MULTI").into());
+        match &mut self.transaction {
+            Some(transaction) => transaction.queue(shape?),
+            None => shape,
         }
-        queued.shapes.push(shape);
-        Ok(Shape::Ready(Reply::Status("QUEUED".into())))
     }
 
+    /// The batch that takes new calls: the transaction's after `MULTI`, and otherwise the pipeline's.
     fn open_batch(&mut self) -> &mut Batch {
-        self.transaction.as_mut().map_or(&mut self.batch, |transaction| &mut transaction.queued)
+        match &mut self.transaction {
+            Some(transaction) => &mut transaction.queued,
+            None => &mut self.batch,
+        }
     }
 
-    fn calls_of(
+    fn add_calls(
         &mut self,
-        name: &str,
-        handling: Handling,
+        command: &Command,
         mut words: Vec<Bytes>,
         calls: &mut Vec<(Bytes, Call)>,
     ) -> Result<Shape, Failure> {
-        calls.push(match (handling, name) {
-            (Handling::Key(command), _) => {
-                let key = words.drain(..2).next_back().unwrap_or_default();
-                (key, command.call(words).ok_or_else(|| Failure::arity(name))?)
+        let call = match command.handling {
+            Handling::Key(key_command) => {
+                let key = std::mem::take(&mut words[1]);
+                words.drain(..2);
+                (key, key_command.call(words).ok_or_else(|| Failure::arity(command.name))?)
             }
-            (Handling::Keys(plan), _) => return plan(&words[1..], calls),
-            (_, "eval" | "evalsha") => self.script_call(name, &words[1..])?,
-            _ => return self.local(name, &words[1..]).map(Shape::Ready),
-        });
+            Handling::Eval => table::script_call(self.load_script(&words[1])?.command, &words[2..])?,
+            Handling::EvalSha => table::script_call(self.shared.scripts.find(&words[1])?, &words[2..])?,
+            Handling::Keys(add_calls) => return add_calls(&words[1..], calls),
+            _ => return self.local(command.name, &words[1..]).map(Shape::Ready),
+        };
+        calls.push(call);
         Ok(Shape::One)
     }
 
-    fn begin_or_discard(&mut self, name: &str) -> Result<Shape, Failure> {
-        if name == "multi" {
-            self.transaction = Some(Transaction::default());
-        } else {
-            self.transaction.take().ok_or("ERR DISCARD without MULTI")?;
-            self.unwatch();
+    fn discard(&mut self) -> Result<Shape, Failure> {
+        if self.transaction.take().is_none() {
+            return Err("ERR DISCARD without MULTI".into());
         }
+        self.unwatch();
         Ok(Shape::Ready(Reply::Ok))
     }
 
@@ -258,40 +299,55 @@ impl<'a> Session<'a> {
         self.lacks_a_watch = false;
     }
 
-    /// A transaction is a batch of its own. Its calls on one key are one operation, like those of any batch.
+    /// `EXEC`: runs the transaction as a batch of its own, in which the calls on each key are atomic.
     async fn exec(&mut self) {
         self.flush().await;
-        let Some(Transaction { queued: Batch { mut calls, shapes, .. }, has_failed }) = self.transaction.take() else {
+        let Some(transaction) = self.transaction.take() else {
             return self.output.push(Reply::Error("ERR EXEC without MULTI".into()));
         };
-        let is_touched = |session: &Self| session.watched.as_ref().is_some_and(|watched| watched.is_touched);
-        let reply = if has_failed {
-            Reply::Error("EXECABORT Transaction discarded because of previous errors.".into())
-        } else if let Some(reason) = self.refusal_of(&calls) {
-            self.count_refusal("exec");
-            Reply::Error(format!("EXECABORT Transaction discarded because of: {reason}").into())
-        } else if is_touched(self) {
-            Reply::NilArray
-        } else {
-            if let Some(watched) = &mut self.watched {
-                watched.guards = true;
-                let check = table::call("exists", Vec::new()).ok().filter(|_| calls.is_empty());
-                calls.extend(check.map(|call| (watched.key.clone(), call)));
-            }
-            let mut replies = self.run(calls, true).await.into_iter();
-            if is_touched(self) { Reply::NilArray } else { Shape::Transaction(shapes).reply(&mut replies) }
-        };
+        let reply = self.run_transaction(transaction).await;
         self.unwatch();
         self.output.push(reply);
     }
 
+    async fn run_transaction(&mut self, transaction: Transaction) -> Reply {
+        if transaction.has_failed {
+            return Reply::Error("EXECABORT Transaction discarded because of previous errors.".into());
+        }
+        let Batch { mut calls, shapes, .. } = transaction.queued;
+        if let Some(reason) = self.refusal_of(&calls) {
+            self.count_refusal("exec");
+            return Reply::Error(format!("EXECABORT Transaction discarded because of: {reason}").into());
+        }
+        if let Some(watched) = &mut self.watched {
+            if watched.is_touched {
+                return Reply::NilArray;
+            }
+            watched.is_executing = true;
+            // Even a transaction without calls must find out whether the key has changed.
+            if calls.is_empty()
+                && let Ok(read) = table::call("exists", Vec::new())
+            {
+                calls.push((watched.key.clone(), read));
+            }
+        }
+        let replies = self.run(calls, true).await;
+        if self.watched.as_ref().is_some_and(|watched| watched.is_touched) {
+            return Reply::NilArray;
+        }
+        Shape::Transaction(shapes).reply(&mut replies.into_iter())
+    }
+
+    /// The reason why a transaction with these calls must not run, if there is one.
     fn refusal_of(&self, calls: &[(Bytes, Call)]) -> Option<&'static str> {
         if self.lacks_a_watch {
             Some("its WATCH has failed")
         } else if self.watched.as_ref().is_some_and(|watched| calls.iter().any(|(key, _)| *key != watched.key)) {
             Some("CROSSSLOT a transaction after WATCH may use only the watched key")
+        } else if !self.shared.config.multi_key_writes && write_several_keys(calls) {
+            Some(SEVERAL_KEYS)
         } else {
-            (!self.shared.config.multi_key_writes && write_several_keys(calls)).then_some(SEVERAL_KEYS)
+            None
         }
     }
 
@@ -318,7 +374,9 @@ impl<'a> Session<'a> {
     pub async fn flush(&mut self) {
         let Batch { calls, shapes, .. } = std::mem::take(&mut self.batch);
         let mut replies = self.run(calls, false).await.into_iter();
-        shapes.into_iter().for_each(|shape| self.output.push(shape.reply(&mut replies)));
+        for shape in shapes {
+            self.output.push(shape.reply(&mut replies));
+        }
     }
 
     pub async fn close_with(&mut self, failure: Failure) {
@@ -327,14 +385,19 @@ impl<'a> Session<'a> {
         self.is_closing = true;
     }
 
-    /// A subscription that could miss an event ends its connection.
+    /// Queues the next notifications. If a feed fails, the connection closes, since it could miss an event.
     pub fn poll_notifications(&mut self, task: &mut Context<'_>) -> Poll<()> {
-        let messages = ready!(self.subscriptions.poll(task));
-        self.is_closing |= messages.is_err();
-        messages
-            .unwrap_or_else(|failure| vec![Reply::Error(failure)])
-            .into_iter()
-            .for_each(|one| self.output.push(one));
+        match ready!(self.subscriptions.poll(task)) {
+            Ok(messages) => {
+                for message in messages {
+                    self.output.push(message);
+                }
+            }
+            Err(failure) => {
+                self.output.push(Reply::Error(failure));
+                self.is_closing = true;
+            }
+        }
         Poll::Ready(())
     }
 }

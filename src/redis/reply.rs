@@ -28,6 +28,16 @@ pub enum Reply {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure(pub Cow<'static, str>);
 
+/// The first word of an error reply, as far as the port itself acts on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Code {
+    /// `CROSSSLOT`: the command needs atomicity across several keys.
+    CrossSlot,
+    /// `INDOUBT`: the write may or may not have been applied.
+    InDoubt,
+    Other,
+}
+
 pub(super) type Outcome = Result<Reply, Failure>;
 
 impl Failure {
@@ -38,6 +48,15 @@ impl Failure {
     pub const TOO_MUCH_WORK: Self = Self(Cow::Borrowed(
         "ERR not executed: the replies for one key of a pipeline or transaction are over their limit (32 MiB, or beside a write 256 KiB and four times the value): send fewer commands at once",
     ));
+
+    /// The error's code. A failure travels between nodes as one text, so the code is read from the text.
+    pub fn code(&self) -> Code {
+        match self.0.split_once(' ') {
+            Some(("CROSSSLOT", _)) => Code::CrossSlot,
+            Some(("INDOUBT", _)) => Code::InDoubt,
+            _ => Code::Other,
+        }
+    }
 
     pub fn arity(command: &str) -> Self {
         format!("ERR wrong number of arguments for '{command}' command").into()

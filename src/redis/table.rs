@@ -16,6 +16,7 @@ use super::reply::{Failure, Outcome, Reply};
 use super::{expiry, hashes, scripts, sets, strings};
 use crate::limits::{REDIS_ARGUMENTS_MAX, REDIS_REPLY_LEN_MAX};
 use Effect::{Delete, Overwrite, Read, Update};
+use Flag::{HeadOnly, PlainPut, Script, SetOptions, SetsExpiry};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -28,13 +29,29 @@ pub enum Effect {
     Update,
 }
 
+/// A property of a command besides its [`Effect`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flag {
+    /// The command needs only the key's existence and expiry, so its get returns no value.
+    HeadOnly,
+    /// With one argument, the command is an ordinary put of that argument.
+    PlainPut,
+    /// The command stands for a known Lua script, and clients can't call it by name.
+    Script,
+    /// The command takes the options of `SET`, some of which make it an [`Effect::Update`].
+    SetOptions,
+    /// The command sets an expiry, which a last-writer-wins bucket allows after a write in the same transaction.
+    SetsExpiry,
+}
+
 #[derive(Debug)]
 pub struct KeyCommand {
-    /// In lower case. A name with a colon stands for a known script.
+    /// In lower case.
     pub name: &'static str,
     /// The number of arguments after the key.
     pub arguments: RangeInclusive<usize>,
     pub effect: Effect,
+    flags: &'static [Flag],
     /// The first cluster version with the command. Any owner may be the proposer, so all nodes must know the command.
     pub since: u16,
     run: fn(&mut Key, &[Bytes]) -> Outcome,
@@ -49,15 +66,15 @@ const fn row(
     since: u16,
     run: fn(&mut Key, &[Bytes]) -> Outcome,
 ) -> KeyCommand {
-    KeyCommand { name, arguments, effect, since, run }
+    KeyCommand { name, arguments, effect, flags: &[], since, run }
 }
 
 /// The most frequent commands come first.
 pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("get", 0..=0, Read, 1, |key, _| key.string().map(Reply::from)),
-    row("set", 1..=MANY, Overwrite, 1, |key, with| strings::set(key, with, "set")),
+    row("set", 1..=MANY, Overwrite, 1, |key, with| strings::set(key, with, "set")).flags(&[PlainPut, SetOptions]),
     row("del", 0..=0, Delete, 1, |key, _| Ok(key.delete().into())),
-    row("exists", 0..=0, Read, 1, |key, _| Ok(key.exists().into())),
+    row("exists", 0..=0, Read, 1, |key, _| Ok(key.exists().into())).flags(&[HeadOnly]),
     row("mget", 0..=0, Read, 1, |key, _| Ok(key.string().ok().flatten().into())),
     row("incr", 0..=0, Update, 1, |key, _| strings::increment(key, 1)),
     row("incrby", 1..=1, Update, 1, |key, with| strings::increment(key, integer(&with[0])?)),
@@ -66,7 +83,7 @@ pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("incrbyfloat", 1..=1, Update, 1, strings::incrbyfloat),
     row("setex", 2..=2, Overwrite, 1, |key, with| strings::setex(key, with, Ex, "setex")),
     row("psetex", 2..=2, Overwrite, 1, |key, with| strings::setex(key, with, Px, "psetex")),
-    row("msetex", 1..=MANY, Overwrite, 1, |key, with| strings::set(key, with, "msetex")),
+    row("msetex", 1..=MANY, Overwrite, 1, |key, with| strings::set(key, with, "msetex")).flags(&[SetOptions]),
     row("setnx", 1..=1, Update, 1, strings::setnx),
     row("getset", 1..=1, Update, 1, strings::getset),
     row("getdel", 0..=0, Update, 1, strings::getdel),
@@ -82,15 +99,16 @@ pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("getbit", 1..=1, Read, 1, strings::getbit),
     row("setbit", 2..=2, Update, 1, strings::setbit),
     row("type", 0..=0, Read, 1, |key, _| Ok(Reply::Status(key.type_name().into()))),
-    row("expire", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, Ex, "expire")),
-    row("pexpire", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, Px, "pexpire")),
-    row("expireat", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, ExAt, "expireat")),
-    row("pexpireat", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, PxAt, "pexpireat")),
+    row("expire", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, Ex, "expire")).flags(&[SetsExpiry]),
+    row("pexpire", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, Px, "pexpire")).flags(&[SetsExpiry]),
+    row("expireat", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, ExAt, "expireat")).flags(&[SetsExpiry]),
+    row("pexpireat", 1..=MANY, Update, 1, |key, with| expiry::expire(key, with, PxAt, "pexpireat"))
+        .flags(&[SetsExpiry]),
     row("persist", 0..=0, Update, 1, expiry::persist),
-    row("ttl", 0..=0, Read, 1, |key, _| expiry::ttl(key, Ex)),
-    row("pttl", 0..=0, Read, 1, |key, _| expiry::ttl(key, Px)),
-    row("expiretime", 0..=0, Read, 1, |key, _| expiry::ttl(key, ExAt)),
-    row("pexpiretime", 0..=0, Read, 1, |key, _| expiry::ttl(key, PxAt)),
+    row("ttl", 0..=0, Read, 1, |key, _| expiry::ttl(key, Ex)).flags(&[HeadOnly]),
+    row("pttl", 0..=0, Read, 1, |key, _| expiry::ttl(key, Px)).flags(&[HeadOnly]),
+    row("expiretime", 0..=0, Read, 1, |key, _| expiry::ttl(key, ExAt)).flags(&[HeadOnly]),
+    row("pexpiretime", 0..=0, Read, 1, |key, _| expiry::ttl(key, PxAt)).flags(&[HeadOnly]),
     row("hget", 1..=1, Read, 1, |key, with| hashes::field(key, &with[0]).map(Reply::from)),
     row("hset", 2..=MANY, Update, 1, |key, with| hashes::hset(key, with, "hset")),
     row("hmset", 2..=MANY, Update, 1, |key, with| hashes::hset(key, with, "hmset").map(|_| Reply::Ok)),
@@ -119,14 +137,22 @@ pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("spop", 0..=MANY, Update, 1, sets::spop),
     row("srandmember", 0..=MANY, Read, 1, sets::srandmember),
     row("sscan", 1..=MANY, Read, 1, |key, with| sets::scan(key, with, Set)),
-    row("script:compare-and-expire", 2..=2, Update, 1, scripts::compare_and_expire),
-    row("script:renew", 2..=2, Update, 1, scripts::renew),
-    row("script:extend", 3..=3, Update, 1, scripts::extend),
-    row("script:time-left", 1..=1, Read, 1, scripts::time_left),
-    row("script:increment-existing", 1..=1, Update, 1, scripts::increment_existing),
+    row("script:compare-and-expire", 2..=2, Update, 1, scripts::compare_and_expire).flags(&[Script, SetsExpiry]),
+    row("script:renew", 2..=2, Update, 1, scripts::renew).flags(&[Script]),
+    row("script:extend", 3..=3, Update, 1, scripts::extend).flags(&[Script]),
+    row("script:time-left", 1..=1, Read, 1, scripts::time_left).flags(&[Script]),
+    row("script:increment-existing", 1..=1, Update, 1, scripts::increment_existing).flags(&[Script]),
 ];
 
 impl KeyCommand {
+    const fn flags(self, flags: &'static [Flag]) -> Self {
+        Self { flags, ..self }
+    }
+
+    pub fn has(&self, flag: Flag) -> bool {
+        self.flags.contains(&flag)
+    }
+
     pub fn named(name: &[u8]) -> Option<&'static Self> {
         KEY_COMMANDS.iter().find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()))
     }
@@ -163,22 +189,30 @@ impl Call {
     }
 
     pub fn effect(&self) -> Effect {
-        let reads = matches!(self.name(), "set" | "msetex") && strings::set_reads(&self.arguments);
+        let reads = self.has(SetOptions) && strings::set_reads(&self.arguments);
         if reads { Update } else { self.command.effect }
     }
 
     /// The value of a `SET` without options, which is an ordinary put.
     pub fn plain_value(&self) -> Option<&Bytes> {
-        self.arguments.first().filter(|_| self.arguments.len() == 1 && self.name() == "set")
+        match self.arguments.as_slice() {
+            [value] if self.has(PlainPut) => Some(value),
+            _ => None,
+        }
     }
 
     pub fn arguments_len(&self) -> usize {
         self.arguments.iter().map(Bytes::len).sum()
     }
 
-    /// Whether the call needs neither the value nor its type.
-    pub fn needs_only_head(&self) -> bool {
-        matches!(self.name(), "exists" | "ttl" | "pttl" | "expiretime" | "pexpiretime")
+    /// Whether the call's command has a flag.
+    pub fn has(&self, flag: Flag) -> bool {
+        self.command.has(flag)
+    }
+
+    /// Whether the call keeps the key's old value in memory until its reply.
+    pub fn holds_value(&self) -> bool {
+        matches!(self.effect(), Read | Update)
     }
 
     /// A failed command changes nothing.
@@ -198,7 +232,9 @@ impl Call {
         for call in calls {
             let _ = rmp::encode::write_array_len(&mut out, call.arguments.len() as u32 + 1);
             let _ = rmp::encode::write_bin(&mut out, call.name().as_bytes());
-            call.arguments.iter().for_each(|argument| _ = rmp::encode::write_bin(&mut out, argument));
+            for argument in &call.arguments {
+                let _ = rmp::encode::write_bin(&mut out, argument);
+            }
         }
         out.into()
     }
