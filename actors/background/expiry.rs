@@ -29,7 +29,7 @@ pub async fn expire(node: Arc<NodeContext>) {
         // A restore ends by comparing the stored records with its backup.
         if node.ring().restoring().is_none()
             && let Some(now) = node.cluster_clock.certain()
-            && let Err(error) = (ExpiryPass { node: &node, now, has_proposers: true }).run(&mut scan).await
+            && let Err(error) = (ExpiryPass { node: &node, now, scan: &mut scan }).run().await
         {
             tracing::warn!(%error, "could not read the index of expiries");
         }
@@ -46,19 +46,18 @@ struct Step {
 struct ExpiryPass<'a> {
     node: &'a NodeContext,
     now: WallTime,
-    /// Registers without a quorum must not delay other buckets.
-    has_proposers: bool,
+    scan: &'a mut ExpiryScan,
 }
 
 impl ExpiryPass<'_> {
-    async fn run(mut self, scan: &mut ExpiryScan) -> Result<(), RequestError> {
-        scan.begin_pass(self.now);
-        while let Some(Step { next, registers }) = self.step(scan.unread()).await? {
-            scan.advance(next, registers);
+    async fn run(mut self) -> Result<(), RequestError> {
+        self.scan.begin_pass(self.now);
+        while let Some(Step { next, registers }) = self.step(&self.scan.unread().clone()).await? {
+            self.scan.advance(next, registers);
         }
-        for entries in scan.due_retries() {
+        for entries in self.scan.due_retries() {
             if self.step(&entries).await?.is_none() {
-                scan.end_retries(&entries);
+                self.scan.end_retries(&entries);
             }
         }
         Ok(())
@@ -83,11 +82,11 @@ impl ExpiryPass<'_> {
             }
             actions.push((target, Action::Expire { due, now }));
         }
-        if self.has_proposers {
+        if self.scan.asks_proposers() {
             let touches =
                 registers.iter().map(|(_, target)| tokio::time::timeout(PASS_INTERVAL, records.touch(target)));
-            let late = join_all(touches).await.into_iter().filter(Result::is_err).count();
-            self.has_proposers = late <= registers.len() / 2;
+            let timed_out = join_all(touches).await.into_iter().filter(Result::is_err).count();
+            self.scan.asked_proposers(registers.len(), timed_out);
         }
         let delivered = records.execute(actions).await;
         permit.finish(StepReport {

@@ -25,6 +25,8 @@ pub struct ExpiryScan {
     /// The ranges with registers, and the passes that found them. Only its proposer expires a register, which takes
     /// longer after a failover (CONSENSUS.md), so these ranges are read again with exponential backoff.
     retries: Vec<(ExpiryEntries, u32)>,
+    /// Whether most registers of a step have timed out in this pass.
+    lacks_proposers: bool,
 }
 
 impl ExpiryScan {
@@ -35,6 +37,7 @@ impl ExpiryScan {
             self.unread.start = expiry_entry(WallTime(0), &[]);
         }
         self.passes += 1;
+        self.lacks_proposers = false;
         let end = expiry_entry(now, &[]);
         // The clocks of a majority may have been ahead.
         self.unread = self.unread.start.clone().min(end.clone())..end;
@@ -42,6 +45,17 @@ impl ExpiryScan {
 
     pub fn unread(&self) -> &ExpiryEntries {
         &self.unread
+    }
+
+    /// Whether this pass still asks proposers to expire registers.
+    pub fn asks_proposers(&self) -> bool {
+        !self.lacks_proposers
+    }
+
+    /// Notes how many of a step's `registers` have timed out at their proposers. If most have, the pass asks no further
+    /// proposer: registers without a quorum must not delay other buckets.
+    pub fn asked_proposers(&mut self, registers: usize, timed_out: usize) {
+        self.lacks_proposers = timed_out > registers / 2;
     }
 
     /// Notes that the entries before `next` were read, among them this range with registers.
@@ -110,5 +124,16 @@ mod tests {
         scan.end_retries(&(at(3)..at(5)));
         scan.begin_pass(WallTime(20));
         assert_eq!(scan.due_retries().len(), RETRIES_MAX - 1);
+    }
+
+    #[test]
+    fn after_most_registers_time_out_no_proposer_is_asked_until_the_next_pass() {
+        let mut scan = with_registers();
+        for (registers, timed_out, asks) in [(0, 0, true), (4, 2, true), (4, 3, false)] {
+            scan.asked_proposers(registers, timed_out);
+            assert_eq!(scan.asks_proposers(), asks);
+        }
+        scan.begin_pass(WallTime(20));
+        assert!(scan.asks_proposers());
     }
 }
