@@ -9,7 +9,7 @@ use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, Sta
 use crate::store::DiskPressure;
 
 /// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
-pub const BLOCKED_MS: u64 = 10_000;
+pub(super) const BLOCKED_MS: u64 = 10_000;
 
 /// The health problems of all members, ordered by node id.
 pub(super) fn causes(seen: &Observations<'_>) -> Vec<Cause> {

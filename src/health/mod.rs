@@ -7,6 +7,7 @@ mod cause;
 mod diagnosis;
 mod observations;
 mod quorums;
+mod readiness;
 mod settings;
 
 use std::collections::BTreeSet;
@@ -20,8 +21,8 @@ use observations::is_cut_off;
 use quorums::{Quorums, Serving};
 
 pub use cause::Cause;
-pub use diagnosis::BLOCKED_MS;
 pub use observations::Observations;
+pub use readiness::Readiness;
 pub use settings::shared_settings;
 pub use stop::{StopVerdict, needed_nodes};
 
