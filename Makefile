@@ -91,7 +91,7 @@ fuzz: ## fuzz frames, contexts, records and HTTP parameters: SECONDS=600 for eac
 	scripts/fuzz $(or $(SECONDS),600) $(ONLY)
 
 system-test: measure ## run real processes in network namespaces, under load and faults: TEST="matrix --runs 10", or TEST=--help
-	@$(TARGET)/measure/system-test --program $(TARGET)/measure/cartwheel $(TEST)
+	@scripts/python system-test $(TARGET)/measure/cartwheel $(TEST)
 
 golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden
@@ -126,5 +126,5 @@ compare: release ## benchmark against Valkey and etcd, if installed: ROUNDS=3 SE
 figure8: ## compare load balance with figures 8 and 6 of the Dynamo paper
 	cargo bench -p cartwheel-benches --bench placement
 
-measure: tools ## build optimised programs that link faster, for measurements, in target/measure
-	$(STATIC) cargo build --profile measure -p cartwheel-cli -p cartwheel-system-tests
+measure: tools ## build an optimised program that links faster, for measurements, in target/measure
+	$(STATIC) cargo build --profile measure -p cartwheel-cli

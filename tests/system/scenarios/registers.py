@@ -1,8 +1,4 @@
-#!/usr/bin/env python3
-"""Checks registers, locks and limits of real nodes under kills, pauses, cuts, wiped disks, wrong clocks and a join.
-
-Needs `cc` and the package `msgpack`. After a violation the exit code is 1, and the logs and the history stay.
-"""
+"""Registers, locks and bounded counters under kills, pauses, partitions, wiped disks, wrong clocks and a join."""
 
 import fcntl
 import json
@@ -11,40 +7,30 @@ import random
 import secrets
 import struct
 import subprocess
-import sys
 import time
 from argparse import Namespace
 from collections import Counter
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "benches"))
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python/src"))
-
 from cartwheel_client import TEXT, BoundExceeded, Bucket, Client, ConditionFailed, Error
 from cartwheel_client._core import messages
-from cartwheel_client.testing import LocalCluster
+from driver.cluster import positive, program
 from driver.processes import Failure, Process
 from driver.results import note
-from torture import (
-    FORK,
-    PATIENCE,
-    Faults,
-    arguments,
-    ask,
-    check_history,
-    die_with_parent,
-    expect,
-    in_threads,
-    now,
-    record_calls,
-    running,
-    stop,
-    tally,
-)
 
+from background import in_processes, in_threads
+from faults.schedules import inject_around_join
+from nodes import Nodes, founded
+from traffic.register_calls import record_calls, stop
+from validation.history import check_history, now, tally
+from validation.violations import expect, until
+
+PATIENCE = 120
 BUCKET = "registers"
 HOLDERS, LEASE, HOLDER_PAUSE = 16, 1, 3
 CALLERS, LIMIT = 30, 10
@@ -181,15 +167,15 @@ def check_limits(rounds: list[list[int | str]]) -> None:
     expect(exact, "no round has had known outcomes, so the run proves too little")
 
 
-def torture(cluster: LocalCluster, options: Namespace) -> None:
-    faults, file = Faults(cluster), cluster.directory / "guarded"
+def torture(cluster: Nodes, options: Namespace) -> None:
+    file = cluster.directory / "guarded"
     file.write_bytes(bytes(16))
-    with FORK.Pool(HOLDERS + 2, die_with_parent) as pool:
-        history = pool.apply_async(record_history, [cluster.endpoints])
-        limits = pool.apply_async(race_for_limits, [cluster.endpoints])
-        holders = [pool.apply_async(hold_locks, [cluster.endpoints, file]) for _ in range(HOLDERS)]
+    with in_processes(HOLDERS + 2) as pool:
+        history = pool.apply_async(record_history, [cluster.running_endpoints()])
+        limits = pool.apply_async(race_for_limits, [cluster.running_endpoints()])
+        holders = [pool.apply_async(hold_locks, [cluster.running_endpoints(), file]) for _ in range(HOLDERS)]
         try:
-            faults.run(options.seconds)
+            inject_around_join(cluster, options.seconds)
         except Failure as failure:
             expect(False, str(failure))
         stop.set()
@@ -198,7 +184,7 @@ def torture(cluster: LocalCluster, options: Namespace) -> None:
         check_history(history.get(PATIENCE), options.checker, cluster.directory)
 
 
-def overload(cluster: LocalCluster, options: Namespace) -> None:
+def overload(cluster: Nodes, options: Namespace) -> None:
     def increment(endpoint: str) -> None:
         # A retry would hide a failure.
         counter = connect([endpoint], retries=0, attempt_timeout=5).counter("hot")
@@ -213,27 +199,28 @@ def overload(cluster: LocalCluster, options: Namespace) -> None:
     with ExitStack() as stack:
         for _ in range(2 * len(os.sched_getaffinity(0))):
             stack.enter_context(Process(["sh", "-c", "while :; do :; done"], cluster.directory / "hogs.log"))
-        command = [cluster.program, *load.split(), "--endpoint", ",".join(cluster.endpoints)]
+        command = [options.program, *load.split(), "--endpoint", cluster.endpoints()]
         bench = stack.enter_context(Process(command, cluster.directory / "bench.log"))
-        in_threads(increment, cluster.endpoints * 17)
+        in_threads(increment, cluster.running_endpoints() * 17)
         bench.finish(PATIENCE)
     report = json.loads(bench.log.read_text().splitlines()[-1])
     note(f"hot key: {len(totals)} increments, errors: {tally(errors)}")
     note(f"distinct keys: {report['operations']} requests, {report['errors']} errors, slowest {report['max_ms']} ms")
-    for member in ask(cluster, "counters"):
+    for member in cluster.ask("counters"):
         note(f"node {member['node']}: {member['coordinators']['consensus']}")
     expect(not errors and not report["errors"], "requests have failed")
     expect(errors or sorted(totals) == list(range(1, len(totals) + 1)), "an increment is lost or doubled")
 
 
-def main() -> None:
-    parser = arguments(__doc__)
-    parser.add_argument("--overload", action="store_true", help="no faults, but overloaded cores: no request may fail")
-    options = parser.parse_args()
-    with running(options, cuttable=not options.overload) as cluster:
-        cluster.create_bucket(BUCKET, "--linearizable")
+def arguments(add: Callable[..., object]) -> None:
+    add("checker", metavar="CHECKER", type=program, help="the simulator's program `linearizable`")
+    add("--seconds", type=positive, default=120, help="least length of the load")
+    add("--overload", action="store_true", help="no faults, but overloaded cores: no request may fail")
+
+
+def run(options: Namespace) -> None:
+    with founded(options, 3) as cluster:
+        cluster.run("bucket", "create", BUCKET, "--linearizable")
+        for endpoint in cluster.running_endpoints():
+            until(partial(connect([endpoint]).get, "any"), PATIENCE)
         (overload if options.overload else torture)(cluster, options)
-
-
-if __name__ == "__main__":
-    main()

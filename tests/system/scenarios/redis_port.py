@@ -1,47 +1,30 @@
-#!/usr/bin/env python3
-"""Checks that a killed node fails no Redis client of another node, and that a history through redis-py is linearizable.
-
-The faults are those of torture-registers. Needs `cc` and the packages `msgpack` and `redis`.
-After a violation the exit code is 1, and the logs and the history stay.
-"""
+"""A killed node fails no Redis client of another node, and a history through redis-py is linearizable under faults."""
 
 import random
 import secrets
-import sys
 import time
 from argparse import Namespace
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from pathlib import Path
 from threading import Event
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "benches"))
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "clients/python/src"))
-
-from cartwheel_client.testing import LocalCluster
-from driver.cluster import Build, Cluster
-from driver.cluster import running as running_apart
+from driver.cluster import positive, program
 from driver.processes import Failure, require
 from driver.results import note
+from redis import Redis, RedisError, ResponseError
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from torture import (
-    FORK,
-    PATIENCE,
-    Faults,
-    arguments,
-    check_history,
-    die_with_parent,
-    expect,
-    now,
-    record_calls,
-    running,
-    stop,
-    tally,
-)
 
-from redis import Redis, RedisError, ResponseError
+from background import in_processes
+from faults.schedules import inject_around_join
+from nodes import Nodes, founded
+from traffic.register_calls import record_calls, stop
+from validation.history import check_history, now, tally
+from validation.violations import expect
+
+PATIENCE = 120
 
 
 def connect(endpoint: str) -> Redis:
@@ -105,12 +88,11 @@ def record_history(endpoints: list[str]) -> list[Any]:
     return record_calls(Register, [*map(connect, endpoints * 4)], map(connect, endpoints))
 
 
-def torture(cluster: LocalCluster, options: Namespace) -> None:
-    faults = Faults(cluster)
-    with FORK.Pool(1, die_with_parent) as pool:
-        history = pool.apply_async(record_history, [cluster.endpoints])
+def torture(cluster: Nodes, options: Namespace) -> None:
+    with in_processes(1) as pool:
+        history = pool.apply_async(record_history, [cluster.running_endpoints()])
         try:
-            faults.run(options.seconds)
+            inject_around_join(cluster, options.seconds)
         except Failure as failure:
             expect(False, str(failure))
         stop.set()
@@ -129,13 +111,13 @@ def use_distinct_keys(endpoint: str, done: Event) -> list[str]:
     return results
 
 
-def kill_under_load(cluster: Cluster, node: int) -> None:
+def kill_under_load(cluster: Nodes, node: int) -> None:
     endpoints, done = cluster.endpoints(without=node).split(",") * 8, Event()
     with ThreadPoolExecutor(len(endpoints)) as threads:
         clients = [threads.submit(use_distinct_keys, endpoint, done) for endpoint in endpoints]
         try:
             time.sleep(1.5)
-            cluster.nodes[node].kill()
+            cluster.kill(node)
             time.sleep(2)
             cluster.start(node)
             require("all nodes serve", cluster.is_serving, PATIENCE)
@@ -147,16 +129,13 @@ def kill_under_load(cluster: Cluster, node: int) -> None:
     expect(set(results) == {"right"}, f"the kill of node {node} has failed a client of another node")
 
 
-def main() -> None:
-    options = arguments(__doc__).parse_args()
-    options.directory.mkdir(parents=True, exist_ok=True)
-    # `cartwheel dev` would end once each of its nodes has been killed.
-    with running_apart(Build("kills", options.program, ("listen.redis=",)), options.directory) as nodes:
-        for node in nodes.founders:
-            kill_under_load(nodes, node)
-    with running(options) as cluster:
+def arguments(add: Callable[..., object]) -> None:
+    add("checker", metavar="CHECKER", type=program, help="the simulator's program `linearizable`")
+    add("--seconds", type=positive, default=120, help="least length of the load")
+
+
+def run(options: Namespace) -> None:
+    with founded(options, 3) as cluster:
+        for node in cluster.founders:
+            kill_under_load(cluster, node)
         torture(cluster, options)
-
-
-if __name__ == "__main__":
-    main()
