@@ -4,13 +4,12 @@ import json
 import os
 import secrets
 import shutil
-import signal
 import subprocess
 import time
 from argparse import ArgumentTypeError
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -277,14 +276,10 @@ def running(build: Build, parent: Path, has_tls: bool = False) -> Iterator[Clust
 
 
 @contextmanager
-def running_dev(build: Build, parent: Path, size: int) -> Iterator[Cluster]:
-    """A new cluster of `cartwheel dev`, whose nodes share all cores and the memory. It takes only commands."""
-    with scratch(parent, build.name) as directory:
-        cluster = Cluster(build, directory, size)
-        dev = cluster.spawn("dev", "dev", "--nodes", size, "--data", directory / "dev", "--port", cluster.ports[1])
-        try:
-            require("the cluster serves", lambda: dev.check() or "Ctrl-C" in dev.log.read_text(), START_SECONDS)
-            yield cluster
-        finally:
-            dev.child.send_signal(signal.SIGINT)
-            dev.child.wait()
+def filling_machine(build: Build, parent: Path, size: int) -> Iterator[Cluster]:
+    """Like `running`, with nodes that share all cores and half of the memory, as in `cartwheel dev`."""
+    shards = min(max(len(os.sched_getaffinity(0)) // size, 1), 16)
+    build = replace(build, settings=(f"node.shards={shards}", f"memory.budget={50 // size}%", *build.settings))
+    with scratch(parent, build.name) as directory, Cluster(build, directory, size) as cluster:
+        cluster.found()
+        yield cluster

@@ -5,6 +5,7 @@ import socket
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 from .clients import Data
@@ -58,6 +59,18 @@ def serving(program: str, parent: Path, *options: object) -> Iterator[Server]:
             server = Server(process, port)
             require("Valkey serves", lambda: server.reports("loading:0"), 30)
             yield server
+
+
+@contextmanager
+def replicated(program: str, parent: Path, *options: object) -> Iterator[list[Server]]:
+    """A primary and then its two replicas, all of which sync each write."""
+    start = partial(serving, program, parent, "--appendonly", "yes", "--appendfsync", "always", *options)
+    with start() as primary, start() as one, start() as other:
+        for replica in (one, other):
+            replica.call(b"REPLICAOF", b"127.0.0.1", b"%d" % primary.port)
+            for line in ("master_link_status:up", "aof_rewrite_in_progress:0"):
+                require("the replica is in sync", partial(replica.reports, line), 60)
+        yield [primary, one, other]
 
 
 def new_replica(program: str, data: Data, parent: Path, limit: float) -> Result:

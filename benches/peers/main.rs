@@ -1,7 +1,8 @@
 //! What do Cartwheel and the stores that others run cost on this machine? The same load on each of them in turn, round
 //! after round, so that a machine that becomes slower is slower for all. `make compare` runs it.
 //!
-//! Settings come from the environment: `CARTWHEEL` is the program, `ROUNDS` and `SECONDS` say how long it takes.
+//! Settings come from the environment: `STORES` has a line for each store that `benches/compare-peers` has started, and
+//! `ROUNDS` and `SECONDS` set the length of the load.
 
 mod connection;
 mod load;
@@ -11,7 +12,7 @@ mod report;
 mod stores;
 
 use std::error::Error;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 use std::{env, fs};
@@ -33,11 +34,13 @@ const LOADS: [Load; 7] = [
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let program = env::var_os("CARTWHEEL").ok_or("CARTWHEEL is not set: run `make compare`")?;
+    let lines = env::var("STORES").map_err(|_| "STORES is not set: run `make compare`")?;
     let rounds: u32 = setting("ROUNDS", 3)?;
     let duration = Duration::from_secs(setting("SECONDS", 5)?);
-    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
-    let mut stores = start(Path::new(&program), directory.path()).await?;
+    let mut stores = Vec::new();
+    for line in lines.lines() {
+        stores.push(Store::filled(line).await?);
+    }
     let mut report = Report::default();
     for round in 0..rounds {
         for load in LOADS {
@@ -56,19 +59,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     fs::write(&picture, picture::svg(&report))?;
     println!("\nThe picture is {}", picture.display());
     Ok(())
-}
-
-/// Starts the stores that are installed, and names the others.
-async fn start(cartwheel: &Path, directory: &Path) -> Result<Vec<Store>, Box<dyn Error>> {
-    let mut running = Vec::new();
-    for plan in stores::plans(cartwheel) {
-        if plan.is_installed() {
-            running.push(plan.start(directory).await?)
-        } else {
-            println!("{} is skipped: `apt install {}` installs it", plan.name, plan.package)
-        }
-    }
-    Ok(running)
 }
 
 async fn measure(store: &mut Store, load: Load, duration: Duration) -> Result<Outcome, Box<dyn Error>> {
