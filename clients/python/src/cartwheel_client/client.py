@@ -1,3 +1,4 @@
+# Generated from async_client.py by `scripts/python generate`. Don't edit this file.
 """The blocking client."""
 
 from __future__ import annotations

@@ -1,3 +1,4 @@
+# Generated from async_data_types.py by `scripts/python generate`. Don't edit this file.
 """Sets, counters, locks and scans of the blocking client."""
 
 from __future__ import annotations
