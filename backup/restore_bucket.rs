@@ -10,8 +10,8 @@ use cartwheel::merkle::leaf_of;
 use cartwheel::message::client::{ErrorKind, RequestError};
 use cartwheel::time::WallTime;
 use cartwheel::transfer::Page;
-use cartwheel::version::{ConflictRule, Record};
-use cartwheel_client::{BucketUpdate, Client, Context, Error};
+use cartwheel::version::Record;
+use cartwheel_client::{BucketUpdate, Client, Error};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::error::BackupError;
@@ -188,11 +188,6 @@ async fn write(
     key: &[u8],
     values: Vec<ItemValue>,
 ) -> Result<(), Error> {
-    let mut context = Context::default();
-    // Such a bucket refuses a second put without a context, so all siblings replace one first value.
-    if let ([first, _, ..], ConflictRule::Refuse) = (&values[..], policy.conflict) {
-        context = first.clone().put(bucket, key).await?.context;
-    }
     for value in values {
         match policy.value_type {
             ValueType::Counter => write_total(bucket, key, &value).await?,
@@ -206,7 +201,7 @@ async fn write(
                     _ => {}
                 }
             }
-            ValueType::Bytes => drop(value.put(bucket, key).context(&context).await?),
+            ValueType::Bytes => drop(value.put(bucket, key).await?),
         }
     }
     Ok(())

@@ -271,11 +271,10 @@ impl Bucket {
         Ok(if options.strict || self.is_strict() { quorum.strict() } else { quorum })
     }
 
-    /// Whether only owners count for a quorum. A bucket that counts by zone is always strict. A bucket that refuses
-    /// conflicts is always strict too, because a fallback does not know whether a key exists.
+    /// Whether only owners count for a quorum. A bucket that counts by zone or is linearizable is always strict.
     pub fn is_strict(&self) -> bool {
         let by_zone = self.r.is_by_zone() && self.w.is_by_zone();
-        self.strict || by_zone || matches!(self.conflict, ConflictRule::Refuse | ConflictRule::Linearizable)
+        self.strict || by_zone || self.is_linearizable()
     }
 }
 

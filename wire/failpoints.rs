@@ -111,8 +111,8 @@ planted_bugs! {
     DropAliasesAtAMerge,
     /// A last-writer-wins delete is stamped like a put, ignoring the values that the delete's context covers.
     StampADeleteLikeAPut,
-    /// A blind put in a bucket that refuses conflicts checks only its coordinator's record.
-    PutBlindWithoutARead,
+    /// A conditional write checks only its coordinator's record.
+    CheckConditionWithoutARead,
     /// A replica acknowledges a hint that it has not recorded.
     AckUnstoredHint,
     /// An owner and its fallback count as two replicas for a quorum.

@@ -154,19 +154,11 @@ impl<'a> KeyCall<'a> {
             return self.put(Operation::Store(Store { value, attributes, ..Store::default() }), expiry).await;
         }
         self.options.notfound_ok = true;
-        let mut rounds = 1..ROUNDS_MAX;
-        loop {
-            let mut context = self.get(Bytes::new(), Some(Part::Head)).await?.context;
-            if failpoints::is_planted(PlantedBug::ReplaceWithoutContext) {
-                context.clear();
-            }
-            let store = Store { value: value.clone(), attributes: attributes.clone(), context, condition: None };
-            match self.put(Operation::Store(store), expiry).await {
-                // Another client has just created the key, in a bucket that refuses conflicts.
-                Err(KeyError::Request(RequestError::ContextRequired)) if rounds.next().is_some() => {}
-                outcome => return outcome,
-            }
+        let mut context = self.get(Bytes::new(), Some(Part::Head)).await?.context;
+        if failpoints::is_planted(PlantedBug::ReplaceWithoutContext) {
+            context.clear();
         }
+        self.put(Operation::Store(Store { value, attributes, context, condition: None }), expiry).await
     }
 
     /// Deletes all values of the key. A concurrent write survives.

@@ -122,8 +122,6 @@ enum Conflict {
     Siblings,
     /// Last writer wins; the other values are counted and dropped
     Lww,
-    /// Like siblings, but refuse a put without a context to an existing key
-    Refuse,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -292,7 +290,6 @@ impl From<Conflict> for ConflictRule {
         match conflict {
             Conflict::Siblings => Self::Siblings,
             Conflict::Lww => Self::Lww,
-            Conflict::Refuse => Self::Refuse,
         }
     }
 }

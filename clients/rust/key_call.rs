@@ -125,9 +125,7 @@ impl KeyCall {
 
     /// Whether a write has lost a race and written nothing, so that the operation may read again. Pauses before that.
     pub(crate) async fn starts_again(&mut self, error: &Error) -> bool {
-        // A bucket that refuses conflicts answers `ContextRequired` if another client has just created the key.
-        let has_lost =
-            matches!(error.refusal(), Some(RequestError::ConditionFailed { .. } | RequestError::ContextRequired));
+        let has_lost = matches!(error.refusal(), Some(RequestError::ConditionFailed { .. }));
         if !has_lost || error.outcome_is_unknown() || !self.time.allows(2 * self.pause) {
             return false;
         }

@@ -53,16 +53,11 @@ impl Replace {
 
     /// Sends the overwrite, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Written, Error> {
-        let mut call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
-        let attributes = boxed(self.attributes);
-        loop {
-            let Got { context, .. } = call.get(Bytes::new(), Some(Part::Head)).await?;
-            let store = Store { value: self.value.clone(), attributes: attributes.clone(), context, condition: None };
-            match call.put(Operation::Store(store), self.expiry).await {
-                Err(error) if call.starts_again(&error).await => {}
-                outcome => return Ok(outcome?.0),
-            }
-        }
+        let call = KeyCall::begin(self.target, self.key, self.options, self.timeout);
+        let Got { context, .. } = call.get(Bytes::new(), Some(Part::Head)).await?;
+        let store = Store { value: self.value, attributes: boxed(self.attributes), context, condition: None };
+        let (written, _) = call.put(Operation::Store(store), self.expiry).await?;
+        Ok(written)
     }
 }
 

@@ -2,7 +2,7 @@
 
 import { badge, card, count, duration, empty, h, size, table } from "./dom.js";
 
-const CONFLICT_RULES = { siblings: "siblings", lww: "last writer wins", refuse: "refuse" };
+const CONFLICT_RULES = { siblings: "siblings", lww: "last writer wins" };
 
 /** Every role includes reading. The node enforces this; the console only avoids offering what would be refused. */
 export function mayRead({ user, grants }, name) {
@@ -16,7 +16,7 @@ function isLinearizable({ conflict }) {
 function quorumKind(bucket) {
   if (isLinearizable(bucket)) return "majority";
   const isByZone = [bucket.r, bucket.w].every((level) => level === "local" || level === "each");
-  const isStrict = bucket.strict || isByZone || bucket.conflict === "refuse";
+  const isStrict = bucket.strict || isByZone;
   const minimums = ["pr", "pw", "dw"].filter((name) => bucket[name] > 0).map((name) => `${name} = ${bucket[name]}`);
   return [isStrict ? "strict" : "sloppy", ...minimums].join(", ");
 }

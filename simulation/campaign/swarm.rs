@@ -195,7 +195,7 @@ pub fn policies(seed: u64, nodes: u64) -> Vec<Bucket> {
     let mut dice = Dice::new(seed, "policies");
     let mut other = drawn("other", &mut dice, nodes);
     if dice.one_in(2) {
-        other.conflict = ConflictRule::Refuse;
+        other.strict = true;
     }
     let latest = Bucket { conflict: ConflictRule::Lww, ..drawn("latest", &mut dice, nodes) };
     let quick = Bucket {

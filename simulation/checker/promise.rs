@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::quorum::QuorumKind;
-use cartwheel::version::ConflictRule;
 
 use crate::history::{BucketKey, DroppedIds, History, LostFact, UnsyncedLoss};
 
@@ -65,11 +64,6 @@ impl<'a> Promise<'a> {
     pub(super) fn is_id_dropped(&self, value: &str) -> bool {
         let owners = self.dropped_ids.map_or(0, |ids| ids.owners(value, Duration::MAX));
         owners >= self.w()
-    }
-
-    /// Whether a put without a context is refused over every value that was acknowledged.
-    pub(super) fn refuses_blind_puts(&self) -> bool {
-        self.policy.conflict == ConflictRule::Refuse && self.meet() > 0
     }
 
     /// The owners that answer a read and have what was acknowledged before.

@@ -88,17 +88,6 @@ pub enum Violation {
         /// When it was shown.
         at: Duration,
     },
-    /// Where conflicts are refused, a put without a context was taken over a value.
-    BlindPutAccepted {
-        /// The key.
-        key: BucketKey,
-        /// The value that was put.
-        value: String,
-        /// The value that was there all the time.
-        over: String,
-        /// When the put was acknowledged, or its value shown.
-        at: Duration,
-    },
     /// A read shows two values where the last writer wins.
     TwoValues {
         /// The key.

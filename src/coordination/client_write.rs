@@ -53,7 +53,6 @@ pub(super) fn client_write<C>(
         context,
         value,
         siblings_max: bucket.siblings_limit(),
-        key_exists: false,
         now: wall,
         time,
         terms: (!is_plain).then(terms),

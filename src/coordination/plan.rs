@@ -31,7 +31,7 @@ pub(super) struct Plan {
 pub(super) enum Work {
     Read(Context),
     Write(Box<ClientWrite>),
-    /// A conditional write, or a put without a context in a bucket that refuses conflicts.
+    /// A conditional write.
     ReadFirst(Box<ClientWrite>),
     Forward,
 }
@@ -79,7 +79,7 @@ impl Work {
         self.kinds(quorum).map(of_kind).into_iter().fold(self.required(quorum), u8::max)
     }
 
-    /// The consistency levels of the request: r for a read, w for a write, and both for a blind put.
+    /// The consistency levels of the request: r for a read, w for a write, and both for a conditional write.
     pub(super) fn kinds(&self, quorum: &Quorum) -> [QuorumKind; 2] {
         match self {
             Self::Read(_) => [quorum.r; 2],
@@ -212,16 +212,13 @@ impl<C> Coordinator<C> {
             return open(&get.context).map(Work::Read);
         }
         let write = client_write(request, &target.bucket, (wall, time), open)?;
+        if failpoints::is_planted(PlantedBug::CheckConditionWithoutARead) {
+            return Ok(Work::Write(Box::new(write)));
+        }
         if write.condition().is_some() {
             return Ok(Work::ReadFirst(Box::new(write)));
         }
-        let refuses = target.bucket.conflict == ConflictRule::Refuse;
-        let reads_first = refuses && write.value.is_some() && write.context.is_empty();
-        let write = Box::new(write);
-        if reads_first && !failpoints::is_planted(PlantedBug::PutBlindWithoutARead) {
-            return Ok(Work::ReadFirst(write));
-        }
-        Ok(Work::Write(write))
+        Ok(Work::Write(Box::new(write)))
     }
 }
 /// The time budget for a request: the sender's `remaining` wait, minus the travel time of the reply.

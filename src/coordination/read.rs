@@ -35,7 +35,7 @@ pub(super) struct Read {
     stopwatch: Stopwatch,
     /// The read repair; `None` unless replies have differed.
     repair: Option<ReadRepair>,
-    /// The blind put that waits for the result of this read.
+    /// The write that waits for the result of this read.
     next_write: Option<Box<ClientWrite>>,
 }
 

@@ -1,12 +1,10 @@
-//! Writes that read their key first: conditional writes, adds, increments, and blind puts in a bucket with
-//! `conflict = "refuse"`. For a blind put:
+//! Writes that read their key first: conditional writes, adds and increments.
 //!
 //! ```text
-//!   read of r owners ─┬► a live value ─► the write, with `key_exists`: the local replica refuses it
-//!                     └► none ─────────► the write
+//!   read of the owners ─► the write, with the merged record in `Terms::found` ─► the local replica decides
 //! ```
 //!
-//! The local record alone does not tell whether the key exists: this node may have missed the first put. The local
+//! The local record alone does not tell whether a condition holds: this node may have missed a write. The local
 //! replica makes the final decision, since only the replica recognizes retries of accepted writes.
 //!
 //! The write is a separate operation from the read: late replies to the read or to its read repair must not count as
@@ -31,14 +29,11 @@ impl<C> Common<C> {
         self.precedes_an_update && merge.sound() >= self.quorum.write_quorum().into()
     }
 
-    /// Ends the read of a blind put, and hands its client over to the write.
+    /// Ends the read, and hands its client over to the write.
     pub(super) fn write_next(&mut self, mut write: Box<ClientWrite>, found: &Record) {
         let Some(client) = self.client.take() else {
             return;
         };
-        let request = write.request;
-        let retried = found.written_by(request).is_some() || found.dedup_ids().contains(request);
-        write.key_exists = found.visible(self.time).next().is_some() && !retried;
         if let Some(terms) = &mut write.terms {
             terms.found = found.clone();
         }

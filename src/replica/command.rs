@@ -200,8 +200,6 @@ pub struct ClientWrite {
     pub value: Option<(Bytes, Option<Box<Attributes>>)>,
     /// The most siblings that the write may leave.
     pub siblings_max: u32,
-    /// True if another owner has a live value, in which case a bucket that refuses conflicts refuses a blind put.
-    pub key_exists: bool,
     /// The verified time, by which values have expired; [`WallTime::UNKNOWN`] if the node has none.
     pub time: WallTime,
     /// The client's stamp, for last-writer-wins.

@@ -83,14 +83,10 @@ pub(super) fn apply(
     write: &ClientWrite,
     rule: ConflictRule,
     mint: impl FnOnce() -> Dot,
-) -> Result<Written, Refusal> {
-    let exists = || write.key_exists || existing.visible(write.time).next().is_some();
-    if rule == ConflictRule::Refuse && write.context.is_empty() && exists() {
-        return Err(Refusal::ContextRequired);
-    }
+) -> Result<Written, OverLimit> {
     let stamp = match rule {
         ConflictRule::Lww => stamp_of(write, existing.stamp()),
-        ConflictRule::Siblings | ConflictRule::Refuse | ConflictRule::Linearizable => Stamp::ZERO,
+        ConflictRule::Siblings | ConflictRule::Linearizable => Stamp::ZERO,
     };
     check_limits(&mut existing, write, rule)?;
     let mut record = existing;
@@ -107,42 +103,32 @@ pub(super) fn apply(
     Ok(Written { record, dot, stamp, context, dedup_ids_dropped: losses.dedup_ids })
 }
 
-/// Reason to refuse a write.
-pub(super) enum Refusal {
-    /// The bucket refuses conflicts.
-    ContextRequired,
-    /// The record would exceed its limits.
-    TooMany {
-        /// The record before the write.
-        existing: Box<Record>,
-        /// The size that the record would have after the write.
-        size: Size,
-    },
+/// The refusal of a put after which the record would exceed its limit of siblings or bytes.
+pub(super) struct OverLimit {
+    /// The record before the write.
+    existing: Box<Record>,
+    /// The size that the record would have after the write.
+    size: Size,
 }
 
-impl Refusal {
+impl OverLimit {
     /// The error for the client, with the siblings to resolve.
     pub(super) fn answer(self, write: &ClientWrite, seal: impl Fn(&Context) -> bytes::Bytes) -> RequestError {
-        match self {
-            Self::ContextRequired => RequestError::ContextRequired,
-            Self::TooMany { existing, size } => {
-                let shown = ShownSiblings::of(&existing, ANSWER_VALUES_LEN_MAX);
-                RequestError::TooManySiblings {
-                    siblings: size.siblings as u64,
-                    siblings_max: u64::from(write.siblings_max),
-                    bytes: size.bytes as u64,
-                    bytes_max: RECORD_LEN_MAX as u64,
-                    values: shown.values,
-                    context: seal(&shown.context),
-                }
-            }
+        let shown = ShownSiblings::of(&self.existing, ANSWER_VALUES_LEN_MAX);
+        RequestError::TooManySiblings {
+            siblings: self.size.siblings as u64,
+            siblings_max: u64::from(write.siblings_max),
+            bytes: self.size.bytes as u64,
+            bytes_max: RECORD_LEN_MAX as u64,
+            values: shown.values,
+            context: seal(&shown.context),
         }
     }
 }
 
 /// Checks the limits of the record after a put, including the new value. Deletes and last-writer-wins puts need no
 /// check: a delete only removes values, and last-writer-wins keeps a single value.
-fn check_limits(existing: &mut Record, write: &ClientWrite, rule: ConflictRule) -> Result<(), Refusal> {
+fn check_limits(existing: &mut Record, write: &ClientWrite, rule: ConflictRule) -> Result<(), OverLimit> {
     if rule == ConflictRule::Lww || write.value.is_none() {
         return Ok(());
     }
@@ -159,10 +145,10 @@ fn check_limits(existing: &mut Record, write: &ClientWrite, rule: ConflictRule) 
         return Ok(());
     }
     let existing = Box::new(existing.clone());
-    Err(Refusal::TooMany { existing, size })
+    Err(OverLimit { existing, size })
 }
 
-pub(super) struct Size {
+struct Size {
     siblings: usize,
     bytes: usize,
 }
@@ -330,7 +316,6 @@ mod tests {
             context,
             value: Some((Bytes::from_static(b"value"), None)),
             siblings_max: 100,
-            key_exists: false,
             now: WallTime(now),
             terms: None,
             time: WallTime::UNKNOWN,
@@ -370,7 +355,7 @@ mod tests {
         assert_eq!(beside_siblings(full.clone(), &at(3, 50, 0), dot(3)).record.siblings(), 2);
         let one_too_many = ClientWrite { siblings_max: 1, ..at(3, 50, 0) };
         let refusal = apply(full, &one_too_many, ConflictRule::Siblings, || dot(3));
-        assert!(matches!(refusal, Err(Refusal::TooMany { existing, .. }) if existing.siblings() == 1));
+        assert!(matches!(refusal, Err(OverLimit { existing, .. }) if existing.siblings() == 1));
     }
 
     fn dot(counter: u64) -> Dot {

@@ -82,12 +82,10 @@ impl Record {
                 self.versions.push(version);
                 self.keep_winner(&[]);
             }
-            ConflictRule::Siblings | ConflictRule::Refuse => {
-                match self.versions.iter_mut().find(|own| own.request == version.request) {
-                    Some(own) => own.join_attempts(&version),
-                    None => self.versions.push(version),
-                }
-            }
+            ConflictRule::Siblings => match self.versions.iter_mut().find(|own| own.request == version.request) {
+                Some(own) => own.join_attempts(&version),
+                None => self.versions.push(version),
+            },
         }
         self.sort();
     }
@@ -116,9 +114,7 @@ impl Record {
             ConflictRule::Lww | ConflictRule::Linearizable => {
                 Losses { values: self.merge_last_writers(other), dedup_ids: 0 }
             }
-            ConflictRule::Siblings | ConflictRule::Refuse => {
-                Losses { values: 0, dedup_ids: self.merge_siblings(other) }
-            }
+            ConflictRule::Siblings => Losses { values: 0, dedup_ids: self.merge_siblings(other) },
         };
         self.history.join(&other.history);
         self.sort();

@@ -12,7 +12,7 @@ BINARY_KEY = b"\x00\xff/.."
 BUCKETS = {
     "carts": {"feed": True},
     "sessions": {"conflict": "lww", "durability": "buffered", "ttl": "1h", "stamp_on_arrival": True},
-    "files": {"ordered": True, "conflict": "refuse", "quota_bytes": 10**9, "rate_limit": 5000},
+    "files": {"ordered": True, "strict": True, "quota_bytes": 10**9, "rate_limit": 5000},
     "tags": {"type": "set"},
     "hits": {"type": "counter"},
     "bookings": {"linearizable": True},

@@ -142,7 +142,7 @@ async fn a_bucket_of_each_type_is_restored_into_the_running_cluster_with_sibling
     let (cluster, repository) = (start(3, 4).await, directory());
     let (target, client) = (repository.path().to_str().unwrap(), cluster.client().await);
     let buckets = [
-        ("carts", "--conflict", "refuse", "cart"),
+        ("carts", "--conflict", "siblings", "cart"),
         ("tags", "--type", "set", "post"),
         ("views", "--type", "counter", "post"),
     ];

@@ -20,7 +20,7 @@ async fn start() -> (Cluster, Client) {
         BucketPolicy { value_type: ValueType::Set, ..named("sets") },
         BucketPolicy { value_type: ValueType::Counter, ..named("counters") },
         BucketPolicy { conflict: ConflictRule::Lww, stamp_on_arrival: true, ..named("cache") },
-        BucketPolicy { conflict: ConflictRule::Refuse, ..named("profiles") },
+        BucketPolicy { strict: true, ..named("profiles") },
     ] {
         client.create_bucket(policy).await.unwrap();
     }

@@ -85,7 +85,6 @@ impl Owners {
             context: if is_blind && !is_delete { Context::default() } else { self.record(at, number).context() },
             value: (!is_delete).then_some((value, None)),
             siblings_max: 100,
-            key_exists: false,
             now: WallTime(0),
             terms: None,
             time: WallTime::UNKNOWN,

@@ -5,10 +5,9 @@ use cartwheel::version::ConflictRule;
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
 
-use crate::cluster::{Cluster, Step, Weather, calm_run, stormy_run, weather};
+use crate::cluster::{Cluster, Step, calm_run, stormy_run, weather};
 
-fn judge(rule: ConflictRule, weather: &Weather, steps: &[Step]) -> Result<(), TestCaseError> {
-    let mut cluster = Cluster::new(rule, weather);
+fn judge(mut cluster: Cluster, steps: &[Step]) -> Result<(), TestCaseError> {
     steps.iter().for_each(|step| cluster.step(step));
     let complaints = cluster.heal_and_judge();
     let story = cluster.story.join("\n");
@@ -19,25 +18,25 @@ fn judge(rule: ConflictRule, weather: &Weather, steps: &[Step]) -> Result<(), Te
 proptest! {
     #[test]
     fn no_read_misses_an_acknowledged_or_previously_read_value(weather in weather(), steps in calm_run()) {
-        judge(ConflictRule::Siblings, &weather, &steps)?;
+        judge(Cluster::new(ConflictRule::Siblings, &weather), &steps)?;
     }
 
     #[test]
     fn no_read_misses_an_acknowledged_or_previously_read_value_despite_faults(
         weather in weather(), steps in stormy_run(),
     ) {
-        judge(ConflictRule::Siblings, &weather, &steps)?;
+        judge(Cluster::new(ConflictRule::Siblings, &weather), &steps)?;
     }
 
     #[test]
-    fn no_blind_put_overwrites_a_value_in_a_bucket_that_refuses_conflicts(
+    fn no_put_if_absent_is_accepted_over_an_acknowledged_value(
         weather in weather(), steps in stormy_run(),
     ) {
-        judge(ConflictRule::Refuse, &weather, &steps)?;
+        judge(Cluster::new(ConflictRule::Siblings, &weather).with_puts_if_absent(), &steps)?;
     }
 
     #[test]
     fn last_writer_wins_converges_to_one_value_despite_faults(weather in weather(), steps in stormy_run()) {
-        judge(ConflictRule::Lww, &weather, &steps)?;
+        judge(Cluster::new(ConflictRule::Lww, &weather), &steps)?;
     }
 }

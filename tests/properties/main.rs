@@ -3,9 +3,9 @@
 mod acceptor;
 mod admission;
 mod anti_entropy;
-mod blind_puts;
 mod claims;
 mod cluster;
+mod conditional_puts;
 mod contexts;
 mod coordination;
 mod coordinators;

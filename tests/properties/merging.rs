@@ -13,8 +13,8 @@ fn merged(left: &Record, right: &Record, rule: ConflictRule) -> Record {
 }
 
 fn rule() -> impl Strategy<Value = ConflictRule> {
-    use ConflictRule::{Lww, Refuse, Siblings};
-    prop::sample::select(&[Siblings, Lww, Refuse][..])
+    use ConflictRule::{Lww, Siblings};
+    prop::sample::select(&[Siblings, Lww][..])
 }
 
 proptest! {

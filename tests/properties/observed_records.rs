@@ -44,7 +44,6 @@ impl World {
                 context: Context::default(),
                 value: Some((Bytes::from_static(value.as_bytes()), None)),
                 siblings_max: 100,
-                key_exists: false,
                 now: WallTime(0),
                 terms: None,
                 time: WallTime::UNKNOWN,

@@ -32,7 +32,6 @@ fn put_with(world: &mut World, request: u128, context: Context) -> Context {
         context,
         value: Some((Bytes::from_static(b"milk"), None)),
         siblings_max: 100,
-        key_exists: false,
         now: WallTime(0),
         terms: None,
         time: WallTime::UNKNOWN,

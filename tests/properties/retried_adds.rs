@@ -18,7 +18,6 @@ fn add(repeated: bool) -> Action {
         context: Context::default(),
         value: Some((Bytes::new(), None)),
         siblings_max: 100,
-        key_exists: false,
         now: WallTime(1),
         terms: Some(Box::new(terms)),
         time: WallTime::UNKNOWN,

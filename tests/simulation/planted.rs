@@ -33,7 +33,7 @@ macro_rules! kinds_of_violations {
 }
 
 kinds_of_violations! {
-    Lost Resurrected Expired Undone Invented Missed Reappeared FalseSibling DuplicateSibling BlindPutAccepted TwoValues StaleRead WrongStamp
+    Lost Resurrected Expired Undone Invented Missed Reappeared FalseSibling DuplicateSibling TwoValues StaleRead WrongStamp
     Unavailable StampBehind StampAhead NotListed WronglyListed ListedTwice ListedOutOfOrder PageTooLong
     IncompleteElsewhere PagePastDeadline DotReused PastDeadline QuorumNotMet NotLinearizable
 }

@@ -162,8 +162,6 @@ pub enum ConflictRule {
     Siblings,
     /// Last writer wins: the value with the greatest (stamp, dot) is kept, and the discarded values are counted.
     Lww,
-    /// Like `Siblings`, but a put without a context on an existing key is refused.
-    Refuse,
     /// A majority of the owners agrees on each write, so a key has one value, and conditions are exact.
     Linearizable,
 }

@@ -278,11 +278,13 @@ def test_update_merges_a_large_record_before_it_changes_it(connect: Connect, fak
 
 
 def test_update_reads_again_if_the_key_was_created_meanwhile(connect: Connect, fake: Fake) -> None:
-    node = fake(found(context=b""), refuse("Conflict", "ContextRequired"), found(b"a"), stored)
+    node = fake(
+        found(context=b""), refuse("Conflict", "ConditionFailed", True), found(b"a"), stored
+    )
     updated = (
         connect(node.endpoint)
         .bucket("b")
-        .update("k", lambda v: (v or b"") + b"!", resolve=b"".join)
+        .update("k", lambda v: (v or b"") + b"!", resolve=b"".join, conditional=True)
     )
     assert updated.value == b"a!"
 

@@ -100,13 +100,7 @@ fn linearizable() -> Bucket {
 }
 
 fn locks() -> Bucket {
-    Bucket {
-        name: "locks".to_owned(),
-        r: QuorumKind::Local,
-        w: QuorumKind::Each,
-        conflict: ConflictRule::Refuse,
-        ..default()
-    }
+    Bucket { name: "locks".to_owned(), r: QuorumKind::Local, w: QuorumKind::Each, ..default() }
 }
 
 #[cfg(test)]

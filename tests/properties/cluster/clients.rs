@@ -55,7 +55,7 @@ pub struct Clients {
     /// What some client was told is stored: acknowledged, or shown by a read.
     told: BTreeSet<Value>,
     retried: BTreeSet<Value>,
-    /// For each blind put that a value refuses, what was told to be stored before its first attempt.
+    /// For each put with `if_absent`, what was told to be stored before its first attempt.
     there_before: BTreeMap<Value, BTreeSet<Value>>,
     pub complaints: Vec<String>,
 }
@@ -79,12 +79,12 @@ impl Clients {
     }
 
     /// A put begins that must not be taken while one of the values is there that clients know of.
-    pub fn puts_blind(&mut self, value: Value) {
+    pub fn puts_if_absent(&mut self, value: Value) {
         let told = self.told.clone();
         self.there_before.entry(value).or_insert(told);
     }
 
-    /// What was there all the time while a blind put was taken.
+    /// What was there all the time while a conditional put was taken.
     fn taken_over(&self, put: Value) -> Option<Value> {
         let mut there = self.there_before.get(&put)?.iter();
         let replaced = |value: &Value| {
@@ -94,7 +94,8 @@ impl Clients {
                 Wanted::Get { .. } => false,
             })
         };
-        there.find(|value| !replaced(value)).copied()
+        // A retry may find the value of its own first attempt.
+        there.find(|stored| **stored != put && !replaced(stored)).copied()
     }
 
     /// What a read that begins now has to show, or what replaced it.
@@ -118,7 +119,7 @@ impl Clients {
             Wanted::Put { value, mut seen } => {
                 let done: PutDone = decode(Put::KIND, body).expect("a put's answer");
                 if let Some(over) = self.taken_over(value) {
-                    let taken = format!("blind put {value} was taken over {over}");
+                    let taken = format!("conditional put {value} was taken over {over}");
                     self.complaints.push(taken);
                 }
                 seen.context = done.context;

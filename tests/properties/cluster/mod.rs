@@ -15,7 +15,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{ClientRequest, CoordinatorOptions, KeyRequest};
 use cartwheel::layout::{Layout, LayoutMember};
-use cartwheel::message::client::{Delete, Get, Operation, Put, QuorumOptions, RequestError};
+use cartwheel::message::client::{Condition, Delete, Get, Operation, Put, QuorumOptions, RequestError, Store};
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::{Family, ReplicaStore, StoreOperation};
@@ -71,6 +71,8 @@ pub struct Cluster {
     /// Which node each call's connection is to.
     vias: Vec<usize>,
     values: Value,
+    /// The condition of each put without a context.
+    blind_condition: Option<Condition>,
     /// What happened, for a run that went wrong.
     pub story: Vec<String>,
 }
@@ -108,6 +110,7 @@ impl Cluster {
             stuck,
             nodes,
             flying: Vec::new(),
+            blind_condition: None,
             clients: Clients::default(),
             vias: Vec::new(),
             values: 0,
@@ -254,11 +257,24 @@ impl Cluster {
         target(&self.around.ring).bucket.conflict
     }
 
+    /// Gives each later put without a context the condition `Absent`.
+    pub fn with_puts_if_absent(mut self) -> Self {
+        self.blind_condition = Some(Condition::Absent);
+        self
+    }
+
     fn put(&mut self, via: usize, value: Value, seen: Seen) {
+        let condition = if seen.context.is_empty() { self.blind_condition.clone() } else { None };
+        if condition.is_some() {
+            self.clients.puts_if_absent(value);
+            // An owner forwards a conditional put to the first owner.
+            self.clients.may_be_repeated(value);
+        }
+        let store = Store { value: bytes_of(value), attributes: None, context: seen.context.clone(), condition };
         let key_request = KeyRequest::Put(Put {
             bucket: "default".to_owned(),
             key: Bytes::from_static(KEY),
-            operation: Operation::store(bytes_of(value), seen.context.clone()),
+            operation: Operation::Store(store),
             request: RequestId::new(value as u128),
             options: QuorumOptions::default(),
             issued: None,
@@ -266,9 +282,6 @@ impl Cluster {
         });
         if !target(&self.around.ring).owners().contains(&self.nodes[via].id) {
             self.clients.may_be_repeated(value);
-        }
-        if self.rule() == ConflictRule::Refuse && seen.context.is_empty() {
-            self.clients.puts_blind(value);
         }
         self.ask(via, key_request, Wanted::Put { value, seen });
     }

@@ -87,7 +87,7 @@ impl Replica {
             ConflictRule::Lww | ConflictRule::Linearizable => {
                 Stamp::next(WallTime(tick), context.stamp.max(self.record.stamp()))
             }
-            ConflictRule::Siblings | ConflictRule::Refuse => Stamp::ZERO,
+            ConflictRule::Siblings => Stamp::ZERO,
         }
     }
 }

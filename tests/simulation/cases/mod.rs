@@ -1,8 +1,8 @@
 //! Cases that a campaign would meet too seldom, as runs of any seed.
 
 pub mod addresses;
-pub mod blind_puts;
 pub mod bulk_transfers;
+pub mod conditional_puts;
 pub mod corruption;
 pub mod credits;
 pub mod data_types;

@@ -153,7 +153,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::AckUnstoredHint, In(cases::hints::partitioned_owner)),
     (PlantedBug::LoseHintsAtRestart, In(cases::hints::killed_coordinators)),
     (PlantedBug::NeverMarkPeerUp, In(cases::hints::partitioned_owner)),
-    (PlantedBug::PutBlindWithoutARead, In(cases::blind_puts::simulation)),
+    (PlantedBug::CheckConditionWithoutARead, In(cases::conditional_puts::simulation)),
     (PlantedBug::AckRetryWithoutQuorum, In(cases::retry_quorum::simulation)),
     (PlantedBug::RepeatLastKeyOfPage, In(cases::listings::with_two_buckets)),
     (PlantedBug::DropSupersededDots, In(cases::deletes::simulation)),

@@ -157,8 +157,8 @@ fn a_listing_of_one_bucket_shows_no_key_of_another() {
 }
 
 #[test]
-fn a_blind_put_through_a_stale_owner_is_refused_if_the_bucket_refuses_conflicts() {
-    cases::blind_puts::simulation(1).run().assert_clean();
+fn a_put_if_absent_through_a_stale_owner_is_refused() {
+    cases::conditional_puts::simulation(1).run().assert_clean();
 }
 
 #[test]

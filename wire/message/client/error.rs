@@ -96,7 +96,7 @@ pub enum RequestError {
     /// The cursor is not from a listing of this bucket.
     #[error("invalid cursor: {0}")]
     BadCursor(#[from] CursorError),
-    /// A delete, or a put to an existing key of a bucket that refuses conflicts, came without a context. The delete of
+    /// A delete, or a write with the condition `Unchanged`, came without a context. The delete of
     /// a counter needs the context of a get.
     #[error("a context is required: read the key first")]
     ContextRequired,

@@ -139,7 +139,7 @@ class BucketOptions(TypedDict, total=False):
     """The policy of a new bucket, with the names and defaults of `cartwheel bucket create`."""
 
     type: Literal["bytes", "set", "counter"]
-    conflict: Literal["siblings", "lww", "refuse"]
+    conflict: Literal["siblings", "lww"]
     linearizable: bool
     """A majority of a key's owners agrees on each write: for exact conditions, and locks."""
     durability: Literal["synced", "buffered"]

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 from typing import Generic, TypeVar, cast
 
-from ..errors import ConditionFailed, Conflict, ContextRequired, RecordTooLarge, TooManySiblings
+from ..errors import ConditionFailed, Conflict, RecordTooLarge, TooManySiblings
 from ..options import ReadWriteOptions, Ttl, UpdateOptions
 from ..values import Deleted, Key, PutItem, Updated, Written
 from . import refusals
@@ -48,15 +48,10 @@ class _Rounds:
 
 def replace(bucket: Operations[T], item: PutItem[T], options: Options) -> Steps[Written]:
     levels = quorums({"notfound_ok": True, **options}, UpdateOptions.__optional_keys__)
-    key, own, rounds = key_bytes(item.key), terms(options), _Rounds(bucket.deadline(options))
-    while True:
-        _, context, *_ = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
-        try:
-            item = dataclasses.replace(item, context=context)
-            return (yield from bucket.write(item, levels, own, rounds.deadline))
-        except ContextRequired as error:
-            # Another client has created the key since the read.
-            yield from rounds.start_over(error)
+    key, own, deadline = key_bytes(item.key), terms(options), bucket.deadline(options)
+    _, context, *_ = yield from bucket.fetch(key, levels, deadline, "Head")
+    item = dataclasses.replace(item, context=context)
+    return (yield from bucket.write(item, levels, own, deadline))
 
 
 def delete(
@@ -129,7 +124,7 @@ class Update(Generic[T]):
             except TooManySiblings as error:
                 yield from self._rounds.start_over(error)
                 got = _carried(error)
-            except (ContextRequired, ConditionFailed) as error:
+            except ConditionFailed as error:
                 # Another client has written the key since the read.
                 yield from self._rounds.start_over(error)
                 got = yield from self._read()
