@@ -225,7 +225,7 @@ impl Cluster {
                     self.nodes[at].store.submit(submission);
                     continue;
                 }
-                Effect::Load { .. } | Effect::Accepted { .. } | Effect::Lost(_) => continue,
+                Effect::Load { .. } | Effect::Lost(_) => continue,
                 Effect::Reply { requester, operation, reply } => (requester, operation, reply),
             };
             match (requester, reply) {

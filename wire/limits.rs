@@ -310,12 +310,6 @@ pub const PASSWORD_LEN_MIN: usize = 8;
 /// The longest password in bytes: a `Hello` and an HTTP header must have room for it.
 pub const PASSWORD_LEN_MAX: usize = 1024;
 
-/// The most bytes of records queued for one observing extension. The extension itself limits the number of records.
-pub const OBSERVED_BYTES_MAX: usize = 32 * 1024 * 1024;
-
-/// The most notices in one batch for an observer of an extension.
-pub const OBSERVED_AT_ONCE_MAX: usize = 256;
-
 /// The most data requests that one extension may have in flight on its node: reads, writes and pages of listings. The
 /// limit is low because clients have priority.
 pub const EXTENSION_REQUESTS_MAX: usize = 64;

@@ -18,7 +18,6 @@ use tokio::sync::oneshot;
 use super::consumer::{Consumed, Consumer};
 use super::handle::{Environment, NodeHandle};
 use super::mailbox_proxy::{MailboxProxy, Request};
-use super::observer::{Observed, Observer, ObserverFeed};
 use super::runtime_state::RuntimeState;
 use super::state::{Inspect, Inspection, Show, show};
 use super::supervisor::ExtensionSupervisor;
@@ -61,7 +60,7 @@ impl Extension {
             asked: Vec::new(),
             consumes: None,
             needs: Vec::new(),
-            parts: Parts { routes: Vec::new(), observes: None, show: None },
+            parts: Parts { routes: Vec::new(), show: None },
         }
     }
 
@@ -85,19 +84,15 @@ pub struct ExtensionBuilder<A: Actor, S> {
 /// The parts that depend only on the actor's type.
 struct Parts<A: Actor> {
     routes: Vec<fn(&mut Router, MailboxProxy<A>)>,
-    observes: Option<(usize, Pump<A>)>,
     show: Option<Show<A>>,
 }
-
-/// Sends observed records to the actor.
-type Pump<A> = fn(Observer, MailboxProxy<A>) -> LocalBoxFuture<'static, Infallible>;
 
 type BucketOf<S> = fn(&S) -> String;
 type Consume<A> = fn(NodeHandle, String, MailboxProxy<A>) -> LocalBoxFuture<'static, Infallible>;
 
 impl<A: Actor> Clone for Parts<A> {
     fn clone(&self) -> Self {
-        Self { routes: self.routes.clone(), observes: self.observes, show: self.show }
+        Self { routes: self.routes.clone(), show: self.show }
     }
 }
 
@@ -142,17 +137,6 @@ where
         self
     }
 
-    /// Sends the actor each record that this node's replicas accept. At most `records_max` records are queued; further
-    /// records are dropped, and the actor is told how many.
-    pub fn observes(mut self, records_max: usize) -> Self
-    where
-        A: Handler<Observed>,
-    {
-        let pump = |observer: Observer, mailbox| observer.pump(mailbox).boxed_local();
-        self.parts.observes = Some((records_max, pump));
-        self
-    }
-
     /// Includes the actor's state in the status of the node.
     pub fn shows_state(mut self) -> Self
     where
@@ -172,10 +156,8 @@ where
         let prepare = move |state: Arc<RuntimeState>, settings: toml::Table| {
             let settings: S = settings_of_extension(settings).map_err(Box::new)?;
             let make = Arc::clone(&make);
-            let observes = parts.observes;
             Ok(Box::new(Start {
                 state,
-                feed: observes.map(|(records_max, _)| ObserverFeed::new(records_max)),
                 consumes: consumes.map(|(bucket, consume)| (bucket(&settings), consume)),
                 make: Box::new(move |node| make(node, settings.clone())),
                 parts: parts.clone(),
@@ -198,9 +180,6 @@ pub(super) trait Prepared {
     /// Registers a handler for each message of the extension.
     fn routes(&self, shards: &Arc<dyn Shards>, router: &mut Router);
 
-    /// The feed of accepted records, if the extension observes records.
-    fn feed(&self) -> Option<Arc<ObserverFeed>>;
-
     /// Reads the state of the actor for the status of the node.
     fn inspection(&self, shards: &Arc<dyn Shards>) -> Inspection;
 
@@ -213,7 +192,6 @@ struct Start<A: Actor> {
     make: Box<dyn Fn(NodeHandle) -> A + Send>,
     parts: Parts<A>,
     consumes: Option<(String, Consume<A>)>,
-    feed: Option<Arc<ObserverFeed>>,
     mailbox: Mailbox<A>,
 }
 
@@ -237,10 +215,6 @@ where
         }
     }
 
-    fn feed(&self) -> Option<Arc<ObserverFeed>> {
-        self.feed.clone()
-    }
-
     fn inspection(&self, shards: &Arc<dyn Shards>) -> Inspection {
         Inspection::new(self.proxy(shards), self.parts.show)
     }
@@ -251,13 +225,13 @@ where
         let failpoint = environment.supervision.failpoint(self.state.name);
         let supervision = Arc::clone(&environment.supervision);
         let restarts = RestartBudget::new(environment.rule);
-        let observer = self.feed.map(Observer::new);
-        let (make, observed) = (self.make, observer.zip(self.parts.observes));
-        let (mailbox, here) = (self.mailbox, proxy.clone());
-        let consumes = self.consumes;
+        let Self { make, mailbox, consumes, .. } = *self;
+        let here = proxy.clone();
         proxy.run(move || {
-            let consumer = consumes
-                .map_or(pending().boxed_local(), |(bucket, consume)| consume(node.clone(), bucket, here.clone()));
+            let consumer = match consumes {
+                Some((bucket, consume)) => consume(node.clone(), bucket, here.clone()),
+                None => pending().boxed_local(),
+            };
             let supervisor = ExtensionSupervisor {
                 state: Arc::clone(&here.state),
                 clock: Arc::clone(&node.clock),
@@ -266,12 +240,7 @@ where
                 failpoint,
                 supervision,
             };
-            let pump = match observed {
-                Some((observer, (_, pump))) => pump(observer, here),
-                None => pending().boxed_local(),
-            };
-            let pumps = futures::future::select(pump, consumer).map(|ended| ended.factor_first().0).boxed_local();
-            supervisor.run(mailbox.into_context(), pumps, started)
+            supervisor.run(mailbox.into_context(), consumer, started)
         });
         made
     }

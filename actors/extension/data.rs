@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::extension::Accepted;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
     BucketCreate, Deleted, Got, List, Listed, Operation, PutDone, RequestError, Scan, Scanned, Watch, Watched,
 };
-use cartwheel::version::RecordError;
 use futures::{StreamExt, TryStreamExt};
 
 use crate::server::{Caller, Gateway, KeyCall};
@@ -116,13 +114,6 @@ impl Data {
             gateway.ask(&caller, &message, timeout_ms).await
         });
         reply.await.map_err(|_| RequestError::Restarted { node: self.gateway.node() })?
-    }
-
-    /// Returns a context that covers exactly the values of an accepted record. A put with this context replaces these
-    /// values, and a delete removes them. Newer values are not affected.
-    pub fn context_of(&self, accepted: &Accepted) -> Result<Bytes, RecordError> {
-        let context = accepted.record()?.context();
-        Ok(context.seal(self.gateway.secret(), accepted.bucket(), &accepted.key()))
     }
 }
 

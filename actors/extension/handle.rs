@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use cartwheel::bucket::Bucket;
-use cartwheel::key::BucketId;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::ReplicaStore;
@@ -46,11 +44,6 @@ impl NodeHandle {
     /// The extension's own data on this node: its column family.
     pub fn store(&self) -> &ExtensionStore {
         &self.store
-    }
-
-    /// Looks up the policy of a bucket by the bucket id that records carry.
-    pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
-        self.ring.current().bucket_of(id).cloned()
     }
 
     /// The node's clock, which a simulation replaces.

@@ -4,7 +4,6 @@
 //!   Extension::new(name, factory)          names, kinds, settings: checked before anything starts
 //!       .answers::<Message>(reach)    ──►  router: MessagePack only from other nodes
 //!       .consumes(bucket)             ──►  this node's shares of a bucket's change feed
-//!       .observes(bound)              ──►  a feed of the records that this node's replicas accept
 //!       .shows_state()               ──►  a line in the status of the node
 //!       .build()                      ──►  NodeOptions::extensions
 //!
@@ -20,7 +19,6 @@ mod consumer;
 mod data;
 mod handle;
 mod mailbox_proxy;
-mod observer;
 mod registered;
 mod runtime_state;
 mod state;
@@ -28,14 +26,12 @@ mod store;
 mod supervisor;
 
 pub use builder::{Extension, ExtensionBuilder, NoSettings};
-pub use cartwheel::extension::{Accepted, Notice, Reach};
+pub use cartwheel::extension::Reach;
 pub use consumer::{Consumed, SHARES};
 pub use data::Data;
 pub(crate) use handle::Environment;
 pub use handle::NodeHandle;
 pub use mailbox_proxy::Request;
-pub use observer::Observed;
-pub(crate) use observer::Observers;
 pub(crate) use registered::Registered;
 pub use registered::{ExtensionError, check};
 pub(crate) use state::Inspection;

@@ -10,7 +10,6 @@ use tokio::sync::Semaphore;
 
 use super::builder::{Extension, Prepared};
 use super::handle::{Environment, NodeHandle};
-use super::observer::Observers;
 use super::runtime_state::RuntimeState;
 use super::state::Inspection;
 use super::store::ExtensionStore;
@@ -43,11 +42,6 @@ impl Registered {
     /// The allowed senders of each message.
     pub fn kinds(&self) -> Arc<Kinds> {
         Arc::clone(&self.kinds)
-    }
-
-    /// The observers of accepted records.
-    pub fn observers(&self) -> Observers {
-        Observers::new(self.extensions.iter().filter_map(|known| known.feed()))
     }
 
     /// Adds the handlers of the extensions.

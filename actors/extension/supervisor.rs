@@ -54,12 +54,12 @@ impl<A> ExtensionSupervisor<A>
 where
     A: Actor<Context = Context<A>> + Supervised,
 {
-    /// Runs the actor until its restart budget is spent. `pump` sends observed records and is polled
+    /// Runs the actor until its restart budget is spent. `consumer` sends the events of a change feed, and is polled
     /// only while the actor runs; `started` is dropped when the factory has returned or panicked.
     pub(super) async fn run(
         mut self,
         context: Context<A>,
-        mut pump: LocalBoxFuture<'static, Infallible>,
+        mut consumer: LocalBoxFuture<'static, Infallible>,
         started: oneshot::Sender<Infallible>,
     ) {
         let _marker = EndMarker(Arc::clone(&self.state));
@@ -73,7 +73,7 @@ where
                 tokio::select! {
                     biased;
                     exit = poll_fn(|task| self.poll(&mut actor, task)) => exit,
-                    never = &mut pump => match never {},
+                    never = &mut consumer => match never {},
                 }
             };
             let exit = tasks.run_until(incarnation).await;
@@ -83,8 +83,8 @@ where
                 break;
             }
         }
-        // Drop the pump first: ending the actor may take arbitrarily long.
-        drop(pump);
+        // Drop the consumer first: ending the actor may take arbitrarily long.
+        drop(consumer);
         self.end(actor);
     }
 

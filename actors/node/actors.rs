@@ -148,7 +148,6 @@ impl NodeParts {
             cluster_clock: self.services.cluster_clock.clone(),
             log: Arc::clone(&self.background.log),
             coordinator: mailboxes.coordinator.address(),
-            observers: self.observers.clone(),
             store_failed: Arc::clone(&self.options.fatal),
         }
     }

@@ -26,7 +26,7 @@ use crate::cluster::{
     ClusterClock, ForceRemoved, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor,
     StoreRefusal, first_gossip, first_ring,
 };
-use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Observers, Registered};
+use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Registered};
 use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::feed::Tails;
 use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
@@ -81,7 +81,6 @@ pub struct NodeParts {
     pub peers: Peers,
     pub background: Arc<NodeContext>,
     pub buckets: LayoutSource,
-    pub observers: Observers,
     pub services: Arc<Services>,
     pub tails: Arc<Tails>,
 }
@@ -153,7 +152,6 @@ impl NodeParts {
             peer_states,
             peers,
             background,
-            observers: extensions.observers(),
             services: Arc::new(services),
             options,
         })

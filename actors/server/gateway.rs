@@ -185,7 +185,7 @@ impl Gateway {
         Arc::clone(&self.credits).try_acquire_owned().map_err(|_| RequestError::overloaded())
     }
 
-    pub(crate) fn secret(&self) -> &ContextSecret {
+    fn secret(&self) -> &ContextSecret {
         &self.services.secret
     }
 

@@ -9,7 +9,6 @@ use std::sync::{Arc, Weak};
 
 use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Supervised, WrapFuture};
 use cartwheel::entropy::Entropy;
-use cartwheel::extension::Accepted;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::LogWriter;
 use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
@@ -34,7 +33,6 @@ use super::large_records::LargeRecordMap;
 use super::replica_replies::ReplicaReplies;
 use super::stats::ShardStats;
 use crate::cluster::ClusterClock;
-use crate::extension::Observers;
 use crate::failpoints::{Step, step};
 use crate::frames::Outbox;
 use crate::runtime::{Completions, NodeLog, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
@@ -77,8 +75,6 @@ pub struct ReplicaParts {
     pub cluster_clock: ClusterClock,
     pub log: Arc<NodeLog>,
     pub coordinator: Addr<CoordinatorActor>,
-    /// The observers of accepted records.
-    pub(crate) observers: Observers,
     /// Called when the store has failed permanently.
     pub store_failed: Arc<dyn Fn(&str) + Send + Sync>,
 }
@@ -103,7 +99,6 @@ impl ReplicaActor {
         let mut entropy = parts.runtime.entropy.fork();
         let partition_bits = parts.ring.read().layout().partition_bits();
         let startup = ReplicaStartup {
-            is_restart: false,
             drained: None,
             loading: None,
             leaves: LeafLoad::new(partition_bits, parts.shard, parts.shards),
@@ -216,9 +211,6 @@ impl ReplicaActor {
             Err(error) => return (self.parts.store_failed)(&error),
         }
         if let Some(startup) = self.startup.take() {
-            if startup.is_restart {
-                self.parts.observers.replica_restarted();
-            }
             self.execute(startup.waiting);
         }
     }
@@ -276,25 +268,21 @@ impl ReplicaActor {
             self.parts.large_records.publish(partition, buckets);
         }
         let mut replies = ReplicaReplies::default();
-        let (shard, mut accepted) = (self.parts.shard, Vec::new());
         let (mut lost, mut loads) = (Vec::new(), Vec::new());
         for effect in self.effects.drain(..) {
             step(Step::ReplicaEffects);
             match effect {
                 Effect::Submit(submission) => self.parts.runtime.store.submit(submission),
                 Effect::Load { ticket, key } => loads.push((ticket, key.as_bytes().clone())),
-                Effect::Accepted { key, record } => accepted.push(Accepted { shard, stored: key, encoded: record }),
                 Effect::Lost(key) => lost.push(key),
                 Effect::Reply { requester, operation, reply } => replies.push(requester, operation, reply),
             }
         }
         if !loads.is_empty() {
             let store = &self.parts.runtime.store;
-            store.load_each(shard, Family::Objects, loads);
+            store.load_each(self.parts.shard, Family::Objects, loads);
         }
         step(Step::ReplicaEffects);
-        // Feed the observers before replying, so that every acknowledged write is already queued for the observers.
-        self.parts.observers.offer(&accepted);
         // Report lost records before a reply can start a repair, so that writes in flight no longer count them.
         if !lost.is_empty() {
             post(&self.parts.coordinator, RecordsLost(lost));
@@ -333,9 +321,7 @@ impl ReplicaActor {
 }
 
 fn machine(parts: &ReplicaParts, entropy: &mut dyn Entropy) -> Replica<Requester> {
-    let secret = parts.secret.clone();
-    let machine = Replica::new(parts.shard, secret, parts.cache_bytes, entropy);
-    if parts.observers.is_empty() { machine } else { machine.observed() }
+    Replica::new(parts.shard, parts.secret.clone(), parts.cache_bytes, entropy)
 }
 
 impl Actor for ReplicaActor {
@@ -372,7 +358,6 @@ impl Supervised for ReplicaActor {
         let ticket = self.machine.ticket();
         if let Some(startup) = &mut self.startup {
             startup.drained = Some(ticket);
-            startup.is_restart = true;
         }
         post(&self.parts.coordinator, ReplicaRestarted);
     }
@@ -429,7 +414,6 @@ impl Handler<Flush> for ReplicaActor {
 }
 /// The start of a replica: commands wait until earlier batches are written and the Merkle trees are loaded.
 pub struct ReplicaStartup {
-    pub is_restart: bool,
     /// The barrier batch, queued after all batches from before the restart; `None` once the barrier is written.
     pub drained: Option<Ticket>,
     pub leaves: LeafLoad,

@@ -283,8 +283,6 @@ pub enum Effect<A> {
         ticket: Ticket,
         key: StoredKey,
     },
-    /// A record is as durable as its bucket requires. This effect is emitted only if the replica has observers.
-    Accepted { key: StoredKey, record: Bytes },
     /// A record was found corrupt, and writes in flight may have counted the record towards their quorum. Tell this
     /// shard's coordinator before passing on any replies.
     Lost(StoredKey),

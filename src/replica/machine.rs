@@ -105,13 +105,6 @@ impl<A: Clone> Replica<A> {
         self.pipeline.trees.buckets(slice)
     }
 
-    /// Makes the replica report each committed record to observers.
-    #[must_use]
-    pub fn observed(mut self) -> Self {
-        self.pipeline.observe();
-        self
-    }
-
     /// Sets the wall clock and the hint quota for the next burst. Without a quota, hints are unlimited.
     pub fn update_hints(&mut self, now: WallTime, quota: &Arc<HintQuota>) {
         self.pipeline.update_hints(now, quota);

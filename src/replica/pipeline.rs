@@ -1,7 +1,7 @@
 //! Write pipeline: the only code that puts records into write batches.
 //!
 //! ```text
-//!   store ─► overlay, cache, open batch ─► submitted batches ─► committed: observers, replies
+//!   store ─► overlay, cache, open batch ─► submitted batches ─► committed: replies
 //! ```
 //!
 //! [`Pipeline::store`] adds everything that must be written atomically with a record.
@@ -57,8 +57,6 @@ pub(super) struct Pipeline<A> {
     /// The bytes of the records in `batches`.
     unwritten_bytes: usize,
     next_ticket: u64,
-    /// True if committed records are reported to observers.
-    observed: bool,
     /// Set only by a planted bug.
     late_entry: Option<(StoredKey, Option<Bytes>)>,
 }
@@ -98,14 +96,8 @@ impl<A: Clone> Pipeline<A> {
             unwritten_bytes: 0,
             // Start at a random ticket: batches from before a restart may still complete under their old tickets.
             next_ticket: entropy.next_u64() >> TICKET_HEADROOM_BITS,
-            observed: false,
             late_entry: None,
         }
-    }
-
-    /// Makes the pipeline report each committed record to observers.
-    pub(super) fn observe(&mut self) {
-        self.observed = true;
     }
 
     /// Sets the time and the quota for new hints.
@@ -207,9 +199,7 @@ impl<A: Clone> Pipeline<A> {
         if let Some(Change { replaced, expiry, record }) = change {
             self.index(key, expiry, Some(&record));
             self.trees.replace(key, replaced, RecordHeader::of(&record));
-            let is_news = !matches!(command.action, Action::Purge(_) | Action::Rewrite);
-            let observed = self.observed && is_news && command.stands_in_for.is_none();
-            self.queue(key, record, ticket, observed);
+            self.queue(key, record, ticket);
         }
         if let Some(owner) = command.stands_in_for {
             self.add_hint(owner, key);
@@ -311,7 +301,7 @@ impl<A: Clone> Pipeline<A> {
     }
 
     /// Puts the record into the open batch, replacing an older record of its key: a hot key takes one entry per batch.
-    fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket, observed: bool) {
+    fn queue(&mut self, key: &StoredKey, record: Bytes, ticket: Ticket) {
         let older = self.overlay.insert(key.clone(), Some(record.clone()), ticket);
         // Insert into the overlay now, while the preceding read still has the entry in the CPU cache.
         if failpoints::is_planted(PlantedBug::IgnoreQueuedWrites) {
@@ -324,9 +314,6 @@ impl<A: Clone> Pipeline<A> {
         };
         let replaces = older == Some(ticket);
         let committing = self.batches.entry(ticket).or_default();
-        if observed {
-            committing.observe(key, &record, replaces);
-        }
         let (added, stored) = (record.len(), key.as_bytes().clone());
         let replaced = if replaces {
             batch.replace(Family::Objects, stored, record)
@@ -432,8 +419,6 @@ impl<A: Clone> Pipeline<A> {
             !self.batches.is_empty() || (self.unwritten_bytes, self.overlay.len()) == (0, 0),
             "records are queued without a batch"
         );
-        let observed = batch.observed.into_iter();
-        effects.extend(observed.map(|(key, record)| Effect::Accepted { key, record }));
         let replies = batch.replies.into_iter();
         effects.extend(replies.map(|(requester, operation, reply)| Effect::Reply { requester, operation, reply }));
         batch.keys
@@ -458,7 +443,7 @@ fn acknowledges_early(durability: Durability) -> bool {
     failpoints::is_planted(PlantedBug::AcknowledgeBeforeWrite)
         || failpoints::is_planted(PlantedBug::AckQueuedBufferedWrite) && durability != Durability::Synced
 }
-/// Replies and notices that are due when a batch is committed.
+/// Replies that are due when a batch is committed.
 #[derive(Debug)]
 pub(super) struct Committing<A> {
     pub(super) keys: Vec<StoredKey>,
@@ -466,31 +451,10 @@ pub(super) struct Committing<A> {
     pub(super) is_synced: bool,
     pub(super) bytes: usize,
     pub(super) replies: Vec<(A, OperationId, ReplicaReply)>,
-    /// Records for observers. The overlay can't provide these records, because the overlay drops a record when its key
-    /// is written again.
-    pub(super) observed: Vec<(StoredKey, Bytes)>,
 }
 
 impl<A> Default for Committing<A> {
     fn default() -> Self {
-        Self {
-            keys: Vec::new(),
-            clocks: ClockChange::default(),
-            is_synced: false,
-            bytes: 0,
-            replies: Vec::new(),
-            observed: Vec::new(),
-        }
-    }
-}
-
-impl<A> Committing<A> {
-    /// Adds a record for observers, or replaces an older record of the same key.
-    pub(super) fn observe(&mut self, key: &StoredKey, record: &Bytes, replaces: bool) {
-        let mut observed = self.observed.iter_mut().rev();
-        match observed.find(|(known, _)| replaces && known == key) {
-            Some((_, older)) => *older = record.clone(),
-            None => self.observed.push((key.clone(), record.clone())),
-        }
+        Self { keys: Vec::new(), clocks: ClockChange::default(), is_synced: false, bytes: 0, replies: Vec::new() }
     }
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::message::client::{ExtensionState, RequestError};
 use cartwheel_actors::runtime::Clock;
-use cartwheel_client::Client;
+use cartwheel_client::{BucketUpdate, Client};
 use tokio::task::JoinHandle;
 
 use crate::cluster::{Cluster, with_extensions};
-use crate::harm::{ASKED, Harm, Watched, harmful, is_well, once, refusal, status};
+use crate::harm::{ASKED, Harm, Watched, harmful, harmful_consumer, is_well, once, refusal, status};
 
 /// Long before a client gives up.
 const SOON: Duration = Duration::from_secs(20);
@@ -118,18 +118,16 @@ fn a_call_that_panics_an_extension_is_not_retried_on_another_node() {
 }
 
 #[test]
-fn an_observer_gets_nothing_during_its_backoff() {
-    let (extension, watched) = harmful();
+fn a_consumer_gets_nothing_during_its_backoff() {
+    let (extension, watched) = harmful_consumer();
     with_extensions(1, &[extension], TWICE, |cluster| async move {
         let client = once(&cluster, 0).await;
-        let bucket = client.bucket("default");
-        watched.is_afraid.store(true, Ordering::Relaxed);
+        // Each share of a new feed starts over, so several messages are due at once.
+        let feed = BucketUpdate { feed_retention_ms: Some(600_000), ..BucketUpdate::default() };
+        client.update_bucket("default", feed).await.unwrap();
         let began = watched.clock.now();
-        let mut written = 0;
         while !matches!(status(&client).await.state, ExtensionState::Ended { .. }) {
-            let key = format!("key {written}");
-            bucket.put(key, "value").send().await.unwrap();
-            written += 1;
+            tokio::time::sleep(Duration::from_millis(5)).await;
             let passed = watched.clock.now().since(began);
             assert!(passed < Duration::from_secs(60), "it does not end");
         }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cartwheel::message::client::{ExtensionState, ExtensionStatus, RequestError};
 use cartwheel::message::{Kind, Message};
 use cartwheel::time::Moment;
-use cartwheel_actors::extension::{Extension, Inspect, NoSettings, Observed, Reach, Request, State};
+use cartwheel_actors::extension::{Consumed, Extension, ExtensionBuilder, Inspect, NoSettings, Reach, Request, State};
 use cartwheel_actors::runtime::{Clock, MonotonicClock};
 use cartwheel_client::{Client, Error};
 use serde::{Deserialize, Serialize};
@@ -54,8 +54,7 @@ pub struct Watched {
     pub answers: Semaphore,
     /// What its actor does when it is made, first things last.
     pub births: Mutex<Vec<Harm>>,
-    /// Whether it panics at each notice, and when it did.
-    pub is_afraid: AtomicBool,
+    /// When it has panicked at the events of a change feed.
     pub shocks: Mutex<Vec<Moment>>,
     pub clock: MonotonicClock,
     /// Whether it panics when it has stopped, and once more when it is dropped.
@@ -142,15 +141,12 @@ impl Handler<Request<Harm>> for Harmful {
     }
 }
 
-impl Handler<Observed> for Harmful {
-    type Result = ();
+impl Handler<Consumed> for Harmful {
+    type Result = Result<(), RequestError>;
 
-    fn handle(&mut self, _: Observed, _: &mut Self::Context) {
-        if self.0.is_afraid.load(Ordering::Relaxed) {
-            let now = self.0.clock.now();
-            self.0.shocks.lock().unwrap().push(now);
-            panic!("{ASKED}");
-        }
+    fn handle(&mut self, _: Consumed, _: &mut Self::Context) -> Self::Result {
+        self.0.shocks.lock().unwrap().push(self.0.clock.now());
+        panic!("{ASKED}");
     }
 }
 
@@ -165,6 +161,17 @@ impl Handler<Inspect> for Harmful {
 
 /// The extension, and what the test sees of it.
 pub fn harmful() -> (Extension, Arc<Watched>) {
+    let (builder, watched) = builder();
+    (builder.build(), watched)
+}
+
+/// The extension as a consumer of the bucket `default`, which panics at each message of the change feed.
+pub fn harmful_consumer() -> (Extension, Arc<Watched>) {
+    let (builder, watched) = builder();
+    (builder.consumes(|_| "default".to_owned()).build(), watched)
+}
+
+fn builder() -> (ExtensionBuilder<Harmful, NoSettings>, Arc<Watched>) {
     let watched = Arc::new(Watched {
         released: Mutex::default(),
         news: Condvar::new(),
@@ -173,18 +180,15 @@ pub fn harmful() -> (Extension, Arc<Watched>) {
         is_mute: AtomicBool::new(false),
         answers: Semaphore::new(0),
         births: Mutex::default(),
-        is_afraid: AtomicBool::new(false),
         shocks: Mutex::default(),
         clock: MonotonicClock::new(),
         dies_badly: AtomicBool::new(false),
     });
     let seen = Arc::clone(&watched);
-    let extension = Extension::new("harmful", move |_, _: NoSettings| Harmful::new(Arc::clone(&seen)))
+    let builder = Extension::new("harmful", move |_, _: NoSettings| Harmful::new(Arc::clone(&seen)))
         .answers::<Harm>(Reach::Everyone)
-        .observes(1000)
-        .shows_state()
-        .build();
-    (extension, watched)
+        .shows_state();
+    (builder, watched)
 }
 
 /// A client of one node that sends each request once.

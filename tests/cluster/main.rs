@@ -14,7 +14,6 @@ mod failing_extension;
 mod harm;
 mod large_records;
 mod missed_buckets;
-mod observing;
 mod raw;
 mod supervision;
 mod three_nodes;

@@ -165,7 +165,6 @@ impl World {
                     Effect::Submit(submission) => self.store.submit(submission),
                     Effect::Reply { reply, .. } => replies.push(reply),
                     Effect::Lost(_) => {}
-                    Effect::Accepted { .. } => panic!("nobody observes"),
                     Effect::Load { .. } => panic!("nothing is cold"),
                 }
             }

@@ -36,7 +36,6 @@ mod memory;
 mod merging;
 mod messages;
 mod not_caught_up;
-mod observed_records;
 mod old_copies;
 mod owners_down;
 mod pruning;

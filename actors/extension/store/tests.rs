@@ -8,7 +8,7 @@ use super::*;
 /// Two extensions on a store whose disk the test controls.
 struct World {
     memory: Arc<MemoryStore>,
-    feed: ExtensionStore,
+    tally: ExtensionStore,
     expiry: ExtensionStore,
 }
 
@@ -22,7 +22,7 @@ impl World {
         let reads = Arc::new(Semaphore::new(1));
         Self {
             memory,
-            feed: ExtensionStore::open("feed", 0, &store, &reads),
+            tally: ExtensionStore::open("tally", 0, &store, &reads),
             expiry: ExtensionStore::open("expiry", 1, &store, &reads),
         }
     }
@@ -60,51 +60,51 @@ fn put(key: &'static str, value: &'static str) -> Changes {
 #[test]
 fn a_completed_write_is_read_from_memory_and_from_disk() {
     let world = World::new();
-    world.write(&world.feed, "key", "value");
+    world.write(&world.tally, "key", "value");
     for cold in [false, true] {
         world.memory.set_cold(cold);
-        assert_eq!(world.done(world.feed.get("key")).unwrap().unwrap(), "value");
-        assert_eq!(world.done(world.feed.get("other")), Ok(None));
+        assert_eq!(world.done(world.tally.get("key")).unwrap().unwrap(), "value");
+        assert_eq!(world.done(world.tally.get("other")), Ok(None));
     }
 }
 
 #[test]
 fn two_extensions_do_not_see_each_other() {
     let world = World::new();
-    world.write(&world.feed, "key", "of the feed");
+    world.write(&world.tally, "key", "of the tally");
     world.write(&world.expiry, "key", "of the expiry");
-    let read = world.done(world.feed.range("", "z", 10)).unwrap();
-    assert_eq!(read.entries, [("key".into(), "of the feed".into())]);
+    let read = world.done(world.tally.range("", "z", 10)).unwrap();
+    assert_eq!(read.entries, [("key".into(), "of the tally".into())]);
     let mut gone = Changes::new();
     gone.delete("key");
-    world.done(world.feed.write(gone, Durability::Synced)).unwrap();
-    assert_eq!(world.done(world.feed.get("key")), Ok(None));
+    world.done(world.tally.write(gone, Durability::Synced)).unwrap();
+    assert_eq!(world.done(world.tally.get("key")), Ok(None));
     assert!(world.done(world.expiry.get("key")).unwrap().is_some());
 }
 
 #[test]
 fn a_crash_loses_only_unsynced_writes() {
     let world = World::new();
-    world.write(&world.feed, "synced", "value");
-    let unsynced = world.feed.write(put("buffered", "value"), Durability::Buffered);
+    world.write(&world.tally, "synced", "value");
+    let unsynced = world.tally.write(put("buffered", "value"), Durability::Buffered);
     let mut unsynced = std::pin::pin!(unsynced);
     assert!(unsynced.as_mut().now_or_never().is_none());
     world.memory.write_queued();
     assert_eq!(unsynced.now_or_never(), Some(Ok(())));
     world.memory.crash(0);
     let world = World::on(world.memory);
-    assert!(world.done(world.feed.get("synced")).unwrap().is_some());
-    assert_eq!(world.done(world.feed.get("buffered")), Ok(None));
+    assert!(world.done(world.tally.get("synced")).unwrap().is_some());
+    assert_eq!(world.done(world.tally.get("buffered")), Ok(None));
 }
 
 #[test]
 fn after_a_failed_write_every_request_fails() {
     let world = World::new();
     world.memory.fail_next(StoreOperation::Sync);
-    let written = world.feed.write(put("key", "value"), Durability::Synced);
+    let written = world.tally.write(put("key", "value"), Durability::Synced);
     let error = world.done(written).unwrap_err();
     assert!(matches!(error, ExtensionStoreError::Failed(_)), "{error}");
-    assert!(world.done(world.feed.get("key")).is_err());
+    assert!(world.done(world.tally.get("key")).is_err());
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_batch_over_the_limit_is_refused_before_it_is_queued() {
     let mut changes = Changes::new();
     changes.put("key", vec![0; EXTENSION_BATCH_BYTES_MAX]);
     let (len, limit) = (EXTENSION_BATCH_BYTES_MAX + 3, EXTENSION_BATCH_BYTES_MAX);
-    let refused = world.done(world.feed.write(changes, Durability::Synced));
+    let refused = world.done(world.tally.write(changes, Durability::Synced));
     assert_eq!(refused, Err(ExtensionStoreError::ChangesTooLarge { len, limit }));
     assert_eq!(world.memory.queued(), 0);
 }
@@ -124,13 +124,13 @@ fn requests_in_flight_never_exceed_the_credits() {
     let world = World::new();
     let count = EXTENSION_WRITES_MAX + 5;
     let write = |_| {
-        let written = world.feed.write(put("key", "value"), Durability::Synced);
+        let written = world.tally.write(put("key", "value"), Durability::Synced);
         written.now_or_never()
     };
     assert!((0..count).all(|at| write(at).is_none()));
     assert_eq!(world.memory.queued(), EXTENSION_WRITES_MAX);
     world.memory.set_cold(true);
-    let reads = join_all([world.feed.get("a"), world.feed.get("b")]);
+    let reads = join_all([world.tally.get("a"), world.tally.get("b")]);
     assert_eq!(world.done(reads), [Ok(None), Ok(None)]);
 }
 
@@ -140,7 +140,7 @@ fn bytes_in_flight_never_exceed_the_credits() {
     let write = |len: usize| {
         let mut changes = Changes::new();
         changes.put("key", vec![0; len - 3]);
-        let written = world.feed.write(changes, Durability::Synced);
+        let written = world.tally.write(changes, Durability::Synced);
         written.now_or_never()
     };
     let len = EXTENSION_BATCH_BYTES_MAX;

@@ -1,24 +1,29 @@
-//! Counter of the records that the replicas of a node have accepted since it started.
+//! Counter of the changed keys of a bucket. Each node counts its shares of the bucket's change feed, in memory.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Supervised, WrapFuture};
 use cartwheel::message::client::RequestError;
 use cartwheel::message::{Kind, Message};
-use cartwheel_actors::extension::{Extension, Inspect, NodeHandle, Notice, Observed, Reach, Request, State};
+use cartwheel_actors::extension::{Consumed, Extension, Inspect, NodeHandle, Reach, Request, State};
 use serde::{Deserialize, Serialize};
 
 /// The extension: its name, the factory of its actor, and the actor's capabilities.
 pub fn extension() -> Extension {
-    Extension::new("counter", Counter::new).answers::<GetCount>(Reach::Everyone).observes(1000).shows_state().build()
+    Extension::new("counter", Counter::new)
+        .answers::<GetCount>(Reach::Everyone)
+        .consumes(|settings| settings.bucket.clone())
+        .shows_state()
+        .build()
 }
 
 /// The settings in `[extensions.counter]`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Settings {
-    /// Only keys with this prefix are counted.
-    prefix: String,
+    /// The bucket whose keys are counted. It needs a change feed.
+    bucket: String,
 }
 
 /// The request: a struct with its number and the type of its reply.
@@ -33,18 +38,17 @@ impl Message for GetCount {
 /// The reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counted {
-    /// Number of accepted records.
-    pub accepted: u64,
-    /// Number of gaps, in which an unknown number of records is missing.
-    pub gaps: u64,
+    /// Number of keys for which this node has handled an event since the actor started.
+    pub keys: u64,
 }
 
 struct Counter {
     node: NodeHandle,
     settings: Settings,
-    counted: Counted,
+    /// A set, because a change feed may repeat an event.
+    changed: BTreeSet<Vec<u8>>,
     /// Sum of the other nodes' counts in the last round of requests.
-    peers_accepted: u64,
+    peers_keys: u64,
 }
 
 /// Pause between two rounds of requests.
@@ -52,26 +56,25 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 
 impl Counter {
     fn new(node: NodeHandle, settings: Settings) -> Self {
-        let counted = Counted { accepted: 0, gaps: 0 };
-        Self { node, settings, counted, peers_accepted: 0 }
+        Self { node, settings, changed: BTreeSet::new(), peers_keys: 0 }
     }
 
     /// Requests the counts of all other nodes, and schedules the next round.
     fn ask_peers(&mut self, context: &mut Context<Self>) {
         let peers = self.node.peers().clone();
         let round = async move {
-            let mut accepted = 0;
+            let mut keys = 0;
             for peer in peers.nodes() {
                 // A node that does not reply is left out.
                 if let Ok(counted) = peers.call(peer, GetCount {}).await {
-                    accepted += counted.accepted;
+                    keys += counted.keys;
                 }
             }
-            accepted
+            keys
         };
         let round = round.into_actor(self);
-        context.spawn(round.map(|accepted, actor, context| {
-            actor.peers_accepted = accepted;
+        context.spawn(round.map(|keys, actor, context| {
+            actor.peers_keys = keys;
             context.run_later(ASK_EVERY, Self::ask_peers);
         }));
     }
@@ -93,19 +96,14 @@ impl Supervised for Counter {
     }
 }
 
-impl Handler<Observed> for Counter {
-    type Result = ();
+impl Handler<Consumed> for Counter {
+    type Result = Result<(), RequestError>;
 
-    fn handle(&mut self, Observed(notices): Observed, _: &mut Self::Context) {
-        for notice in notices {
-            match notice {
-                Notice::Accepted(accepted) => {
-                    let counts = accepted.key().starts_with(self.settings.prefix.as_bytes());
-                    self.counted.accepted += u64::from(counts);
-                }
-                Notice::FellBehind { .. } | Notice::Restarted => self.counted.gaps += 1,
-            }
+    fn handle(&mut self, consumed: Consumed, _: &mut Self::Context) -> Self::Result {
+        for event in consumed.events {
+            self.changed.insert(event.key.to_vec());
         }
+        Ok(())
     }
 }
 
@@ -113,7 +111,7 @@ impl Handler<Request<GetCount>> for Counter {
     type Result = Result<Counted, RequestError>;
 
     fn handle(&mut self, _: Request<GetCount>, _: &mut Self::Context) -> Self::Result {
-        Ok(self.counted.clone())
+        Ok(Counted { keys: self.changed.len() as u64 })
     }
 }
 
@@ -121,8 +119,6 @@ impl Handler<Inspect> for Counter {
     type Result = State;
 
     fn handle(&mut self, _: Inspect, _: &mut Self::Context) -> State {
-        let state = State::new().with("accepted", self.counted.accepted);
-        let state = state.with("peers_accepted", self.peers_accepted);
-        state.with("gaps", self.counted.gaps)
+        State::new().with("keys", self.changed.len()).with("peers_keys", self.peers_keys)
     }
 }

@@ -1,55 +1,63 @@
 //! Tests of the counter in a simulated cluster.
 
+use cartwheel::bucket::Bucket;
 use cartwheel::message::client::ExtensionState;
-use cartwheel_simulation::{Fault, Simulation, secs};
-use counter::{Counted, GetCount};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
+use counter::GetCount;
 
 #[test]
-fn a_node_counts_accepted_records_and_starts_from_zero_after_a_crash() {
+fn the_nodes_together_count_each_changed_key_once() {
     Simulation::from_seed(1)
-        .extension(counter::extension(), "prefix = 'cart:'")
+        .extension(counter::extension(), "bucket = 'carts'")
         .client("alice", |cluster| async move {
-            let bucket = cluster.client().await.bucket();
-            for key in ["cart:1", "cart:2", "order:1"] {
-                bucket.put(key, "milk").w(3).await?;
+            put_twenty_carts(&cluster).await?;
+            cluster.until(secs(20)).await;
+            let mut total = 0;
+            for node in 1..=3 {
+                let client = cluster.client_of([node], 4).await;
+                total += client.unrecorded().ask(&GetCount {}).await?.keys;
             }
-            let node = cluster.client_of([1], 4).await;
-            let counted = node.unrecorded().ask(&GetCount {}).await?;
-            let (accepted, gaps) = (2, 1);
-            assert_eq!(counted, Counted { accepted, gaps });
-            cluster.until(secs(6)).await;
-            let counted = node.unrecorded().ask(&GetCount {}).await?;
-            assert_eq!(counted.gaps, 1, "the crash is a gap");
-            assert!(counted.accepted < 2);
+            assert_eq!(total, 20);
             Ok(())
         })
-        .at(secs(3), Fault::Crash(vec![1]))
-        .at(secs(4), Fault::Restart(vec![1]))
         .run()
         .assert_clean();
 }
 
 #[test]
-fn a_node_shows_the_counts_of_the_other_nodes() {
+fn two_nodes_count_all_keys_while_the_third_is_down() {
     Simulation::from_seed(2)
-        .extension(counter::extension(), "prefix = 'cart:'")
+        .extension(counter::extension(), "bucket = 'carts'")
         .client("alice", |cluster| async move {
-            let bucket = cluster.client().await.bucket();
-            for key in ["cart:1", "cart:2"] {
-                bucket.put(key, "milk").w(3).await?;
-            }
-            // Long enough for a request to the crashed node to time out, and for one more round.
-            cluster.until(secs(12)).await;
-            let node = cluster.client_of([1], 4).await;
-            let status = node.unrecorded().status().await?;
+            put_twenty_carts(&cluster).await?;
+            // Long enough for the takeover, and for one more round of requests.
+            cluster.until(secs(35)).await;
+            let client = cluster.client_of([1], 4).await;
+            let counted = client.unrecorded().ask(&GetCount {}).await?;
+            let status = client.unrecorded().status().await?;
             let ExtensionState::Shown(shown) = &status.extensions[0].state else {
                 panic!("no state is shown");
             };
-            let accepted = ("peers_accepted".to_owned(), "2".to_owned());
-            assert!(shown.contains(&accepted), "{shown:?}");
+            let rest = ("peers_keys".to_owned(), (20 - counted.keys).to_string());
+            assert!(shown.contains(&rest), "{shown:?}");
             Ok(())
         })
-        .at(secs(3), Fault::Crash(vec![3]))
+        .at(secs(5), Fault::Crash(vec![3]))
         .run()
         .assert_clean();
+}
+
+/// Creates the bucket `carts` with a change feed, and puts twenty keys in the tenth second.
+async fn put_twenty_carts(cluster: &Cluster) -> ClientResult {
+    let client = cluster.client_of([1], 4).await.unrecorded().clone();
+    let policy = Bucket { name: "carts".to_owned(), feed_retention_ms: 600_000, ..Bucket::default_bucket(3) };
+    // This needs a majority of the nodes up.
+    while client.create_bucket(policy.clone()).await.is_err() {
+        cluster.sleep(millis(100)).await;
+    }
+    cluster.until(secs(9)).await;
+    for number in 0..20 {
+        client.bucket("carts").put(format!("cart:{number}"), "milk").await?;
+    }
+    Ok(())
 }

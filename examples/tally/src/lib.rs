@@ -1,23 +1,21 @@
-//! Count of the accepted records of a node by bucket, which survives restarts.
+//! Count of the events of the bucket `carts` that a node has handled, by kind. The count survives restarts.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use actix::{Actor, Context, Handler, ResponseFuture, Supervised};
-use cartwheel::message::client::RequestError;
+use cartwheel::message::client::{Event, EventKind, RequestError};
 use cartwheel::message::{Kind, Message};
 use cartwheel::store::Durability;
 use cartwheel_actors::extension::{
-    Changes, Extension, ExtensionStoreError, NoSettings, NodeHandle, Notice, Observed, Reach, Request,
+    Changes, Consumed, Extension, ExtensionStoreError, NoSettings, NodeHandle, Reach, Request,
 };
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 
 /// The extension.
 pub fn extension() -> Extension {
     Extension::new("tally", |node, NoSettings {}| Tally { node })
         .answers::<Totals>(Reach::Everyone)
-        .observes(1000)
+        .consumes(|_| "carts".to_owned())
         .build()
 }
 
@@ -41,18 +39,13 @@ impl Actor for Tally {
 
 impl Supervised for Tally {}
 
-/// The next notices arrive when this future has ended, so no two futures count at once.
-impl Handler<Observed> for Tally {
-    type Result = ResponseFuture<()>;
+/// The next events arrive when this future has ended, so no two futures count at once.
+impl Handler<Consumed> for Tally {
+    type Result = ResponseFuture<Result<(), RequestError>>;
 
-    fn handle(&mut self, Observed(notices): Observed, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, consumed: Consumed, _: &mut Self::Context) -> Self::Result {
         let node = self.node.clone();
-        Box::pin(async move {
-            // Retry without dropping notices: later ones are queued, and an overflow is reported.
-            while count(&node, &notices).await.is_err() {
-                sleep(Duration::from_secs(1)).await;
-            }
-        })
+        Box::pin(async move { count(&node, &consumed.events).await.map_err(|error| store_failed(&node, &error)) })
     }
 }
 
@@ -61,31 +54,27 @@ impl Handler<Request<Totals>> for Tally {
 
     fn handle(&mut self, _: Request<Totals>, _: &mut Self::Context) -> Self::Result {
         let node = self.node.clone();
-        Box::pin(async move {
-            totals(&node).await.map_err(|error| {
-                let (node, cause) = (node.id(), error.to_string());
-                RequestError::StoreFailed { node, cause }
-            })
-        })
+        Box::pin(async move { totals(&node).await.map_err(|error| store_failed(&node, &error)) })
     }
 }
 
-async fn count(node: &NodeHandle, notices: &[Notice]) -> Result<(), ExtensionStoreError> {
+fn store_failed(node: &NodeHandle, error: &ExtensionStoreError) -> RequestError {
+    RequestError::StoreFailed { node: node.id(), cause: error.to_string() }
+}
+
+async fn count(node: &NodeHandle, events: &[Event]) -> Result<(), ExtensionStoreError> {
     let mut totals = totals(node).await?;
-    for notice in notices {
-        let (counted, more) = match notice {
-            Notice::Accepted(accepted) => match node.bucket(accepted.bucket()) {
-                Some(bucket) => (bucket.name.clone(), 1),
-                None => continue,
-            },
-            Notice::FellBehind { lost } => ("(missed)".to_owned(), *lost),
-            Notice::Restarted => ("(restarts)".to_owned(), 1),
+    for event in events {
+        let kind = match event.kind {
+            EventKind::Put => "put",
+            EventKind::Delete => "delete",
+            EventKind::Expire => "expire",
         };
-        *totals.entry(counted).or_default() += more;
+        *totals.entry(kind.to_owned()).or_default() += 1;
     }
     let mut changes = Changes::new();
-    for (counted, total) in totals {
-        changes.put(counted, total.to_be_bytes().to_vec());
+    for (kind, total) in totals {
+        changes.put(kind, total.to_be_bytes().to_vec());
     }
     node.store().write(changes, Durability::Synced).await
 }
@@ -93,10 +82,10 @@ async fn count(node: &NodeHandle, notices: &[Notice]) -> Result<(), ExtensionSto
 async fn totals(node: &NodeHandle) -> Result<BTreeMap<String, u64>, ExtensionStoreError> {
     let (first, end, entries_max) = ("", vec![0xff], 10_000);
     let read = node.store().range(first, end, entries_max);
-    let totals = read.await?.entries.into_iter().map(|(counted, total)| {
-        let counted = String::from_utf8_lossy(&counted).into_owned();
+    let totals = read.await?.entries.into_iter().map(|(kind, total)| {
+        let kind = String::from_utf8_lossy(&kind).into_owned();
         let total = total[..].try_into().map_or(0, u64::from_be_bytes);
-        (counted, total)
+        (kind, total)
     });
     Ok(totals.collect())
 }

@@ -1,105 +1,76 @@
-//! Tests of the tally in a simulated cluster with a partitioned node and power cuts.
+//! Tests of the tally in a simulated cluster with power cuts and failing disks.
 
-use std::collections::BTreeMap;
-
-use cartwheel_client::{Bucket, BucketDurability, BucketPolicy};
-use cartwheel_simulation::{Cluster, Fault, Simulation, links, millis, secs};
+use cartwheel_client::{Bucket, BucketPolicy};
+use cartwheel_simulation::{Cluster, Fault, Simulation, millis, secs};
 use tally::Totals;
 
-/// The totals of a node, requested until it replies.
-async fn totals(cluster: &Cluster, node: u64) -> BTreeMap<String, u64> {
-    let client = cluster.client_of([node], 4).await;
-    loop {
-        match client.unrecorded().ask(&Totals {}).await {
-            Ok(totals) => return totals,
-            Err(_) => cluster.sleep(secs(1)).await,
-        }
-    }
-}
-
 #[test]
-fn a_count_survives_a_crash_and_includes_only_records_that_reached_the_node() {
-    let report = Simulation::from_seed(1)
+fn a_count_survives_a_power_cut_of_all_nodes() {
+    Simulation::from_seed(1)
         .extension(tally::extension(), "")
         .client("alice", |cluster| async move {
-            let bucket = cluster.client_of([1, 2], 4).await.bucket();
-            cluster.until(secs(2)).await;
-            for key in ["one", "two", "three"] {
-                bucket.put(key, "value").await?;
-            }
-            // Records written during the partition reach node 3 later.
-            cluster.until(millis(3_500)).await;
-            assert_eq!(totals(&cluster, 1).await["default"], 3);
-            assert_eq!(totals(&cluster, 3).await.get("default"), None);
-            cluster.until(secs(6)).await;
-            let kept = totals(&cluster, 1).await;
-            assert_eq!((kept["default"], kept["(restarts)"]), (3, 2));
+            let carts = carts(&cluster).await;
+            carts.put("cart", "milk").await?;
+            cluster.until(secs(10)).await;
+            // The feed can't repeat the put of a deleted key, so only the store remembers the put.
+            carts.delete("cart").await?;
+            cluster.until(secs(15)).await;
+            let puts = total(&cluster, "put").await;
+            assert!(puts > 0);
+            cluster.until(secs(25)).await;
+            assert_eq!(total(&cluster, "put").await, puts);
+            assert!(total(&cluster, "delete").await > 0);
             Ok(())
         })
-        .at(secs(1), Fault::partition(&[3], &[1, 2]))
-        .at(secs(4), Fault::Mend(links(&[3], &[1, 2])))
-        .at(secs(5), Fault::Crash(vec![1]))
-        .at(millis(5_500), Fault::Restart(vec![1]))
-        .run();
-    report.assert_clean();
-}
-
-#[test]
-fn records_are_counted_after_a_temporary_disk_failure() {
-    let fault = Fault::UnreadableData { node: 1, times: 2 };
-    Simulation::from_seed(2)
-        .extension(tally::extension(), "")
-        .client("alice", |cluster| async move {
-            let bucket = cluster.client().await.bucket();
-            cluster.until(secs(2)).await;
-            bucket.put("one", "value").w(3).await?;
-            cluster.until(secs(6)).await;
-            assert_eq!(totals(&cluster, 1).await["default"], 1);
-            Ok(())
-        })
-        .at(secs(2), fault)
+        .at(secs(17), Fault::Crash(vec![1, 2, 3]))
+        .at(secs(18), Fault::Restart(vec![1, 2, 3]))
         .run()
         .assert_clean();
 }
 
 #[test]
-fn a_power_cut_loses_at_most_the_last_count_that_a_node_reported() {
-    for seed in 3..6 {
-        Simulation::from_seed(seed)
-            .extension(tally::extension(), "")
-            .client("alice", move |cluster| async move {
-                let cheap = cheap(&cluster).await;
-                cluster.until(secs(3)).await;
-                for key in ["one", "two", "three", "four", "five"] {
-                    cheap.put(key, "value").w(3).send().await?;
-                    cluster.sleep(millis(200)).await;
-                }
-                let reported = totals(&cluster, 1).await["cheap"];
-                cluster.until(secs(7)).await;
-                let kept = totals(&cluster, 1).await.get("cheap").copied();
-                let kept = kept.unwrap_or(0);
-                assert!(reported <= kept + 1, "seed {seed}: {reported} reported, {kept} kept");
-                Ok(())
-            })
-            .at(millis(2_900), Fault::StickSyncs(vec![1]))
-            .at(secs(5), Fault::Crash(vec![1]))
-            .at(secs(6), Fault::Restart(vec![1]))
-            .run()
-            .assert_clean();
+fn an_event_is_counted_after_a_temporary_disk_failure() {
+    let mut simulation = Simulation::from_seed(2).extension(tally::extension(), "");
+    for node in 1..=3 {
+        simulation = simulation.at(secs(9), Fault::UnreadableData { node, times: 3 });
     }
+    simulation
+        .client("alice", |cluster| async move {
+            let carts = carts(&cluster).await;
+            cluster.until(secs(10)).await;
+            carts.put("cart", "milk").await?;
+            cluster.until(secs(25)).await;
+            assert!(total(&cluster, "put").await > 0);
+            Ok(())
+        })
+        .run()
+        .assert_clean();
 }
 
-/// A bucket without syncs, whose writes continue while the tally waits for the disk.
-async fn cheap(cluster: &Cluster) -> Bucket {
+/// Creates the bucket `carts` with a change feed.
+async fn carts(cluster: &Cluster) -> Bucket {
     let client = cluster.client().await.unrecorded().clone();
-    let policy = BucketPolicy {
-        name: "cheap".to_owned(),
-        durability: BucketDurability::Buffered,
-        ..BucketPolicy::default_bucket(3)
-    };
-    // This needs all nodes up.
+    let policy =
+        BucketPolicy { name: "carts".to_owned(), feed_retention_ms: 600_000, ..BucketPolicy::default_bucket(3) };
+    // This needs a majority of the nodes up.
     while client.create_bucket(policy.clone()).await.is_err() {
         cluster.sleep(millis(100)).await;
     }
-    client.bucket("cheap")
+    client.bucket("carts")
+}
+
+/// The events of one kind on all nodes. Each node is asked until it replies.
+async fn total(cluster: &Cluster, kind: &str) -> u64 {
+    let mut total = 0;
+    for node in 1..=3 {
+        let client = cluster.client_of([node], 4).await;
+        let totals = loop {
+            match client.unrecorded().ask(&Totals {}).await {
+                Ok(totals) => break totals,
+                Err(_) => cluster.sleep(secs(1)).await,
+            }
+        };
+        total += totals.get(kind).copied().unwrap_or(0);
+    }
+    total
 }

@@ -23,7 +23,6 @@ impl<A: Clone> Pipeline<A> {
         let committing = self.batches.entry(ticket).or_default();
         committing.replies.push((command.requester.clone(), command.operation, ReplicaReply::Stored(Ok(()))));
         match &bulk {
-            Bulk::Ingest(table) if self.observed => committing.observed.clone_from(&table.records),
             Bulk::Ingest(_) => {}
             Bulk::Drop(slice) => self.cache.remove_partition(slice.partition),
         }

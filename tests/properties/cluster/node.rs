@@ -287,7 +287,6 @@ impl Node {
         for effect in effects {
             match effect {
                 Effect::Submit(submission) => self.store.submit(submission),
-                Effect::Accepted { .. } => {}
                 Effect::Lost(key) => {
                     let mut wishes = Vec::new();
                     self.coordinator.on_record_lost(&key, around.now, &mut wishes);
