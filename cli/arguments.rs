@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel_storage::Library;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Command as Words, CommandFactory, FromArgMatches, Parser};
 
 use crate::commands::Command;
@@ -42,11 +42,28 @@ impl Arguments {
                 );
                 command.clone().version(&*version.leak()).get_matches_from(words)
             }
-            Err(error) => error.exit(),
+            Err(error) => explain_fixed_option(error).exit(),
         };
         let arguments = Self::from_arg_matches_mut(&mut matches);
         arguments.unwrap_or_else(|error| error.format(&mut command).exit())
     }
+}
+
+/// The options of `bucket create` that `bucket update` lacks.
+const FIXED_OPTIONS: [&str; 6] = ["--n", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
+
+/// Replaces the "unexpected argument" of a fixed setting in `bucket update`, which would suggest a typo.
+fn explain_fixed_option(error: clap::Error) -> clap::Error {
+    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let option = context(ContextKind::InvalidArg);
+    if !context(ContextKind::Usage).contains(" bucket update ") || !FIXED_OPTIONS.contains(&option.as_str()) {
+        return error;
+    }
+    let message = format!(
+        "{option} is fixed when a bucket is created\n  Create another bucket with `cartwheel bucket create`, and move the \
+         keys with `cartwheel export` and `cartwheel import`.\n"
+    );
+    clap::Error::raw(ErrorKind::UnknownArgument, message)
 }
 
 /// Treats an empty variable as unset: clap would parse the empty text as an address or a path.
@@ -93,6 +110,20 @@ mod tests {
     #[test]
     fn the_argument_definitions_are_consistent() {
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn an_update_of_a_fixed_setting_is_told_that_the_setting_is_fixed() {
+        let error = |action, option| {
+            let words = ["cartwheel", "bucket", action, "carts", option];
+            explain_fixed_option(Arguments::try_parse_from(words).unwrap_err()).to_string()
+        };
+        for option in FIXED_OPTIONS {
+            assert!(error("update", option).contains(&format!("{option} is fixed")));
+        }
+        assert!(error("update", "--conflict=lww").contains("--conflict is fixed"));
+        assert!(error("update", "--typo").contains("unexpected argument"));
+        assert!(error("delete", "--ordered").contains("unexpected argument"));
     }
 
     #[test]

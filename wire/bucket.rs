@@ -311,11 +311,15 @@ pub enum BucketError {
     Conflict { value_type: ValueType },
     #[error("a linearizable bucket always has {needs}: leave that setting out")]
     Linearizable { needs: &'static str },
-    #[error("a change feed needs the durability synced: a power cut could take back a write that was reported")]
+    #[error(
+        "a change feed needs the durability synced, or a power cut could take back a reported write; the durability is fixed when a bucket is created, so create a synced bucket"
+    )]
     BufferedFeed,
     #[error("a feed retention of {ms} ms is outside 10 seconds to 366 days")]
     FeedRetention { ms: u64 },
-    #[error("a Redis database can't keep siblings: use a linearizable or last-writer-wins bucket")]
+    #[error(
+        "a Redis database can't keep siblings; the conflict rule is fixed when a bucket is created, so create a linearizable or last-writer-wins bucket"
+    )]
     DatabaseWithSiblings,
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]

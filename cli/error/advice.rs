@@ -131,7 +131,7 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
         }
         RequestError::WrongType { .. } => {
             "Write bytes with `put`, sets with `set add` and counters with `counter add`; only bytes have conditions. \
-             `cartwheel bucket list` shows each bucket's type."
+             `cartwheel bucket list` shows each bucket's type, which is fixed when the bucket is created."
         }
         RequestError::CounterOverflow { .. } => "Subtract from the counter, or reset it with `cartwheel delete`.",
         RequestError::SetFull { .. } => {
@@ -140,7 +140,12 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
         RequestError::IncrementInDoubt => "Repeat the increment only if counting it twice is better than missing it.",
         RequestError::StaleCursor { .. } => "Remove the cursor file, and run the command again.",
         RequestError::NotOrdered { .. } => {
-            "Create a bucket with `cartwheel bucket create NAME --ordered`, and move the keys with `export` and `import`."
+            "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --ordered`, and move the \
+             keys with `export` and `import`."
+        }
+        RequestError::NotLinearizable { .. } => {
+            "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --linearizable`, and move \
+             the keys with `export` and `import`."
         }
         _ => return None,
     })

@@ -152,12 +152,16 @@ impl Failure {
                 let own = failure.advice().unwrap_or_default();
                 Some(format!("{advice} {own}").trim_end().to_owned())
             }
-            Self::Tls(_) => Some("Give --tls a directory with ca.crt, such as `admin` of `cluster init --tls`.".to_owned()),
+            Self::Tls(_) => {
+                Some("Give --tls a directory with ca.crt, such as `admin` of `cluster init --tls`.".to_owned())
+            }
             Self::Serve(error) => error.advice().map(str::to_owned),
             Self::Configuration(error) => error.advice().map(str::to_owned),
             Self::BucketDiffers { .. } => Some(
-                "`cartwheel bucket update` changes quorums, limits and the time to live. For another n, conflict rule, \
-                 durability, type or order, choose another name, or delete the bucket first.".to_owned(),
+                "`cartwheel bucket update` changes quorums, limits and the time to live. The replication factor (n), \
+                 conflict rule, durability, type and order are fixed when a bucket is created: create a bucket with \
+                 another name, and move the keys with `cartwheel export` and `cartwheel import`."
+                    .to_owned(),
             ),
             Self::ClusterFile(error) => error.advice().map(str::to_owned),
             Self::Port(error) => Some(error.advice().to_owned()),

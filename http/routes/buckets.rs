@@ -51,8 +51,20 @@ async fn sizes(call: Call<'_>) -> Result<Response, Problem> {
     call.ok(&call.ask(&BucketSizes {}).await?)
 }
 
+/// The fields of [`NewBucket`] that [`BucketUpdate`] lacks.
+const FIXED_FIELDS: [&str; 6] = ["name", "n", "conflict", "durability", "ordered", "value_type"];
+
 async fn update(mut call: Call<'_>) -> Result<Response, Problem> {
-    let update = call.json::<BucketUpdate>().await?;
+    let body: serde_json::Value = call.json().await?;
+    for field in FIXED_FIELDS {
+        if body.get(field).is_some() {
+            return Err(Problem::bad_request(format!(
+                "`{field}` is fixed when a bucket is created: create another bucket, and copy the keys"
+            )));
+        }
+    }
+    let update =
+        serde_json::from_value(body).map_err(|error| Problem::bad_request(format!("invalid body: {error}")))?;
     send(&call, None, BucketEdit::Update(update)).await
 }
 
