@@ -26,6 +26,9 @@ impl Database<'_> {
     async fn page(&self, from: u64, options: &ScanOptions) -> Result<(Vec<Bytes>, u64), Failure> {
         let (mut keys, next) = self.list(from, options.count).await?;
         keys.retain(|key| options.matches(key));
+        // Each key is also in the request that checks it.
+        let key_bytes: usize = keys.iter().map(Bytes::len).sum();
+        let _held = self.caller.account().hold(2 * key_bytes);
         // A listing includes a deleted key while any owner lacks the tombstone, so a quorum read checks each key.
         let check = table::call(if options.of_type.is_some() { "type" } else { "exists" }, Vec::new())?;
         let calls = keys.iter().map(|key| (key.clone(), check.clone())).collect();
@@ -77,6 +80,7 @@ impl Database<'_> {
         let options = ScanOptions { pattern, count: LIST_LIMIT_MAX, of_type: None, without_values: false };
         let mut all = Vec::new();
         let mut bytes = 0;
+        let held = self.caller.account().hold(0);
         let mut from = 0;
         while all.len() <= count_max && bytes <= REDIS_REPLY_LEN_MAX && self.remaining_ms() > PAGE_MS {
             let (keys, next) = self.page(from, &options).await?;
@@ -85,6 +89,7 @@ impl Database<'_> {
                 bytes += reply.size();
                 all.push(reply);
             }
+            held.set(bytes);
             from = next;
             if next == 0 {
                 return Ok(Some(all));

@@ -100,7 +100,7 @@ impl Services {
                 };
                 let _page = match kind {
                     List::KIND | Scan::KIND => {
-                        Some(caller.account().reserve_read(RANGE_BYTES_MAX / 2, envelope.wait / 2, || Ok(())).await?)
+                        Some(caller.account().reserve_read(RANGE_BYTES_MAX, envelope.wait / 2, || Ok(())).await?)
                     }
                     _ => None,
                 };
