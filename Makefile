@@ -21,10 +21,10 @@ STATIC := library=$$(scripts/rocksdb compile) && env $${library:+ROCKSDB_LIB_DIR
 FAST := -p cartwheel -p cartwheel-wire -p cartwheel-actors -p cartwheel-backup -p cartwheel-client -p cartwheel-memory-store -p cartwheel-simulation -p cartwheel-tests -p cartwheel-index -p cartwheel-counter -p cartwheel-tally
 
 # What CI runs, in this order: the README's two commands first, on a machine where nothing else has
-# run. Many tests wait, and the planted bugs use the idle cores meanwhile.
-CHECKS := demo test+planted fmt-check+sim-short+lint+ratchet+doc
+# run. Many tests wait, and the planted bugs and the random mix use the idle cores meanwhile.
+CHECKS := demo test+planted+sim-short fmt-check+lint+ratchet+doc
 
-.PHONY: help demo setup tools install release dist measure test test-python test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
+.PHONY: help demo setup tools install release dist measure test test-python test-core test-fast planted flips fuzz system-test sim sim-cases sim-short golden ratchet bench compare figure8 check fmt fmt-check lint doc
 .DEFAULT_GOAL := help
 
 help:
@@ -39,8 +39,9 @@ demo: setup ## run local clusters with real data through a crash, a join, a deco
 	cargo build $(TESTED) --bin cartwheel
 	@scripts/demo
 
-install: release ## put an optimised `cartwheel` on the PATH, beside cargo; or in PREFIX=/usr/local
-	@scripts/install $(TARGET)/release/cartwheel "$(or $(PREFIX:~/%=$(HOME)/%),$(CARGO_HOME),$(HOME)/.cargo)/bin"
+install: setup ## put an optimised `cartwheel` on the PATH, beside cargo; or in PREFIX=/usr/local
+	cargo build --locked --profile local -p cartwheel-cli
+	@scripts/install $(TARGET)/local/cartwheel "$(or $(PREFIX:~/%=$(HOME)/%),$(CARGO_HOME),$(HOME)/.cargo)/bin"
 
 release: tools ## build the program with full link-time optimisation, in target/release
 	$(STATIC) cargo build --locked --release -p cartwheel-cli
@@ -52,7 +53,7 @@ setup: tools ## provide RocksDB, prebuilt or compiled once for all clones; insta
 	@scripts/rocksdb
 
 doc: setup ## build the documentation, with warnings denied
-	RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
+	RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-default-features --no-deps
 
 ##@ Test
 
@@ -63,11 +64,14 @@ test: setup ## run all tests; faster where cargo-nextest is installed
 	scripts/test $(TESTED)
 	@$(MAKE) --no-print-directory test-python
 
+test-core: ## run the unit tests of src/, which need no optimised build
+	cargo test --profile dev -p cartwheel --lib
+
 test-fast: ## run the tests that need no RocksDB
 	cargo test $(FAST)
 
 test-python: setup ## run the tests in Python: client, console, documents, OpenAPI
-	cargo build $(TESTED) --bin cartwheel
+	cargo build --profile test $(TESTED) --bin cartwheel
 	@scripts/python test
 
 sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause, WITH=Feeds or WITHOUT=Panics
@@ -77,7 +81,8 @@ sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hin
 	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)
 
 sim-short: setup ## simulate the first seeds of the random mix, with the test build
-	cargo test $(TESTED) --test simulation mix:: -- --ignored
+	cargo test $(TESTED) --test simulation --no-run
+	nice -n 19 cargo test $(TESTED) --test simulation mix:: -- --ignored
 
 planted: setup ## check that a test catches each planted bug
 	cargo test $(TESTED) --test process planted:: -- --ignored
@@ -97,7 +102,7 @@ golden: setup ## rewrite the golden files; any difference is a format change
 	CARTWHEEL_GOLDEN=rewrite cargo test $(TESTED) --test golden
 
 lint: setup ## run clippy with warnings denied; check licences and sources where cargo-deny is installed
-	cargo clippy --workspace --all-targets -- -D warnings
+	cargo clippy --workspace --no-default-features --all-targets -- -D warnings
 	@scripts/same-features $(TESTED)
 	@scripts/python lint
 	@if cargo deny --version >/dev/null 2>&1; then echo cargo deny --workspace check bans licenses sources && cargo deny --workspace check --hide-inclusion-graph bans licenses sources; \

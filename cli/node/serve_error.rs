@@ -48,7 +48,7 @@ impl ServeError {
     pub fn advice(&self) -> Option<&'static str> {
         let advice = match self {
             Self::Store(OpenError::WrongLibrary { .. }) => {
-                "Unset LD_LIBRARY_PATH if it names another RocksDB, or run `make install`, whose program contains \
+                "Unset LD_LIBRARY_PATH if it names another RocksDB, or run `make release`, whose program contains \
                  the right one."
             }
             Self::Store(OpenError::AlreadyOpen { .. }) => {

@@ -215,7 +215,7 @@ pub const OF_CONSENSUS: &[(PlantedBug, u64)] = &[
     (PlantedBug::ForgetFailedRepeats, 247),
     (PlantedBug::CountVersions, 1),
     (PlantedBug::ExpireAtTheReader, 5),
-    (PlantedBug::SkipJointQuorum, 82),
+    (PlantedBug::SkipJointQuorum, 1613),
     (PlantedBug::ServeEarlierStages, 215),
     (PlantedBug::TrustAStart, 326),
     (PlantedBug::JoinASentBatch, 221),
