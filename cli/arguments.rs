@@ -11,7 +11,7 @@ use clap::{Command as Words, CommandFactory, FromArgMatches, Parser};
 use crate::commands::Command;
 use crate::output::Format;
 
-/// A leaderless, always-writable, replicated key-value store.
+/// A leaderless, replicated key-value store.
 ///
 /// Exit codes: 0 success; 1 key not found; 2 wrong usage or configuration; 3 refused by a node
 /// ("quorum unreachable" included) or failed locally, or an import that skipped values; 4 no node
