@@ -1,4 +1,5 @@
-//! The commands of one batch as calls on keys, and how the replies of the calls make up the commands' replies.
+//! A batch of commands. Each command is split into *calls*, one for each of its keys. The command's *shape* says how to
+//! combine the replies of these calls.
 
 use bytes::Bytes;
 use cartwheel::redis::{Call, Code, Effect, Failure, Reply};
@@ -6,6 +7,7 @@ use cartwheel::redis::{Call, Code, Effect, Failure, Reply};
 /// How to build the reply to a command from the replies to the next calls of its batch.
 #[derive(Debug)]
 pub enum Shape {
+    /// A reply that is already known, and needs no call.
     Ready(Reply),
     /// The reply of one call.
     One,
@@ -17,15 +19,18 @@ pub enum Shape {
     Ok(usize),
     /// 1 if all of this many calls have set their keys, and otherwise 0.
     AllSet(usize),
+    /// An array with the reply of each command of a transaction.
     Transaction(Vec<Shape>),
 }
 
 /// The commands that run together: those that have arrived in one pipeline, or those of one transaction.
 #[derive(Debug, Default)]
 pub struct Batch {
+    /// Each call with its key.
     pub calls: Vec<(Bytes, Call)>,
+    /// One shape for each command, in order.
     pub shapes: Vec<Shape>,
-    /// The words of the commands, and their bytes.
+    /// The number of names and arguments in all commands. `bytes` is their total length.
     pub words: usize,
     pub bytes: usize,
     /// An upper bound on the bytes of the large values that the calls will read.
@@ -64,7 +69,7 @@ fn combine(replies: &mut impl Iterator<Item = Reply>, count: usize, merge: fn(Ve
             continue;
         };
         failed += 1;
-        // An unknown outcome must not hide behind a refusal.
+        // Report the last error, but prefer `INDOUBT`: the client must learn that a write may have been applied.
         let is_in_doubt = reported.is_some_and(|earlier| earlier.code() == Code::InDoubt);
         if !is_in_doubt || failure.code() == Code::InDoubt {
             reported = Some(failure);

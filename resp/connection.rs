@@ -28,6 +28,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a closing connection waits for the client to close first. A TCP reset could discard the last replies.
 const LINGER: Duration = Duration::from_millis(200);
 
+/// The bytes by which the input buffer grows. Buffers up to this size count as small.
 const READ_LEN: usize = 16 * 1024;
 
 /// The most commands of a batch.
@@ -36,6 +37,8 @@ const BATCH_MAX: usize = 256;
 /// The most bytes of unfinished commands and unread replies before a login.
 const ANONYMOUS_BYTES_MAX: usize = 16 * 1024;
 
+/// Serves a connection until it ends. `slot` is its place among the port's limited connections, from which a newer
+/// connection may evict it. A connection over the limit gets only a brief time for its handshake, and then an error.
 pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot) {
     let address = arriving.address();
     let opened = async {
@@ -89,7 +92,7 @@ impl Connection<'_> {
         let mut is_first = true;
         while !self.session.is_closing {
             let may_execute = self.check_memory().await;
-            // Only a connection that holds memory has to make progress.
+            // A connection may idle, but one that is blocked by its unread replies holds memory, and so times out.
             let stuck =
                 async { if may_execute { std::future::pending().await } else { sleep(HALF_FRAME_TIMEOUT).await } };
             tokio::select! {
@@ -98,12 +101,14 @@ impl Connection<'_> {
                 is_open = poll_fn(|task| self.poll_io(task, may_execute, has_backlog)) => if !is_open? { break },
                 () = stuck => return Err(io::ErrorKind::TimedOut.into()),
             }
+            // The first bytes show whether a client of another protocol has come to the wrong port.
             if is_first && let Some(refusal) = Protocol::Redis.refusal_of(&self.input) {
                 refuse_protocol(&refusal, &mut self.stream).await;
                 break;
             }
             is_first = false;
             if may_execute {
+                // A busy connection is not evicted. A client that has not logged in gets no such protection.
                 state.set_busy(self.session.is_logged_in(), shared.clock.now());
                 has_backlog = self.execute().await;
                 let stays_busy = self.session.is_subscribed() || self.session.output.len() > READ_LEN;
@@ -127,7 +132,8 @@ impl Connection<'_> {
         !is_over && unread < SESSION_ANSWER_BYTES_MAX
     }
 
-    /// Writes replies and reads input. Ready with true once there may be work, and with false at the end of the input.
+    /// Writes replies and, if `may_execute`, reads input and notifications. `has_backlog` says that the input may still
+    /// hold commands. Ready with true once there may be work, and with false once the client has closed its side.
     fn poll_io(&mut self, task: &mut Context<'_>, may_execute: bool, has_backlog: bool) -> Poll<io::Result<bool>> {
         let unread = self.session.output.len();
         let _ = self.poll_write(task)?;
@@ -144,7 +150,7 @@ impl Connection<'_> {
         if let Poll::Ready(len) = pin!(self.stream.read_buf(&mut self.input)).poll(task)? {
             return Poll::Ready(Ok(len > 0));
         }
-        // A slow subscriber holds one piece of its notifications.
+        // Take further notifications only once all output is written, which bounds the memory of a slow subscriber.
         if self.session.output.len() > 0 {
             Poll::Pending
         } else {
@@ -163,7 +169,7 @@ impl Connection<'_> {
         Pin::new(&mut self.stream).poll_flush(task)
     }
 
-    /// Executes one batch, and returns whether more commands may have arrived.
+    /// Parses and runs one batch. Returns true if the batch was cut short, so that the input may hold further commands.
     async fn execute(&mut self) -> bool {
         let arrived = self.input.len();
         let unread = self.session.output.len();
@@ -175,7 +181,8 @@ impl Connection<'_> {
                 Ok(None) => break,
                 Err(failure) => self.session.close_with(failure).await,
             }
-            // A command that has replied at once may have taken its time, or much memory.
+            // New output means that a command such as `KEYS` has run at once. That command may have used up the batch's
+            // time or much memory, so the batch ends.
             room = if self.session.output.len() > unread || self.session.is_batch_full() { 0 } else { room - 1 };
         }
         self.session.flush().await;
@@ -191,6 +198,7 @@ impl Connection<'_> {
         room == 0
     }
 
+    /// Writes the last replies, and then discards input until the client closes too, for at most [`LINGER`].
     async fn close(&mut self) -> io::Result<()> {
         poll_fn(|task| self.poll_write(task)).await?;
         self.stream.shutdown().await?;

@@ -1,4 +1,8 @@
-//! Runs the calls of a batch on a bucket: one request for each key, all at once.
+//! Runs the calls of a batch on a bucket.
+//!
+//! The calls on one key form a *group*, which runs as one operation. A *piece* is as many groups as may run
+//! concurrently within the limits on keys and memory. Database 0 is *unwritten* until its first write creates its
+//! bucket.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,6 +35,12 @@ const TOO_LATE: &str = "TRYAGAIN earlier keys of this pipeline or command have t
 
 pub const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
+/// How long a node may ask its peers about a database number that it does not know.
+pub const LOOKUP_TIMEOUT_MS: u32 = 1000;
+
+/// How long the first write to an unwritten database waits for the new bucket.
+const CREATE_TIMEOUT_MS: u32 = 2500;
+
 /// The bucket of a Redis database, opened for one batch of one client.
 #[derive(Clone)]
 pub struct Database<'a> {
@@ -43,7 +53,8 @@ pub struct Database<'a> {
     pub exists: bool,
     pub deadline: Instant,
     pub is_transaction: bool,
-    /// Whether these calls are exempt from the rate limit, because their listing has already been counted.
+    /// Whether the calls are exempt from the rate limit. They are if they check the keys of a listing, as for `SCAN`,
+    /// since the listing has already taken a token from the rate limiter.
     pub has_token: bool,
 }
 
@@ -64,7 +75,8 @@ impl Replies {
 }
 
 impl<'a> Database<'a> {
-    /// Opens a database for a caller who may read it. An authorized write creates the bucket of an unwritten database.
+    /// Opens the database `number` for one batch. Fails if there is no such database, or if the caller may not read it.
+    /// With `Access::Write`, creates the bucket of an unwritten database if the caller may write.
     pub async fn open(
         gateway: &'a Gateway,
         caller: &'a Caller,
@@ -73,13 +85,13 @@ impl<'a> Database<'a> {
         deadline: Instant,
     ) -> Result<Self, Failure> {
         let mut exists = true;
-        let bucket = match gateway.database(number, 1000).await.map_err(errors::of_read)? {
+        let bucket = match gateway.database(number, LOOKUP_TIMEOUT_MS).await.map_err(errors::of_read)? {
             RedisDatabase::Bucket(bucket) => bucket,
             RedisDatabase::Missing => return Err(errors::no_database(number)),
             RedisDatabase::Unwritten => {
                 let policy = first_database();
                 if access == Access::Write && gateway.authorize(caller, Put::KIND, Some(&policy.name)).is_ok() {
-                    Box::pin(gateway.provide(policy, 2500)).await.map_err(errors::of_read)?
+                    Box::pin(gateway.provide(policy, CREATE_TIMEOUT_MS)).await.map_err(errors::of_read)?
                 } else {
                     exists = false;
                     Arc::new(policy)
@@ -119,8 +131,8 @@ impl<'a> Database<'a> {
         replies.all
     }
 
-    /// Runs the first waiting groups. Writes are conditional on the version `guard`, if there is one. Fails without
-    /// running any group if the batch is out of time or memory.
+    /// Takes the next piece from `waiting`, runs it, and adds its replies. `guard` is the version of a watched key, on
+    /// which writes are conditional. Fails without running any group if the batch is out of time or memory.
     async fn run_piece(
         &self,
         waiting: &mut VecDeque<Group>,
@@ -135,6 +147,7 @@ impl<'a> Database<'a> {
             with_reservation = Some(Self { held: Arc::new(reserved), ..self.clone() });
         }
         let mut groups: Vec<_> = waiting.drain(..piece.keys).collect();
+        // A group that runs one call at a time leaves all but its first call for later pieces.
         waiting.extend(groups.iter_mut().filter_map(Group::split_off_later));
         let database = with_reservation.as_ref().unwrap_or(self);
         let outcomes = database.run_groups(&groups, guard).await;
@@ -143,6 +156,7 @@ impl<'a> Database<'a> {
             counted += database.held.bytes();
         }
         for (group, outcome) in groups.into_iter().zip(outcomes) {
+            // One call may have caused the refusal of its whole group, so the calls are retried one at a time.
             if retries::must_run_singly(&group, &outcome, self.is_transaction) {
                 waiting.push_back(Group { runs_singly: true, ..group });
                 continue;
@@ -156,8 +170,8 @@ impl<'a> Database<'a> {
         Ok(())
     }
 
-    /// Adds the replies of a group, or errors if its reads exceed the client's memory. The client's account already has
-    /// `counted` bytes for this batch.
+    /// Adds the replies of a group. A read-only group gets errors instead if its replies don't fit into the client's
+    /// memory. `counted` is the bytes that the client was already charged for this batch.
     fn add_replies(&self, group: &Group, outcome: GroupOutcome, replies: &mut Replies, counted: usize) {
         let mut added = match outcome {
             Ok(done) => done.replies,
@@ -165,7 +179,7 @@ impl<'a> Database<'a> {
             Err(error) => vec![Reply::Error(errors::of_read(error)); group.calls.len()],
         };
         if !group.writes() {
-            // Many calls on one key repeat its value, which was counted once.
+            // The key's value was charged once, but each call of the group may return that value.
             let added_bytes: usize = added.iter().map(Reply::size).sum();
             let uncounted = (replies.bytes + added_bytes).saturating_sub(counted);
             if uncounted > SESSION_ANSWER_BYTES_MAX || self.caller.account().reserve(uncounted).is_err() {
@@ -175,7 +189,8 @@ impl<'a> Database<'a> {
         replies.insert(group, added);
     }
 
-    /// The number of groups to run next, and the bytes of their large values.
+    /// The number of groups to run next, and the bytes of their large values. Fails if the batch is out of time, or if
+    /// its replies so far, of `reply_bytes`, exceed their limit.
     fn next_piece(&self, waiting: &VecDeque<Group>, reply_bytes: usize) -> Result<Piece, Failure> {
         if !retries::has_time_to_start(self.remaining_ms()) {
             return Err(TOO_LATE.into());
@@ -196,7 +211,8 @@ impl<'a> Database<'a> {
         self.gateway.large_len(self.bucket.redis_database.unwrap_or(0), &group.key)
     }
 
-    /// Reserves the memory for large values. A batch waits for memory only if its own replies hold little.
+    /// Reserves the memory for large values, and waits for it for up to half of the remaining time. A batch whose
+    /// replies already hold much memory does not wait, since it could be waiting for itself.
     async fn reserve(&self, large_bytes: usize, reply_bytes: usize) -> Result<Reservation, Failure> {
         let wait = Duration::from_millis(self.remaining_ms().into()) / 2;
         let may_wait = || if reply_bytes < MEMORY_UNIT { Ok(()) } else { Err(RequestError::overloaded()) };
@@ -239,7 +255,8 @@ impl<'a> Database<'a> {
         groups.zip(outcomes).map(|(group, outcome)| group.replies(outcome?, environment, &mut work)).collect()
     }
 
-    /// The get or put for a group in a linearizable bucket.
+    /// The request for a group in a linearizable bucket: a get if the group only reads, and otherwise a put that
+    /// carries the calls. With a `version`, the put applies only if the key still has that version.
     fn request(&self, group: &Group, version: Option<u64>, environment: Environment) -> KeyRequest {
         let bucket = self.bucket.name.clone();
         let key = group.key.clone();
@@ -263,14 +280,15 @@ impl<'a> Database<'a> {
     /// Runs a group in an unwritten database: reads find no key, and writes fail.
     fn run_without_bucket(&self, group: &Group, environment: Environment, work: &mut usize) -> GroupOutcome {
         if group.writes() {
-            // The caller's role is the reason why the bucket was not created.
+            // `open` creates the bucket for any caller who may write, so report the missing permission.
             self.gateway.authorize(self.caller, Put::KIND, Some(&self.bucket.name))?;
             return Err(RequestError::UnknownBucket { name: self.bucket.name.clone() });
         }
         Ok(GroupReplies { replies: group.run_reads(Key::new(None, environment), work), version: Some(0) })
     }
 
-    /// Runs a group in a last-writer-wins bucket: an optional get, the calls at this node, and an optional write.
+    /// Runs a group in a last-writer-wins bucket: gets the value if the calls need it, evaluates the calls at this
+    /// node, and sends the put or delete that results, if any. Calls that need an atomic read-modify-write are refused.
     async fn run_on_last_writer(&self, group: &Group, environment: Environment) -> GroupOutcome {
         let mut request = self.gateway.key(self.caller, &self.bucket.name, group.key.clone(), self.remaining_ms());
         request.has_token = self.has_token;

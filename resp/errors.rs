@@ -5,6 +5,7 @@ use cartwheel::redis::Failure;
 
 pub const OVER_SHARE: &str = "OOM this client holds its whole share of the node's memory; read the replies, use fewer keys in one command, or raise memory.budget";
 
+/// The Redis error for a request that has changed nothing. `TRYAGAIN` marks the failures that may pass.
 pub fn of_read(error: RequestError) -> Failure {
     let code = match (&error, error.kind()) {
         (RequestError::Unauthenticated { .. }, _) => "NOAUTH",
@@ -17,6 +18,7 @@ pub fn of_read(error: RequestError) -> Failure {
     format!("{code} {error}").into()
 }
 
+/// The Redis error for a write: `INDOUBT` if the write may have been applied, and otherwise the same as for a read.
 pub fn of_write(error: RequestError) -> Failure {
     if error.leaves_the_outcome_open() {
         return format!("INDOUBT the command may or may not have been applied: {error}").into();

@@ -1,5 +1,5 @@
 //! The commands on a whole database. Keys are listed in the order of their 64-bit hashes, so the cursor of `SCAN` is a
-//! hash: it needs no table, never expires, and is good at any node.
+//! hash: it needs no state on the server, never expires, and is valid at any node.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use tokio::time::{sleep, timeout};
 use crate::database::{Database, RETRY_PAUSE};
 use crate::{errors, table};
 
-/// `DBSIZE` lists up to this many keys, for this long. Unlike the owners' counts, a listing has all acknowledged writes,
-/// and no expired key.
+/// `DBSIZE` counts by listing the keys, within these limits of number and time. Beyond them it uses the owners'
+/// estimate, which may miss recent writes and include expired keys.
 const LISTED_MAX: usize = 1000;
 const LISTING_TIME: Duration = Duration::from_secs(1);
 
-/// The time that a further page of `KEYS` needs.
+/// A listing of all keys begins another page only if more than this many milliseconds are left.
 const PAGE_MS: u32 = 500;
 
 impl Database<'_> {
@@ -26,7 +26,7 @@ impl Database<'_> {
     async fn page(&self, from: u64, options: &ScanOptions) -> Result<(Vec<Bytes>, u64), Failure> {
         let (mut keys, next) = self.list(from, options.count).await?;
         keys.retain(|key| options.matches(key));
-        // Each key is also in the request that checks it.
+        // Charge the client twice for each key: once for the listing, and once for the request that checks the key.
         let key_bytes: usize = keys.iter().map(Bytes::len).sum();
         let _held = self.caller.account().hold(2 * key_bytes);
         // A listing includes a deleted key while any owner lacks the tombstone, so a quorum read checks each key.
@@ -47,6 +47,8 @@ impl Database<'_> {
         Ok((wanted, next))
     }
 
+    /// Up to `count` keys from the hash `from` on, possibly with deleted ones, and the hash at which to continue.
+    /// Retries a rate-limited request while there is time.
     async fn list(&self, from: u64, count: u32) -> Result<(Vec<Bytes>, u64), Failure> {
         if !self.exists {
             return Ok((Vec::new(), 0));
@@ -61,6 +63,7 @@ impl Database<'_> {
         }
     }
 
+    /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
     pub async fn scan(&self, arguments: &[Bytes]) -> Result<Reply, Failure> {
         let from = ScanOptions::cursor(&arguments[0])?;
         let options = ScanOptions::parse("scan", &arguments[1..])?;
@@ -75,7 +78,8 @@ impl Database<'_> {
         Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys.into_iter().map(Reply::Bulk).collect())]))
     }
 
-    /// All keys that match a pattern; `None` if the listing runs out of time, or outgrows `count_max` keys or a reply.
+    /// All keys that match a pattern. Gives up with `None` if pages remain when the time is up, when more than
+    /// `count_max` keys were found, or when the keys exceed the size limit of a reply.
     async fn all(&self, pattern: Option<Glob>, count_max: usize) -> Result<Option<Vec<Reply>>, Failure> {
         let options = ScanOptions { pattern, count: LIST_LIMIT_MAX, of_type: None, without_values: false };
         let mut all = Vec::new();

@@ -5,6 +5,14 @@
 //!                                                                     │ one request for each key of a batch
 //!   connection ◄─ output ◄─ replies in the order of the commands ◄─ database ─► Gateway
 //! ```
+//!
+//! Terms:
+//!
+//! - The *words* of a command are its name and its arguments.
+//! - A *call* is the part of a command that concerns one key: `MGET a b` has two calls.
+//! - A *batch* is the commands that run together: those that have arrived in a pipeline, or those of a transaction.
+//! - A *database* is a bucket that has a Redis database number.
+//! - A client's *share* is the part of the node's memory that the client may hold. Its *account* tracks the use.
 
 mod batch;
 mod connection;

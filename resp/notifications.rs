@@ -1,4 +1,7 @@
 //! Keyspace notifications, from the change feeds of the databases. No other channel exists.
+//!
+//! As in Redis, each event has two *publications*: the event's name on the channel `__keyspace@DB__:KEY`, and the key
+//! on the channel `__keyevent@DB__:EVENT`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -23,10 +26,17 @@ const SUBSCRIPTIONS_MAX: usize = 128;
 /// A connection ends with an error if a feed is unavailable for this long.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
 
-/// The bytes of channels and messages that a connection compares with its subscriptions before other connections run.
+/// Events are matched with subscriptions in *pieces* of about this many bytes. Other connections run between pieces.
 const PIECE_LEN: usize = 32 * 1024;
 
+/// How long one long poll of a feed waits for an event.
 const WAIT_MS: u32 = 5000;
+
+/// The time limit of the request that gets a feed's first cursor.
+const START_TIMEOUT_MS: u32 = 3000;
+
+const EVENTS_PER_POLL: u32 = 100;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const EVENTS: [&str; 3] = ["set", "del", "expired"];
 
 /// A changed key, without its value.
@@ -58,7 +68,7 @@ struct SubscriptionId {
 /// How far an event has been sent.
 #[derive(Default)]
 struct Position {
-    /// The index of the current one of the event's two publications.
+    /// 0 for the event's keyspace channel, and 1 for its keyevent channel.
     publication: usize,
     /// The last subscription that was compared with that publication.
     after: Option<SubscriptionId>,
@@ -85,7 +95,8 @@ impl<'a> Subscriptions<'a> {
         self.all.len()
     }
 
-    /// Adds a subscription, and returns its confirmation. Every write after the return is notified.
+    /// Adds a subscription, and returns its confirmation. The feeds of its databases are being watched by then, so no
+    /// later change is missed. Fails if `name` can match no channel, or if a feed can't be watched.
     pub async fn add(
         &mut self,
         shared: &'a Shared,
@@ -170,7 +181,8 @@ impl<'a> Subscriptions<'a> {
         if has_batch { Poll::Ready(Ok(self.next_piece())) } else { Poll::Pending }
     }
 
-    /// Matches pending events with the subscriptions, and stops after [`PIECE_LEN`] compared bytes.
+    /// Matches pending events with the subscriptions, and stops after [`PIECE_LEN`] compared bytes. The next call
+    /// resumes at `self.position`, which may be in the middle of an event.
     fn next_piece(&mut self) -> Vec<Reply> {
         let mut messages = Vec::new();
         let mut compared = 0;
@@ -252,8 +264,8 @@ struct Follower {
 impl Follower {
     /// Begins a watch at the end of the feed.
     async fn start(gateway: &Gateway, caller: Caller, database: u8, bucket: &Bucket) -> Result<Self, RequestError> {
-        let first = Watch { bucket: bucket.name.clone(), from_now: true, limit: 100, ..Watch::default() };
-        let cursor = gateway.ask(&caller, &first, 3000).await?.cursor;
+        let first = Watch { bucket: bucket.name.clone(), from_now: true, limit: EVENTS_PER_POLL, ..Watch::default() };
+        let cursor = gateway.ask(&caller, &first, START_TIMEOUT_MS).await?.cursor;
         let watch = Watch { cursor, from_now: false, wait_ms: WAIT_MS, ..first };
         Ok(Self { gateway: gateway.clone(), caller, database, bucket: bucket.id, watch })
     }
@@ -261,7 +273,8 @@ impl Follower {
     fn into_stream<'a>(self) -> LocalBoxStream<'a, Result<Vec<Event>, RequestError>> {
         let batches = stream::try_unfold(self, |mut follower| async move {
             let node = follower.gateway.node();
-            // A separate task finishes the request without being polled, so that a slow client holds no credit.
+            // The stream is not polled while its client is slow to read. In a task of its own, the request still
+            // completes, and releases its flow-control credit.
             let task = actix_rt::spawn(async move {
                 let events = follower.next_events().await?;
                 Ok(Some((events, follower)))
@@ -289,7 +302,8 @@ impl Follower {
                     return Ok(events.collect());
                 }
                 Err(error @ RequestError::StaleCursor { .. }) => {
-                    let current = self.gateway.bucket(&self.watch.bucket, 0).await?.id;
+                    let default_timeout = 0;
+                    let current = self.gateway.bucket(&self.watch.bucket, default_timeout).await?.id;
                     if current == self.bucket {
                         return Err(error);
                     }
@@ -297,9 +311,7 @@ impl Follower {
                     self.bucket = current;
                     self.watch.cursor.clear();
                 }
-                Err(error) if error.is_worth_a_retry() && began.elapsed() < OUTAGE_MAX => {
-                    sleep(Duration::from_millis(250)).await
-                }
+                Err(error) if error.is_worth_a_retry() && began.elapsed() < OUTAGE_MAX => sleep(RETRY_PAUSE).await,
                 Err(error) => return Err(error),
             }
         }

@@ -37,6 +37,7 @@ impl Output {
         }
     }
 
+    /// Encodes a reply in the connection's protocol. RESP2 lacks sets, maps and pushes, and gets them as arrays.
     pub fn push(&mut self, reply: Reply) {
         match (reply, self.is_resp3) {
             (Reply::Ok, _) => self.last.put_slice(b"+OK\r\n"),
@@ -57,12 +58,13 @@ impl Output {
                 self.list('*', all.len(), all)
             }
         }
-        // An idle connection must not keep the buffer of a long reply.
+        // Queued buffers are freed once written, so an idle connection does not keep the buffer of a long reply.
         if self.last.len() >= 2 * SHARED_LEN {
             self.queue_last();
         }
     }
 
+    /// Encodes one line. `mark` is the first byte, by which RESP tells its types apart.
     fn line(&mut self, mark: char, text: impl std::fmt::Display) {
         // Writing to memory can't fail.
         let _ = write!(self.last, "{mark}{text}\r\n");
@@ -75,6 +77,7 @@ impl Output {
         }
     }
 
+    /// Encodes a bulk string. A long string is queued as a buffer of its own, which saves a copy.
     fn bulk(&mut self, bytes: Bytes) {
         self.line('$', bytes.len());
         if bytes.len() < SHARED_LEN {

@@ -1,4 +1,5 @@
-//! Commands from bytes: arrays of bulk strings, and inline commands.
+//! Parses commands into *words*: the name and the arguments. A command is either a RESP array of bulk strings, or an
+//! *inline* command, which is one line of text as typed into telnet.
 //!
 //! A general RESP decoder starts over at each read, and takes nested values that no command has. This parser reads each
 //! byte once, and checks each length before the bytes arrive.
@@ -17,8 +18,9 @@ pub struct Parser {
     missing: usize,
     /// The length of the next word, once its header is read.
     len: Option<usize>,
+    /// The total length of the bulk strings in `words`.
     bytes: usize,
-    /// The bytes at the start of the input that have no line end.
+    /// How many bytes of the input were already searched for a line end, so that the next search can skip them.
     searched: usize,
 }
 
@@ -27,12 +29,13 @@ fn violation(what: impl std::fmt::Display) -> Failure {
 }
 
 impl Parser {
-    /// The memory of the unfinished command.
+    /// The bytes of memory that the unfinished command holds.
     pub fn held(&self) -> usize {
         self.bytes + self.words.len() * size_of::<Bytes>()
     }
 
-    /// Takes the next command, which has at least one word. After an error, the connection must end.
+    /// Takes the next command, which has at least one word; `None` if it has not arrived whole. After an error, the
+    /// connection must end.
     pub fn next(&mut self, input: &mut BytesMut) -> Result<Option<Vec<Bytes>>, Failure> {
         while self.missing > 0 || self.words.is_empty() {
             let has_advanced = match self.len {
@@ -62,7 +65,8 @@ impl Parser {
         Ok(true)
     }
 
-    /// Takes a header or an inline command. Returns false if the line has not arrived whole.
+    /// Takes one line: an array's `*count`, a bulk string's `$length`, or an inline command. Returns false if the line
+    /// has not arrived whole.
     fn line(&mut self, input: &mut BytesMut) -> Result<bool, Failure> {
         let window = &input[..input.len().min(LINE_LEN_MAX)];
         let Some(offset) = window[self.searched..].iter().position(|byte| *byte == b'\n') else {
@@ -78,6 +82,7 @@ impl Parser {
             self.len = Some(self.word_len(digits)?);
         } else if let Some(digits) = line.strip_prefix(b"*") {
             self.missing = word_count(digits)?;
+            // The count is untrusted, so allocate for only a few words ahead.
             self.words.reserve(self.missing.min(16));
         } else {
             self.words = inline(line).ok_or_else(|| violation("unbalanced quotes in request"))?;
@@ -87,6 +92,7 @@ impl Parser {
         Ok(true)
     }
 
+    /// Parses the length of a bulk string, which must keep the whole command within its size limit.
     fn word_len(&self, digits: &[u8]) -> Result<usize, Failure> {
         let room = i64::from(CLIENT_FRAME_LEN_MAX) - self.bytes as i64;
         match integer(digits) {
@@ -98,6 +104,7 @@ impl Parser {
     }
 }
 
+/// Parses the length of an array. As in Redis, a negative length stands for an empty array.
 fn word_count(digits: &[u8]) -> Result<usize, Failure> {
     match integer(digits) {
         Ok(count) if count <= REDIS_ARGUMENTS_MAX as i64 => Ok(count.max(0) as usize),

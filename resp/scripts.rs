@@ -1,4 +1,5 @@
-//! The known Lua scripts of lock and cache libraries, each of which stands for a command on one key. No Lua runs.
+//! Cartwheel runs no Lua. Instead, it recognizes the scripts of common lock and cache libraries, and runs an equivalent
+//! single-key command for each.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -28,7 +29,8 @@ const KNOWN: &[(&str, &str)] = &[
     ("4f6acf9158ab088369a532180d522a27cd382083", "incrby"),
 ];
 
-/// The most spellings of known scripts that a node remembers. A client loads a forgotten script again.
+/// The most script texts that a node remembers, since texts that differ only in formatting have different SHA-1s. A
+/// client loads a forgotten script again.
 const LOADED_MAX: usize = 1024;
 
 /// A known script that a client has sent.
@@ -61,13 +63,16 @@ impl Scripts {
         Ok(Loaded { sha, command })
     }
 
+    /// The command for the loaded script with this SHA-1. Fails with `NOSCRIPT`, on which clients send the script's
+    /// text.
     pub fn find(&self, sha: &[u8]) -> Result<&'static str, Failure> {
         let loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         loaded.get(&printable(sha).to_lowercase()).copied().ok_or_else(|| "NOSCRIPT No matching script.".into())
     }
 }
 
-/// The SHA-1 of a script in lower case, with single quotes, and without comments, spaces and semicolons.
+/// Identifies a script whatever its formatting. This is the SHA-1 of the text after lowering its case, making all
+/// quotes single, and removing line comments, whitespace and semicolons.
 fn fingerprint(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text).to_ascii_lowercase().replace('"', "'");
     let mut code = Vec::new();

@@ -18,7 +18,7 @@ use crate::shared::Shared;
 /// How long the commands in flight may take once the listener is closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The requests of all connections in flight, for each shard. Further commands wait.
+/// The port may have this many requests in flight for each shard, over all connections. Further commands wait.
 const REQUESTS_PER_SHARD: usize = 1024;
 
 /// A running Redis port. It stops when this value is dropped.
@@ -36,8 +36,8 @@ pub struct ListenError {
 }
 
 impl RespServer {
-    /// Listens on `listen.redis`; `None` if the port is off. Call this once the node serves: some caches never write
-    /// again after their first write has failed.
+    /// Listens on `listen.redis`; `None` if the port is off. Call this only once the node serves requests:
+    /// some cache libraries never write again after their first write has failed.
     pub async fn start(config: &Config, runtime: Runtime, gateway: &Gateway) -> Result<Option<Self>, ListenError> {
         let Some(address) = config.redis_address() else {
             return Ok(None);

@@ -17,6 +17,7 @@ pub struct Shared {
     pub tls: Option<Arc<Tls>>,
     pub clock: Arc<dyn Clock>,
     pub scripts: Scripts,
+    /// The `CLIENT ID` of the next connection.
     pub next_id: AtomicU64,
     /// Set once the listener is closed.
     pub closed: SetOnce<()>,

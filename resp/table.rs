@@ -34,7 +34,7 @@ pub enum Handling {
     Unsubscribe(Matching),
 }
 
-/// A state of a connection in which only the commands with this flag may run.
+/// A restricted state of a connection. In such a state, a command may run only if its row lists the state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Allowed {
     BeforeLogin,
@@ -102,12 +102,13 @@ const COMMANDS: &[Command] = &[
     row("punsubscribe", 0..=MANY, &[WhileSubscribed], Unsubscribe(Pattern)),
 ];
 
-/// The command with this name in any case, from either table; `None` if it is unknown.
+/// Looks a command up here and among the single-key commands, ignoring case; `None` if it is unknown.
 pub fn find(name: &[u8]) -> Option<Command> {
     if let Some(command) = COMMANDS.iter().find(|command| is(name, command.name)) {
         return Some(command.clone());
     }
     let command = KeyCommand::named(name)?;
+    // The commands that stand for Lua scripts can be reached only through `EVAL` and `EVALSHA`.
     if command.has(Flag::Script) {
         return None;
     }
@@ -115,6 +116,7 @@ pub fn find(name: &[u8]) -> Option<Command> {
     Some(row(command.name, with_key, &[InTransaction], Handling::Key(command)))
 }
 
+/// Redis's error for an unknown command, which quotes the first few arguments.
 pub fn unknown(words: &[Bytes]) -> Failure {
     let arguments: String = words[1..].iter().take(8).map(|word| format!("'{}' ", printable(word))).collect();
     format!("ERR unknown command '{}', with args beginning with: {arguments}", printable(&words[0])).into()
@@ -141,7 +143,8 @@ fn each(name: &str, keys: &[Bytes], calls: &mut Calls) -> Result<usize, Failure>
     Ok(keys.len())
 }
 
-/// Adds one call of `setter` for each key and value in `pairs`. Returns the number of calls. Errors name `command`.
+/// Splits the multi-key `command` into calls of the single-key command `setter`, one for each key and value in `pairs`,
+/// and each with the `options`. Returns the number of calls. The conditions `NX` and `XX` fail for several keys.
 fn set_each(
     command: &str,
     setter: &str,
@@ -186,6 +189,7 @@ fn msetex(arguments: &[Bytes], calls: &mut Calls) -> Result<Shape, Failure> {
     let (pairs, options) = arguments[1..].split_at_checked(2 * count).ok_or(Failure::SYNTAX)?;
     let is_only_for_set =
         |option: &Bytes| ["get", "ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|name| is(option, name));
+    // The options are repeated in the call for each key, so their number and length are bounded first.
     if options.len() > 6 || options.iter().any(|option| option.len() > 32 || is_only_for_set(option)) {
         return Err(Failure::SYNTAX);
     }

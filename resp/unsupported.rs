@@ -17,7 +17,7 @@ const NAMES: &str = "\
     zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion \
     zunionstore";
 
-/// The label for the first word of an unknown command.
+/// The name under which logs and metrics count an unknown command: its own if Valkey has it, and otherwise `other`.
 pub fn label_of(word: &[u8]) -> &'static str {
     NAMES.split(' ').find(|name| word.eq_ignore_ascii_case(name.as_bytes())).unwrap_or("other")
 }

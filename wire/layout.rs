@@ -69,7 +69,7 @@ impl From<Phase> for u8 {
     }
 }
 
-/// A layout change that leaves a layout of one member: other nodes join or replace that member.
+/// A layout change that starts from a layout of one member: other nodes join or replace that member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Growth {
     /// The epoch that the change leads to.

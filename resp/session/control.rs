@@ -1,4 +1,5 @@
-//! The commands that wait for all earlier commands of their connection.
+//! The commands that run alone, after all earlier commands of their connection. They change the connection's state,
+//! like `AUTH` and `SELECT`, or concern a whole database, like `SCAN`.
 
 use bytes::Bytes;
 use cartwheel::cluster::RedisDatabase;
@@ -9,12 +10,17 @@ use cartwheel_actors::runtime::tls::Security;
 
 use super::local::REDIS_VERSION;
 use super::{NO_LOGIN, Session};
+use crate::database::LOOKUP_TIMEOUT_MS;
 use crate::notifications::Matching;
 use crate::{errors, table};
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
+/// The most bytes of a user name or a password.
+const CREDENTIAL_LEN_MAX: usize = 4096;
+
 impl Session<'_> {
+    /// Runs the pending batch and then the command `name`, so that their effects and replies keep their order.
     pub(super) async fn control(&mut self, name: &str, arguments: &[Bytes]) {
         self.flush().await;
         let reply = self.reply_to(name, arguments).await.unwrap_or_else(Reply::Error);
@@ -26,6 +32,7 @@ impl Session<'_> {
             ("scan", _) => return self.database(Access::Read).await?.scan(arguments).await,
             ("keys", [pattern]) => return self.database(Access::Read).await?.keys(pattern).await,
             ("dbsize", _) => return self.database(Access::Read).await?.size().await,
+            // `Access::Write` would create a missing bucket only to empty it. The truncation is authorized separately.
             ("flushdb", _) => return self.database(Access::Read).await?.flush(arguments).await,
             ("hello", _) => return self.hello(arguments).await,
             ("auth", [_]) if self.security == Security::Plaintext => return Err(NO_PASSWORD.into()),
@@ -46,7 +53,9 @@ impl Session<'_> {
 
     async fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<(), Failure> {
         const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
-        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().filter(|text| text.len() <= 4096).ok_or(WRONG);
+        let text = |bytes: &[u8]| {
+            String::from_utf8(bytes.to_vec()).ok().filter(|text| text.len() <= CREDENTIAL_LEN_MAX).ok_or(WRONG)
+        };
         // Without TLS there are no users, and a login must not suggest any protection.
         if self.security == Security::Plaintext && user != b"default" {
             return Err(WRONG.into());
@@ -59,7 +68,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// `HELLO [version [AUTH user password] [SETNAME name]]`
+    /// `HELLO [version [AUTH user password] [SETNAME name]]`: chooses RESP2 or RESP3, and describes the server.
     async fn hello(&mut self, arguments: &[Bytes]) -> Result<Reply, Failure> {
         let version = match arguments.first() {
             Some(version) => integer(version).map_err(|_| "ERR Protocol version is not an integer or out of range")?,
@@ -108,6 +117,8 @@ impl Session<'_> {
         Ok(Reply::Map(fields.into_iter().flat_map(|(name, value)| [Reply::text(name), value]).collect()))
     }
 
+    /// `SELECT`. After a failure, no database is selected. Leaving the database of a `WATCH` makes the next `EXEC`
+    /// abort.
     async fn select(&mut self, number: &[u8]) -> Result<(), Failure> {
         let found = self.find_database(number).await;
         let selected = found.as_ref().ok().copied();
@@ -123,13 +134,14 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Parses a database number, and checks that the database can be selected.
     async fn find_database(&self, number: &[u8]) -> Result<u8, Failure> {
         let number = u8::try_from(integer(number)?).map_err(|_| "ERR DB index is out of range")?;
         // Every connection begins in the database 0, whether it has a bucket or not.
         if number == 0 {
             return Ok(0);
         }
-        match self.shared.gateway.database(number, 1000).await.map_err(errors::of_read)? {
+        match self.shared.gateway.database(number, LOOKUP_TIMEOUT_MS).await.map_err(errors::of_read)? {
             RedisDatabase::Missing => Err(errors::no_database(number)),
             RedisDatabase::Bucket(_) | RedisDatabase::Unwritten => Ok(number),
         }
@@ -150,7 +162,9 @@ impl Session<'_> {
         if self.watched.is_none() {
             self.watched = Some(Watched::new(key.clone()));
         }
-        match self.run(vec![(key, table::call("exists", Vec::new())?)], false).await.pop() {
+        // The read is only for the key's version, which `run` records in `self.watched`.
+        let is_transaction = false;
+        match self.run(vec![(key, table::call("exists", Vec::new())?)], is_transaction).await.pop() {
             Some(Reply::Error(failure)) => {
                 self.watched = None;
                 Err(failure)

@@ -7,7 +7,7 @@ use cartwheel::redis::{Failure, Reply, is, printable};
 use super::Session;
 use crate::scripts::Loaded;
 
-/// Clients choose their commands by this version, which Valkey reports too.
+/// The Redis version that this port reports, as Valkey does. Client libraries decide by it which commands to use.
 pub(super) const REDIS_VERSION: &str = "7.2.4";
 
 impl Session<'_> {
@@ -26,7 +26,7 @@ impl Session<'_> {
             }
             ("info", sections) => self.info(sections),
             ("unwatch", _) => {
-                // Within a transaction, UNWATCH comes too late.
+                // In Redis, a queued UNWATCH runs only after EXEC has checked the key, and so has no effect.
                 if self.transaction.is_none() {
                     self.unwatch();
                 }
@@ -37,6 +37,7 @@ impl Session<'_> {
         })
     }
 
+    /// Answers a subcommand of `CLIENT` or `SCRIPT`.
     fn subcommand(&mut self, name: &str, subcommand: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
         let scripts = &self.shared.scripts;
         Ok(match (name, &*subcommand.to_lowercase(), arguments) {
@@ -52,7 +53,8 @@ impl Session<'_> {
                 Reply::Array(arguments.iter().map(|sha| scripts.find(sha).is_ok().into()).collect())
             }
             (_, lower, _) => {
-                // Most clients ask for these notifications when they connect, and expect a refusal.
+                // Most clients try this subcommand when they connect, and expect a refusal, so it is not worth
+                // counting.
                 if lower != "maint_notifications" {
                     self.count_refusal(name);
                 }
@@ -76,6 +78,7 @@ impl Session<'_> {
         self.shared.scripts.load(text).inspect_err(|_| self.count_refusal("eval"))
     }
 
+    /// `INFO`: the `wanted` sections, or all if none is named. The node presents itself as a standalone primary.
     fn info(&self, wanted: &[Bytes]) -> Reply {
         let version = env!("CARGO_PKG_VERSION");
         let node = self.shared.gateway.node();

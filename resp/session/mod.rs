@@ -1,4 +1,7 @@
 //! The state of one connection: its login, database, transaction and subscriptions, and its open batch.
+//!
+//! Most commands don't run on arrival. Each adds to the *batch* its *calls*, one for each key, and a *shape*, which
+//! says how to build its reply from the replies of the calls. [`Session::flush`] then runs the whole batch.
 
 mod control;
 mod local;
@@ -28,11 +31,18 @@ use crate::shared::Shared;
 use crate::table::{self, Allowed, Command, Handling};
 use crate::unsupported;
 
-/// The time limit of a batch. Client libraries send a command again after five seconds of silence.
+/// The time limit of a batch. It is below the five seconds after which client libraries send a command again.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The most commands of a batch while the client is short of memory.
 const SHORT_BATCH: usize = 4;
+
+/// A batch takes no further command once it exceeds this many words or bytes.
+const BATCH_WORDS_MAX: usize = 4096;
+const BATCH_BYTES_MAX: usize = 1024 * 1024;
+
+/// The estimated bytes that a queued word takes besides its text.
+const WORD_OVERHEAD: usize = 64;
 
 const NO_LOGIN: &str = "NOAUTH Authentication required.";
 const SEVERAL_KEYS: &str =
@@ -44,16 +54,19 @@ pub struct Session<'a> {
     security: Security,
     id: u64,
     name: Option<Bytes>,
+    /// The authenticated client; `None` before the login.
     caller: Option<Caller>,
-    /// The buffers of the connection, once it has logged in.
+    /// The memory that is charged to the client for this connection; `None` before the login.
     memory: Option<Reservation>,
-    /// `None` after a failed `SELECT`, whose error some clients ignore.
+    /// The selected database; `None` after a failed `SELECT`. Some clients ignore that error, and would otherwise go on
+    /// writing to the previous database.
     database: Option<u8>,
     batch: Batch,
     deadline: Instant,
     transaction: Option<Transaction>,
     watched: Option<Watched>,
-    /// Whether a `WATCH` was refused, so that the next `EXEC` would run unguarded.
+    /// Whether a `WATCH` has failed, or a `SELECT` has dropped it. The next `EXEC` then aborts rather than run
+    /// unguarded.
     lacks_a_watch: bool,
     subscriptions: Subscriptions<'a>,
     pub output: Output,
@@ -63,11 +76,12 @@ pub struct Session<'a> {
 #[derive(Default)]
 struct Transaction {
     queued: Batch,
+    /// Whether a command was rejected after `MULTI`, so that `EXEC` must abort.
     has_failed: bool,
 }
 
 impl Transaction {
-    /// Keeps a command's reply for `EXEC`, and returns `QUEUED`. Fails if the transaction has grown too large.
+    /// Keeps the shape of a command's reply for `EXEC`, and returns `QUEUED`. Fails if the transaction is too large.
     fn queue(&mut self, shape: Shape) -> Result<Shape, Failure> {
         let queued = &mut self.queued;
         if let Shape::Ready(reply) = &shape {
@@ -82,7 +96,8 @@ impl Transaction {
 }
 
 impl<'a> Session<'a> {
-    /// Logs the client in if it has a certificate, or the cluster has no users.
+    /// Begins a session in database 0. The client needs no `AUTH` if it has a certificate, or if the cluster has no
+    /// users. A plaintext connection is closed if the node requires TLS.
     pub async fn open(shared: &'a Shared, address: IpAddr, security: Security) -> Self {
         let login = shared.gateway.login(address, &security, None).await;
         let mut session = Self {
@@ -128,7 +143,7 @@ impl<'a> Session<'a> {
             return true;
         };
         if let Some(Transaction { queued, .. }) = &self.transaction {
-            bytes += queued.bytes + 64 * queued.words;
+            bytes += queued.bytes + WORD_OVERHEAD * queued.words;
         }
         bytes += self.subscriptions.held();
         match &mut self.memory {
@@ -136,6 +151,7 @@ impl<'a> Session<'a> {
             // Each login opens another account.
             memory => *memory = Some(caller.account().hold(bytes)),
         }
+        // A connection that holds little is never refused, whatever the client's other connections hold.
         bytes < MEMORY_UNIT || caller.account().has_room(0)
     }
 
@@ -150,12 +166,15 @@ impl<'a> Session<'a> {
         {
             return true;
         }
-        self.batch.words > 4096
-            || self.batch.bytes > 1024 * 1024
+        self.batch.words > BATCH_WORDS_MAX
+            || self.batch.bytes > BATCH_BYTES_MAX
             || self.batch.large_bytes >= SESSION_READ_BYTES_MAX / 2
     }
 
-    /// Adds a command to the batch or to the transaction, or runs it after the batch.
+    /// Takes the next command of the connection.
+    ///
+    /// Most commands are only queued: in the transaction after `MULTI`, and otherwise in the batch. `EXEC`, control
+    /// commands such as `SELECT`, and changes of subscriptions first flush the batch, and then run at once.
     pub async fn accept(&mut self, words: Vec<Bytes>) {
         let command = match self.admit(&words) {
             Ok(command) => command,
@@ -192,7 +211,7 @@ impl<'a> Session<'a> {
     /// Looks a command up, and checks its number of arguments and that the connection's state allows it.
     fn admit(&mut self, words: &[Bytes]) -> Result<Command, Failure> {
         let Some(command) = table::find(&words[0]) else {
-            // A web page can make a browser send a request to this port, whose body would be inline commands.
+            // Close on HTTP: a web page can make a browser post to this port, and the body would run as commands.
             if is(&words[0], "post") || is(&words[0], "host:") {
                 self.is_closing = true;
             }
@@ -225,7 +244,7 @@ impl<'a> Session<'a> {
     /// Adds the calls of a command to the open batch, and returns how to build the command's reply.
     fn plan(&mut self, command: &Command, mut words: Vec<Bytes>) -> Result<Shape, Failure> {
         if self.transaction.is_some() {
-            // A queued word would keep its whole read buffer.
+            // Copy the words: each points into a read buffer, which would otherwise stay allocated until `EXEC`.
             for word in &mut words {
                 *word = Bytes::copy_from_slice(word);
             }
@@ -245,6 +264,7 @@ impl<'a> Session<'a> {
                 self.count_refusal(command.name);
             }
         }
+        // Count the large values that the calls will read, so that `is_batch_full` can bound their memory.
         if let Some(database) = self.database {
             for (key, _) in calls[first..].iter().filter(|(_, call)| call.holds_value()) {
                 self.open_batch().large_bytes += self.shared.gateway.large_len(database, key);
@@ -265,6 +285,8 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Appends a command's calls to `calls`, and returns the shape of its reply. A local command, such as `PING`, has
+    /// no calls, and is evaluated here.
     fn add_calls(
         &mut self,
         command: &Command,
@@ -310,6 +332,11 @@ impl<'a> Session<'a> {
         self.output.push(reply);
     }
 
+    /// Runs the commands that were queued since `MULTI`, and returns the reply to `EXEC`:
+    ///
+    /// - `EXECABORT` if a command was rejected while queuing, or if [`Self::refusal_of`] has an objection;
+    /// - a nil array if the key of a `WATCH` may have changed;
+    /// - otherwise an array with the reply of each command.
     async fn run_transaction(&mut self, transaction: Transaction) -> Reply {
         if transaction.has_failed {
             return Reply::Error("EXECABORT Transaction discarded because of previous errors.".into());
@@ -323,6 +350,7 @@ impl<'a> Session<'a> {
             if watched.is_touched {
                 return Reply::NilArray;
             }
+            // This makes the writes conditional on the version that `WATCH` has read.
             watched.is_executing = true;
             // Even a transaction without calls must find out whether the key has changed.
             if calls.is_empty()
@@ -331,7 +359,9 @@ impl<'a> Session<'a> {
                 calls.push((watched.key.clone(), read));
             }
         }
-        let replies = self.run(calls, true).await;
+        let is_transaction = true;
+        let replies = self.run(calls, is_transaction).await;
+        // The run itself may have found that the watched key has another version.
         if self.watched.as_ref().is_some_and(|watched| watched.is_touched) {
             return Reply::NilArray;
         }
@@ -356,6 +386,8 @@ impl<'a> Session<'a> {
         Database::open(&self.shared.gateway, self.caller.as_ref().ok_or(NO_LOGIN)?, number, access, self.deadline).await
     }
 
+    /// Runs calls on the selected database, and returns one reply for each. Also notes in `self.watched` what the calls
+    /// reveal about the watched key.
     async fn run(&mut self, calls: Vec<(Bytes, Call)>, is_transaction: bool) -> Vec<Reply> {
         if calls.is_empty() {
             return Vec::new();
@@ -373,12 +405,14 @@ impl<'a> Session<'a> {
     /// Runs the batch, and queues its replies.
     pub async fn flush(&mut self) {
         let Batch { calls, shapes, .. } = std::mem::take(&mut self.batch);
-        let mut replies = self.run(calls, false).await.into_iter();
+        let is_transaction = false;
+        let mut replies = self.run(calls, is_transaction).await.into_iter();
         for shape in shapes {
             self.output.push(shape.reply(&mut replies));
         }
     }
 
+    /// Answers the commands so far, queues `failure` as the last reply, and marks the connection for closing.
     pub async fn close_with(&mut self, failure: Failure) {
         Box::pin(self.flush()).await;
         self.output.push(Reply::Error(failure));

@@ -1,31 +1,45 @@
-//! A block of a change log: the entries of one bucket in one write batch, as one value of the family `index`.
+//! A block of a change log: the entries that one write batch adds for one bucket. A block is stored as one value in the
+//! column family `index`.
 //!
 //! ```text
 //!   key     3 u8 | bucket u32 | log number u32 | last position u64                    big-endian
-//!   value   service time u32 | verified time u32 | entries …                only the verified time once it is trimmed
-//!   entry   flags u8 | feed dot, if flagged | length u32 | key | length u32 | history and ballot
+//!   value   service time u32 | verified time u32 | entries …
+//!   entry   flags u8 | feed dot, if flagged | length u32 | key | length u32 | outline
 //! ```
+//!
+//! - The *service time* counts the seconds for which the store has been in contact with a majority. Blocks age by this
+//!   clock, so a node that was down keeps the entries that no watch could read meanwhile.
+//! - The *verified time* is the cluster's time in seconds since 1970, or zero if the node did not know that time.
+//! - The *outline* of a record is its version vector or, in a linearizable bucket, its Paxos ballot.
+//! - A *trimmed* block has outlived the retention. Its value is only the verified time.
 
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::key::BucketId;
 use crate::version::{FeedDot, Record};
 
-/// The number of log positions in a block, and so its most entries. A block ends at a multiple of this number.
+/// The log positions that each block reserves, one for each possible entry. Unused positions stay empty, so a block
+/// always ends at a multiple of this number.
 pub const POSITIONS: u64 = 256;
 
 /// The first byte of every block's key. No other key of [`crate::store::index`] begins with this byte.
 const TAG: u8 = 3;
 
+// The bits of an entry's `flags`.
 const PUSHED: u8 = 1;
 const PULLED: u8 = 2;
 const HAS_DOT: u8 = 4;
 const HAS_EXPIRED: u8 = 8;
 
+/// The bytes that a new block allocates, enough for a few entries.
+const INITIAL_CAPACITY: usize = 256;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockKey {
     pub bucket: BucketId,
+    /// Counts the logs of one store from zero, so that their blocks sort from old to new.
     pub log_number: u32,
+    /// The last log position that the block reserves.
     pub last: u64,
 }
 
@@ -54,11 +68,12 @@ pub enum Arrival {
     Own,
     /// By replication, read repair or hinted handoff.
     Pushed(FeedDot),
-    /// From another owner, by anti-entropy or a transfer. A record without a feed dot is older than the feed.
+    /// From another owner, by anti-entropy or a transfer. A record from before the feed was turned on has no dot.
     Pulled(Option<FeedDot>),
 }
 
 impl Arrival {
+    /// The feed dot of the original entry; `None` if this entry is the original, or the record has no dot.
     pub fn dot(self) -> Option<FeedDot> {
         match self {
             Self::Own => None,
@@ -90,15 +105,17 @@ pub struct EntryPosition {
     pub position: u64,
 }
 
-/// A new block without entries. `service_time` and the verified `time` are in seconds.
-pub fn begin(service_time: u32, time: u32) -> Vec<u8> {
-    let mut block = Vec::with_capacity(256);
+/// Encodes the header of a new block, to which [`append`] adds entries. The retention counts from `service_time`, and
+/// `verified_time` becomes the time of every entry. Both are in seconds.
+pub fn begin(service_time: u32, verified_time: u32) -> Vec<u8> {
+    let mut block = Vec::with_capacity(INITIAL_CAPACITY);
     block.put_u32(service_time);
-    block.put_u32(time);
+    block.put_u32(verified_time);
     block
 }
 
-/// Appends the entry for a record, whose checksum the caller has verified.
+/// Appends the entry for a record, whose checksum the caller has verified. `has_expired` tells whether a value of the
+/// replaced record had expired.
 pub fn append(block: &mut Vec<u8>, key: &[u8], record: &Bytes, arrival: Arrival, has_expired: bool) {
     let mut flags = match arrival {
         Arrival::Own => 0,
@@ -124,7 +141,7 @@ pub fn append(block: &mut Vec<u8>, key: &[u8], record: &Bytes, arrival: Arrival,
     block[start - 4..start].copy_from_slice(&len.to_be_bytes());
 }
 
-/// The seconds that the store had served when it wrote the block; `None` for a trimmed block.
+/// The store's service time when it wrote the block; `None` for a trimmed block, which has only four bytes.
 pub fn service_time(mut block: &[u8]) -> Option<u32> {
     let seconds = block.try_get_u32().ok()?;
     if block.is_empty() { None } else { Some(seconds) }
@@ -132,6 +149,7 @@ pub fn service_time(mut block: &[u8]) -> Option<u32> {
 
 /// The marker that replaces a trimmed block: the block's verified time alone.
 pub fn trimmed(block: &[u8]) -> Bytes {
+    // Bytes 4 to 7 are the verified time. A shorter block is a marker already.
     Bytes::copy_from_slice(block.get(4..8).unwrap_or(block))
 }
 
@@ -140,10 +158,14 @@ pub fn time_if_trimmed(block: &[u8]) -> Option<u32> {
     block.try_into().ok().map(u32::from_be_bytes)
 }
 
-/// Calls `take` with each entry of the block that ends at `last`. Returns `None` if the block is trimmed or malformed.
+/// Decodes a block, and calls `take` with each entry in order. Returns `None` if the block is trimmed or malformed.
+///
+/// A block stores no positions, so the caller says where the block lies: `log_index` is the index of its log in the
+/// member's reply, and `last` is [`BlockKey::last`].
 pub fn read(log_index: u32, last: u64, mut block: Bytes, mut take: impl FnMut(Entry)) -> Option<()> {
     let _service_time = block.try_get_u32().ok()?;
     let time = block.try_get_u32().ok()?;
+    // The entries fill the block's reserved positions from the front.
     let mut position = last.saturating_sub(POSITIONS);
     while let Ok(flags) = block.try_get_u8() {
         let dot = if flags & HAS_DOT == 0 { None } else { Some(FeedDot::read(&mut block)?) };

@@ -1,4 +1,9 @@
-//! The cursor of a watch: a version vector of feed dots.
+//! The cursor of a watch: the position that the watch has reached in each change log, like a version vector.
+//!
+//! - A cursor *covers* a change that the watch need not report again.
+//! - Its *horizon* is a time before which all logged changes were reported. The cursor can therefore forget the logs
+//!   that ended earlier, and stays small.
+//! - Its *witnesses* are the ends of the members' logs, by which `proof.rs` detects a rollback.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +20,17 @@ use crate::message::{Message, decode, encode};
 use crate::node::NodeId;
 use crate::version::{ContextSecret, LogId};
 
-/// The most logs that a cursor tracks besides one for each member. A log that the cursor drops may be reported again.
+/// The most logs that a cursor tracks besides one for each member. The changes in a dropped log may be reported again.
 const ENDED_LOGS_MAX: usize = 64;
 
 /// The typical bytes of an entry, from which a read is sized.
 const ENTRY_BYTES: usize = 80;
+
+/// The fewest bytes of entries that a page requests from a member.
+const READ_BYTES_MIN: u32 = 4096;
+
+/// How far the start of a watch may lie in the future before a node distrusts that time.
+const START_AHEAD_SECONDS_MAX: u64 = 60;
 
 /// How far a watch has read each change log. The client holds the cursor, and may send it to any node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,9 +45,10 @@ pub struct Cursor {
     pub(super) began: u32,
     /// The watch has reported every change that any owner logged before this time, in seconds since 1970.
     pub(super) horizon: u32,
-    /// Whether every member replied at the start of the watch. If so, the watch misses no record that is older than the
-    /// feed.
+    /// Whether every member replied at the start of the watch and throughout its initial scan. If so, the watch can
+    /// skip a record from before the feed was turned on, when repair copies that record to another owner.
     pub(super) has_all_unlogged: bool,
+    /// Whether the initial scan is over, and the last page had room for all that the logs had to report.
     pub is_caught_up: bool,
     /// The stored key at which the initial scan of all keys continues; `None` after the scan.
     pub(super) unread: Option<Bytes>,
@@ -45,8 +57,9 @@ pub struct Cursor {
     pub(super) logs: BTreeMap<LogId, Progress>,
     /// The end of each member's newest log after the last event. The cluster must prove that it still has these ends.
     pub(super) witnesses: BTreeMap<NodeId, Witness>,
-    /// The time from which the feed had all entries when its retention was last raised. A cursor is checked against
-    /// each such time only once, since a time from fast clocks would otherwise make all later cursors stale.
+    /// When a feed's retention is raised, the metadata records how far back the old retention reached. This is the last
+    /// such time that the cursor was checked against. Each time is checked only once: if fast clocks have put it into
+    /// the future, it would otherwise make even new cursors stale.
     kept_from: u32,
 }
 
@@ -75,7 +88,7 @@ impl Progress {
 }
 
 impl Cursor {
-    /// A cursor before all entries. `cluster` tells apart clusters that have one secret.
+    /// A cursor before all entries. `cluster` tells apart clusters that share the same secret.
     pub fn new(scope: &Scope, cluster: u64, now: u32) -> Self {
         Self {
             feed: scope.feed,
@@ -94,6 +107,7 @@ impl Cursor {
         }
     }
 
+    /// Encodes the cursor for its client, who can't alter it without the cluster's `secret`.
     pub fn seal(&self, secret: &ContextSecret) -> Bytes {
         secret.seal_cursor(&encode(self))
     }
@@ -129,10 +143,11 @@ impl Cursor {
             )));
         }
         cursor.kept_from = self.kept_from;
-        // The clocks of a majority may have been ahead.
+        // The cursor's times lie in the future if the cluster's clocks were set back since. Such times would make the
+        // watch skip changes, so they are lowered or reset.
         cursor.time = cursor.time.min(self.time);
         let seconds_ahead = u64::from(cursor.began.saturating_sub(self.time));
-        if seconds_ahead > retention.min(60) {
+        if seconds_ahead > retention.min(START_AHEAD_SECONDS_MAX) {
             cursor.began = 0;
         }
         if cursor.horizon > self.time {
@@ -170,10 +185,12 @@ impl Cursor {
         if let Some(from) = self.next_record() {
             return scope.records_from(from, limit).wanted;
         }
+        // Estimate the entries that each member must send: only one in `shares` is watched, and each change is logged
+        // by `n` of the members.
         let shares = scope.keys.share.map_or(1, |(_, count)| usize::from(count));
         let entries = limit * shares * usize::from(scope.bucket.n) / scope.ring.layout().members().len().max(1);
         let bytes = if scope.keys.prefix.is_empty() {
-            u32::try_from(entries * ENTRY_BYTES).unwrap_or(u32::MAX).max(4096)
+            u32::try_from(entries * ENTRY_BYTES).unwrap_or(u32::MAX).max(READ_BYTES_MIN)
         } else {
             // Any number of entries may lie between two keys with the prefix.
             u32::MAX
@@ -195,7 +212,8 @@ impl Cursor {
         self.logs.get(&log).map(|progress| progress.read)
     }
 
-    /// Notes that all entries of a log up to `position` are reported.
+    /// Notes that the watch has read a log up to `position`. Positions after `log.complete` stay doubtful: a crash may
+    /// have lost their entries, so the other owners' entries for the same changes must still be reported.
     pub(super) fn advance(&mut self, log: &LogEnd, position: u64, now: u32) {
         let progress = self.logs.entry(log.id).or_default();
         let covered = progress.covered().max(position.min(log.complete));
@@ -213,6 +231,7 @@ impl Cursor {
         {
             return dot.position <= progress.covered();
         }
+        // The cursor has no position in the log of the original entry.
         match arrival {
             Arrival::Own => false,
             // A hint may be of any age, so the horizon says nothing about a pushed record.
@@ -222,7 +241,8 @@ impl Cursor {
         }
     }
 
-    /// Drops the logs that have ended before the horizon, and then the oldest ones while there are too many.
+    /// Drops the logs that were last seen before the horizon, and then the oldest ones while there are too many. The
+    /// logs in `newest` always stay.
     pub(super) fn prune(&mut self, newest: &BTreeMap<NodeId, LogId>, members: usize) {
         let mut ended = Vec::new();
         for (log, progress) in &self.logs {
@@ -239,6 +259,7 @@ impl Cursor {
     }
 }
 
+/// A `StaleCursor` error. `cause` continues a sentence whose subject is the cursor.
 pub(super) fn stale(cause: &str) -> RequestError {
     RequestError::StaleCursor { cause: cause.to_owned() }
 }

@@ -17,7 +17,7 @@ pub struct Excerpt {
 }
 
 impl Excerpt {
-    /// Decodes a member's reply. Fails with `StaleCursor` if the member has trimmed entries that the watch has not read.
+    /// Decodes a member's reply. Fails with `StaleCursor` if the member has trimmed entries that the watch still needs.
     pub fn of(mut reply: Changes, scope: &Scope, cursor: &Cursor) -> Result<Self, RequestError> {
         let resumed_at = reply.logs.first().and_then(|log| cursor.read(log.id));
         let last_read = EntryPosition { log_index: 0, position: resumed_at.unwrap_or(0) };
@@ -25,8 +25,9 @@ impl Excerpt {
         let mut entries = Vec::new();
         for (log_index, last, block) in std::mem::take(&mut reply.blocks) {
             let trimmed_time = block::time_if_trimmed(&block);
-            // A member that missed the start of the watch, or rejoined with its old store, is read from its oldest block.
-            // The watch does not need such old blocks. A time of zero is unverified.
+            // A trimmed block is harmless if it is older than the watch, or than the time up to which all changes were
+            // reported. Such blocks come from a member that missed the start of the watch, or rejoined with its old
+            // store. A time of zero is unknown, and proves nothing.
             if trimmed_time.is_some_and(|time| time != 0 && time < reported_until) {
                 continue;
             }
@@ -35,7 +36,8 @@ impl Excerpt {
                     entries.push(entry);
                 }
             });
-            // If the store is new to the watch, other logs have reported its changes from before the cursor's time.
+            // An unreadable block is a gap if the watch was already reading this store. In a store that is new to the
+            // watch, only blocks from the cursor's time on matter: other logs have reported the earlier changes.
             let is_needed = resumed_at.is_some() || trimmed_time.is_some_and(|time| time >= cursor.time);
             if decoded.is_none() && is_needed {
                 return Err(stale("is older than the change log of a node"));
@@ -58,7 +60,8 @@ impl Excerpt {
         }
     }
 
-    /// The time that a watch has reached in this log if `next` is its first unread entry; zero if the time is unknown.
+    /// The time up to which a watch has read this member's log, if `next` is the index of its first unread entry. In
+    /// seconds since 1970, or zero if unknown.
     pub(super) fn time_before(&self, next: usize) -> u32 {
         match self.entries.get(next) {
             Some(entry) => entry.time,

@@ -1,4 +1,7 @@
-//! The ends of other stores' change logs, by which a store proves cursors after those stores are gone.
+//! The positions that the change logs of other stores have reached, which a store learns (*inherits*) from its peers.
+//!
+//! A cursor is valid only while members can confirm the log ends that it has recorded (see `proof.rs`). With inherited
+//! ends, they can do so after the disks with those logs were replaced.
 //!
 //! ```text
 //!   feed-ends  →  MessagePack [[log, last, told], …]        in the family `meta`
@@ -15,7 +18,7 @@ use crate::message::{DecodeError, Kind, decode, encode};
 use crate::store::{Batch, Family};
 use crate::version::LogId;
 
-/// The most log ends that a store keeps, about 40 kB. A cursor whose witnesses were dropped is stale.
+/// The most log ends that a store keeps, about 40 kB. A cursor that depends on dropped ends becomes stale.
 const ENDS_MAX: usize = 2048;
 
 #[derive(Debug, Default)]
@@ -29,7 +32,8 @@ impl InheritedEnds {
         Ok(Self(ends.into_iter().map(|end| (end.id, end)).collect()))
     }
 
-    /// Adds the ends that a member knows. Returns the batch that stores all ends.
+    /// Adds the ends that a peer knows, and keeps the `ENDS_MAX` most recently reported ones. Returns the write batch
+    /// that stores the result.
     pub fn merge(&mut self, ends: &[KnownEnd]) -> Batch {
         for end in ends {
             let known = self.0.entry(end.id).or_insert(*end);
@@ -46,7 +50,8 @@ impl InheritedEnds {
         batch
     }
 
-    /// The ends of these logs that the store knows: the inherited ones, and those of its `local` change log.
+    /// Looks up how far each of `logs` has reached, among the inherited ends and in the store's own `local` logs.
+    /// Unknown logs are left out. `now` is in seconds since 1970.
     pub fn of(&self, logs: &[LogId], local: &ChangeLog, now: u32) -> Vec<KnownEnd> {
         let mut ends = Vec::new();
         for id in logs {

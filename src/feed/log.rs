@@ -1,10 +1,13 @@
-//! The change logs of a store: one for each start, shared by all shards and buckets.
+//! The change logs of a store. Each start begins a new log, which all shards and buckets share.
+//!
+//! Shards reserve blocks of positions in order, but commit them in any order, so a crash can leave gaps. A *checkpoint*
+//! therefore has two ends: the log has no gap up to `complete`, and may have entries up to `last`.
 //!
 //! ```text
 //!   feed/ | log number u32 | shard u16  →  log u64 | complete u64 | last u64 | service time u32       big-endian
 //! ```
 //!
-//! A shard writes this checkpoint to the family `meta`, with each batch that has blocks.
+//! A shard writes its checkpoint to the column family `meta`, in each write batch that has blocks.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +24,7 @@ use crate::version::LogId;
 /// The most logs in one reply.
 const LOGS_MAX: usize = 16;
 
-/// Access to the [`ChangeLog`] that all shards share. The shell implements this trait with a lock.
+/// Access to the [`ChangeLog`] that all shards share. The crate `actors` implements this trait with a lock.
 pub trait SharedLog: std::fmt::Debug + Send + Sync {
     fn change(&self, change: &mut dyn FnMut(&mut ChangeLog));
 }
@@ -35,23 +38,25 @@ pub struct ChangeLog {
     /// The number and the id of the current log.
     log_number: u32,
     id: LogId,
-    /// The last position of the newest block, and of the newest committed block.
+    /// The last position of the newest block, committed or not.
     reserved: u64,
+    /// The last position of the newest committed block.
     committed: u64,
     /// The blocks that are not committed, by their last positions.
     in_flight: BTreeMap<u64, ShardId>,
     /// The last position of each bucket in the current log.
     last_of: BTreeMap<BucketId, u64>,
-    /// The seconds for which the store has been in contact with a majority, over all starts. Retention counts this time.
+    /// The seconds for which the store has been in contact with a majority, over all starts. Blocks age by this clock.
     pub service_time: u32,
 }
 
 /// A read of the blocks of one bucket.
 #[derive(Debug)]
 pub struct LogRead {
-    /// `None` if the logs have no such block.
+    /// The keys to read from the store; `None` if the bucket has no unread block.
     pub range: Option<Range>,
     logs: Vec<NumberedLog>,
+    /// False if newer logs were left out because of `LOGS_MAX`.
     is_whole: bool,
 }
 
@@ -65,7 +70,8 @@ impl ChangeLog {
     /// The key range of the checkpoints.
     pub const RANGE: (&'static [u8], &'static [u8]) = (b"feed/", b"feed0");
 
-    /// Begins a new log after the stored checkpoints; `None` if a checkpoint is malformed.
+    /// Restores the ends of the earlier logs from the `checkpoints` of all shards, and begins a new log. Returns `None`
+    /// if a checkpoint is malformed.
     pub fn load(checkpoints: &[(Bytes, Bytes)], IncarnationId(random): IncarnationId) -> Option<Self> {
         let mut logs: BTreeMap<u32, LogEnd> = BTreeMap::new();
         let mut service_time = 0;
@@ -114,9 +120,10 @@ impl ChangeLog {
         BlockKey { bucket, log_number: self.log_number, last: self.reserved }
     }
 
-    /// Adds the checkpoint to the batch that has the shard's newest block, which ends at `last`.
+    /// Adds a shard's checkpoint to its write batch. `last` is the last position of the shard's newest block.
     pub fn checkpoint(&self, shard: ShardId, last: u64, batch: &mut Batch) {
-        // The shard's own earlier batches precede this batch in the write-ahead log.
+        // The log is complete up to the first uncommitted block of another shard. This shard's own blocks leave no gap,
+        // since its earlier batches precede this batch in the write-ahead log.
         let complete = match self.in_flight.iter().find(|(_, writer)| **writer != shard) {
             Some((block_end, _)) => block_end - POSITIONS,
             None => self.reserved,
@@ -131,11 +138,12 @@ impl ChangeLog {
     pub fn committed(&mut self, shard: ShardId, last: u64) {
         self.in_flight.retain(|position, writer| *writer != shard || *position > last);
         self.committed = self.committed.max(last);
+        // Readers must stop before the first uncommitted block, or their cursors would skip that block.
         let head = self.in_flight.keys().next().map_or(self.committed, |first| first - POSITIONS);
         self.logs.insert(self.log_number, LogEnd { id: self.id, complete: head, last: head });
     }
 
-    /// The newest block of a shard that is not known to be committed.
+    /// The last position of a shard's newest uncommitted block; `None` if all its blocks are committed.
     pub fn last_in_flight(&self, shard: ShardId) -> Option<u64> {
         self.in_flight.iter().rfind(|(_, writer)| **writer == shard).map(|(last, _)| *last)
     }
@@ -174,7 +182,8 @@ impl ChangeLog {
         LogRead { range, logs, is_whole }
     }
 
-    /// The key at which a reader continues. A reader reads a store's logs in order, so only its newest log counts.
+    /// The block key at which a reader continues. A reader takes a store's logs in order, so it continues in the newest
+    /// log that `after` names. If `after` names no log of this store, the reader begins at the oldest block.
     fn first_unread(&self, bucket: BucketId, after: &[(LogId, u64)]) -> BlockKey {
         let positions: BTreeMap<_, _> =
             after.iter().filter(|(log, _)| log.store() == self.id.store()).copied().collect();

@@ -1,7 +1,9 @@
 //! The order in which a page takes the entries of the members' logs.
 //!
-//! Every owner logs a change, and each replicated entry has the feed dot of the original entry. The merge takes the
-//! original first. The cursor then covers the replicated entries, and the watch reports the change once.
+//! Every owner logs each change. The owner that made the change has the *original* entry, and the entries of the other
+//! owners refer to the original by its feed dot. A log *waits* at such an entry until the original is taken. The page
+//! can then skip the entry, so the watch reports the change once.
+//! The entries of an expiry have no feed dot, so each of them is reported.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +49,8 @@ impl<'a> Merge<'a> {
         if let Some(ready) = self.turns().find(|log| self.awaited_log(*log, cursor).is_none()) {
             return Some(ready);
         }
-        // Shards fill their blocks at the same time, so logs may wait for each other.
+        // Shards fill their blocks concurrently, so a log is not strictly in the order of time, and logs may wait for
+        // each other. Taking an entry breaks the cycle, at the cost of a possible duplicate.
         if let Some(deadlocked) = self.turns().find_map(|log| self.find_cycle(log, cursor)) {
             return Some(deadlocked);
         }
@@ -73,6 +76,7 @@ impl<'a> Merge<'a> {
 
     /// Follows the waits from a log, and returns a log on their cycle; `None` if the waits form no cycle.
     fn find_cycle(&self, mut log: usize, cursor: &Cursor) -> Option<usize> {
+        // A walk with as many steps as there are logs must have entered a cycle.
         for _ in 0..self.logs.len() {
             log = self.awaited_log(log, cursor)?;
         }

@@ -1,4 +1,4 @@
-//! The change feed (REPLICATION.md, "Change feed").
+//! The change feed, by which a client watches the keys of a bucket (REPLICATION.md, "Change feed").
 //!
 //! ```text
 //!   a replica stores a record ─► an entry in the node's change log           writer.rs, log.rs, block.rs
@@ -7,6 +7,16 @@
 //!           ─► a quorum get of each key ─► events                            states.rs
 //!           ─► the ends of the logs, which rule out a rollback               proof.rs, inheritance.rs
 //! ```
+//!
+//! Terms:
+//!
+//! - A *change log* lists the keys that one store has changed, without their values. Each start begins a new log.
+//! - A *feed dot* identifies a change by the log and position of its *original entry*. The dot is replicated with the
+//!   record, so the entries of the other owners refer to the original.
+//! - A *page* is one reply to a watch. It has an *event* for each changed key, with the key's current *state*.
+//! - A *cursor* holds the position that a watch has reached in each log.
+//! - The *initial scan* reports all existing keys, unless the client asks only for new changes.
+//! - The *verified time* is the time on which the clocks of a majority agree. Zero stands for an unknown time.
 
 pub mod block;
 mod cursor;

@@ -22,7 +22,8 @@ pub struct Excerpts<'a> {
     pub by_member: BTreeMap<NodeId, Excerpt>,
     /// The verified time in seconds since 1970.
     pub now: u32,
-    /// The seconds by which a cursor's horizon lags, to allow for records in flight and for clock offsets.
+    /// The seconds by which a cursor's horizon (see `cursor.rs`) stays behind the time up to which the logs were read.
+    /// This margin allows for records in flight and for clock offsets.
     pub grace: u32,
 }
 
@@ -31,6 +32,7 @@ pub struct Excerpts<'a> {
 pub struct Page {
     pub changed: Vec<Changed>,
     pub cursor: Cursor,
+    /// The index of each key in `changed`.
     index_of: BTreeMap<Bytes, usize>,
 }
 
@@ -42,11 +44,13 @@ pub struct Changed {
     pub context: Context,
     /// The members that have logged these writes.
     pub sources: Vec<NodeId>,
+    /// Whether the key's last entry tells of an expired value. A key without values is then reported as expired.
     has_expired: bool,
 }
 
 impl Changed {
-    /// Whether the logged writes are lost, for example to corruption, given that `asked` owners all lack them.
+    /// Whether the logged writes are gone for good, as after corruption. Call this when a get has asked `asked` owners,
+    /// and none had the writes. They are gone if the get has asked all owners, and only owners have logged them.
     pub fn is_lost(&self, scope: &Scope, asked: u8) -> bool {
         let target = scope.ring.target(&scope.bucket, &self.key);
         let readers = target.readers();
@@ -70,8 +74,10 @@ impl Page {
         Self { changed: Vec::new(), cursor: cursor.clone(), index_of: BTreeMap::new() }
     }
 
-    /// Adds the key of an entry. Returns false if the page is full, with `limit` other keys.
+    /// Adds an entry from the log of the member `source`. All entries of one key merge into one [`Changed`], so the key
+    /// gets one event. Returns false if the entry's key is new and the page already has `limit` keys.
     fn add(&mut self, source: NodeId, entry: &Entry, limit: usize) -> bool {
+        // A new key gets the index after the last key.
         let index = *self.index_of.entry(entry.key.clone()).or_insert(self.changed.len());
         if index >= limit {
             return false;
@@ -81,6 +87,7 @@ impl Page {
         }
         let changed = &mut self.changed[index];
         if !failpoints::is_planted(PlantedBug::ReportWithoutTheWrite) {
+            // The get for the event must return this entry's version of the record, or a newer one.
             changed.context.join_outline(&entry.outline);
         }
         changed.has_expired = entry.has_expired;
@@ -92,7 +99,8 @@ impl Page {
 }
 
 impl Excerpts<'_> {
-    /// Checks that a majority of the owners of each watched partition has replied.
+    /// Checks that a majority of the owners of each watched partition has replied. A reply does not count if its layout
+    /// is unfit for reads, or if the owner is still rebuilding the partition.
     pub fn check(&self) -> Result<(), RequestError> {
         if self.are_complete() {
             return Ok(());
@@ -126,8 +134,8 @@ impl Excerpts<'_> {
             && layout.members().iter().all(|member| self.by_member.get(&member.node).is_some_and(is_settled))
     }
 
-    /// Moves a new cursor to the ends of the logs. With `reads_all`, a scan of all keys follows, and the logs then
-    /// report the writes during that scan.
+    /// Moves a new cursor to the ends of the logs, so that the watch reports all later writes. With `reads_all`, the
+    /// watch first reports the existing keys in an initial scan.
     pub fn begin(&self, cursor: &mut Cursor, reads_all: bool) {
         for excerpt in self.by_member.values() {
             excerpt.advance(cursor, 0, self.now);
@@ -138,8 +146,10 @@ impl Excerpts<'_> {
         self.prune(cursor);
     }
 
-    /// The next page, with up to `limit` keys. A lower limit gives a prefix of the same keys. With `may_wait`, a
-    /// replicated entry waits for its original entry; without, the change may be reported twice.
+    /// The next page, with up to `limit` keys. A lower limit gives a prefix of the same keys.
+    ///
+    /// A replica's entry may arrive before the original entry of the same change. If `may_wait` is true, the replica's
+    /// entry is left for a later page. Otherwise the change may be reported now, and again when the original arrives.
     pub fn page(&self, cursor: &Cursor, limit: usize, may_wait: bool) -> Page {
         match cursor.next_record() {
             Some(from) => self.page_of_records(cursor, from, limit),
@@ -150,7 +160,8 @@ impl Excerpts<'_> {
     /// A page of the initial scan, from the stored key `from` on.
     fn page_of_records(&self, cursor: &Cursor, from: &Bytes, limit: usize) -> Page {
         let mut page = Page::after(cursor);
-        // The page ends where the first member has stopped reading, or else after the requested partitions.
+        // The page ends at the lowest key at which any member has stopped reading. If no member has stopped early, the
+        // page ends after the requested partitions.
         let partial = self.by_member.values().filter(|excerpt| !excerpt.reply.is_whole);
         let first_stop = partial.map(|excerpt| excerpt.reply.rest.clone()).min();
         let mut rest = first_stop.or(self.scope.records_from(from, limit).rest);
@@ -168,6 +179,7 @@ impl Excerpts<'_> {
                 break;
             }
         }
+        // After a quarter of the retention the scan pauses to read the logs, well before they are trimmed.
         let age_ms = u64::from(self.now.saturating_sub(cursor.time)) * 1000;
         page.cursor.reads_logs_first = age_ms > self.scope.bucket.feed_retention_ms / 4;
         page.cursor.unread = rest;
@@ -185,10 +197,11 @@ impl Excerpts<'_> {
         self.by_member.values().any(|excerpt| excerpt.reply.current.store() == log.store())
     }
 
-    /// A page from the members' change logs.
+    /// A page from the members' change logs. It skips the entries whose changes were reported from another log.
     fn page_of_entries(&self, cursor: &Cursor, limit: usize, may_wait: bool) -> Page {
         let mut page = Page::after(cursor);
         for excerpt in self.by_member.values() {
+            // Skip to the excerpt's first entry: the positions before that entry have no watched key.
             excerpt.advance(&mut page.cursor, 0, self.now);
         }
         let are_whole = self.by_member.values().all(|excerpt| excerpt.reply.is_whole);
@@ -214,7 +227,8 @@ impl Excerpts<'_> {
         page
     }
 
-    /// Advances the time and the horizon of a cursor to the time that the merge has reached in all logs.
+    /// Advances the cursor's time to the time up to which all `logs` were read. The horizon follows only if the watch
+    /// has caught up, and every member has replied with all its data.
     fn advance_time(&self, cursor: &mut Cursor, logs: &[LogReader<'_>]) {
         let earliest = logs.iter().map(|log| log.excerpt.time_before(log.next)).min();
         let reached = earliest.unwrap_or(0).min(self.now);
@@ -222,14 +236,15 @@ impl Excerpts<'_> {
         if !cursor.is_caught_up || !self.are_complete() {
             return;
         }
-        // A pulled record may be of any age, and the log that had it first may be gone.
+        // The horizon waits for the unread entries from anti-entropy and transfers. Their changes may be of any age, so
+        // a later horizon could skip a change whose original log is gone.
         let mut unread = logs.iter().flat_map(LogReader::unread);
         if !unread.any(|entry| matches!(entry.arrival, Arrival::Pulled(_))) {
             cursor.horizon = cursor.horizon.max(reached.saturating_sub(self.grace));
         }
     }
 
-    /// Drops old logs from a cursor, but never the newest log that the watch has read of a replying member.
+    /// Drops old logs from a cursor. For each replying member, the cursor keeps the log in which the next read resumes.
     fn prune(&self, cursor: &mut Cursor) {
         let mut newest = BTreeMap::new();
         for (member, excerpt) in &self.by_member {

@@ -1,7 +1,11 @@
-//! The proof of a cursor: the cluster still has the history that the watch has reported (REPLICATION.md, "Change feed").
+//! Detects that the cluster has lost states that a watch has already reported, as after a rollback to disk snapshots
+//! (REPLICATION.md, "Change feed").
 //!
-//! Each reported state is in the logs of a majority of its owners, before the cursor's witnesses. The state is
-//! therefore still there unless the witnesses of a majority are gone.
+//! After a page with events, the cursor records where each member's change log ends. Such a log end is a *witness*.
+//! Each reported state was logged by a majority of its owners, at or before their witnesses.
+//!
+//! To *prove* a cursor is to confirm that the logs still reach its witnesses. If the witnesses of a majority of a
+//! partition's owners are lost, a reported state may be lost too, and the cursor is stale.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +16,8 @@ use crate::message::client::RequestError;
 use crate::node::NodeId;
 
 impl Excerpts<'_> {
-    /// Whether every member's log still reaches the cursor's witness. If so, an empty page needs no further proof.
+    /// Whether these excerpts already show that each log reaches its witness in the cursor. If so, a page without
+    /// events can skip the round trip for [`Self::prove`].
     pub fn show_witnesses(&self, cursor: &Cursor) -> bool {
         cursor.witnesses.iter().all(|(node, witness)| {
             let Some(excerpt) = self.by_member.get(node) else {
@@ -24,9 +29,13 @@ impl Excerpts<'_> {
         })
     }
 
-    /// Checks the replies to [`Cursor::wanted_proof`]. Fails with `StaleCursor` if a reported state may be undone, and
-    /// with `OwnersDown` if only a member that has not replied can tell.
+    /// Checks the cursor's witnesses against the replies to [`Cursor::wanted_proof`].
+    ///
+    /// Fails with `StaleCursor` if the witnesses of a majority of a partition's owners are lost. Fails with
+    /// `OwnersDown` if that depends on members that have not replied.
     pub fn prove(&self, cursor: &Cursor) -> Result<(), RequestError> {
+        // A witness is unproven if no reply confirms it. It is also lost if its own node can't confirm it later,
+        // because that node has replied already or has left the cluster.
         let mut unproven = BTreeSet::new();
         let mut lost = BTreeSet::new();
         for (node, witness) in &cursor.witnesses {
@@ -46,7 +55,8 @@ impl Excerpts<'_> {
             let placement = self.scope.ring.placement(slice);
             let readers = placement.readers();
             let required = readers.len() / 2 + 1;
-            // A cluster that has grown since may have fewer witnesses than a majority.
+            // A cursor from before the cluster grew may have too few witnesses for a majority, so the loss of all its
+            // witnesses counts too.
             if self.count_among(&lost, readers, cursor) >= required || lost.len() == cursor.witnesses.len() {
                 return Err(stale(
                     "is from the future: most owners of a partition were rolled back or have lost their disks",
@@ -61,9 +71,10 @@ impl Excerpts<'_> {
         outcome
     }
 
-    /// Makes the ends of the members' logs the witnesses of a cursor. The ends must be newer than the cursor's events.
+    /// Records in the cursor where the newest log of each replying member ends. Request these excerpts after the gets
+    /// of the page, so that the recorded ends include every state that the gets have returned.
     pub fn witness(&self, cursor: &mut Cursor) {
-        // A member that has not replied may be one of the two that hold a reported state.
+        // A silent member keeps its old witness, since it may belong to the majority that holds a reported state.
         cursor.witnesses.retain(|node, _| self.is_member(*node) && !self.by_member.contains_key(node));
         for (node, excerpt) in &self.by_member {
             let Some(newest) = excerpt.reply.logs.last() else {
@@ -90,8 +101,10 @@ impl Excerpts<'_> {
         self.scope.ring.layout().members().iter().any(|member| member.node == node)
     }
 
-    /// The number of a partition's owners that are among `nodes`. A former member among `nodes` counts too, if an owner
-    /// without a witness may have replaced it.
+    /// The number of a partition's `owners` that are among `nodes`.
+    ///
+    /// `nodes` may include former members, whose partitions are no longer known. To be safe, each owner without a
+    /// witness is taken for the replacement of one such member, and counts too.
     fn count_among(&self, nodes: &BTreeSet<NodeId>, owners: &[NodeId], cursor: &Cursor) -> usize {
         let present = owners.iter().filter(|owner| nodes.contains(*owner)).count();
         let newcomers = owners.iter().filter(|owner| !cursor.witnesses.contains_key(*owner)).count();

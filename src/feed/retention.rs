@@ -1,4 +1,7 @@
 //! The retention of a feed: how long blocks and tombstones stay.
+//!
+//! A tombstone ages by the wall clock. A block ages by its store's *service time*, which runs only while the store is
+//! in contact with a majority.
 
 use bytes::Bytes;
 
@@ -12,7 +15,8 @@ use crate::version::Record;
 /// Blocks and tombstones outlive the cursors by this time, since the times of all three are rounded to seconds.
 const MARGIN_MS: u64 = 5000;
 
-/// The milliseconds for which a feed still needs a tombstone, so that a new owner can report the delete.
+/// The milliseconds for which tombstone GC must still keep a record, so that a new owner can log the delete for the
+/// watches that lag. `None` if the record is no tombstone of a feed, or has outlived the retention.
 pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTime) -> Option<u64> {
     let written = u64::from(Record::feed_dot(record)?.time.seconds) * 1000;
     let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_feed())?;
@@ -33,6 +37,7 @@ pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTim
 /// The newest trimmed block of a feed stays as a marker without entries, so that a watch notices the gap.
 #[derive(Debug)]
 pub struct Trim {
+    /// The block key at which the pass continues; `None` at its end.
     from: Option<Bytes>,
     /// Whether the last read had only blocks to trim.
     is_behind: bool,
@@ -47,12 +52,14 @@ impl Default for Trim {
 impl Trim {
     /// The next blocks to read; `None` at the end of the pass.
     pub fn range(&self) -> Option<Range> {
+        // Two blocks show whether a bucket has anything to trim: its marker, and its oldest block with entries.
         let blocks = if self.is_behind { 4096 } else { 2 };
         let range = Range::of_records(self.from.clone()?, BlockKey::RANGE.1, blocks, crate::limits::RANGE_BYTES_MAX);
         Some(Range { family: Family::Index, ..range })
     }
 
-    /// The write batch that trims the blocks of the first bucket in `read`. Take `ring` after the read.
+    /// Takes the blocks that were read for [`Self::range`], and returns the write batch that trims the first bucket
+    /// among them. Get `ring` after the read, so that the bucket's retention is at least as recent as its blocks.
     pub fn read(&mut self, read: &RangeRead, ring: &Ring, service_time: u32) -> Batch {
         let mut batch = Batch::new();
         let Some(BlockKey { bucket, .. }) = read.entries.first().and_then(|(key, _)| BlockKey::parse(key)) else {
@@ -80,7 +87,8 @@ impl Trim {
             }
         }
         self.is_behind = due.len() == read.entries.len() && !read.whole;
-        // The next pass removes the markers between the reads of this pass.
+        // Stay in this bucket if it may have more to trim. Each read leaves a marker, and the next pass removes all but
+        // the newest marker.
         self.from = match due.last() {
             Some((key, _)) if self.is_behind => Some(successor(key)),
             _ => Some(end),

@@ -1,4 +1,7 @@
 //! The scope of a watch: a bucket's feed, and the key, prefix or share of partitions that is watched.
+//!
+//! *Shares* split a feed among several consumers: the share `(index, count)` has the partitions whose number modulo
+//! `count` is `index`. A *slice* is the part of a partition whose buckets have the same replication factor.
 
 use std::sync::Arc;
 
@@ -12,8 +15,14 @@ use crate::message::feed::{FeedId, Wanted};
 use crate::ring::Ring;
 use crate::store::{SliceId, StoredKey, successor};
 
-/// The partitions that one page of a small bucket reads.
+/// The most partitions that one page of the initial scan reads.
 const PARTITIONS_AT_ONCE: usize = 64;
+
+/// The same limit for large partitions: the rest of the current partition, and the next one.
+const LARGE_PARTITIONS_AT_ONCE: usize = 2;
+
+/// An upper bound for all stored keys.
+const AFTER_ALL_KEYS: &[u8] = &[u8::MAX; 4];
 
 #[derive(Clone, Debug)]
 pub struct Scope {
@@ -59,7 +68,7 @@ impl Scope {
         Ok(Self { ring, bucket, feed, keys: watch.keys.clone() })
     }
 
-    /// Whether a key has the prefix, or is the key of the watch.
+    /// Whether a key matches the watched key or prefix, whatever the share.
     pub fn spans(&self, key: &[u8]) -> bool {
         if self.keys.is_key { key == self.keys.prefix } else { key.starts_with(&self.keys.prefix) }
     }
@@ -77,6 +86,7 @@ impl Scope {
         KeyHash::of(self.bucket.id, key).partition(self.ring.layout().partition_bits()).0
     }
 
+    /// The key under which stores keep a client's key. The initial scan goes in the order of these stored keys.
     pub(super) fn stored(&self, key: &Bytes) -> Bytes {
         self.ring.target(&self.bucket, key).stored.as_bytes().clone()
     }
@@ -93,21 +103,25 @@ impl Scope {
         partitions.map(|partition| SliceId { partition: PartitionId(partition), n: self.bucket.n })
     }
 
-    /// The step of the initial scan that reads up to `limit` keys from the stored key `from` on.
+    /// Plans the next page of the initial scan: which partitions and keys to request from the members. The page begins
+    /// at the stored key `from`, and has up to `limit` keys.
     pub(super) fn records_from(&self, from: &Bytes, limit: usize) -> ScanStep {
         let mut slices = self.slices().skip_while(|slice| StoredKey::range_of(*slice).1 <= from).peekable();
-        // A page ends where the first owner has stopped, so with large slices the owners of later slices would read in vain.
+        // If the last page ended within a slice, slices are probably large, and this page will fill up soon too.
+        // Members that own only later slices would then read keys that the page discards, so request few slices.
         let resumes_within_slice = slices.peek().is_some_and(|slice| StoredKey::range_of(*slice).0 < from);
         let has_other_owners = self.ring.layout().members().len() > self.bucket.n.into();
-        let count = if resumes_within_slice && has_other_owners { 2 } else { PARTITIONS_AT_ONCE };
+        let count =
+            if resumes_within_slice && has_other_owners { LARGE_PARTITIONS_AT_ONCE } else { PARTITIONS_AT_ONCE };
         let partitions = slices.by_ref().take(count).map(|slice| slice.partition.0).collect();
         let rest = slices.next().map(|slice| StoredKey::range_of(slice).0);
+        // Members don't filter by prefix, so a watch with a prefix can't tell how many records fill its page.
         let limit = if self.keys.prefix.is_empty() { limit as u32 + 1 } else { u32::MAX };
         let wanted = if self.keys.is_key {
             let key = self.stored(&self.keys.prefix);
             Wanted::Records { partitions, until: successor(&key), from: key, limit }
         } else {
-            Wanted::Records { partitions, from: from.clone(), until: Bytes::from_static(&[u8::MAX; 4]), limit }
+            Wanted::Records { partitions, from: from.clone(), until: Bytes::from_static(AFTER_ALL_KEYS), limit }
         };
         ScanStep { wanted, rest }
     }

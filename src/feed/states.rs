@@ -1,4 +1,7 @@
 //! The quorum gets of a page: how many keys to read at once, and at which key the page ends.
+//!
+//! A change log has no values, so each changed key is read. The result, with its siblings and context, is the key's
+//! *state*.
 
 use crate::limits::WATCH_BYTES_MAX;
 use crate::message::client::{ClientReply, Got, RequestError};
@@ -36,8 +39,9 @@ impl PageStates {
         self.bytes
     }
 
-    /// How many of the `unread` keys to read next; `None` if the page or the client's share of memory is full.
-    /// `has_memory` tells whether the share has room for a number of bytes.
+    /// How many keys to read at once next, given the expected lengths of the `unread` ones. Returns `None` if they
+    /// would not fit into the page, or if `has_memory` says that the client has no room for their bytes. An empty page
+    /// always gets keys, so that the watch makes progress.
     pub fn next_piece(
         &self,
         unread: impl Iterator<Item = ExpectedLen>,
@@ -68,7 +72,8 @@ impl PageStates {
 pub fn state_of_reply(reply: Result<ClientReply, RequestError>) -> Result<Got, RequestError> {
     match reply {
         Ok(reply) => reply.into_got().map_err(RequestError::bad_reply),
-        // One key with too many siblings must not stop the feed. Its context covers only these values.
+        // One key with too many siblings must not stop the feed. The event gets the siblings that the error carries,
+        // with a context that covers only those siblings.
         Err(RequestError::RecordTooLarge { values, context, .. }) => {
             Ok(Got { values, context, explain: None, from_fallbacks: false, version: None })
         }
@@ -78,6 +83,7 @@ pub fn state_of_reply(reply: Result<ClientReply, RequestError>) -> Result<Got, R
     }
 }
 
+/// The approximate bytes of a state in a reply.
 fn len_of(state: &Got) -> usize {
     let mut len = state.context.len();
     for sibling in &state.values {

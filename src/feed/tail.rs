@@ -1,4 +1,5 @@
-//! The newest entries of one member's log, which all watches of a bucket on a node share.
+//! A *tail* caches the newest entries of one member's change log. All watches of a bucket on this node share the tail,
+//! and long polls to the member extend it.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -28,13 +29,15 @@ pub struct Tail {
 #[derive(Debug)]
 struct Chunk {
     entries: Vec<Entry>,
+    /// The log position that the reply has reached.
     last: u64,
     bytes: usize,
+    /// The sequence number of the reply.
     poll: u64,
 }
 
 impl Tail {
-    /// An empty tail at the end of a reply.
+    /// An empty tail that begins where the newest log of `reply` ends.
     pub fn after(mut reply: Changes) -> Self {
         reply.logs = Vec::from_iter(reply.logs.pop());
         reply.blocks = Vec::new();
@@ -55,8 +58,12 @@ impl Tail {
         Wanted::Entries { after: Vec::from_iter(self.log().map(|log| (log.id, log.last))), bytes: u32::MAX, wait_ms }
     }
 
-    /// Adds the reply to [`Self::wanted`]. Returns whether every waiting watch must advance its cursor now, before the
-    /// tail drops the entries after that cursor.
+    /// Appends the member's reply to the long poll from [`Self::wanted`]. `poll` is the reply's sequence number. Old
+    /// entries are evicted first, down to `bytes_max`. A reply that does not continue the cached log resets the tail.
+    ///
+    /// Returns true if all watches must wake, even those whose keys have not changed: after a reset, after a restart of
+    /// the member, and each time half of `bytes_max` was added. Idle watches thus advance their cursors before eviction
+    /// overtakes them.
     pub fn extend(&mut self, mut reply: Changes, poll: u64, bytes_max: usize) -> bool {
         let chunk = match Chunk::decode(&mut reply, poll) {
             Some(chunk) if self.is_continued_by(&reply) => chunk,
@@ -65,7 +72,7 @@ impl Tail {
                 return true;
             }
         };
-        // A watch may wait for a log that has ended meanwhile.
+        // A restart ends the member's log, so a watch must stop waiting for further entries of that log.
         let has_restarted = self.reply.current != reply.current;
         self.reply = reply;
         while self.bytes > bytes_max
@@ -109,8 +116,9 @@ impl Tail {
         if read < self.from || !self.reply.is_whole {
             return None;
         }
-        // A cursor from another node may be a little ahead in the current log. In a log that has ended, a cursor that is
-        // ahead may mean a rollback, which only the member can tell.
+        // A cursor from another node may be a little ahead of this tail, which is harmless while the log still grows.
+        // If the log has ended, a cursor that is ahead, or names further logs of the store, may mean a rollback. Only
+        // the member can tell.
         let has_ended = self.log().is_none_or(|log| log.id != self.reply.current);
         let logs_of_member = cursor.logs.keys().filter(|log| log.store() == self.reply.current.store());
         if has_ended && (read > self.end() || logs_of_member.count() > 1) {
@@ -137,7 +145,7 @@ impl Chunk {
         let mut bytes = 0;
         for (log_index, last, block) in reply.blocks.drain(..) {
             bytes += block.len();
-            // A block is a slice of its link's read buffer, all of which the entries would keep alive.
+            // Copy the block: it points into the connection's read buffer, which cached entries would keep allocated.
             block::read(log_index, last, Bytes::copy_from_slice(&block), |entry| entries.push(entry))?;
         }
         entries.sort_unstable_by(|one, other| one.key.cmp(&other.key));

@@ -1,4 +1,5 @@
-//! A node's cache of the tails of all members' change logs, for the buckets that its clients watch.
+//! A node's cache of the newest entries (the *tail*) of each member's change log, for the buckets that its clients
+//! watch.
 //!
 //! One long poll for each bucket and member serves any number of watches, and wakes only those whose keys have changed.
 //! The replies to the polls of a feed are numbered, so that an idle watch can skip those without its keys.
@@ -24,7 +25,7 @@ const POLL_MS: u32 = 1000;
 /// How long the tails of a bucket outlive its last watch.
 const LINGER: Duration = Duration::from_secs(10);
 
-/// The tails of all watched feeds. `S` is the signal by which the shell wakes a watch.
+/// The tails of all watched feeds. `S` is the signal by which the caller wakes a watch.
 #[derive(Default)]
 pub struct TailCache<S> {
     feeds: BTreeMap<FeedId, Followed<S>>,
@@ -53,7 +54,7 @@ pub struct Waiter<S> {
     pub scope: Scope,
     pub woken: S,
     id: u64,
-    /// The earlier polls that had no entry for the watch. To search them again would be most of an idle watch's cost.
+    /// The numbers of the polls that had no entry for the watch. Skipping them saves most of an idle watch's cost.
     searched: Range<u64>,
 }
 
@@ -65,7 +66,8 @@ struct Registration<S> {
 }
 
 impl<S: Default> TailCache<S> {
-    /// Registers a watch. `previous` is the waiter of the same request's previous page.
+    /// Registers a watch, which the cache wakes until the returned waiter is dropped. If the same request has waited
+    /// before, pass that waiter as `previous`, so that the watch skips the polls that had no entry for it.
     pub fn follow(&mut self, scope: Scope, previous: Option<&Waiter<S>>, now: Moment) -> Arc<Waiter<S>> {
         let followed = self.feeds.entry(scope.feed).or_insert(Followed {
             members: BTreeMap::new(),
@@ -95,7 +97,7 @@ impl<S: Default> TailCache<S> {
         self.feeds.get(&feed)?.members.get(&node)
     }
 
-    /// Whether a member waits for [`Self::start_polls`].
+    /// Whether a watch needs this member's tail, and [`Self::start_polls`] has yet to start the poll.
     pub fn is_unpolled(&self, feed: FeedId, node: NodeId) -> bool {
         matches!(self.member(feed, node), Some(Member::Unpolled))
     }
@@ -115,7 +117,8 @@ impl<S: Default> TailCache<S> {
         excerpts
     }
 
-    /// Drops all tails after a restart has ended their polls.
+    /// Drops all tails, so that [`Self::start_polls`] starts every poll again. Call this when a restart has ended the
+    /// polls.
     pub fn reset_polls(&mut self) {
         for followed in self.feeds.values_mut() {
             for member in followed.members.values_mut() {
@@ -153,7 +156,7 @@ impl<S: Default> TailCache<S> {
     }
 
     /// Caches a member's reply, which is `None` if the poll has failed, and calls `wake` for each affected watch.
-    /// Returns whether any watch may have needed the reply.
+    /// Returns whether the poll was useful: it has woken a watch, or the last watches have only just stopped waiting.
     pub fn polled(&mut self, feed: FeedId, node: NodeId, reply: Option<Changes>, mut wake: impl FnMut(&S)) -> bool {
         let tails: usize = self.feeds.values().map(|followed| followed.members.len()).sum();
         let Some(Followed { members, registrations, next_poll, .. }) = self.feeds.get_mut(&feed) else {
@@ -166,7 +169,7 @@ impl<S: Default> TailCache<S> {
         let had_waiters = !registrations.is_empty();
         registrations.retain(|registration| registration.waiter.strong_count() > 0);
         if registrations.is_empty() {
-            // A watch between two requests may have wanted the entries.
+            // The clients of those watches may be about to send their next requests.
             return had_waiters;
         }
         let mut has_woken = false;

@@ -1,4 +1,7 @@
 //! One shard's writes to the change log.
+//!
+//! The *open batch* is the write batch that the shard is filling. An entry goes into the same batch as its record, so a
+//! crash keeps both or neither.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,8 +39,10 @@ struct OpenBlock {
 }
 
 impl LogWriter {
-    /// A writer for a shard whose submitted batches are all committed. After a restart of the shard, the next batch
-    /// releases the blocks that are still reserved: each was committed, or was never submitted and is unknown to peers.
+    /// Creates a shard's writer. Call this only once all batches that the shard has submitted are committed.
+    ///
+    /// A restarted shard may have left blocks reserved, which hold up the log's readers. The writer's first batch
+    /// releases these blocks. That is safe: each block was either committed, or never submitted and so seen by no peer.
     pub fn new(log: Arc<dyn SharedLog>, shard: ShardId) -> Self {
         let mut last = None;
         log.change(&mut |log| last = log.last_in_flight(shard));
@@ -55,7 +60,8 @@ impl LogWriter {
         !self.buckets.is_empty() && self.buckets.binary_search(&key.bucket()).is_ok()
     }
 
-    /// Adds an entry for the open batch, and returns the entry's dot.
+    /// Logs a changed record in the open batch, and reserves a new block if its bucket has none with room. Returns the
+    /// entry's feed dot; `None` if the writer has no log.
     pub fn append(&mut self, key: &StoredKey, record: &Bytes, arrival: Arrival, has_expired: bool) -> Option<FeedDot> {
         let bucket = key.bucket();
         let has_room = |open: &OpenBlock| open.key.bucket == bucket && open.dot.position < open.key.last;
@@ -74,7 +80,8 @@ impl LogWriter {
         Some(open.dot)
     }
 
-    /// Adds the open blocks to the synced batch of their records.
+    /// Adds the open blocks and a checkpoint to `batch`, which has their records and must be synced. Pass the same
+    /// `ticket` to [`Self::committed`] after the sync.
     pub fn write(&mut self, ticket: Ticket, batch: &mut Batch) {
         if let Some(last) = self.last.take()
             && let Some(log) = &self.log

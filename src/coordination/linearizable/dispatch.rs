@@ -1,6 +1,6 @@
 //! Routes a request to its proposer, and the reply to the client (CONSENSUS.md, "The proposer").
 //!
-//! Safety does not depend on these rules: they only keep owners from preempting each other.
+//! Paxos is safe whichever owner proposes. The routing only keeps owners from preempting each other.
 
 use std::time::Duration;
 
@@ -20,13 +20,15 @@ use crate::ring::Target;
 use crate::time::{Moment, WallTime};
 use crate::version::{Issued, Stamp};
 
-/// The backoff after the first failure of a request. It doubles five times.
+/// The backoff after the first failure of a request. Each further failure doubles the backoff.
 const BACKOFF: Duration = Duration::from_millis(5);
+const DOUBLINGS_MAX: u32 = 5;
 
 /// The error of a single node whose data directory may be a copy from before its cluster grew.
 const AWAITS_SEED: &str = "it is the only member of its layout, and serves no linearizable bucket before it has heard from a node in node.seed, since its directory may be an old copy. Start a seed; if the cluster has only this node, remove node.seed and restart the node";
 
-/// The coordinator while it handles one input for linearizable buckets.
+/// A borrow of the coordinator for handling one request, reply or tick of linearizable buckets. The messages to send
+/// are collected in `effects`.
 pub(in crate::coordination) struct Proposer<'a, C> {
     pub(super) machine: &'a mut Coordinator<C>,
     pub(super) now: Moment,
@@ -67,7 +69,7 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// The cluster time if it is verified, and otherwise [`WallTime::UNKNOWN`].
+    /// The cluster time if a majority of the clocks has confirmed it, and otherwise [`WallTime::UNKNOWN`].
     pub(super) fn verified_time(&self) -> WallTime {
         match Option::as_ref(&self.machine.clocks) {
             Some(clocks) => clocks.verified_time(self.now, self.wall_time()).unwrap_or(WallTime::UNKNOWN),
@@ -75,7 +77,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Starts a client's request: a get at an owner begins with a quorum read, and all others go to the proposer.
+    /// Starts a client's request. If this node owns the key, a get first tries a quorum read. Every other request goes
+    /// to the key's proposer. `wall` is the current reading of the wall clock.
     pub(in crate::coordination) fn start(&mut self, from: ClientRequest<C>, target: Target, wall: WallTime) {
         let voters = self.voters(&target);
         let mut explain = None;
@@ -115,7 +118,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Checks a request before it has any effect, and sets its operation.
+    /// Validates a request before it has any effect, and sets `request.operation`. A write also gets a timestamp if it
+    /// has none. `is_repeat` says that an earlier attempt of the write may have been applied.
     fn admit(&self, request: &mut Request<C>, is_repeat: bool, voters: &Voters) -> Result<(), RequestError> {
         if self.machine.awaits_seed {
             return Err(RequestError::NotServing { node: self.machine.node, cause: AWAITS_SEED.to_owned() });
@@ -128,6 +132,7 @@ impl<C> Proposer<'_, C> {
             return Ok(());
         }
         operation.require_version(&self.machine.ring)?;
+        // Paxos waits for a plain majority, so a request can't ask for more replicas or for certain zones.
         let majority = target.bucket.w.count().max(voters.required);
         if quorum.write_quorum() > majority || quorum.w.is_by_zone() {
             return Err(RequestError::BadQuorum { name: "w".to_owned(), wanted: quorum.write_quorum(), n: majority });
@@ -135,7 +140,7 @@ impl<C> Proposer<'_, C> {
         let time = self.cluster_time();
         let stamp = match message.issued() {
             Some(issued) => issued.stamp,
-            // Only the client's stamp tells whether the dedup entry of the earlier attempt may be evicted.
+            // Without the first attempt's timestamp, the register can't tell whether it has forgotten that attempt.
             None if is_repeat => return Err(RequestError::RetryTooLate),
             None => Stamp::next(time, Stamp::ZERO),
         };
@@ -145,13 +150,14 @@ impl<C> Proposer<'_, C> {
             return Ok(());
         }
         match self.machine.check_stamp(stamp, target.bucket.id, self.now, time) {
-            // The client would stamp the write anew, and deduplication needs all attempts in doubt to share one stamp.
+            // The timestamp is in the future. `WrongStamp` would make the client choose a new one, but deduplication
+            // needs the same timestamp in all attempts.
             Err(RequestError::WrongStamp { offset_ms: 1.., .. }) if is_repeat => {
                 return Err(RequestError::RetryTooLate);
             }
             checked => checked?,
         }
-        // Tombstone GC may purge the dedup entry of a write that is older than `attempt_age_max`.
+        // The write must end before it is `attempt_age_max` old, since tombstone GC may later purge its dedup entry.
         let age = Duration::from_millis(time.0.saturating_sub(stamp.time().0));
         let time_left = self.machine.options.attempt_age_max.saturating_sub(age);
         request.deadline = request.deadline.min(self.now.after(time_left));
@@ -159,7 +165,8 @@ impl<C> Proposer<'_, C> {
         Ok(())
     }
 
-    /// Proposes a request at this node, forwards it to its proposer, or lets it wait.
+    /// Proposes a request if this node is its key's proposer, and otherwise forwards it to the proposer. The request
+    /// waits during its backoff and while only suspected owners are left. It fails if no owner can propose.
     pub(super) fn dispatch(&mut self, mut request: Box<Request<C>>) {
         if !self.is_pending(&mut request) {
             return;
@@ -177,6 +184,7 @@ impl<C> Proposer<'_, C> {
     }
 
     /// The first owner in the preference list that can propose; `None` if the request must wait for a suspected owner.
+    /// Fails if every owner has refused or is down, or if the request was forwarded to a node that may not propose.
     fn proposer_of(&self, request: &Request<C>, voters: &Voters) -> Result<Option<NodeId>, RequestError> {
         let Coordinator { node, peers, linearizable, .. } = &*self.machine;
         let may_propose = proposer_place(voters, *node).is_some();
@@ -215,7 +223,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Whether a forwarded request must not go back to the owner at `place`, which its sender has skipped.
+    /// Whether a request that was forwarded to this node must not be forwarded on to the owner at `place`. The sender
+    /// has passed over the owners before this node in the preference list, so going back to them could form a loop.
     fn is_ruled_out_by_sender(&self, request: &Request<C>, voters: &Voters, place: usize) -> bool {
         let Some(sender) = request.forwarded_by else {
             return false;
@@ -230,10 +239,11 @@ impl<C> Proposer<'_, C> {
         if proposer_place(voters, sender).is_some_and(|sender_place| sender_place < local_place) {
             return true;
         }
-        // Any other sender has given up on the earlier owners, perhaps only because of its own link.
+        // Any other sender may only have a bad link, so go back to an owner from which this node has just heard.
         !self.machine.linearizable.probes.has_just_replied(voters.node(place), self.now)
     }
 
+    /// Sends a request to the proposer `to`, or retries later if the flow-control credits for that peer are spent.
     fn forward(&mut self, request: Box<Request<C>>, to: NodeId) {
         let encoded = request.message.encoded();
         let len = encoded.body.len();
@@ -263,12 +273,13 @@ impl<C> Proposer<'_, C> {
             return;
         };
         self.machine.peers.give_forward(from, len, self.now);
-        self.machine.linearizable.probes.replied(from, false, self.now);
+        let is_probe = false;
+        self.machine.linearizable.probes.replied(from, is_probe, self.now);
         let Some(mut request) = request else {
             return;
         };
         match outcome {
-            // A proposer forwards by itself if another owner may have room.
+            // No failover: the proposer would have forwarded the request itself if another owner might have room.
             Err(error @ RequestError::DiskFull { .. }) => self.reply(&mut request, Err(error)),
             Err(error) if error.kind() == ErrorKind::RetryElsewhere => {
                 request.refusals.push((from, error));
@@ -284,7 +295,7 @@ impl<C> Proposer<'_, C> {
 
     /// Dispatches a request again after a backoff.
     pub(super) fn retry(&mut self, mut request: Box<Request<C>>) {
-        request.not_before = self.now.after(BACKOFF * (1 << request.failures.min(5)));
+        request.not_before = self.now.after(BACKOFF * (1 << request.failures.min(DOUBLINGS_MAX)));
         request.failures += 1;
         self.wait(request);
     }
@@ -317,8 +328,9 @@ impl<C> Proposer<'_, C> {
         self.effects.extend(reply);
     }
 
-    /// The error for the client. If an earlier attempt may have been applied, a refusal of the last attempt becomes an
-    /// error that leaves the outcome open.
+    /// The error to report for a request whose last attempt has failed with `error`. If an earlier attempt may have
+    /// been applied, a plain refusal would be misleading, so the client gets `QuorumUnreachable`: the outcome is
+    /// unknown.
     fn error_of_all_attempts(&self, request: &Request<C>, error: RequestError) -> RequestError {
         if request.is_in_doubt && !error.leaves_the_outcome_open() && !error.settles_all_attempts() {
             let required = self.voters(&request.target).required;

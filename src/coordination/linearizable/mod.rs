@@ -5,8 +5,20 @@
 //!                 ▼
 //!              dispatch ── another owner proposes: forward ─────────────────────────────────────► reply
 //!                 ▲  └──── this node: wait for its round, and for the key's batch ─► Accept ───► reply
-//!                 └─────── any failure; a write that may have been applied is a repeat from then on
+//!                 └─────── any failure; a write that may have been applied is retried as a repeat
 //! ```
+//!
+//! Terms:
+//!
+//! - Each key is a CASPaxos *register*, and its owners are the Paxos *acceptors*.
+//! - A *slice* is the part of a partition whose buckets have the same replication factor.
+//! - A *round* is the term of one proposer in one slice. As in Multi-Paxos, one Prepare serves many writes.
+//! - A *ballot* is a round and a sequence number. A *vote* is a record that an acceptor has stored for an Accept.
+//! - A *batch* is the requests for one key that are proposed together.
+//! - A *poll* sends one request to the acceptors, and counts their replies.
+//! - A *stage* says whose majority is a quorum during a layout change: that of the old owners, the new ones, or both.
+//! - A write is *in doubt* if an attempt may have been applied. Its retry is a *repeat*, which the register recognizes
+//!   by its *dedup entries*: the ids and outcomes of its recent writes.
 
 mod dispatch;
 mod poll;

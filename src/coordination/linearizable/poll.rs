@@ -1,4 +1,8 @@
 //! A poll: one request to the acceptors of a key, and the count of their replies (CONSENSUS.md, "Quorums").
+//!
+//! A store that has just started may be an old copy, which has forgotten promises and votes. It is *unrecovered* until
+//! it has caught up with all other owners, and *recovered* from then on. A quorum of recovered stores decides a poll at
+//! once. Unrecovered stores count only once no further reply is expected, and only if no owner objects.
 
 use bytes::Bytes;
 
@@ -30,7 +34,8 @@ pub(super) struct Poll {
     pub(super) in_flight: Places,
     /// The owners that have replied. An owner whose link broke is asked again.
     pub(super) replied: Places,
-    /// The owners that have granted the request, or in a read, that have a vote for `newest`.
+    /// The owners that count towards the quorum. In a read, they have voted for the ballot `newest`. In any other poll,
+    /// they have granted the request.
     agreeing: Places,
     /// The owners that have agreed with a recovered store, which can't have forgotten a promise or a vote.
     recovered: Places,
@@ -89,6 +94,8 @@ impl Poll {
             AcceptorReply::Granted(standing, _) => self.agree(place, standing),
             AcceptorReply::Holds { standing, ballot, is_vote, record, time } => {
                 self.time = self.time.max(time);
+                // A read needs a quorum of votes for one ballot, so a higher ballot restarts the count. A pull only
+                // looks for the newest record, so replies with any ballot count.
                 let mut needs_votes = self.is_read();
                 if failpoints::is_planted(PlantedBug::ReadTheNewest) {
                     needs_votes = false;
@@ -103,6 +110,7 @@ impl Poll {
                 if standing == Standing::Lost {
                     self.lost.insert(place);
                 }
+                // A record that came by repair is no vote. Owners without any record agree that the key is absent.
                 let votes_for_newest = ballot == self.newest && (is_vote || ballot == Ballot::NONE);
                 if votes_for_newest || !needs_votes {
                     self.agree(place, standing);
@@ -127,12 +135,13 @@ impl Poll {
         self.is_read() && !self.replied.without(self.agreeing).without(self.lost).is_empty()
     }
 
-    /// Whether the recovered stores that have agreed would be a quorum if the `awaited` owners agreed too.
+    /// Whether there would be a quorum if all `awaited` owners agreed. Of the replies so far, only those of recovered
+    /// stores count.
     pub(super) fn is_enough(&self, awaited: Places) -> bool {
         self.voters.is_quorum(self.agreeing.and(self.recovered).or(awaited))
     }
 
-    /// The result of the poll; `None` while the poll must wait. `awaited` are the owners whose replies are still expected.
+    /// The result of the poll; `None` while the poll must wait. `awaited` are the owners still expected to reply.
     pub(super) fn decision(&self, awaited: Places) -> Option<Decision> {
         let is_local_record_stale = self.wanted.is_some_and(|wanted| wanted < self.newest);
         if is_local_record_stale {
@@ -150,7 +159,7 @@ impl Poll {
         if has_wanted_ballot && !is_opposed && self.voters.is_quorum(self.agreeing) {
             return Some(Decision::Quorum);
         }
-        // A retry would need the same silent owners, and they may still reply.
+        // If all replies agree and only silent owners are missing, keep waiting: a retry would need the same owners.
         let lacks_only_silent_owners = has_wanted_ballot && !self.in_flight.is_empty() && self.replied == self.agreeing;
         if lacks_only_silent_owners { None } else { Some(Decision::NoQuorum) }
     }

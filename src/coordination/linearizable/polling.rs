@@ -1,4 +1,8 @@
-//! Sends the requests of polls, and passes replies, broken links and time to the tasks that wait.
+//! Drives polls: sends their requests, and handles replies, broken links and timeouts.
+//!
+//! A *poll* is one request to the acceptors of a key. Its *purpose* is the get, Prepare or batch that waits for the
+//! result, and is `None` once the poll is decided. A *place* is an owner's index in the preference list. A request to a
+//! peer holds flow-control *credits* until the reply.
 
 use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
@@ -17,13 +21,14 @@ use crate::ring::Target;
 use crate::store::Durability;
 
 impl<C> Proposer<'_, C> {
-    /// Begins a poll with an action of the local replica.
+    /// Registers a poll, and sends its first `action` to the local replica.
     pub(super) fn start_poll(&mut self, poll: Poll, purpose: Purpose<C>, action: Action) {
         let id = self.state().tasks.insert_with(|_| Task::Poll(Box::new(poll), Some(purpose)));
         self.step(id, |this, poll, _| this.execute(id, poll, action));
     }
 
-    /// Passes an input to a poll, asks further owners if it needs them, and acts on its decision.
+    /// Lets `input` update the poll `id`, then asks further owners if needed, and acts on the decision if there is one.
+    /// Does nothing if `id` is no poll. A decided poll is removed once its last reply is in.
     fn step(&mut self, id: OperationId, input: impl FnOnce(&mut Self, &mut Poll, &mut Option<Purpose<C>>)) {
         let Some(Task::Poll(mut poll, mut purpose)) =
             self.state().tasks.lend(id, |task| matches!(task, Task::Poll(..)))
@@ -47,10 +52,12 @@ impl<C> Proposer<'_, C> {
     /// Asks the owners that a poll still needs, responsive owners first. Returns `None` while the poll must wait.
     fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<Decision> {
         let Some(request) = &poll.request else {
-            // A local replica that has replied without a request for the other owners has failed.
+            // The request for the peers comes from the local replica's reply. If that reply is in and there is still no
+            // request, the local replica has failed.
             return if poll.in_flight.is_empty() { Some(Decision::NoQuorum) } else { None };
         };
         let age = self.now.since(poll.began);
+        // Prepares and Accepts go to all owners. Reads and pulls go to just a quorum, until they become slow.
         let asks_all =
             matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(..)) || age >= PROBE_AFTER;
         let responsive = poll.voters.places(|owner| !self.machine.linearizable.probes.is_suspected(owner));
@@ -61,14 +68,15 @@ impl<C> Proposer<'_, C> {
                 self.ask(id, poll, place, is_needed);
             }
         }
-        // A peer whose disk hangs still answers probes.
+        // A peer whose disk hangs still answers probes and is never suspected, so the wait needs a time limit too.
         let is_overdue = age >= self.machine.options.silent_after;
         let awaited = if is_overdue { Places::default() } else { poll.in_flight.and(responsive) };
         poll.decision(awaited)
     }
 
-    /// Sends the request of a poll to one owner. A silent peer is asked only if the quorum needs it, since each request
-    /// keeps its poll in memory.
+    /// Sends the request of a poll to the owner at `place`, if there are credits. `is_needed` says that the quorum
+    /// depends on this owner. Otherwise a silent peer may be skipped, since an unanswered request keeps its poll in
+    /// memory.
     fn ask(&mut self, id: OperationId, poll: &mut Poll, place: usize, is_needed: bool) {
         let owner = poll.voters.node(place);
         let Some(request) = poll.request.clone() else {
@@ -106,6 +114,7 @@ impl<C> Proposer<'_, C> {
         self.effects.push(Effect::Acceptor(to, AcceptorItem { operation, address, stage, request }));
     }
 
+    /// Passes a reply of the local replica to the poll `id`.
     pub(in crate::coordination) fn on_local(&mut self, id: OperationId, reply: ReplicaReply) {
         match reply {
             ReplicaReply::Acceptor(reply) => self.on_reply(self.machine.node, id, reply),
@@ -116,7 +125,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Ends the phase `Applying` of a batch with the result from the local replica.
+    /// Moves a batch on once the local replica has tried to apply it. A changed record goes out as an Accept, and an
+    /// unchanged one is confirmed by a quorum read. If the replica needs the quorum's record first, the batch pulls.
     fn proposed(&mut self, id: OperationId, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, proposed: Proposed) {
         let Some(Purpose::Batch(batch)) = purpose else {
             return;
@@ -153,13 +163,15 @@ impl<C> Proposer<'_, C> {
         poll.request = Some(request);
     }
 
+    /// Handles a peer's reply to a poll or a probe. Any reply shows that the peer is alive.
     pub(in crate::coordination) fn on_acceptor(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
         let state = &mut self.machine.linearizable;
         state.probes.replied(from, id == state.probe_id, self.now);
         self.on_reply(from, id, reply);
     }
 
-    /// Counts an acceptor's reply in its poll, and returns the flow-control credit of the request.
+    /// Counts the reply of the acceptor `from`, local or remote, towards the poll `id`. Ignores the reply unless the
+    /// poll has a request in flight to that acceptor.
     fn on_reply(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
         self.step(id, |this, poll, purpose| {
             let Some(place) = poll.voters.place(from) else {
@@ -172,9 +184,11 @@ impl<C> Proposer<'_, C> {
             if from == this.machine.node {
                 this.own_reply(poll, purpose, &reply);
             } else if this.machine.peers.is_linked(from) {
+                // Release the flow-control credits that `ask` has taken for this request.
                 let sent_len = poll.request.as_ref().map_or(0, AcceptorRequest::record_len);
                 this.machine.peers.give_replica(from, sent_len, this.now);
             }
+            // The acceptor can't read its record of the key until a repair replaces that record.
             if matches!(reply, AcceptorReply::Failed(ReplicaError::Corrupt)) {
                 this.machine.repair_at(from, None, poll.target.clone(), this.now, this.effects);
             }
@@ -186,7 +200,8 @@ impl<C> Proposer<'_, C> {
     fn own_reply(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, reply: &AcceptorReply) {
         match (reply, purpose) {
             (AcceptorReply::Holds { ballot, .. }, Some(Purpose::Get(_))) => poll.wanted = Some(*ballot),
-            // Peers learn of a round only once it is synced here, so a recovery that asks all owners finds every round.
+            // The Prepare goes out only now that the local promise is synced. A round is thus always on its proposer's
+            // disk, where a recovering store finds it by asking all owners.
             (AcceptorReply::Granted(_, round), Some(Purpose::Prepare)) => {
                 poll.request = Some(AcceptorRequest::Prepare(*round));
                 poll.began = self.now;
@@ -198,12 +213,14 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Fails all requests in flight to a peer whose link is down, or to the local replica after its restart. If the
-    /// peer `has_drained`, it has applied none of the unanswered forwarded writes, so they are not in doubt.
+    /// Fails all requests in flight to `node`: a peer whose link is down, or this node after a restart of its replica.
+    /// Requests that were forwarded to the peer are dispatched again.
+    ///
+    /// `has_drained` says that the peer has stopped gracefully, and so has applied no write that it has not answered.
     pub(in crate::coordination) fn on_down(&mut self, node: NodeId, has_drained: bool) {
         self.state().probes.link_down(node);
         let error = if node == self.machine.node { ReplicaError::Restarted } else { ReplicaError::Unreachable };
-        for id in self.state().tasks.ids_where(|_| true) {
+        for id in self.state().tasks.ids_where(|_any_task| true) {
             self.on_reply(node, id, AcceptorReply::Failed(error.clone()));
         }
         for id in self.state().tasks.ids_where(|task| matches!(task, Task::Forward { to, .. } if *to == node)) {
@@ -233,6 +250,7 @@ impl<C> Proposer<'_, C> {
             Task::Forward { sent, request, .. } => request.is_some() && now.since(*sent) >= PROBE_AFTER,
         };
         for id in self.state().tasks.ids_where(is_slow) {
+            // Each of these two calls ignores a task of the other kind.
             self.step(id, Self::sweep_poll);
             self.sweep_forward(id);
         }
@@ -241,7 +259,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Probes the owners for which a slow poll waits, and gives the poll up if nobody needs its result.
+    /// Probes the owners for which a slow poll waits, and gives the poll up if nobody needs its result. A local replica
+    /// that stays silent for too long counts as failed.
     fn sweep_poll(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>) {
         for place in poll.in_flight.iter() {
             self.probe(poll.voters.node(place), &poll.target);
@@ -273,6 +292,7 @@ impl<C> Proposer<'_, C> {
                 }
                 has_waiting_client
             }
+            // A Prepare has no client. It is useful until a layout change brings other quorums.
             Purpose::Prepare => poll.voters.stage == self.voters(&poll.target).stage,
         }
     }

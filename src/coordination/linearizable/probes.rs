@@ -1,7 +1,8 @@
-//! The failure detector of proposers, which suspects a frozen peer within a tenth of a second.
+//! The failure detector of proposers, which suspects a frozen peer after about a tenth of a second.
 //!
-//! A slow reply to a write may be due to a disk or to a third node, so only an unanswered probe raises suspicion. A wrong
-//! suspicion costs a round, and never safety.
+//! A *probe* is a ping that the peer answers without its disk. Only an unanswered probe raises suspicion, since a slow
+//! reply to a write may be due to a disk or to a third node. A wrong suspicion is safe: it only makes another owner
+//! prepare a new Paxos round.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +15,7 @@ pub(super) const PROBE_AFTER: Duration = Duration::from_millis(20);
 
 /// A peer is suspected after this much silence plus four round trips, so a distant or busy peer gets longer.
 const SUSPECT_AFTER: Duration = Duration::from_millis(100);
+/// A longer measured round trip counts as this much, which bounds the time to a suspicion.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
@@ -24,7 +26,9 @@ pub(super) struct Probes {
 
 #[derive(Debug, Default)]
 struct Peer {
+    /// When the peer last replied to anything.
     heard: Option<Moment>,
+    /// When the last probe was sent.
     probed: Moment,
     is_probing: bool,
     is_suspected: bool,
@@ -61,6 +65,7 @@ impl Probes {
         is_due
     }
 
+    /// Clears the suspicion of a peer after any reply. The reply to a probe also measures the round trip.
     pub(super) fn replied(&mut self, node: NodeId, is_probe: bool, now: Moment) {
         let peer = self.peers.entry(node).or_default();
         peer.heard = Some(now);
@@ -75,6 +80,7 @@ impl Probes {
         self.peers.remove(&node);
     }
 
+    /// Suspects each peer that has a probe in flight and has been silent for too long.
     pub(super) fn tick(&mut self, now: Moment) {
         // Silence counts only up to the previous tick: if this node was paused since, replies may be waiting unread.
         let ticked = std::mem::replace(&mut self.ticked, now);

@@ -1,4 +1,5 @@
-//! Rounds, batches and gets: which poll follows which (CONSENSUS.md, "Rounds", "Writes" and "Reads").
+//! The Paxos proposer: wins rounds, and takes gets and batches through their phases (CONSENSUS.md, "Rounds", "Writes"
+//! and "Reads"). `mod.rs` defines the basic terms.
 //!
 //! ```text
 //!   round   Begin at the local replica ─► Prepare
@@ -7,6 +8,9 @@
 //!              │      └─► Pulling ─┐      │ too few votes
 //!              └───────────────────┴──────┘
 //! ```
+//!
+//! Round numbers derive from the time, and the *round floor* in the cluster metadata is their lower bound. Each round
+//! expires values by its own *lease clock*, which starts at the cluster time and never jumps.
 
 use std::time::Duration;
 
@@ -32,16 +36,18 @@ use crate::version::Record;
 /// The most operations of a batch. A register has room for the dedup entries of four such batches.
 const BATCH_MAX: usize = 256;
 
-/// The mean wait between two Prepares of a slice. It doubles four times while proposers preempt each other.
+/// The mean wait between two Prepares of a slice. The wait doubles while proposers keep preempting each other.
 const PREPARE_BACKOFF: Duration = Duration::from_millis(20);
+const DOUBLINGS_MAX: u32 = 4;
 
 /// A round that has lasted this long resets the backoff.
 const STEADY_AFTER: Duration = Duration::from_secs(1);
 
-/// How long the next owner gets the writes of a slice for which the local store can't propose.
+/// After a failure of the local store, this node leaves the slice's writes to the next owner for this long.
 const UNFIT_FOR: Duration = Duration::from_millis(500);
 
 impl<C> Proposer<'_, C> {
+    /// The state of this node's round for the slice of a key.
     fn round(&mut self, target: &Target) -> &mut OwnRound {
         self.state().rounds.entry(target.stored.slice()).or_default()
     }
@@ -56,12 +62,14 @@ impl<C> Proposer<'_, C> {
 
     /// Starts a quorum read, which needs no round if a quorum has voted for the same record.
     pub(super) fn get(&mut self, request: Box<Request<C>>, voters: Voters) {
+        // Only the local replica returns the record. The peers return just their ballots, as in a digest read.
         let action = Action::Acceptor(voters.stage, AcceptorRequest::Fetch);
         let poll = Poll::new(request.target.clone(), voters, Some(AcceptorRequest::Read), self.now);
         self.start_poll(poll, Purpose::Get(request), action);
     }
 
-    /// Adds a request to the next batch of its key.
+    /// Proposes a request at this node. If its key has a batch in flight, the request joins the next batch. If the node
+    /// has no round for the key's slice, the request waits for a Prepare.
     pub(super) fn enqueue(&mut self, request: Box<Request<C>>, voters: Voters) {
         if let Some(queue) = self.state().queues.get_mut(&request.target.stored) {
             return queue.push(request);
@@ -102,7 +110,8 @@ impl<C> Proposer<'_, C> {
         None
     }
 
-    /// The time in milliseconds since 1970 below which no round may begin. A new bucket raises this floor.
+    /// The lower bound for new rounds, in milliseconds since 1970. Creating, truncating or restoring a linearizable
+    /// bucket raises the bound.
     fn round_floor_ms(&self) -> u64 {
         if failpoints::is_planted(PlantedBug::IgnoreTheRoundFloor) {
             return 0;
@@ -110,9 +119,13 @@ impl<C> Proposer<'_, C> {
         self.machine.ring.layout().state().epoch.metadata.round_floor_ms
     }
 
-    /// The time from which a new round is numbered, so that versions still rise after a truncation or a restore.
+    /// The current time, from which the number of a new round is derived.
     ///
-    /// `None` until the node has heard a peer's clock: its own clock alone could put the round years ahead.
+    /// The versions that clients see are ballots, and must never fall. After a truncation or a restore, no stored
+    /// promise tells of a key's earlier ballots, so only the clock keeps new rounds above them.
+    ///
+    /// Returns `None` if the key has other owners and this node has not heard a peer's clock yet: a wrong local clock
+    /// could put the round years ahead.
     fn round_time(&self, voters: &Voters) -> Option<WallTime> {
         if failpoints::is_planted(PlantedBug::SkipTheUnverifiedTime) {
             return Some(self.verified_time());
@@ -138,10 +151,11 @@ impl<C> Proposer<'_, C> {
             return;
         };
         let floor_ms = self.round_floor_ms();
-        // Between a half and one and a half, in 256ths.
+        // A pseudo-random factor from 0.5 to 1.5, in 256ths, so that rival proposers don't retry in step.
         let jitter = 128 + xxh3_64_with_seed(&now.as_micros().to_be_bytes(), self.machine.node.0) as u32 % 256;
         let own_round = self.round(target);
-        own_round.streak = if now.since(own_round.prepared) < STEADY_AFTER { (own_round.streak + 1).min(4) } else { 0 };
+        own_round.streak =
+            if now.since(own_round.prepared) < STEADY_AFTER { (own_round.streak + 1).min(DOUBLINGS_MAX) } else { 0 };
         own_round.not_before = now.after(PREPARE_BACKOFF * (jitter << own_round.streak) / 256);
         own_round.prepared = now;
         own_round.is_preparing = true;
@@ -173,6 +187,7 @@ impl<C> Proposer<'_, C> {
             must_write: batch.must_write,
             time,
             lease_start,
+            // Two nodes may be off in opposite directions.
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
             shortage: self.shortage(&target, &voters),
@@ -181,14 +196,16 @@ impl<C> Proposer<'_, C> {
         self.start_poll(Poll::new(target, voters, None, self.now), Purpose::Batch(batch), action);
     }
 
-    /// The full disk or exceeded quota for which a batch must refuse writes that grow the key.
+    /// The reason why a batch must refuse writes that grow the value: a full disk or an exceeded quota. `None` if there
+    /// is room.
     fn shortage(&mut self, target: &Target, voters: &Voters) -> Option<Shortage> {
         let now = self.now;
         // This owner proposes on a full disk only if no other owner can.
         if let Some(&RequestError::DiskFull { node, free_bytes, reserve_bytes }) = self.round(target).unfit_cause(now) {
             return Some(Shortage::Disk(node, DiskUsage { data_bytes: 0, free_bytes, reserve_bytes }));
         }
-        self.machine.shortage(target, voters.required, false)
+        let allows_fallbacks = false;
+        self.machine.shortage(target, voters.required, allows_fallbacks)
     }
 
     /// Ends the batch of a key, and proposes the requests that have queued behind it.
@@ -209,7 +226,8 @@ impl<C> Proposer<'_, C> {
         self.propose(target.clone(), voters, Batch::new(round, requests));
     }
 
-    /// Takes the next step after a poll that has got its quorum, or can't get it.
+    /// Continues the get, Prepare or batch that has waited for a poll. A get that its quorum read could not answer goes
+    /// to the proposer.
     pub(super) fn decided(&mut self, poll: &Poll, purpose: Purpose<C>, decision: Decision) {
         match purpose {
             Purpose::Get(mut request) => {
@@ -226,7 +244,9 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// The outcome of a get on a record that a quorum has confirmed; `None` if the get must go through a batch.
+    /// The outcome of a get on a record that a quorum has confirmed. Returns `None`, which leaves the get to the
+    /// proposer, if the record is unreadable, its value may have expired, or the get knows of a vote with a higher
+    /// ballot.
     fn read(&self, record: &Bytes, request: &Request<C>) -> Option<Outcome> {
         let record = if record.is_empty() { Record::new() } else { Record::decode_unchecked(record).ok()? };
         let register = Register::of(&record)?;
@@ -253,6 +273,7 @@ impl<C> Proposer<'_, C> {
 
     /// Moves a batch to its next phase, or ends the batch.
     fn batch_decided(&mut self, poll: &Poll, mut batch: Batch<C>, decision: Decision) {
+        // An acceptor has refused, so the batch's round is over.
         if let Some(promise) = poll.refused {
             let own_round = self.round(&poll.target);
             own_round.refused = own_round.refused.max(promise);
@@ -267,6 +288,7 @@ impl<C> Proposer<'_, C> {
                 batch.quorum_time = poll.time;
                 self.propose(poll.target.clone(), poll.voters.clone(), batch);
             }
+            // Too few owners have voted for the local record, so write it again under a new ballot.
             (Phase::Confirming, Decision::NoQuorum) if poll.refused.is_none() => {
                 self.machine.counters.consensus.rewrites += 1;
                 batch.must_write = true;
@@ -309,11 +331,14 @@ impl<C> Proposer<'_, C> {
         }
         let queued = self.state().queues.remove(&poll.target.stored).unwrap_or_default();
         for request in batch.requests.into_iter().chain(queued) {
+            // After a refusal the request needs no backoff of its own, since the next Prepare has one.
             if poll.refused.is_some() { self.dispatch(request) } else { self.retry(request) }
         }
     }
 
-    /// Handles a failure of the local replica to begin a round or to apply a batch.
+    /// Handles a failure of the local replica to begin a round or to apply a batch. After a restart or a store error,
+    /// the batch may have been written, and is in doubt. If the store is full, rebuilding, silent or corrupt, this node
+    /// leaves the slice to the next owner for [`UNFIT_FOR`].
     pub(super) fn failed_locally(&mut self, target: &Target, purpose: &mut Purpose<C>, error: &ReplicaError) {
         let node = self.machine.node;
         let cause = match (error, purpose) {
@@ -339,7 +364,8 @@ impl<C> Proposer<'_, C> {
         }
         let reply = match outcome {
             Ok(outcome) => request.reply_to(outcome, &self.machine.secret),
-            // If the client still waits for this first attempt, then it has sent no repeat, and may stamp the write anew.
+            // The write's timestamp is too old for deduplication. A client that still waits for this first attempt has
+            // sent no other, so `WrongStamp` can safely tell it to retry with a new timestamp.
             Err(RequestError::RetryTooLate) if !request.operation.is_repeat => {
                 let time_ms = self.cluster_time().0;
                 let age_ms = time_ms.saturating_sub(request.operation.stamp.time().0).max(1);

@@ -1,4 +1,4 @@
-//! A client's request for a key of a linearizable bucket: its operation, and the reply to its outcome.
+//! Translates a client's request into an operation on a register, and the operation's outcome into the reply.
 
 use bytes::Bytes;
 use std::sync::Arc;
@@ -42,7 +42,8 @@ pub(super) struct Request<C> {
 }
 
 impl<C> Request<C> {
-    /// Notes that the last attempt may have been applied, or may still be.
+    /// Notes that the last attempt of a write may have been applied, or may still be, so that further attempts are
+    /// deduplicated. A get is never in doubt.
     pub(super) fn mark_in_doubt(&mut self) {
         self.is_in_doubt = self.operation.is_write();
         self.operation.is_repeat = self.is_in_doubt;
@@ -61,6 +62,7 @@ impl<C> Request<C> {
             Verdict::Integer(number) => Ok(redis_reply(version, encode(&[Reply::Integer(number)]))),
             Verdict::Ok => Ok(redis_reply(version, encode(&[Reply::Ok]))),
             Verdict::Nil => Ok(redis_reply(version, encode(&[Reply::Nil]))),
+            // A retry may find that its commands have run, but that the register no longer has their replies.
             Verdict::Replies => Ok(redis_reply(version, replies.ok_or(RequestError::RetryTooLate)?)),
             Verdict::ConditionFailed => {
                 let value = value.map(|found| found.value);
@@ -71,7 +73,8 @@ impl<C> Request<C> {
         }
     }
 
-    /// The reply to a get, put or delete. `changed` is `None` if the key is unchanged, and has the total of an increment.
+    /// The reply to a successful get, put or delete. `changed` is `Some` if the operation has changed the key. Its
+    /// number matters only for an increment, where it is the new total.
     fn success(
         &mut self,
         version: u64,
@@ -100,6 +103,7 @@ impl<C> Request<C> {
             }
             KeyRequest::Delete(_) => {
                 let found = changed.is_some().into();
+                // The context has the version 0, which stands for an absent key.
                 ClientReply::Deleted(Deleted { context: seal(0), explain, found, version: Some(version) })
             }
         }
@@ -118,6 +122,7 @@ fn redis_reply(version: u64, replies: Bytes) -> ClientReply {
     })
 }
 
+/// The error for an increment of `total` that would pass the client's bound or, without a bound, overflow an `i64`.
 fn out_of_range(change: &Change, total: i64) -> RequestError {
     let Change::Increment { delta, bound, .. } = *change else {
         return RequestError::BoundExceeded { total, delta: 0, bound: i64::MAX };
@@ -136,6 +141,7 @@ pub(super) fn operation_of(
     let bucket = &target.bucket;
     match message {
         KeyRequest::Get(Get { part: Some(Part::Elements(_)), .. }) => Err(wrong_type(bucket, "on elements")),
+        // A get for the change feed. Its context has the logged ballot, which the result must not be older than.
         KeyRequest::Get(Get { part: Some(Part::Settled), context, .. }) => {
             let stamp = Context::open(context, secret, bucket.id, &target.key)?.stamp;
             Ok(Operation { stamp, ..Operation::get() })
@@ -157,7 +163,7 @@ pub(super) fn operation_of(
     }
 }
 
-/// The precondition of a write, from its condition and its `sealed` context, which may be empty.
+/// The precondition of a write. `sealed` is the context from the client's earlier read, or empty for a blind write.
 fn guard_of(
     message: &KeyRequest,
     sealed: &[u8],
@@ -176,12 +182,14 @@ fn guard_of(
         (Some(Condition::Unchanged), None) => return Err(RequestError::ContextRequired),
         (Some(Condition::Unchanged), Some(ANY_VERSION)) => Guard::Exists,
         (None, None | Some(ANY_VERSION)) => Guard::Always,
-        // A context replaces only what its client has read, and a register has no room for a sibling.
+        // A write with a context may replace only the version that its client has read. A register can't keep a
+        // concurrent value as a sibling, so the write becomes a compare-and-set.
         (_, Some(version)) => Guard::Version(version),
     };
     Ok(guard)
 }
 
+/// What a put does to a register. Fails for an invalid value or command, and for operations that registers lack.
 fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
     let expiry = Expiry::or_ttl(put.expiry, bucket.ttl_ms);
     match put.operation {

@@ -15,7 +15,8 @@ use crate::register::{LeaseClock, Outcome, Round, Stage};
 use crate::store::{SliceId, StoredKey};
 use crate::time::{Moment, WallTime};
 
-/// The bit of `OperationId::start` that marks the ids of tasks, which no other operation of a coordinator has.
+/// This bit is set in `OperationId::start` for the proposer's tasks, and for no other operation. The coordinator can
+/// thus tell from a reply's id that the reply is for the proposer.
 const START_MARK: u32 = 1 << 31;
 
 /// The state that a coordinator keeps for its linearizable buckets. `C` is the reply handle of a client.
@@ -58,6 +59,7 @@ impl<C> Linearizable<C> {
         id.start == self.probe_id.start
     }
 
+    /// A measure of the work in progress, which is zero only if no client waits and no task is left.
     pub(in crate::coordination) fn operations(&self) -> usize {
         self.requests.max(self.tasks.len())
     }
@@ -68,8 +70,8 @@ impl<C> Linearizable<C> {
 pub(super) enum Task<C> {
     /// A request to the acceptors of a key. The purpose is `None` once the poll is decided.
     Poll(Box<Poll>, Option<Purpose<C>>),
-    /// A request of `len` bytes that was forwarded to its proposer. `request` is `None` after a timeout or a failover to
-    /// another proposer; a late reply then only returns the flow-control credits.
+    /// A request of `len` bytes that was forwarded to its proposer. `request` is `None` after a timeout or a failover
+    /// to another proposer; a late reply then only returns the flow-control credits.
     Forward { to: NodeId, len: usize, sent: Moment, request: Option<Box<Request<C>>> },
 }
 
@@ -99,7 +101,7 @@ pub(super) enum Phase {
 pub(super) struct Batch<C> {
     pub(super) phase: Phase,
     pub(super) round: Round,
-    /// The clock of the round; `None` without a verified time.
+    /// The clock by which the round expires values; `None` while the node has no verified cluster time.
     pub(super) clock: Option<LeaseClock>,
     pub(super) requests: Vec<Box<Request<C>>>,
     /// The outcome of each request, once the local replica has applied the batch.
@@ -133,6 +135,8 @@ impl<C> Batch<C> {
         }
     }
 
+    /// `Write` if the batch has the first attempt of any write, and otherwise `WriteBack`. An acceptor that is out of
+    /// disk space still takes a write-back, which only completes earlier writes.
     pub(super) fn accept_reason(&self) -> AcceptReason {
         let mut operations = self.requests.iter().map(|request| &request.operation);
         if operations.any(|operation| operation.is_write() && !operation.is_repeat) {
@@ -151,7 +155,7 @@ pub(super) struct OwnRound {
     pub(super) is_preparing: bool,
     /// When the last Prepare began.
     pub(super) prepared: Moment,
-    /// The round floor of the metadata when the last Prepare began.
+    /// The cluster's lower bound for new rounds when the last Prepare began. The round ends if that bound changes.
     pub(super) floor_ms: u64,
     /// The highest round that an acceptor has named in a refusal. The next Prepare must be above this round.
     pub(super) refused: Round,
@@ -183,7 +187,8 @@ pub(super) struct Unfit {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WonRound {
     pub(super) round: Round,
+    /// The stage of the layout whose quorum has promised. The round is valid only in this stage.
     pub(super) stage: Stage,
-    /// `None` until the node has a verified time.
+    /// The clock by which the round expires values; `None` until the node has a verified cluster time.
     pub(super) clock: Option<LeaseClock>,
 }
