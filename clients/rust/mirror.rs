@@ -14,6 +14,8 @@ use crate::object::Object;
 use crate::watch::{Event, HEARTBEAT, RETRY_PAUSE, Watch};
 
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
+/// The reloads in a row that may end in `StaleCursor` before the mirror reports that refusal.
+const RELOADS_MAX: u32 = 3;
 
 type Objects = BTreeMap<Bytes, Object>;
 
@@ -21,8 +23,8 @@ type Objects = BTreeMap<Bytes, Object>;
 /// mirror is dropped.
 ///
 /// A key leaves the mirror when the feed reports its delete or its expiry. After the refusal `StaleCursor`, readers see
-/// the old copy until a new copy is complete. If the watch fails, as it does after [`Watch::outage_max`], reads return
-/// its error until the mirror has caught up again.
+/// the old copy until a new copy is complete. If the watch fails, as it does after [`Watch::outage_max`], or if three
+/// reloads in a row end in `StaleCursor`, reads return the error until the mirror has caught up again.
 ///
 /// ```no_run
 /// # async fn example(prices: cartwheel_client::Bucket) -> Result<(), cartwheel_client::Error> {
@@ -88,6 +90,8 @@ struct Follower {
     state: Arc<Mutex<State>>,
     /// The next copy, which readers don't see before it has caught up.
     loading: Option<Objects>,
+    /// The reloads since the mirror last caught up.
+    reloads: u32,
 }
 
 impl Follower {
@@ -98,7 +102,7 @@ impl Follower {
         watch.message.cursor = Bytes::new();
         watch.message.from_now = false;
         let heartbeat_ms = watch.message.wait_ms;
-        Self { watch, heartbeat_ms, state: Arc::default(), loading: Some(Objects::new()) }
+        Self { watch, heartbeat_ms, state: Arc::default(), loading: Some(Objects::new()), reloads: 0 }
     }
 
     async fn run(mut self) {
@@ -122,9 +126,13 @@ impl Follower {
                     self.publish();
                 }
             }
-            Err(Error::Refused { refusal: RequestError::StaleCursor { .. }, .. }) => {
+            Err(error @ Error::Refused { refusal: RequestError::StaleCursor { .. }, .. }) => {
                 self.watch.message.cursor = Bytes::new();
                 self.loading = Some(Objects::new());
+                if self.reloads == RELOADS_MAX {
+                    return Err(error);
+                }
+                self.reloads += 1;
                 sleep(RETRY_PAUSE).await;
             }
             Err(error) => return Err(error),
@@ -145,6 +153,7 @@ impl Follower {
     }
 
     fn publish(&mut self) {
+        self.reloads = 0;
         let mut state = locked(&self.state);
         if let Some(objects) = self.loading.take() {
             state.objects = objects;

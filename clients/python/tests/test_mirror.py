@@ -21,6 +21,7 @@ from cartwheel_client import (
     Forbidden,
     Mirror,
     NoFeed,
+    StaleCursor,
     Unavailable,
 )
 from cartwheel_client.testing import LocalCluster
@@ -129,6 +130,32 @@ def test_siblings_and_bad_values_fail_only_their_own_keys(mirror_of: Open, fake:
         assert (mirror.get_all("two"), mirror["null"], mirror.get("none", 7)) == ([1, 2], None, 7)
         node.answer(batch(two=[b"3"], bad=[]))
         assert mirror == {b"two": 3, b"null": None}
+
+
+def test_a_key_error_of_resolve_is_not_a_missing_key(mirror_of: Open, fake: Fake) -> None:
+    node = Polls(fake, batch(a=[b"{}", b'{"b": 1}']))
+    opened = mirror_of(node.endpoint, resolve=lambda values: values[0]["price"])
+    with opened as mirror, pytest.raises(KeyError, match="price"):
+        mirror.get("a")
+
+
+def test_reads_fail_after_three_stale_reloads_in_a_row(mirror_of: Open, fake: Fake) -> None:
+    node = Polls(fake, batch(a=[b"1"]))
+    with mirror_of(node.endpoint) as mirror:
+        for _ in range(2):
+            for _ in range(4):
+                assert mirror == {b"a": 1}
+                assert node.answer(STALE) == b""
+                node.answer(batch(a=[b"1"], is_caught_up=False))
+            with pytest.raises(StaleCursor):
+                mirror.get("a")
+            node.answer(batch())
+
+
+def test_a_mirror_does_not_open_after_three_stale_reloads(mirror_of: Open, fake: Fake) -> None:
+    node = Polls(fake, *[batch(is_caught_up=False), STALE] * 4, batch())
+    with pytest.raises(StaleCursor), mirror_of(node.endpoint):
+        pass
 
 
 def test_a_delete_does_not_disturb_an_iteration(mirror_of: Open, fake: Fake) -> None:

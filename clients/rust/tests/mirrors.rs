@@ -94,3 +94,18 @@ async fn reads_fail_after_an_error_until_the_mirror_has_caught_up() {
     feed.answer(Vec::new(), true).await;
     assert_eq!(keys(&mirror), ["a", "b", "c"]);
 }
+
+#[tokio::test]
+async fn reads_fail_after_three_stale_reloads_in_a_row() {
+    let (mirror, mut feed) = loaded().await;
+    for _ in 0..2 {
+        for _ in 0..4 {
+            assert_eq!(keys(&mirror), ["a", "b"]);
+            feed.refuse(RequestError::StaleCursor { cause: "is too old".to_owned() }).await;
+            feed.answer(vec![put("a")], false).await;
+        }
+        let error = mirror.get("a").unwrap_err();
+        assert!(matches!(error.refusal(), Some(RequestError::StaleCursor { .. })), "{error}");
+        feed.answer(vec![put("b")], true).await;
+    }
+}

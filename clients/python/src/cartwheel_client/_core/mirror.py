@@ -5,7 +5,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, ItemsView, Iterator, Mapping, ValuesView
-from typing import Any, TypeVar
+from typing import Any, TypeVar, overload
 
 from ..errors import Error, StaleCursor, Unavailable
 from ..options import MirrorOptions
@@ -16,8 +16,11 @@ from .operations import Operations, Options
 from .steps import Sleep, Steps
 
 T = TypeVar("T")
+D = TypeVar("D")
 
 _ERROR_PAUSE = 1.0
+# The reloads in a row that may end in `StaleCursor` before the mirror reports that error.
+_RELOADS_MAX = 3
 
 
 class Mirror(Mapping[Any, T]):
@@ -41,6 +44,8 @@ class Mirror(Mapping[Any, T]):
         self._events: dict[bytes, Event[T]] = {}
         # The next copy, which readers don't see before it has caught up.
         self._loading: dict[bytes, Event[T]] | None = {}
+        # The reloads since the mirror last caught up.
+        self._reloads = 0
         self._outage_deadline = math.inf
         self._error: Exception | None = None
         self._is_closed = False
@@ -61,6 +66,18 @@ class Mirror(Mapping[Any, T]):
         self._check()
         with self._lock:
             return len(self._events)
+
+    @overload
+    def get(self, key: Key) -> T | None: ...
+
+    @overload
+    def get(self, key: Key, default: D) -> T | D: ...
+
+    def get(self, key: Key, default: object = None) -> object:
+        """The value of a key, or `default` for a missing key."""
+        # `Mapping.get` would take a `KeyError` of `resolve` for a missing key.
+        event = self._event(key)
+        return default if event is None else self._value(event)
 
     def copy(self) -> dict[bytes, T]:
         """A snapshot. `dict(mirror)` looks up each key again, so it races with deletes."""
@@ -127,6 +144,9 @@ class Mirror(Mapping[Any, T]):
         except StaleCursor:
             self._feed.start_over()
             self._loading = {}
+            if self._reloads == _RELOADS_MAX:
+                raise
+            self._reloads += 1
             yield Sleep(RETRY_PAUSE)
         except Unavailable:
             now = time.monotonic()
@@ -149,4 +169,5 @@ class Mirror(Mapping[Any, T]):
             if batch.is_caught_up:
                 self._events = events
                 self._loading = None
+                self._reloads = 0
                 self._error = None
