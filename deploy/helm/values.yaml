@@ -72,6 +72,8 @@ podMonitor:
 backup:
   enabled: false
   schedule: "0 3 * * *"
+  # Kubernetes stops a backup after this time, 23 hours; the next backup reuses the saved slices.
+  activeDeadlineSeconds: 82800
   # s3://BUCKET/PREFIX, or a directory in /backups.
   target: ""
   # For S3: a Secret with AWS_ACCESS_KEY_ID and the other variables of docs/BACKUP.md.

@@ -115,6 +115,18 @@ def test_the_command_line_reaches_nodes_that_are_not_ready():
     assert {"port": 7400} in rule["ports"]
 
 
+def test_a_stuck_backup_ends_before_the_next_daily_backup():
+    [backup] = render(MOST, "CronJob")
+    assert 0 < backup["spec"]["jobTemplate"]["spec"]["activeDeadlineSeconds"] < 24 * 3600
+
+
+def test_nested_settings_become_inline_tables():
+    counter = {"bucket": "carts", "rules": [{"a.b": 1 << 31}, {}]}
+    [configs] = render(LEAST | {"settings": {"extensions": {"counter": counter}}}, "ConfigMap")
+    line = 'extensions.counter = {"bucket" = "carts", "rules" = [{"a.b" = 2147483648}, {}]}'
+    assert line in configs["data"]["node-1.toml"].splitlines()
+
+
 def test_unready_pods_can_be_evicted():
     [budget] = render(LEAST, "PodDisruptionBudget")
     assert budget["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow"

@@ -34,6 +34,8 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # Under Forbid, a stuck backup would block all later backups.
+      activeDeadlineSeconds: {{ int64 $backup.activeDeadlineSeconds }}
       template:
         metadata:
           labels: {{- include "cartwheel.backupLabels" . | nindent 12 }}

@@ -1,3 +1,20 @@
+{{- /* A TOML value. Only its scalars are written as in JSON. */}}
+{{- define "cartwheel.toml" }}
+  {{- $items := list }}
+  {{- if kindIs "map" . }}
+    {{- range $key, $value := . }}
+      {{- $items = append $items (printf "%s = %s" (toJson $key) (include "cartwheel.toml" $value)) }}
+    {{- end }}
+    {{- printf "{%s}" (join ", " $items) }}
+  {{- else if kindIs "slice" . }}
+    {{- range . }}
+      {{- $items = append $items (include "cartwheel.toml" .) }}
+    {{- end }}
+    {{- printf "[%s]" (join ", " $items) }}
+  {{- else }}
+    {{- toJson . }}
+  {{- end }}
+{{- end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -34,7 +51,7 @@ data:
     ]
     {{- range $section, $settings := $.Values.settings }}
     {{- range $key, $value := $settings }}
-    {{ $section }}.{{ $key }} = {{ toJson $value }}
+    {{ $section }}.{{ $key }} = {{ include "cartwheel.toml" $value }}
     {{- end }}
     {{- end }}
   {{- end }}
