@@ -44,6 +44,31 @@ def test_a_sole_founder_becomes_ready_restarts_and_grows(release):
     assert eventually(lambda: release.exec("get default greeting")) == "hello"
 
 
+def test_a_sole_founder_finishes_an_interrupted_founding(release):
+    (release.site.machine(1) / "data/node-1").mkdir(parents=True)
+    release.upgrade(values([1], [1]))
+    pod = release.nodes[1]
+
+    def assert_started():
+        assert pod.is_ready or pod.exit_codes
+
+    eventually(assert_started)
+    release.assert_ready()
+
+
+def test_a_wiped_founder_with_its_first_command_founds_no_second_cluster(release):
+    release.upgrade(values([1], [1]))
+    eventually(release.assert_ready)
+    release.upgrade(values([1], [1, 2]))
+    pod = release.nodes[1]
+    (pod.root / "data/node-1").rename(pod.root / "lost")
+    pod.process.kill()
+    eventually(lambda: assert_restarted(pod, probes=2))
+    log = (pod.root / "log").read_text()
+    assert log.count("has founded a cluster") == 1
+    assert "--bootstrap founds a new cluster" not in log
+
+
 def http_load(release, stop):
     """Writes and reads through each ready pod in turn, and returns the failures."""
     failures, count = [], 0

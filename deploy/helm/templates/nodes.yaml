@@ -66,10 +66,18 @@ spec:
           {{- if and (eq (len $.Values.nodes) 1) (eq (join "," $.Values.cluster.founders) (toString .id)) }}
           # A sole founder needs --bootstrap at its first start, and refuses the flag later.
           # Beside other nodes it never gets the flag, so a lost volume founds no second cluster (decision 73).
+          # Only the store knows whether the founding was finished, so a trial start, which stops at once, asks the node.
           command:
             - sh
             - -c
-            - if [ -e /var/lib/cartwheel/node-{{ .id }} ]; then exec cartwheel "$@"; else exec cartwheel "$@" --bootstrap; fi
+            - |
+              trap exit TERM
+              trial=$(cartwheel "$@" --stop-on-stdin-close </dev/null 2>&1)
+              case $trial in
+                *"the store is uninitialized"*) exec cartwheel "$@" --bootstrap ;;
+              esac
+              printf '%s\n' "$trial" >&2
+              exec cartwheel "$@"
             - cartwheel
           {{- end }}
           {{- $extraArgs := concat $.Values.extraArgs (.extraArgs | default list) }}
