@@ -106,6 +106,7 @@ impl Import {
             bucket: client.bucket(&self.bucket),
             client: client.clone(),
             value_type: policy.value_type,
+            conflict: policy.conflict,
             has_ttl: policy.ttl_ms > 0,
             blind: self.blind,
             only_missing: self.only_missing,

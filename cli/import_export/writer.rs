@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
 use cartwheel_backup::increments;
-use cartwheel_client::{Bucket, Client, Conflict, Context, Error, QuorumKind, ValueType};
+use cartwheel_client::{Bucket, Client, ConflictRule, Context, Error, QuorumKind, ValueType};
 
 use super::item::time_of;
 use super::source::too_large;
@@ -15,6 +15,7 @@ pub struct Writer {
     pub client: Client,
     pub bucket: Bucket,
     pub value_type: ValueType,
+    pub conflict: ConflictRule,
     /// Whether the bucket has a time to live.
     pub has_ttl: bool,
     /// Whether keys are written without being read first.
@@ -42,6 +43,11 @@ impl Writer {
         let (name, bytes) = (item.name.clone(), item.len());
 
         let replaced = match self.value_type {
+            ValueType::Bytes if item.values.len() > 1 && self.conflict != ConflictRule::Siblings => {
+                let siblings = item.values.len();
+                let cause = format!("it has {siblings} siblings, and this bucket keeps one value: merge them first");
+                return Outcome::Skipped(Named::new(name, cause));
+            }
             ValueType::Bytes => self.replace(item).await,
             ValueType::Set => self.replace_set(item).await,
             ValueType::Counter => match total(&item.values).and_then(|total| i64::try_from(total).ok()) {
@@ -64,15 +70,10 @@ impl Writer {
             Held::Kept => return Ok(false),
             Held::Other(context) => context,
         };
-        let siblings = item.values.len();
         for value in item.values {
             let put = value.put(&self.bucket, &item.key);
             // Only the first put replaces the old values: the later puts must become siblings of the first.
-            let written = put.context(std::mem::take(&mut context)).send().await?;
-            // A linearizable bucket keeps one value.
-            if siblings > 1 && written.version.is_some() {
-                return Err(Conflict { siblings }.into());
-            }
+            put.context(std::mem::take(&mut context)).send().await?;
         }
         Ok(true)
     }

@@ -149,6 +149,23 @@ async fn versions_rise_across_an_import_into_a_bucket_whose_rounds_are_older() {
 }
 
 #[tokio::test]
+async fn an_import_skips_and_reports_siblings_that_the_bucket_cannot_keep() {
+    let (cluster, _) = start().await;
+    let place = directory();
+    let path = place.path().join("carts.jsonl").display().to_string();
+    for command in ["bucket create latest --conflict lww", "put default cart milk", "put default cart eggs"] {
+        on(&cluster, command).await.ok();
+    }
+    on(&cluster, &format!("export default {path}")).await.ok();
+    for bucket in ["latest", "locks"] {
+        let import = on(&cluster, &format!("import {bucket} {path}")).await;
+        assert_ne!(import.code, Some(0));
+        assert!((import.stdout + &import.stderr).contains("it has 2 siblings"));
+        assert_eq!(on(&cluster, &format!("get {bucket} cart")).await.code, Some(1));
+    }
+}
+
+#[tokio::test]
 async fn the_force_removal_of_a_majority_names_the_bucket_and_a_salvage_revives_no_released_lock() {
     let mut cluster = Cluster::planned();
     for node in 1..=3 {
