@@ -23,7 +23,7 @@ const HELD_ELSEWHERE: u8 = 75;
 /// They can't read from the terminal. On other systems than Linux, only the command's process group is reached.
 ///
 /// The exit code is that of the command, or 75 if another client held the lock throughout --wait, or 3 if the lease
-/// was lost or anything else has failed.
+/// was lost or a request has failed.
 #[derive(Debug, Args)]
 pub struct Lock {
     /// Bucket that was created with --linearizable
