@@ -30,8 +30,9 @@ pub struct Batch {
     pub calls: Vec<(Bytes, Call)>,
     /// One shape for each command, in order.
     pub shapes: Vec<Shape>,
-    /// The number of names and arguments in all commands. `bytes` is their total length.
+    /// The number of names and arguments in all commands.
     pub words: usize,
+    /// The total length of those names and arguments.
     pub bytes: usize,
     /// An upper bound on the bytes of the large values that the calls will read.
     pub large_bytes: usize,

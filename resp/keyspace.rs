@@ -47,7 +47,8 @@ impl Database<'_> {
         Ok((wanted, next))
     }
 
-    /// Up to `count` keys from the hash `from` on, possibly with deleted ones, and the hash at which to continue.
+    /// Up to `count` keys from the hash `from` on, possibly with deleted ones, and the hash at which to continue,
+    /// which is zero at the end.
     /// Retries a rate-limited request while there is time.
     async fn list(&self, from: u64, count: u32) -> Result<(Vec<Bytes>, u64), Failure> {
         if !self.exists {

@@ -60,7 +60,7 @@ impl Output {
         }
         // Queued buffers are freed once written, so an idle connection does not keep the buffer of a long reply.
         if self.last.len() >= 2 * SHARED_LEN {
-            self.queue_last();
+            self.queue_open_buffer();
         }
     }
 
@@ -83,14 +83,14 @@ impl Output {
         if bytes.len() < SHARED_LEN {
             self.last.put_slice(&bytes);
         } else {
-            self.queue_last();
+            self.queue_open_buffer();
             self.queued_len += bytes.len();
             self.queued.push_back(bytes);
         }
         self.last.put_slice(b"\r\n");
     }
 
-    fn queue_last(&mut self) {
+    fn queue_open_buffer(&mut self) {
         self.queued_len += self.last.len();
         self.queued.push_back(std::mem::take(&mut self.last).freeze());
     }

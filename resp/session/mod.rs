@@ -1,7 +1,7 @@
 //! The state of one connection: its login, database, transaction and subscriptions, and its open batch.
 //!
-//! Most commands don't run on arrival. Each adds to the *batch* its *calls*, one for each key, and a *shape*, which
-//! says how to build its reply from the replies of the calls. [`Session::flush`] then runs the whole batch.
+//! Most commands don't run on arrival. A command adds two things to the *batch*: one *call* for each key, and a
+//! *shape*, which says how to combine the replies of the calls. [`Session::flush`] then runs the whole batch.
 
 mod control;
 mod local;

@@ -203,6 +203,7 @@ impl Cursor {
         Wanted::Proof(self.witnesses.values().map(|witness| witness.log).collect())
     }
 
+    /// For each log, the last position that the watch has read.
     fn positions(&self) -> Vec<(LogId, u64)> {
         self.logs.iter().map(|(log, progress)| (*log, progress.read)).collect()
     }

@@ -62,9 +62,10 @@ impl Excerpt {
 
     /// The time up to which a watch has read this member's log, if `next` is the index of its first unread entry. In
     /// seconds since 1970, or zero if unknown.
-    pub(super) fn time_before(&self, next: usize) -> u32 {
+    pub(super) fn time_read_up_to(&self, next: usize) -> u32 {
         match self.entries.get(next) {
             Some(entry) => entry.time,
+            // All entries are read. A reply that was cut short reaches only as far as its last entry.
             None if self.reply.is_whole => self.reply.time,
             None => self.entries.last().map_or(0, |entry| entry.time),
         }

@@ -99,8 +99,8 @@ impl Page {
 }
 
 impl Excerpts<'_> {
-    /// Checks that a majority of the owners of each watched partition has replied. A reply does not count if its layout
-    /// is unfit for reads, or if the owner is still rebuilding the partition.
+    /// Checks that a majority of the owners of each watched partition has replied. A reply does not count if the owner
+    /// is still rebuilding the partition, or is so far ahead in a layout change that writes may no longer reach it.
     pub fn check(&self) -> Result<(), RequestError> {
         if self.are_complete() {
             return Ok(());
@@ -230,7 +230,7 @@ impl Excerpts<'_> {
     /// Advances the cursor's time to the time up to which all `logs` were read. The horizon follows only if the watch
     /// has caught up, and every member has replied with all its data.
     fn advance_time(&self, cursor: &mut Cursor, logs: &[LogReader<'_>]) {
-        let earliest = logs.iter().map(|log| log.excerpt.time_before(log.next)).min();
+        let earliest = logs.iter().map(|log| log.excerpt.time_read_up_to(log.next)).min();
         let reached = earliest.unwrap_or(0).min(self.now);
         cursor.time = cursor.time.max(reached);
         if !cursor.is_caught_up || !self.are_complete() {

@@ -211,7 +211,7 @@ impl<C> Proposer<'_, C> {
             }
         }
         match refusal {
-            // Only a proposer can tell whether a request needs space, so the last owner with a full disk proposes.
+            // No other owner can take the request, so propose despite the full disk: the request may need no space.
             Some(RequestError::DiskFull { .. }) if may_propose => Ok(Some(*node)),
             _ if has_suspected_owner => Ok(None),
             Some(error) => Err(error.clone()),

@@ -182,7 +182,7 @@ impl<C> Proposer<'_, C> {
                 return;
             }
             if from == this.machine.node {
-                this.own_reply(poll, purpose, &reply);
+                this.on_local_reply(poll, purpose, &reply);
             } else if this.machine.peers.is_linked(from) {
                 // Release the flow-control credits that `ask` has taken for this request.
                 let sent_len = poll.request.as_ref().map_or(0, AcceptorRequest::record_len);
@@ -197,7 +197,7 @@ impl<C> Proposer<'_, C> {
     }
 
     /// Handles the reply of the local acceptor, which determines what the poll asks of the other owners.
-    fn own_reply(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, reply: &AcceptorReply) {
+    fn on_local_reply(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, reply: &AcceptorReply) {
         match (reply, purpose) {
             (AcceptorReply::Holds { ballot, .. }, Some(Purpose::Get(_))) => poll.wanted = Some(*ballot),
             // The Prepare goes out only now that the local promise is synced. A round is thus always on its proposer's
