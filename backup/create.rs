@@ -85,6 +85,8 @@ pub async fn create(
     repository.save(&mut manifest, 0).await?;
     let (totals, checkpoints) = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
     follow_deletions(&nodes, repository, &mut manifest).await?;
+    // A complete backup without a bucket that was asked for would let `prune` delete the backups that have it.
+    select(&mut manifest.buckets, &options.selection)?;
     repository.check_files(&manifest).await?;
     manifest.is_finished = true;
     repository.save(&mut manifest, checkpoints + 1).await?;
