@@ -46,7 +46,8 @@ fn a_retry_of_a_put_if_absent_is_not_refused_for_its_own_value() {
     cluster.retry_first(a);
     read_one_other(&mut cluster, a, b);
     // Its own copy of the repair, then the write.
-    (0..2).for_each(|_| cluster.step(&SYNC(a)));
+    cluster.step(&SYNC(a));
+    cluster.step(&SYNC(a));
     cluster.deliver_from(a, c, "put");
     cluster.step(&SYNC(c));
     cluster.deliver_answer(c, a);
