@@ -22,7 +22,7 @@ use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::usage::{FairQueue, Quantum};
+use cartwheel::usage::{FairQueue, Quantum, is_too_late_to_start};
 use cartwheel::version::ContextSecret;
 
 use super::bucket_meter::BucketMeter;
@@ -99,9 +99,8 @@ struct QueuedRequest {
 }
 
 impl QueuedRequest {
-    /// Whether the request has waited for three quarters of its time. A write with less time would end in doubt.
     fn is_late(&self, now: Moment) -> bool {
-        now.since(self.arrived) >= self.request.deadline.since(self.arrived) * 3 / 4
+        is_too_late_to_start(self.arrived, self.request.deadline, now)
     }
 
     fn note_queue_time(&mut self, now: Moment) {

@@ -13,6 +13,13 @@ use std::collections::{BTreeMap, VecDeque};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::client_memory::Holder;
+use crate::time::Moment;
+
+/// Whether a queued request has waited for three quarters of its time, and is to be refused. A write that started with
+/// less time would end in doubt.
+pub fn is_too_late_to_start(arrived: Moment, deadline: Moment, now: Moment) -> bool {
+    now.since(arrived) >= deadline.since(arrived) * 3 / 4
+}
 
 /// The sender of a request. The default is the flow of peers and extensions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -132,6 +139,14 @@ mod tests {
 
     fn flow(user: &str, connection: u64) -> Flow {
         Flow::of(&[Holder::User(user.to_owned())], connection)
+    }
+
+    #[test]
+    fn a_queued_request_keeps_a_quarter_of_its_time() {
+        let at = Moment::from_micros;
+        assert!(!is_too_late_to_start(at(100), at(500), at(399)));
+        assert!(is_too_late_to_start(at(100), at(500), at(400)));
+        assert!(is_too_late_to_start(at(100), at(50), at(100)));
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod sizes;
 
 pub use client_memory::{Holder, MemoryLedger};
 pub use counts::{LargeRecords, Size};
-pub use fair_queue::{FairQueue, Flow};
+pub use fair_queue::{FairQueue, Flow, is_too_late_to_start};
 pub use growth::Shortage;
 pub(crate) use growth::{Growth, Role};
 pub use hot_keys::HotKeySketch;
