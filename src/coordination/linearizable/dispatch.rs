@@ -1,6 +1,10 @@
 //! Routes a request to its proposer, and the reply to the client (CONSENSUS.md, "The proposer").
 //!
+//! A key's *proposer* is the owner that runs Paxos for the key, normally the first live owner in the preference list.
 //! Paxos is safe whichever owner proposes. The routing only keeps owners from preempting each other.
+//!
+//! The *voters* are the key's owners, and a *place* is an index in the preference list. An owner is *suspected* while
+//! it leaves a ping unanswered. A write keeps one timestamp (*stamp*) in all its attempts, for deduplication.
 
 use std::time::Duration;
 
@@ -24,7 +28,8 @@ use crate::version::{Issued, Stamp};
 const BACKOFF: Duration = Duration::from_millis(5);
 const DOUBLINGS_MAX: u32 = 5;
 
-/// The error of a single node whose data directory may be a copy from before its cluster grew.
+/// The error text of a node that believes it is alone, but has not reached its seeds yet. The node may have started
+/// from a snapshot that was taken before other nodes joined.
 const AWAITS_SEED: &str = "it is the only member of its layout, and serves no linearizable bucket before it has heard from a node in node.seed, since its directory may be an old copy. Start a seed; if the cluster has only this node, remove node.seed and restart the node";
 
 /// A borrow of the coordinator for handling one request, reply or tick of linearizable buckets. The messages to send
@@ -140,11 +145,14 @@ impl<C> Proposer<'_, C> {
         let time = self.cluster_time();
         let stamp = match message.issued() {
             Some(issued) => issued.stamp,
-            // Without the first attempt's timestamp, the register can't tell whether it has forgotten that attempt.
+            // A key remembers only its recent writes. Without the first attempt's timestamp, there is no way to tell
+            // whether that attempt was never applied, or was applied and forgotten.
             None if is_repeat => return Err(RequestError::RetryTooLate),
             None => Stamp::next(time, Stamp::ZERO),
         };
-        message.issue(Issued { stamp, is_final: false }, None);
+        // Put the timestamp into the message, so that the write keeps it when forwarded.
+        let new_context = None;
+        message.issue(Issued { stamp, is_final: false }, new_context);
         if failpoints::is_planted(PlantedBug::ApplyOldWrites) {
             request.operation = Operation { stamp, is_repeat, ..operation };
             return Ok(());
@@ -157,7 +165,8 @@ impl<C> Proposer<'_, C> {
             }
             checked => checked?,
         }
-        // The write must end before it is `attempt_age_max` old, since tombstone GC may later purge its dedup entry.
+        // Shorten the deadline, so that the write ends before it is `attempt_age_max` old. Later, tombstone GC may have
+        // purged the evidence of an earlier attempt, and the write could be applied twice.
         let age = Duration::from_millis(time.0.saturating_sub(stamp.time().0));
         let time_left = self.machine.options.attempt_age_max.saturating_sub(age);
         request.deadline = request.deadline.min(self.now.after(time_left));
@@ -197,6 +206,7 @@ impl<C> Proposer<'_, C> {
         for place in voters.proposers.and(linked).iter() {
             let owner = voters.node(place);
             if owner == *node {
+                // This node proposes if its store has not failed recently, and if it is connected to a quorum.
                 if let Some(round) = linearizable.rounds.get(&request.target.stored.slice())
                     && let Some(cause) = round.unfit_cause(self.now)
                 {
@@ -223,8 +233,10 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Whether a request that was forwarded to this node must not be forwarded on to the owner at `place`. The sender
-    /// has passed over the owners before this node in the preference list, so going back to them could form a loop.
+    /// Whether a request that was forwarded to this node must not be forwarded on to the owner at `place`.
+    ///
+    /// Senders try the owners in the order of the preference list, so the sender has already skipped those that come
+    /// before this node. Forwarding the request back to one of them could form a loop.
     fn is_ruled_out_by_sender(&self, request: &Request<C>, voters: &Voters, place: usize) -> bool {
         let Some(sender) = request.forwarded_by else {
             return false;
@@ -235,11 +247,13 @@ impl<C> Proposer<'_, C> {
         if place >= local_place {
             return false;
         }
-        // An earlier owner forwards only the requests that it can't propose.
+        // The sender is itself earlier in the list, and has failed to propose. The request must only move down the
+        // list.
         if proposer_place(voters, sender).is_some_and(|sender_place| sender_place < local_place) {
             return true;
         }
-        // Any other sender may only have a bad link, so go back to an owner from which this node has just heard.
+        // The sender may have skipped the owner only because the link between those two is bad. Allow the owner if it
+        // has just replied to this node.
         !self.machine.linearizable.probes.has_just_replied(voters.node(place), self.now)
     }
 
@@ -275,16 +289,19 @@ impl<C> Proposer<'_, C> {
         self.machine.peers.give_forward(from, len, self.now);
         let is_probe = false;
         self.machine.linearizable.probes.replied(from, is_probe, self.now);
+        // The request is gone if it has timed out, or has failed over to another proposer.
         let Some(mut request) = request else {
             return;
         };
         match outcome {
-            // No failover: the proposer would have forwarded the request itself if another owner might have room.
+            // Don't try the next owner: a proposer reports a full disk only if it has found no other owner to take
+            // over.
             Err(error @ RequestError::DiskFull { .. }) => self.reply(&mut request, Err(error)),
             Err(error) if error.kind() == ErrorKind::RetryElsewhere => {
                 request.refusals.push((from, error));
                 self.dispatch(request);
             }
+            // The proposer may have applied the write before it restarted.
             Err(RequestError::Restarted { .. }) => {
                 request.mark_in_doubt();
                 self.retry(request);
@@ -300,7 +317,7 @@ impl<C> Proposer<'_, C> {
         self.wait(request);
     }
 
-    /// Dispatches a request again at the next sweep, or once its slice has a round.
+    /// Parks a request. It is dispatched again at the next timer tick, or when a Prepare for its token range ends.
     pub(super) fn wait(&mut self, request: Box<Request<C>>) {
         self.state().waiting.entry(request.target.stored.slice()).or_default().push(request);
     }
@@ -332,7 +349,8 @@ impl<C> Proposer<'_, C> {
     /// been applied, a plain refusal would be misleading, so the client gets `QuorumUnreachable`: the outcome is
     /// unknown.
     fn error_of_all_attempts(&self, request: &Request<C>, error: RequestError) -> RequestError {
-        if request.is_in_doubt && !error.leaves_the_outcome_open() && !error.settles_all_attempts() {
+        let refuses_only_last_attempt = !error.leaves_the_outcome_open() && !error.settles_all_attempts();
+        if request.is_in_doubt && refuses_only_last_attempt {
             let required = self.voters(&request.target).required;
             return RequestError::QuorumUnreachable { required, acknowledged: 0, failed: required };
         }
@@ -340,7 +358,8 @@ impl<C> Proposer<'_, C> {
     }
 }
 
-/// A node's place in the preference list; `None` if the node may not propose.
+/// A node's index in the preference list; `None` if the node may not propose: it is not an owner, or is a new owner to
+/// which the key is still moving.
 fn proposer_place(voters: &Voters, node: NodeId) -> Option<usize> {
     voters.place(node).filter(|place| voters.proposers.contains(*place))
 }

@@ -16,7 +16,7 @@
 //! - A *ballot* is a round and a sequence number. A *vote* is a record that an acceptor has stored for an Accept.
 //! - A *batch* is the requests for one key that are proposed together.
 //! - A *poll* sends one request to the acceptors, and counts their replies.
-//! - A *stage* says whose majority is a quorum during a layout change: that of the old owners, the new ones, or both.
+//! - While a partition moves, its *stage* says if a quorum needs a majority of the old owners, the new ones, or both.
 //! - A write is *in doubt* if an attempt may have been applied. Its retry is a *repeat*, which the register recognizes
 //!   by its *dedup entries*: the ids and outcomes of its recent writes.
 

@@ -1,8 +1,13 @@
 //! A poll: one request to the acceptors of a key, and the count of their replies (CONSENSUS.md, "Quorums").
 //!
-//! A store that has just started may be an old copy, which has forgotten promises and votes. It is *unrecovered* until
-//! it has caught up with all other owners, and *recovered* from then on. A quorum of recovered stores decides a poll at
-//! once. Unrecovered stores count only once no further reply is expected, and only if no owner objects.
+//! The acceptors are the key's owners, and `Places` is a set of them. An owner has *voted* for a record if it has
+//! stored the record for a Paxos Accept. A *read* checks that a quorum has voted for the local record. A *pull* fetches
+//! the newest record of a quorum.
+//!
+//! A node may have started from an old snapshot, and so have forgotten promises and votes. After each start, its store
+//! is therefore *unrecovered* until it has caught up with all other owners, and *recovered* from then on. A quorum of
+//! recovered stores decides a poll at once. Unrecovered stores count only once no further reply is expected, and only
+//! if no owner has refused, was too busy to reply, or has contradicted a read.
 
 use bytes::Bytes;
 
@@ -37,13 +42,13 @@ pub(super) struct Poll {
     /// The owners that count towards the quorum. In a read, they have voted for the ballot `newest`. In any other poll,
     /// they have granted the request.
     agreeing: Places,
-    /// The owners that have agreed with a recovered store, which can't have forgotten a promise or a vote.
+    /// The owners that have agreed and whose stores are recovered, so they can't have forgotten a promise or a vote.
     recovered: Places,
-    /// The owners whose stores are being rebuilt, and so neither agree nor dissent.
+    /// The owners that have lost their data and are being rebuilt. Their replies count neither for nor against a read.
     lost: Places,
     /// Whether an owner is up but was too busy to reply. That owner may have the newest record.
     pub(super) has_busy_owner: bool,
-    /// The highest round that an acceptor has named in a refusal.
+    /// The highest round that was promised by an acceptor that has refused the request; `None` if none has refused.
     pub(super) refused: Option<Round>,
     /// The highest ballot in a reply.
     newest: Ballot,
@@ -51,7 +56,7 @@ pub(super) struct Poll {
     pub(super) wanted: Option<Ballot>,
     /// The newest record in a reply; empty if there is none.
     pub(super) record: Bytes,
-    /// The latest verified time in a reply to a pull.
+    /// The latest cluster time that an owner has reported in its reply to a pull.
     pub(super) time: WallTime,
 }
 
@@ -87,6 +92,7 @@ impl Poll {
     /// Counts the reply of the owner at `place` in the preference list.
     pub(super) fn count(&mut self, place: usize, reply: AcceptorReply) {
         match reply {
+            // A broken link does not count as a reply, so the owner can be asked again.
             AcceptorReply::Failed(ReplicaError::Unreachable) => return,
             AcceptorReply::Failed(ReplicaError::Overloaded | ReplicaError::Late { .. }) => self.has_busy_owner = true,
             AcceptorReply::Failed(_) => {}
@@ -110,7 +116,8 @@ impl Poll {
                 if standing == Standing::Lost {
                     self.lost.insert(place);
                 }
-                // A record that came by repair is no vote. Owners without any record agree that the key is absent.
+                // A record that an owner got by repair, not by an Accept, does not count as a vote. If no reply has a
+                // record (`Ballot::NONE`), the owners agree that the key is absent.
                 let votes_for_newest = ballot == self.newest && (is_vote || ballot == Ballot::NONE);
                 if votes_for_newest || !needs_votes {
                     self.agree(place, standing);
@@ -120,6 +127,8 @@ impl Poll {
         self.replied.insert(place);
     }
 
+    /// Counts the owner at `place` towards the quorum, unless its store has lost its data. `standing` is the recovery
+    /// state that the store has reported.
     fn agree(&mut self, place: usize, standing: Standing) {
         if standing != Standing::Lost {
             self.agreeing.insert(place);
@@ -129,10 +138,12 @@ impl Poll {
         }
     }
 
-    /// Whether an owner has replied to a read without confirming it. That owner may know of a round that an unrecovered
-    /// store has forgotten.
+    /// Whether this poll is a read, and an owner has replied with anything but a vote for the newest ballot. That owner
+    /// may know of a later Paxos round, which an unrecovered store has forgotten. Owners that lost their data are
+    /// ignored.
     fn has_dissenter(&self) -> bool {
-        self.is_read() && !self.replied.without(self.agreeing).without(self.lost).is_empty()
+        let dissenters = self.replied.without(self.agreeing).without(self.lost);
+        self.is_read() && !dissenters.is_empty()
     }
 
     /// Whether there would be a quorum if all `awaited` owners agreed. Of the replies so far, only those of recovered
@@ -147,14 +158,17 @@ impl Poll {
         if is_local_record_stale {
             return Some(Decision::NoQuorum);
         }
+        // A read can succeed only if the local record is the newest one. Other polls have no such condition.
         let has_wanted_ballot = !self.is_read() || self.wanted == Some(self.newest);
-        if has_wanted_ballot && self.is_enough(Places::default()) {
+        let has_recovered_quorum = self.voters.is_quorum(self.agreeing.and(self.recovered));
+        if has_wanted_ballot && has_recovered_quorum {
             return Some(Decision::Quorum);
         }
         if !awaited.is_empty() {
             return None;
         }
-        // Unrecovered stores count only now that no reply is expected, and only if no owner may know better.
+        // No further reply is expected, so unrecovered stores may now complete the quorum. They don't count if an owner
+        // has refused, was busy or disagrees: that owner may hold a promise or a vote that they have forgotten.
         let is_opposed = self.refused.is_some() || self.has_busy_owner || self.has_dissenter();
         if has_wanted_ballot && !is_opposed && self.voters.is_quorum(self.agreeing) {
             return Some(Decision::Quorum);

@@ -1,8 +1,13 @@
 //! Drives polls: sends their requests, and handles replies, broken links and timeouts.
 //!
-//! A *poll* is one request to the acceptors of a key. Its *purpose* is the get, Prepare or batch that waits for the
-//! result, and is `None` once the poll is decided. A *place* is an owner's index in the preference list. A request to a
-//! peer holds flow-control *credits* until the reply.
+//! - A *poll* sends one request to the owners of a key, which are its Paxos acceptors, and counts their replies.
+//! - A poll's *purpose* is the get, Prepare or batch of operations that waits for the result. The purpose is `None`
+//!   once the poll is *decided*: it has reached a quorum, or has failed.
+//! - A *task* is a poll, or a client's request that this node has forwarded to another proposer.
+//! - A *pull* is a quorum read by which a proposer fetches a key's newest record before it writes.
+//! - A *place* is an owner's index in the preference list. `Places` is a set: `and` intersects, and `or` unites.
+//! - A request to a peer holds flow-control *credits* until the reply.
+//! - A *probe* is a ping to a slow peer. A peer that does not answer the probe in time is *suspected* to be down.
 
 use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
@@ -24,18 +29,19 @@ impl<C> Proposer<'_, C> {
     /// Registers a poll, and sends its first `action` to the local replica.
     pub(super) fn start_poll(&mut self, poll: Poll, purpose: Purpose<C>, action: Action) {
         let id = self.state().tasks.insert_with(|_| Task::Poll(Box::new(poll), Some(purpose)));
-        self.step(id, |this, poll, _| this.execute(id, poll, action));
+        self.update_poll(id, |this, poll, _| this.execute(id, poll, action));
     }
 
-    /// Lets `input` update the poll `id`, then asks further owners if needed, and acts on the decision if there is one.
-    /// Does nothing if `id` is no poll. A decided poll is removed once its last reply is in.
-    fn step(&mut self, id: OperationId, input: impl FnOnce(&mut Self, &mut Poll, &mut Option<Purpose<C>>)) {
+    /// Runs `update` on the poll `id`, then asks further owners if needed, and acts on the decision if there is one. A
+    /// decided poll is removed once its last reply is in. Does nothing if there is no poll with this id.
+    fn update_poll(&mut self, id: OperationId, update: impl FnOnce(&mut Self, &mut Poll, &mut Option<Purpose<C>>)) {
+        // The poll leaves the task table until `give_back`, so that `update` can borrow both `self` and the poll.
         let Some(Task::Poll(mut poll, mut purpose)) =
             self.state().tasks.lend(id, |task| matches!(task, Task::Poll(..)))
         else {
             return;
         };
-        input(self, &mut poll, &mut purpose);
+        update(self, &mut poll, &mut purpose);
         if purpose.is_some()
             && let Some(decision) = self.advance(id, &mut poll)
             && let Some(purpose) = purpose.take()
@@ -49,7 +55,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Asks the owners that a poll still needs, responsive owners first. Returns `None` while the poll must wait.
+    /// Sends a poll's request to as many further owners as the poll needs, suspected owners last. Returns the poll's
+    /// decision, or `None` while the poll must wait for replies.
     fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<Decision> {
         let Some(request) = &poll.request else {
             // The request for the peers comes from the local replica's reply. If that reply is in and there is still no
@@ -62,8 +69,11 @@ impl<C> Proposer<'_, C> {
             matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(..)) || age >= PROBE_AFTER;
         let responsive = poll.voters.places(|owner| !self.machine.linearizable.probes.is_suspected(owner));
         let unasked = poll.voters.all().without(poll.in_flight.or(poll.replied));
-        for place in unasked.and(responsive).iter().chain(unasked.without(responsive).iter()) {
-            let is_needed = !poll.is_enough(poll.in_flight.and(responsive));
+        let unasked_responsive = unasked.and(responsive);
+        let unasked_suspected = unasked.without(responsive);
+        for place in unasked_responsive.iter().chain(unasked_suspected.iter()) {
+            let likely_to_reply = poll.in_flight.and(responsive);
+            let is_needed = !poll.is_enough(likely_to_reply);
             if asks_all || is_needed {
                 self.ask(id, poll, place, is_needed);
             }
@@ -74,9 +84,10 @@ impl<C> Proposer<'_, C> {
         poll.decision(awaited)
     }
 
-    /// Sends the request of a poll to the owner at `place`, if there are credits. `is_needed` says that the quorum
-    /// depends on this owner. Otherwise a silent peer may be skipped, since an unanswered request keeps its poll in
-    /// memory.
+    /// Sends the request of a poll to the owner at `place`, unless flow control has no credits left for that owner.
+    ///
+    /// `is_needed` says that the quorum depends on this owner. A peer that is not needed and has stopped replying may
+    /// be skipped, since an unanswered request keeps its poll in memory.
     fn ask(&mut self, id: OperationId, poll: &mut Poll, place: usize, is_needed: bool) {
         let owner = poll.voters.node(place);
         let Some(request) = poll.request.clone() else {
@@ -86,6 +97,7 @@ impl<C> Proposer<'_, C> {
             return self.execute(id, poll, Action::Acceptor(poll.voters.stage, request));
         }
         let credit = self.machine.peers.take_replica(owner, request.record_len(), self.now, is_needed);
+        // The owner is up but overloaded. The poll must not treat it as down, since it may have the newest record.
         if credit == Err(NoCredit::Spent) && self.machine.peers.detector.check(owner).is_ok() {
             poll.has_busy_owner = true;
         }
@@ -97,7 +109,8 @@ impl<C> Proposer<'_, C> {
 
     /// Sends an action of a poll to the local replica.
     fn execute(&mut self, operation: OperationId, poll: &mut Poll, action: Action) {
-        poll.in_flight = poll.in_flight.or(poll.voters.places(|owner| owner == self.machine.node));
+        let local_place = poll.voters.places(|owner| owner == self.machine.node);
+        poll.in_flight = poll.in_flight.or(local_place);
         self.effects.push(Effect::Execute(Box::new(Command {
             requester: (),
             operation,
@@ -119,15 +132,18 @@ impl<C> Proposer<'_, C> {
         match reply {
             ReplicaReply::Acceptor(reply) => self.on_reply(self.machine.node, id, reply),
             ReplicaReply::Proposed(proposed) => {
-                self.step(id, |this, poll, purpose| this.proposed(id, poll, purpose, *proposed))
+                self.update_poll(id, |this, poll, purpose| this.on_proposed(id, poll, purpose, *proposed))
             }
             _ => {}
         }
     }
 
-    /// Moves a batch on once the local replica has tried to apply it. A changed record goes out as an Accept, and an
-    /// unchanged one is confirmed by a quorum read. If the replica needs the quorum's record first, the batch pulls.
-    fn proposed(&mut self, id: OperationId, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, proposed: Proposed) {
+    /// Starts the next phase of a batch, after the local replica has tried to apply the batch to its record:
+    ///
+    /// - If the record has changed, the owners are asked to accept the new record.
+    /// - If the replica first needs the newest record of a quorum, the proposer pulls that record.
+    /// - If the record is unchanged, a quorum read must confirm that the record is current before clients get replies.
+    fn on_proposed(&mut self, id: OperationId, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, proposed: Proposed) {
         let Some(Purpose::Batch(batch)) = purpose else {
             return;
         };
@@ -173,7 +189,7 @@ impl<C> Proposer<'_, C> {
     /// Counts the reply of the acceptor `from`, local or remote, towards the poll `id`. Ignores the reply unless the
     /// poll has a request in flight to that acceptor.
     fn on_reply(&mut self, from: NodeId, id: OperationId, reply: AcceptorReply) {
-        self.step(id, |this, poll, purpose| {
+        self.update_poll(id, |this, poll, purpose| {
             let Some(place) = poll.voters.place(from) else {
                 return;
             };
@@ -196,16 +212,18 @@ impl<C> Proposer<'_, C> {
         });
     }
 
-    /// Handles the reply of the local acceptor, which determines what the poll asks of the other owners.
+    /// Handles the reply of the local acceptor. For a get, the reply has the ballot that the other owners must confirm.
+    /// For a Prepare, the reply has the round that they are asked to promise.
     fn on_local_reply(&mut self, poll: &mut Poll, purpose: &mut Option<Purpose<C>>, reply: &AcceptorReply) {
         match (reply, purpose) {
             (AcceptorReply::Holds { ballot, .. }, Some(Purpose::Get(_))) => poll.wanted = Some(*ballot),
-            // The Prepare goes out only now that the local promise is synced. A round is thus always on its proposer's
-            // disk, where a recovering store finds it by asking all owners.
+            // The Prepare goes to the peers only now that this node has synced its own promise. If a peer then loses
+            // its disk and forgets the round, the peer can learn the round again from this node.
             (AcceptorReply::Granted(_, round), Some(Purpose::Prepare)) => {
                 poll.request = Some(AcceptorRequest::Prepare(*round));
                 poll.began = self.now;
             }
+            // The local replica has failed before any peer was asked.
             (AcceptorReply::Failed(error), Some(purpose)) if poll.request.is_none() => {
                 self.failed_locally(&poll.target, purpose, error);
             }
@@ -216,7 +234,8 @@ impl<C> Proposer<'_, C> {
     /// Fails all requests in flight to `node`: a peer whose link is down, or this node after a restart of its replica.
     /// Requests that were forwarded to the peer are dispatched again.
     ///
-    /// `has_drained` says that the peer has stopped gracefully, and so has applied no write that it has not answered.
+    /// `has_drained` says that the peer has shut down gracefully, and has replied to every write that it has applied.
+    /// Otherwise a forwarded write may have been applied, and its retry must be deduplicated.
     pub(in crate::coordination) fn on_down(&mut self, node: NodeId, has_drained: bool) {
         self.state().probes.link_down(node);
         let error = if node == self.machine.node { ReplicaError::Restarted } else { ReplicaError::Unreachable };
@@ -233,12 +252,13 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Times out requests, probes slow peers, and dispatches the requests that wait.
+    /// Runs on a timer: times out requests, probes slow peers, and dispatches the waiting requests again.
     pub(in crate::coordination) fn sweep(&mut self) {
         self.machine.linearizable.probes.tick(self.now);
         if self.state().operations() == 0 {
             return;
         }
+        // Time out the requests that are queued behind a batch.
         let mut queues = std::mem::take(&mut self.state().queues);
         for queue in queues.values_mut() {
             queue.retain_mut(|request| self.is_pending(request));
@@ -250,8 +270,8 @@ impl<C> Proposer<'_, C> {
             Task::Forward { sent, request, .. } => request.is_some() && now.since(*sent) >= PROBE_AFTER,
         };
         for id in self.state().tasks.ids_where(is_slow) {
-            // Each of these two calls ignores a task of the other kind.
-            self.step(id, Self::sweep_poll);
+            // The task is a poll or a forwarded request, so only one of these two calls has an effect.
+            self.update_poll(id, Self::sweep_poll);
             self.sweep_forward(id);
         }
         for request in std::mem::take(&mut self.state().waiting).into_values().flatten() {
@@ -304,6 +324,7 @@ impl<C> Proposer<'_, C> {
         else {
             return;
         };
+        // Only the request is given up. The task stays, so that a late reply still returns the flow-control credits.
         let mut given_up = None;
         if let Some(forwarded) = &mut request {
             self.probe(to, &forwarded.target);

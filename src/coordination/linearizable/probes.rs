@@ -32,7 +32,8 @@ struct Peer {
     probed: Moment,
     is_probing: bool,
     is_suspected: bool,
-    /// The round trips of the last two probes. The shorter one is used, since the other may include a pause.
+    /// The round-trip times of the last two probes, newest first. The shorter one is used, so that one stall of the
+    /// peer does not lengthen its timeout.
     round_trips: [Duration; 2],
 }
 
@@ -72,7 +73,8 @@ impl Probes {
         peer.is_suspected = false;
         if is_probe && peer.is_probing {
             peer.is_probing = false;
-            peer.round_trips = [now.since(peer.probed), peer.round_trips[0]];
+            let [previous, _oldest] = peer.round_trips;
+            peer.round_trips = [now.since(peer.probed), previous];
         }
     }
 
@@ -83,10 +85,10 @@ impl Probes {
     /// Suspects each peer that has a probe in flight and has been silent for too long.
     pub(super) fn tick(&mut self, now: Moment) {
         // Silence counts only up to the previous tick: if this node was paused since, replies may be waiting unread.
-        let ticked = std::mem::replace(&mut self.ticked, now);
+        let previous_tick = std::mem::replace(&mut self.ticked, now);
         for peer in self.peers.values_mut().filter(|peer| peer.is_probing) {
             let silent_since = peer.probed.max(peer.heard.unwrap_or_default());
-            peer.is_suspected = ticked.since(silent_since) >= peer.patience();
+            peer.is_suspected = previous_tick.since(silent_since) >= peer.patience();
         }
     }
 }

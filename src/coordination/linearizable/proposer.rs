@@ -1,5 +1,5 @@
 //! The Paxos proposer: wins rounds, and takes gets and batches through their phases (CONSENSUS.md, "Rounds", "Writes"
-//! and "Reads"). `mod.rs` defines the basic terms.
+//! and "Reads").
 //!
 //! ```text
 //!   round   Begin at the local replica ─► Prepare
@@ -9,8 +9,14 @@
 //!              └───────────────────┴──────┘
 //! ```
 //!
-//! Round numbers derive from the time, and the *round floor* in the cluster metadata is their lower bound. Each round
-//! expires values by its own *lease clock*, which starts at the cluster time and never jumps.
+//! - A *round* is the term of one proposer in one *slice* (a token range): one Prepare serves many writes.
+//! - A *batch* is the requests for one key that are proposed together. To *pull* is to read the key from a quorum.
+//! - A *poll* sends one request to the key's owners, the *voters*, and counts their replies.
+//! - Round numbers derive from the time, and the *round floor* in the cluster metadata is their lower bound.
+//! - The *cluster time* is the nodes' shared wall time. It is *verified* once a majority of the clocks has confirmed
+//!   it.
+//! - Each round measures TTLs by its own *lease clock*, which starts at the cluster time and never jumps.
+//! - A key's record keeps *dedup entries*, the ids and outcomes of its recent writes, so that no retry applies twice.
 
 use std::time::Duration;
 
@@ -60,7 +66,7 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Starts a quorum read, which needs no round if a quorum has voted for the same record.
+    /// Starts a quorum read. If a quorum has accepted the same record, the get needs no Prepare and writes nothing.
     pub(super) fn get(&mut self, request: Box<Request<C>>, voters: Voters) {
         // Only the local replica returns the record. The peers return just their ballots, as in a digest read.
         let action = Action::Acceptor(voters.stage, AcceptorRequest::Fetch);
@@ -79,6 +85,7 @@ impl<C> Proposer<'_, C> {
             return self.wait(request);
         };
         let target = request.target.clone();
+        // The empty queue marks the key as having a batch in flight.
         self.state().queues.insert(target.stored.clone(), Vec::new());
         self.propose(target, voters, Batch::new(round, vec![request]));
     }
@@ -93,6 +100,7 @@ impl<C> Proposer<'_, C> {
         let own_round = self.round(target);
         let won = own_round.won.as_mut().filter(|won| won.stage == voters.stage)?;
         let mut is_current = own_round.floor_ms == floor_ms;
+        // Without a verified time the lease clock can't be checked for drift, so the round is returned without a clock.
         let mut clock = None;
         if time != WallTime::UNKNOWN {
             if failpoints::is_planted(PlantedBug::EndLeasesByTheClusterTime) {
@@ -121,20 +129,21 @@ impl<C> Proposer<'_, C> {
 
     /// The current time, from which the number of a new round is derived.
     ///
-    /// The versions that clients see are ballots, and must never fall. After a truncation or a restore, no stored
-    /// promise tells of a key's earlier ballots, so only the clock keeps new rounds above them.
+    /// Clients see Paxos ballots as versions, so a key's ballots must never decrease. After a truncation or a restore,
+    /// the owners no longer know the key's earlier ballots, and only the clock keeps new rounds above those ballots.
     ///
-    /// Returns `None` if the key has other owners and this node has not heard a peer's clock yet: a wrong local clock
-    /// could put the round years ahead.
+    /// Returns `None` if the key has other owners and no peer has reported its time yet: a wrong local clock could put
+    /// the round years ahead.
     fn round_time(&self, voters: &Voters) -> Option<WallTime> {
         if failpoints::is_planted(PlantedBug::SkipTheUnverifiedTime) {
             return Some(self.verified_time());
         }
         let estimate = self.cluster_time();
+        // `passed_time` uses the peers' clocks too, so that one fast clock can't put the result into the future.
         if let Some(clocks) = Option::as_ref(&self.machine.clocks)
-            && let Some(passed) = clocks.passed_time(self.now, estimate)
+            && let Some(checked_time) = clocks.passed_time(self.now, estimate)
         {
-            return Some(passed);
+            return Some(checked_time);
         }
         let is_only_owner = voters.all().len() == 1;
         if is_only_owner { Some(estimate) } else { None }
@@ -152,28 +161,36 @@ impl<C> Proposer<'_, C> {
         };
         let floor_ms = self.round_floor_ms();
         // A pseudo-random factor from 0.5 to 1.5, in 256ths, so that rival proposers don't retry in step.
-        let jitter = 128 + xxh3_64_with_seed(&now.as_micros().to_be_bytes(), self.machine.node.0) as u32 % 256;
+        let random = xxh3_64_with_seed(&now.as_micros().to_be_bytes(), self.machine.node.0) as u32;
+        let jitter_256ths = 128 + random % 256;
         let own_round = self.round(target);
-        own_round.streak =
-            if now.since(own_round.prepared) < STEADY_AFTER { (own_round.streak + 1).min(DOUBLINGS_MAX) } else { 0 };
-        own_round.not_before = now.after(PREPARE_BACKOFF * (jitter << own_round.streak) / 256);
+        let has_prepared_recently = now.since(own_round.prepared) < STEADY_AFTER;
+        own_round.streak = if has_prepared_recently { (own_round.streak + 1).min(DOUBLINGS_MAX) } else { 0 };
+        let backoff = PREPARE_BACKOFF * 2_u32.pow(own_round.streak);
+        own_round.not_before = now.after(backoff * jitter_256ths / 256);
         own_round.prepared = now;
         own_round.is_preparing = true;
         own_round.won = None;
         own_round.floor_ms = floor_ms;
-        let least = own_round.refused.next().max(Round::at(time.max(WallTime(floor_ms))));
-        let begin = Action::Acceptor(voters.stage, AcceptorRequest::Begin(least));
+        let round_above_rivals = own_round.refused.next();
+        let round_from_clock = Round::at(time.max(WallTime(floor_ms)));
+        let lowest_round = round_above_rivals.max(round_from_clock);
+        // The local replica picks the round and syncs its promise first. Only then does the Prepare go to the peers.
+        let begin = Action::Acceptor(voters.stage, AcceptorRequest::Begin(lowest_round));
         self.machine.counters.consensus.prepares += 1;
         self.start_poll(Poll::new(target.clone(), voters.clone(), None, now), Purpose::Prepare, begin);
     }
 
-    /// Sends a batch to the local replica, which applies the operations.
+    /// Sends a batch, without its timed-out requests, to the local replica, which applies the operations to the key's
+    /// record. The peers are asked only after the local replica has replied.
     fn propose(&mut self, target: Target, voters: Voters, mut batch: Batch<C>) {
         batch.requests.retain_mut(|request| self.is_pending(request));
         if batch.requests.is_empty() {
             return self.next_batch(&target);
         }
         batch.phase = Phase::Applying;
+        // `time` decides whether the stored value has expired. New TTLs count from `lease_start`, which is later than
+        // `time` if the pull has shown that this node's clock lags.
         let mut time = WallTime::UNKNOWN;
         let mut lease_start = WallTime::UNKNOWN;
         if let Some(clock) = batch.clock {
@@ -187,7 +204,7 @@ impl<C> Proposer<'_, C> {
             must_write: batch.must_write,
             time,
             lease_start,
-            // Two nodes may be off in opposite directions.
+            // The clocks of two nodes may each be off by `offset_max`, in opposite directions.
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
             shortage: self.shortage(&target, &voters),
@@ -200,7 +217,7 @@ impl<C> Proposer<'_, C> {
     /// is room.
     fn shortage(&mut self, target: &Target, voters: &Voters) -> Option<Shortage> {
         let now = self.now;
-        // This owner proposes on a full disk only if no other owner can.
+        // The local disk may be the full one: a node with a full disk still proposes if no other owner can.
         if let Some(&RequestError::DiskFull { node, free_bytes, reserve_bytes }) = self.round(target).unfit_cause(now) {
             return Some(Shortage::Disk(node, DiskUsage { data_bytes: 0, free_bytes, reserve_bytes }));
         }
@@ -244,9 +261,12 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// The outcome of a get on a record that a quorum has confirmed. Returns `None`, which leaves the get to the
-    /// proposer, if the record is unreadable, its value may have expired, or the get knows of a vote with a higher
-    /// ballot.
+    /// The outcome of a get on a record that a quorum has confirmed. Returns `None` if the get must go through the
+    /// proposer instead, because:
+    ///
+    /// - the record can't be decoded;
+    /// - the value may have expired, which only the proposer may decide; or
+    /// - the get is for the change feed, which has logged a write with a higher ballot than the record's.
     fn read(&self, record: &Bytes, request: &Request<C>) -> Option<Outcome> {
         let record = if record.is_empty() { Record::new() } else { Record::decode_unchecked(record).ok()? };
         let register = Register::of(&record)?;
@@ -309,7 +329,8 @@ impl<C> Proposer<'_, C> {
         self.next_batch(&poll.target);
     }
 
-    /// The planted bug `JoinASentBatch`: answers gets from a record that was sent before the gets arrived.
+    /// A deliberate bug, which tests switch on to prove that they detect stale reads. Answers the queued gets from the
+    /// record of the finished batch, although that record was proposed before the gets arrived.
     fn answer_queued_gets(&mut self, poll: &Poll) {
         let Some(AcceptorRequest::Accept(record, _)) = &poll.request else {
             return;
@@ -326,6 +347,7 @@ impl<C> Proposer<'_, C> {
     /// Retries the requests of a failed batch, and then the requests queued behind it. In the other order, the queued
     /// writes could evict the dedup entries that the retries need.
     fn batch_failed(&mut self, poll: &Poll, mut batch: Batch<C>) {
+        // Some owners may have accepted the record, so the writes may still take effect.
         if batch.phase == Phase::Accepting {
             batch.mark_in_doubt();
         }
@@ -336,9 +358,11 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Handles a failure of the local replica to begin a round or to apply a batch. After a restart or a store error,
-    /// the batch may have been written, and is in doubt. If the store is full, rebuilding, silent or corrupt, this node
-    /// leaves the slice to the next owner for [`UNFIT_FOR`].
+    /// Handles a failure of the local replica to begin a round or to apply a batch.
+    ///
+    /// After a restart or a store error, the batch may have been written, so its retries must be deduplicated. If the
+    /// store is full, rebuilding, unresponsive or corrupt, this node lets the next owner propose for the slice until
+    /// `UNFIT_FOR` has passed.
     pub(super) fn failed_locally(&mut self, target: &Target, purpose: &mut Purpose<C>, error: &ReplicaError) {
         let node = self.machine.node;
         let cause = match (error, purpose) {
@@ -356,6 +380,7 @@ impl<C> Proposer<'_, C> {
 
     /// Sends the outcome of an operation to its client.
     fn finish(&mut self, request: &mut Request<C>, outcome: Result<Outcome, RequestError>, poll: &Poll) {
+        // If the client has asked for a trace, add the owners that formed the quorum.
         if let Some(explain) = &mut request.explain {
             for place in poll.agreeing().iter() {
                 let step = if poll.is_read() { ExplainStep::Same } else { ExplainStep::Stored };
@@ -364,8 +389,8 @@ impl<C> Proposer<'_, C> {
         }
         let reply = match outcome {
             Ok(outcome) => request.reply_to(outcome, &self.machine.secret),
-            // The write's timestamp is too old for deduplication. A client that still waits for this first attempt has
-            // sent no other, so `WrongStamp` can safely tell it to retry with a new timestamp.
+            // The write's timestamp is too old for deduplication. But this is the first attempt, so if the client still
+            // waits, nothing has been applied. `WrongStamp` tells the client to resend with a new timestamp.
             Err(RequestError::RetryTooLate) if !request.operation.is_repeat => {
                 let time_ms = self.cluster_time().0;
                 let age_ms = time_ms.saturating_sub(request.operation.stamp.time().0).max(1);

@@ -1,4 +1,8 @@
 //! Translates a client's request into an operation on a register, and the operation's outcome into the reply.
+//!
+//! A *register* is a key of a linearizable bucket. It has one value with a *version* number, which is 0 for an absent
+//! key. A *context* is the opaque token that a client gets from a read and passes to its next write. Here the context
+//! holds just the version, and is *sealed* with the cluster's secret against forgery.
 
 use bytes::Bytes;
 use std::sync::Arc;
@@ -17,7 +21,8 @@ use crate::ring::Target;
 use crate::time::Moment;
 use crate::version::{Context, ContextSecret, Stamp};
 
-/// The version in the context of a [`Part::Head`] read. A write with that context replaces any version.
+/// A wildcard version, for the context of a get that asks only for metadata (`Part::Head`). A write with that context
+/// replaces any version.
 const ANY_VERSION: u64 = u64::MAX;
 
 #[derive(Debug)]
@@ -62,7 +67,7 @@ impl<C> Request<C> {
             Verdict::Integer(number) => Ok(redis_reply(version, encode(&[Reply::Integer(number)]))),
             Verdict::Ok => Ok(redis_reply(version, encode(&[Reply::Ok]))),
             Verdict::Nil => Ok(redis_reply(version, encode(&[Reply::Nil]))),
-            // A retry may find that its commands have run, but that the register no longer has their replies.
+            // `replies` is `None` for a retry whose Redis commands have already run, if their replies were not kept.
             Verdict::Replies => Ok(redis_reply(version, replies.ok_or(RequestError::RetryTooLate)?)),
             Verdict::ConditionFailed => {
                 let value = value.map(|found| found.value);
@@ -124,6 +129,7 @@ fn redis_reply(version: u64, replies: Bytes) -> ClientReply {
 
 /// The error for an increment of `total` that would pass the client's bound or, without a bound, overflow an `i64`.
 fn out_of_range(change: &Change, total: i64) -> RequestError {
+    // Only an increment can be out of range. Any other change gets placeholder numbers rather than a panic.
     let Change::Increment { delta, bound, .. } = *change else {
         return RequestError::BoundExceeded { total, delta: 0, bound: i64::MAX };
     };
@@ -132,7 +138,7 @@ fn out_of_range(change: &Change, total: i64) -> RequestError {
 }
 
 /// Translates a request into an operation on a register, still without a timestamp. Fails if the bucket does not allow
-/// the request, or if the context is forged.
+/// the request, or if the context is forged. `Operation::get()` supplies the defaults of the fields that are not set.
 pub(super) fn operation_of(
     message: &KeyRequest,
     target: &Target,
@@ -141,7 +147,8 @@ pub(super) fn operation_of(
     let bucket = &target.bucket;
     match message {
         KeyRequest::Get(Get { part: Some(Part::Elements(_)), .. }) => Err(wrong_type(bucket, "on elements")),
-        // A get for the change feed. Its context has the logged ballot, which the result must not be older than.
+        // A get for the change feed. Its context holds the Paxos ballot of a write in the change log, and the get must
+        // not return a record older than that write.
         KeyRequest::Get(Get { part: Some(Part::Settled), context, .. }) => {
             let stamp = Context::open(context, secret, bucket.id, &target.key)?.stamp;
             Ok(Operation { stamp, ..Operation::get() })
@@ -156,6 +163,7 @@ pub(super) fn operation_of(
             let guard = match &put.operation {
                 client::Operation::Store(store) => guard_of(message, &store.context, target, secret)?,
                 client::Operation::Commands { version: Some(version), .. } => Guard::Version(*version),
+                // The other operations carry no context.
                 _ => guard_of(message, &[], target, secret)?,
             };
             Ok(Operation { change, guard, request: put.request, ..Operation::get() })
@@ -210,6 +218,7 @@ fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
             let environment = Environment {
                 ttl_ms,
                 value_len_max,
+                // Commands that choose at random are seeded by the request id, which all attempts share.
                 seed: u128::from_be_bytes(put.request.0) as u64,
                 ..Environment::default()
             };

@@ -1,4 +1,9 @@
-//! The requests, rounds and polls of one shard's proposer. A restart loses them all, and the next write prepares anew.
+//! The in-memory state of one shard's Paxos proposer. A restart loses this state, and the next write sends a new
+//! Prepare.
+//!
+//! A *round* is the term of one proposer in one *slice* (a token range). A *batch* is the requests for one key that are
+//! proposed together. A *poll* sends one request to a key's owners, and counts their replies. A *pull* is a poll that
+//! fetches the newest record of a quorum.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +30,7 @@ pub(in crate::coordination) struct Linearizable<C> {
     pub(super) tasks: Slab<Task<C>>,
     /// For each key with a batch in flight, the requests of its next batch.
     pub(super) queues: BTreeMap<StoredKey, Vec<Box<Request<C>>>>,
-    /// The requests that wait for a round, for credits, or for the end of a backoff.
+    /// The requests that wait to be dispatched again, as after a Prepare or at the end of a backoff.
     pub(super) waiting: BTreeMap<SliceId, Vec<Box<Request<C>>>>,
     pub(super) rounds: BTreeMap<SliceId, OwnRound>,
     pub(super) probes: Probes,
@@ -39,6 +44,8 @@ pub(in crate::coordination) struct Linearizable<C> {
 }
 
 impl<C> Linearizable<C> {
+    /// `start` is a number that differs for each start of a coordinator. It is part of every operation id, so a reply
+    /// from before a restart matches no new task.
     pub(in crate::coordination) fn new(shard: ShardId, start: u32) -> Self {
         let start = start | START_MARK;
         Self {
@@ -54,7 +61,7 @@ impl<C> Linearizable<C> {
         }
     }
 
-    /// Whether an operation id belongs to a task or a probe of this proposer.
+    /// Whether an operation id belongs to a task or a probe of this proposer. All these ids have the same `start`.
     pub(in crate::coordination) fn owns(&self, id: OperationId) -> bool {
         id.start == self.probe_id.start
     }
@@ -101,14 +108,14 @@ pub(super) enum Phase {
 pub(super) struct Batch<C> {
     pub(super) phase: Phase,
     pub(super) round: Round,
-    /// The clock by which the round expires values; `None` while the node has no verified cluster time.
+    /// The clock for TTLs in this round; `None` unless a majority of the nodes' clocks has confirmed the time.
     pub(super) clock: Option<LeaseClock>,
     pub(super) requests: Vec<Box<Request<C>>>,
     /// The outcome of each request, once the local replica has applied the batch.
     pub(super) outcomes: Vec<Result<Outcome, RequestError>>,
     /// The record that the pull has returned, empty if the local record is the newest; `None` before the pull.
     pub(super) pulled: Option<Bytes>,
-    /// The latest verified time among the replies to the pull; unknown before the pull.
+    /// The latest cluster time that an owner has reported in its reply to the pull; unknown before the pull.
     pub(super) quorum_time: WallTime,
     /// Whether to write the record even if it is unchanged, because a quorum read has failed to confirm it.
     pub(super) must_write: bool,
@@ -135,8 +142,9 @@ impl<C> Batch<C> {
         }
     }
 
-    /// `Write` if the batch has the first attempt of any write, and otherwise `WriteBack`. An acceptor that is out of
-    /// disk space still takes a write-back, which only completes earlier writes.
+    /// The reason that the batch's Accept gives to the acceptors: `Write` if the batch has a new write, and `WriteBack`
+    /// if it has only gets and retried writes. An acceptor that is short of disk space still stores a write-back, so
+    /// that earlier writes can be completed and read.
     pub(super) fn accept_reason(&self) -> AcceptReason {
         let mut operations = self.requests.iter().map(|request| &request.operation);
         if operations.any(|operation| operation.is_write() && !operation.is_repeat) {
@@ -155,9 +163,9 @@ pub(super) struct OwnRound {
     pub(super) is_preparing: bool,
     /// When the last Prepare began.
     pub(super) prepared: Moment,
-    /// The cluster's lower bound for new rounds when the last Prepare began. The round ends if that bound changes.
+    /// The cluster-wide lower bound for round numbers, as of the last Prepare. The round ends if that bound changes.
     pub(super) floor_ms: u64,
-    /// The highest round that an acceptor has named in a refusal. The next Prepare must be above this round.
+    /// The highest promise among the acceptors that have refused this node. The next Prepare must use a higher round.
     pub(super) refused: Round,
     /// The number of Prepares in quick succession. Each one doubles the backoff.
     pub(super) streak: u32,
@@ -176,7 +184,7 @@ impl OwnRound {
     }
 }
 
-/// A failure of the local store, after which this node leaves a slice to the next owner for a while.
+/// A failure of the local store, after which this node forwards a slice's writes to the next owner for a while.
 #[derive(Debug)]
 pub(super) struct Unfit {
     pub(super) until: Moment,
@@ -187,8 +195,9 @@ pub(super) struct Unfit {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WonRound {
     pub(super) round: Round,
-    /// The stage of the layout whose quorum has promised. The round is valid only in this stage.
+    /// The stage of the ring layout when the round was won. A later stage may have other quorums, and needs a new
+    /// round.
     pub(super) stage: Stage,
-    /// The clock by which the round expires values; `None` until the node has a verified cluster time.
+    /// The clock for TTLs in this round; `None` unless a majority of the nodes' clocks has confirmed the time.
     pub(super) clock: Option<LeaseClock>,
 }
