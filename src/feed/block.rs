@@ -10,6 +10,7 @@
 //! - The *service time* counts the seconds for which the store has been in contact with a majority. Blocks age by this
 //!   clock, so a node that was down keeps the entries that no watch could read meanwhile.
 //! - The *verified time* is the cluster's time in seconds since 1970, or zero if the node did not know that time.
+//! - A *feed dot* is the log and position of a change's *original entry*, in the store that made the change.
 //! - The *outline* of a record is its version vector or, in a linearizable bucket, its Paxos ballot.
 //! - A *trimmed* block has outlived the retention. Its value is only the verified time.
 
@@ -114,8 +115,9 @@ pub fn begin(service_time: u32, verified_time: u32) -> Vec<u8> {
     block
 }
 
-/// Appends the entry for a record, whose checksum the caller has verified. `has_expired` tells whether a value of the
-/// replaced record had expired.
+/// Encodes the entry for a newly stored `record` at the end of `block`. The caller must have verified the record's
+/// checksum. `has_expired` tells whether a value of the replaced record had expired, so that a watch can tell an expiry
+/// from a delete.
 pub fn append(block: &mut Vec<u8>, key: &[u8], record: &Bytes, arrival: Arrival, has_expired: bool) {
     let mut flags = match arrival {
         Arrival::Own => 0,
@@ -153,8 +155,9 @@ pub fn trimmed(block: &[u8]) -> Bytes {
     Bytes::copy_from_slice(block.get(4..8).unwrap_or(block))
 }
 
-/// The verified time at which a trimmed block was written, or zero; `None` if the block is not trimmed.
+/// The verified time at which a trimmed block was written, or zero if unknown; `None` if the block is not trimmed.
 pub fn time_if_trimmed(block: &[u8]) -> Option<u32> {
+    // Only a trimmed block has exactly the four bytes of a `u32`.
     block.try_into().ok().map(u32::from_be_bytes)
 }
 

@@ -4,6 +4,9 @@
 //! - Its *horizon* is a time before which all logged changes were reported. The cursor can therefore forget the logs
 //!   that ended earlier, and stays small.
 //! - Its *witnesses* are the ends of the members' logs, by which `proof.rs` detects a rollback.
+//!
+//! Every owner logs each change. The owner that made the change has the *original* entry, and the other owners' entries
+//! carry its log and position, the *feed dot*.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +51,7 @@ pub struct Cursor {
     /// Whether every member replied at the start of the watch and throughout its initial scan. If so, the watch can
     /// skip a record from before the feed was turned on, when repair copies that record to another owner.
     pub(super) has_all_unlogged: bool,
-    /// Whether the initial scan is over, and the last page had room for all that the logs had to report.
+    /// Whether the initial scan is over, and the last page has read the logs without reaching a size limit.
     pub is_caught_up: bool,
     /// The stored key at which the initial scan of all keys continues; `None` after the scan.
     pub(super) unread: Option<Bytes>,
@@ -57,9 +60,11 @@ pub struct Cursor {
     pub(super) logs: BTreeMap<LogId, Progress>,
     /// The end of each member's newest log after the last event. The cluster must prove that it still has these ends.
     pub(super) witnesses: BTreeMap<NodeId, Witness>,
-    /// When a feed's retention is raised, the metadata records how far back the old retention reached. This is the last
-    /// such time that the cursor was checked against. Each time is checked only once: if fast clocks have put it into
-    /// the future, it would otherwise make even new cursors stale.
+    /// A copy of the feed's `kept_from` as of the cursor's last check, in seconds since 1970. Raising a feed's
+    /// retention sets that time: older tombstones may already be purged, so older cursors are stale.
+    ///
+    /// The copy ensures that a cursor is checked only once for each raise. Otherwise a `kept_from` in the future, set
+    /// by fast clocks, would make even new cursors stale.
     kept_from: u32,
 }
 
@@ -81,7 +86,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// The last position up to which the watch has reported every entry.
+    /// The position up to which the watch has read the log without gaps. The `doubtful` positions after it don't count,
+    /// since a crash may have lost their entries.
     fn covered(&self) -> u64 {
         self.read - self.doubtful
     }
@@ -128,7 +134,8 @@ impl Cursor {
             return Err(stale("belongs to a watch of another key, prefix or share"));
         }
         cursor.check(scope)?;
-        let age = self.time.saturating_sub(cursor.time);
+        let now = self.time;
+        let age = now.saturating_sub(cursor.time);
         let retention = scope.bucket.feed_retention_ms / 1000;
         if u64::from(age) > retention {
             return Err(stale(&format!("is {age} s old, and the feed's retention is {retention} s")));
@@ -136,7 +143,9 @@ impl Cursor {
         if failpoints::is_planted(PlantedBug::TrustARaisedRetention) {
             cursor.kept_from = self.kept_from;
         }
-        if cursor.kept_from != self.kept_from && cursor.time < self.kept_from {
+        // A longer retention must not revive an expired cursor: tombstones from before `kept_from` may be purged.
+        let was_retention_raised = cursor.kept_from != self.kept_from;
+        if was_retention_raised && cursor.time < self.kept_from {
             let excess = self.kept_from - cursor.time;
             return Err(stale(&format!(
                 "was {excess} s older than the feed's retention when the retention was raised"
@@ -145,12 +154,12 @@ impl Cursor {
         cursor.kept_from = self.kept_from;
         // The cursor's times lie in the future if the cluster's clocks were set back since. Such times would make the
         // watch skip changes, so they are lowered or reset.
-        cursor.time = cursor.time.min(self.time);
-        let seconds_ahead = u64::from(cursor.began.saturating_sub(self.time));
+        cursor.time = cursor.time.min(now);
+        let seconds_ahead = u64::from(cursor.began.saturating_sub(now));
         if seconds_ahead > retention.min(START_AHEAD_SECONDS_MAX) {
             cursor.began = 0;
         }
-        if cursor.horizon > self.time {
+        if cursor.horizon > now {
             cursor.horizon = 0;
         }
         Ok(cursor)
@@ -185,8 +194,8 @@ impl Cursor {
         if let Some(from) = self.next_record() {
             return scope.records_from(from, limit).wanted;
         }
-        // Estimate the entries that each member must send: only one in `shares` is watched, and each change is logged
-        // by `n` of the members.
+        // Estimate how many entries each member must send to fill the page. If the feed is split among `shares`
+        // consumers, only one entry in `shares` is for this watch. Each change is logged by `n` of the members.
         let shares = scope.keys.share.map_or(1, |(_, count)| usize::from(count));
         let entries = limit * shares * usize::from(scope.bucket.n) / scope.ring.layout().members().len().max(1);
         let bytes = if scope.keys.prefix.is_empty() {
@@ -234,16 +243,22 @@ impl Cursor {
         }
         // The cursor has no position in the log of the original entry.
         match arrival {
+            // This entry is the original.
             Arrival::Own => false,
-            // A hint may be of any age, so the horizon says nothing about a pushed record.
+            // From replication, read repair or hinted handoff. A hint may deliver an old write that no owner has logged
+            // before, so even a change from before the horizon may be unreported.
             Arrival::Pushed(_) => false,
+            // From anti-entropy or a transfer, so another owner has logged the change, and the horizon applies.
             Arrival::Pulled(Some(dot)) => dot.time.is_verified && dot.time.seconds < self.horizon,
+            // A record from before the feed was turned on. The watch can skip it if all members took part in the
+            // watch's start and initial scan.
             Arrival::Pulled(None) => self.has_all_unlogged,
         }
     }
 
-    /// Drops the logs that were last seen before the horizon, and then the oldest ones while there are too many. The
-    /// logs in `newest` always stay.
+    /// Keeps the cursor small. Forgets the logs that no reply has listed since the horizon, and then the least recently
+    /// listed ones while there are too many for a cluster of `members` nodes. The logs in `newest` always stay, since
+    /// the next read of each member resumes there.
     pub(super) fn prune(&mut self, newest: &BTreeMap<NodeId, LogId>, members: usize) {
         let mut ended = Vec::new();
         for (log, progress) in &self.logs {

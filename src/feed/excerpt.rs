@@ -1,4 +1,7 @@
-//! The entries that one member has for a watch.
+//! An *excerpt*: the change log entries that one member has sent for a watch.
+//!
+//! A member begins a new log at each start, so its reply may span several logs, oldest first. Entries come in *blocks*.
+//! A block that has outlived the retention is *trimmed*: only the time at which it was written is left.
 
 use super::block::{self, Entry, EntryPosition};
 use super::cursor::{Cursor, stale};
@@ -17,8 +20,10 @@ pub struct Excerpt {
 }
 
 impl Excerpt {
-    /// Decodes a member's reply. Fails with `StaleCursor` if the member has trimmed entries that the watch still needs.
+    /// Decodes a member's reply, and keeps the entries of watched keys that the cursor has not read. Fails with
+    /// `StaleCursor` if the member has trimmed entries that the watch still needs.
     pub fn of(mut reply: Changes, scope: &Scope, cursor: &Cursor) -> Result<Self, RequestError> {
+        // The reply begins with the log in which the watch has stopped, and its first block may be partly read.
         let resumed_at = reply.logs.first().and_then(|log| cursor.read(log.id));
         let last_read = EntryPosition { log_index: 0, position: resumed_at.unwrap_or(0) };
         let reported_until = cursor.began.max(cursor.horizon);
@@ -36,8 +41,8 @@ impl Excerpt {
                     entries.push(entry);
                 }
             });
-            // An unreadable block is a gap if the watch was already reading this store. In a store that is new to the
-            // watch, only blocks from the cursor's time on matter: other logs have reported the earlier changes.
+            // If the cursor has a position in this member's log, a trimmed or malformed block means missed changes.
+            // Otherwise only blocks from the cursor's time on matter: the watch got earlier changes from other members.
             let is_needed = resumed_at.is_some() || trimmed_time.is_some_and(|time| time >= cursor.time);
             if decoded.is_none() && is_needed {
                 return Err(stale("is older than the change log of a node"));
@@ -46,9 +51,10 @@ impl Excerpt {
         Ok(Self { reply, entries })
     }
 
-    /// Moves a cursor to just before the entry with the index `next`, or to the end if there is no such entry.
-    pub(super) fn advance(&self, cursor: &mut Cursor, next: usize, now: u32) {
-        let next_entry = self.entries.get(next);
+    /// Marks this member's logs as read in `cursor`, up to but excluding `self.entries[first_unread]`. If there is no
+    /// such entry, all logs of the reply are marked as read to their ends. `now` is in seconds since 1970.
+    pub(super) fn advance(&self, cursor: &mut Cursor, first_unread: usize, now: u32) {
+        let next_entry = self.entries.get(first_unread);
         for (log_index, log) in self.reply.logs.iter().enumerate() {
             if let Some(entry) = next_entry
                 && entry.at.log_index as usize == log_index
@@ -71,13 +77,15 @@ impl Excerpt {
         }
     }
 
-    /// Whether the entry with this feed dot is certain to be in this excerpt, or in a later one of the same member.
+    /// Whether the watch can expect this member to send the entry at `dot` (a log and a position), in this excerpt or a
+    /// later one. If so, the watch can hold back the other owners' entries for the same change.
     pub(super) fn will_report(&self, dot: FeedDot) -> bool {
         let reply = &self.reply;
         if reply.current == dot.log {
             return true;
         }
         match reply.logs.iter().find(|log| log.id == dot.log) {
+            // A crash may have lost the entries after `complete`.
             Some(ended_log) => dot.position <= ended_log.complete,
             // A partial read may not have reached the dot's log yet.
             None => !reply.is_whole && reply.current.store() == dot.log.store(),

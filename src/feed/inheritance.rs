@@ -6,6 +6,9 @@
 //! ```text
 //!   feed-ends  →  MessagePack [[log, last, told], …]        in the family `meta`
 //! ```
+//!
+//! `last` is the highest known position of `log`. `told` is when the store that wrote the log last reported its end, in
+//! seconds since 1970.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -27,7 +30,9 @@ pub struct InheritedEnds(BTreeMap<LogId, KnownEnd>);
 impl InheritedEnds {
     pub const KEY: &'static [u8] = b"feed-ends";
 
+    /// Decodes the value that is stored under [`Self::KEY`].
     pub fn parse(stored: &Bytes) -> Result<Self, DecodeError> {
+        // The message kind only labels a decoding error. A stored value has no kind, so zero stands in.
         let ends: Vec<KnownEnd> = decode(Kind(0), stored)?;
         Ok(Self(ends.into_iter().map(|end| (end.id, end)).collect()))
     }
@@ -63,7 +68,8 @@ impl InheritedEnds {
         ends
     }
 
-    /// All log ends that another store inherits from this store.
+    /// The log ends to pass on to a peer: those that this store has inherited, and those of its own newest logs in
+    /// `local`. `now` is in seconds since 1970.
     pub fn all(&self, local: &ChangeLog, now: u32) -> Vec<KnownEnd> {
         let local_ends = local.ends().into_iter().map(|log| KnownEnd { id: log.id, last: log.last, told: now });
         self.0.values().copied().chain(local_ends).collect()

@@ -1,4 +1,4 @@
-//! The change logs of a store. Each start begins a new log, which all shards and buckets share.
+//! The change logs of a store. Each start of the node begins a new log, which all shards (threads) and buckets share.
 //!
 //! Shards reserve blocks of positions in order, but commit them in any order, so a crash can leave gaps. A *checkpoint*
 //! therefore has two ends: the log has no gap up to `complete`, and may have entries up to `last`.
@@ -26,6 +26,7 @@ const LOGS_MAX: usize = 16;
 
 /// Access to the [`ChangeLog`] that all shards share. The crate `actors` implements this trait with a lock.
 pub trait SharedLog: std::fmt::Debug + Send + Sync {
+    /// Calls `change` once, with exclusive access to the log.
     fn change(&self, change: &mut dyn FnMut(&mut ChangeLog));
 }
 
@@ -42,7 +43,7 @@ pub struct ChangeLog {
     reserved: u64,
     /// The last position of the newest committed block.
     committed: u64,
-    /// The blocks that are not committed, by their last positions.
+    /// The shard that writes each uncommitted block, by the block's last position.
     in_flight: BTreeMap<u64, ShardId>,
     /// The last position of each bucket in the current log.
     last_of: BTreeMap<BucketId, u64>,
@@ -67,7 +68,7 @@ struct NumberedLog {
 }
 
 impl ChangeLog {
-    /// The key range of the checkpoints.
+    /// The key range of the checkpoints: all keys with the prefix `feed/`, since `0` is the byte after `/`.
     pub const RANGE: (&'static [u8], &'static [u8]) = (b"feed/", b"feed0");
 
     /// Restores the ends of the earlier logs from the `checkpoints` of all shards, and begins a new log. Returns `None`
@@ -75,6 +76,7 @@ impl ChangeLog {
     pub fn load(checkpoints: &[(Bytes, Bytes)], IncarnationId(random): IncarnationId) -> Option<Self> {
         let mut logs: BTreeMap<u32, LogEnd> = BTreeMap::new();
         let mut service_time = 0;
+        // A log has one checkpoint for each shard that wrote to it. The highest positions are the most recent.
         for (key, value) in checkpoints {
             let log_number = key.strip_prefix(Self::RANGE.0)?.try_get_u32().ok()?;
             let log = logs.entry(log_number).or_default();
@@ -88,7 +90,7 @@ impl ChangeLog {
         let mut id = LogId(random);
         if let Some((previous_number, previous)) = logs.last_key_value() {
             log_number = previous_number.saturating_add(1);
-            // All logs of a store share the upper half of their ids.
+            // The upper 32 bits of a log id identify the store, and never change. The lower 32 bits are random.
             id = LogId((u64::from(previous.id.store()) << 32) | (random >> 32));
         }
         Some(Self {
@@ -112,7 +114,8 @@ impl ChangeLog {
         self.logs.is_empty()
     }
 
-    /// Reserves the positions of a block for a shard's open batch.
+    /// Reserves the next [`POSITIONS`] log positions for a new block of `bucket`, and returns the block's key. Readers
+    /// stop before the block until `shard` has committed it.
     pub fn reserve(&mut self, shard: ShardId, bucket: BucketId) -> BlockKey {
         self.reserved += POSITIONS;
         self.in_flight.insert(self.reserved, shard);
@@ -128,18 +131,23 @@ impl ChangeLog {
             Some((block_end, _)) => block_end - POSITIONS,
             None => self.reserved,
         };
-        let mut value = [self.id.0, complete, last.max(complete)].map(u64::to_be_bytes).concat();
+        let log_end = last.max(complete);
+        let mut value = [self.id.0, complete, log_end].map(u64::to_be_bytes).concat();
         value.put_u32(self.service_time);
         let key = [Self::RANGE.0, &self.log_number.to_be_bytes(), &shard.0.to_be_bytes()].concat();
         batch.put(Family::Meta, key.into(), value.into());
     }
 
-    /// Notes that a shard's blocks up to `last` are synced, with a checkpoint.
+    /// Records that a shard has synced its checkpoint and its blocks up to the position `last`, and advances the
+    /// position up to which the log can be read.
     pub fn committed(&mut self, shard: ShardId, last: u64) {
         self.in_flight.retain(|position, writer| *writer != shard || *position > last);
         self.committed = self.committed.max(last);
         // Readers must stop before the first uncommitted block, or their cursors would skip that block.
-        let head = self.in_flight.keys().next().map_or(self.committed, |first| first - POSITIONS);
+        let head = match self.in_flight.keys().next() {
+            Some(block_end) => block_end - POSITIONS,
+            None => self.committed,
+        };
         self.logs.insert(self.log_number, LogEnd { id: self.id, complete: head, last: head });
     }
 
@@ -148,7 +156,7 @@ impl ChangeLog {
         self.in_flight.iter().rfind(|(_, writer)| **writer == shard).map(|(last, _)| *last)
     }
 
-    /// The last position of the blocks that were begun so far.
+    /// The highest position that any shard has reserved in the current log, committed or not.
     pub fn reserved(&self) -> u64 {
         self.reserved
     }
@@ -171,7 +179,8 @@ impl ChangeLog {
         self.logs.values().rfind(|log| log.id == id).map(|log| log.last)
     }
 
-    /// Plans the read of about `bytes` of a bucket's blocks, for a reader that has reached the positions in `after`.
+    /// Plans a range read of about `bytes` bytes of a bucket's unread blocks. `after` has the last position that the
+    /// reader has read in each log. The caller reads the planned range from the store.
     pub fn read(&self, bucket: BucketId, after: &[(LogId, u64)], bytes: u32) -> LogRead {
         let from = self.first_unread(bucket, after);
         let mut unread_logs = self.logs.range(from.log_number..);
@@ -199,6 +208,7 @@ impl ChangeLog {
     fn block_range(&self, from: BlockKey, newest: &NumberedLog, bytes: u32) -> Option<Range> {
         let mut last = newest.end.last;
         if newest.number == self.log_number {
+            // End at the bucket's newest block, so that writes to other buckets cause no read and wake no long poll.
             let last_of_bucket = self.last_of.get(&from.bucket).copied().unwrap_or(0);
             last = last.min(last_of_bucket);
         }
@@ -210,7 +220,8 @@ impl ChangeLog {
 }
 
 impl LogRead {
-    /// Puts the blocks that were read into a reply. After a partial read, the reply's logs end at the last block.
+    /// Fills `reply` with the blocks that the store has returned for the planned range, and with the ends of their
+    /// logs.
     pub fn reply(mut self, read: RangeRead, reply: &mut Changes) {
         reply.blocks = Vec::with_capacity(read.entries.len());
         for (key, block) in read.entries {
@@ -220,6 +231,8 @@ impl LogRead {
                 reply.blocks.push((log_index as u32, key.last, block));
             }
         }
+        // A watch moves its cursor to the log ends in the reply. If the read has stopped at its size limit, the logs
+        // must therefore end at the last returned block, or the watch would skip the remaining blocks.
         if !read.whole
             && let Some(&(log_index, last, _)) = reply.blocks.last()
         {

@@ -1,9 +1,9 @@
 //! The order in which a page takes the entries of the members' logs.
 //!
 //! Every owner logs each change. The owner that made the change has the *original* entry, and the entries of the other
-//! owners refer to the original by its feed dot. A log *waits* at such an entry until the original is taken. The page
-//! can then skip the entry, so the watch reports the change once.
-//! The entries of an expiry have no feed dot, so each of them is reported.
+//! owners refer to the original by its log and position (its *feed dot*). A log *waits* at such an entry until the
+//! original is taken. The page can then skip the entry, so the watch reports the change once.
+//! The exception is the expiry of a value: each owner logs it as an original, so it may be reported several times.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::node::NodeId;
 
 pub(super) struct Merge<'a> {
     pub(super) logs: Vec<LogReader<'a>>,
-    /// The index of the log that had the last turn.
+    /// The index of the log from which the last entry was taken.
     last_turn: usize,
 }
 
@@ -45,6 +45,8 @@ impl<'a> Merge<'a> {
         Some(&mut self.logs[self.last_turn])
     }
 
+    /// The index of the log to read next. The first choice is a log that does not wait, the second a log in a deadlock,
+    /// and the last, only with `allows_duplicates`, any log with unread entries.
     fn choose(&self, cursor: &Cursor, allows_duplicates: bool) -> Option<usize> {
         if let Some(ready) = self.turns().find(|log| self.awaited_log(*log, cursor).is_none()) {
             return Some(ready);
@@ -64,7 +66,9 @@ impl<'a> Merge<'a> {
         round_robin.filter(|log| !self.logs[*log].unread().is_empty())
     }
 
-    /// The log with the original of this log's next entry; `None` if the entry need not wait.
+    /// The index of the log that `log` waits for, which has the original of the next entry of `log`. `None` if there is
+    /// nothing to wait for: the change is already reported, the entry refers to no original, or no replying member is
+    /// expected to send the original.
     fn awaited_log(&self, log: usize, cursor: &Cursor) -> Option<usize> {
         let entry = self.logs[log].unread().first()?;
         if cursor.covers(entry.arrival) {
@@ -74,7 +78,8 @@ impl<'a> Merge<'a> {
         self.logs.iter().position(|other| other.excerpt.will_report(dot))
     }
 
-    /// Follows the waits from a log, and returns a log on their cycle; `None` if the waits form no cycle.
+    /// Detects a deadlock: follows the wait-for graph from the log with the index `log`, and returns the index of a log
+    /// on a cycle. `None` if the path ends at a log that does not wait.
     fn find_cycle(&self, mut log: usize, cursor: &Cursor) -> Option<usize> {
         // A walk with as many steps as there are logs must have entered a cycle.
         for _ in 0..self.logs.len() {

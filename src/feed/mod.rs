@@ -10,7 +10,8 @@
 //!
 //! Terms:
 //!
-//! - A *change log* lists the keys that one store has changed, without their values. Each start begins a new log.
+//! - A *change log* lists the keys that one store has changed, without their values. Each start of the node
+//!   begins a new log.
 //! - A *feed dot* identifies a change by the log and position of its *original entry*. The dot is replicated with the
 //!   record, so the entries of the other owners refer to the original.
 //! - A *page* is one reply to a watch. It has an *event* for each changed key, with the key's current *state*.

@@ -1,4 +1,9 @@
 //! One page of a watch: the keys to report from the members' excerpts, and the cursor after these keys.
+//!
+//! A *page* is one reply to the client. Its keys come from the members' change logs or, during the *initial scan* of
+//! all existing keys, from their records. An *excerpt* is what one member has sent for the page. Every owner logs each
+//! change, and the owner that made the change has the *original* entry. A cursor's *horizon* is a time before which all
+//! logged changes were reported.
 
 use std::collections::BTreeMap;
 
@@ -49,14 +54,19 @@ pub struct Changed {
 }
 
 impl Changed {
-    /// Whether the logged writes are gone for good, as after corruption. Call this when a get has asked `asked` owners,
-    /// and none had the writes. They are gone if the get has asked all owners, and only owners have logged them.
+    /// Whether the logged writes of this key are gone for good, as after corruption, so that the watch must not wait
+    /// for them. Call this after a get has found the writes on none of the owners that it asked; `asked` is their
+    /// number.
     pub fn is_lost(&self, scope: &Scope, asked: u8) -> bool {
         let target = scope.ring.target(&scope.bucket, &self.key);
         let readers = target.readers();
-        usize::from(asked) >= readers.len() && self.sources.iter().all(|source| readers.contains(source))
+        let has_asked_all_owners = usize::from(asked) >= readers.len();
+        // Any other member that has logged the writes, such as a former owner, may still hand them over.
+        let only_owners_have_logged = self.sources.iter().all(|source| readers.contains(source));
+        has_asked_all_owners && only_owners_have_logged
     }
 
+    /// The event for this key. `state` is the result of the key's quorum get.
     pub fn into_event(self, state: Got) -> Event {
         let kind = if !state.values.is_empty() {
             EventKind::Put
@@ -70,6 +80,7 @@ impl Changed {
 }
 
 impl Page {
+    /// An empty page that begins at `cursor`.
     fn after(cursor: &Cursor) -> Self {
         Self { changed: Vec::new(), cursor: cursor.clone(), index_of: BTreeMap::new() }
     }
@@ -126,7 +137,8 @@ impl Excerpts<'_> {
         Ok(())
     }
 
-    /// Whether every member has replied, with all its data, and no data is on its way to a new owner.
+    /// Whether the replies reflect all data of the cluster: no layout change is in progress, and every member has
+    /// replied, agrees on the layout, and is rebuilding no partition.
     fn are_complete(&self) -> bool {
         let layout = self.scope.ring.layout();
         let is_settled = |Excerpt { reply, .. }: &Excerpt| reply.view == layout.view() && reply.lacking.is_empty();
@@ -138,9 +150,13 @@ impl Excerpts<'_> {
     /// watch first reports the existing keys in an initial scan.
     pub fn begin(&self, cursor: &mut Cursor, reads_all: bool) {
         for excerpt in self.by_member.values() {
+            // The replies for a new watch have no entries, so this moves the cursor to the end of each log.
             excerpt.advance(cursor, 0, self.now);
         }
+        // The scan begins at the empty key, which sorts first.
         cursor.unread = if reads_all { Some(Bytes::new()) } else { None };
+        // The next two fields let the watch skip old records when repair copies them between owners. That is safe only
+        // if the replies reflect all data of the cluster. A horizon of zero skips nothing.
         cursor.has_all_unlogged = self.are_complete();
         cursor.horizon = if self.are_complete() { self.now.saturating_sub(self.grace) } else { 0 };
         self.prune(cursor);
@@ -157,34 +173,39 @@ impl Excerpts<'_> {
         }
     }
 
-    /// A page of the initial scan, from the stored key `from` on.
+    /// A page of the initial scan: merges the keys that the members have listed, in storage order from the key `from`,
+    /// and takes up to `limit` of them.
     fn page_of_records(&self, cursor: &Cursor, from: &Bytes, limit: usize) -> Page {
         let mut page = Page::after(cursor);
         // The page ends at the lowest key at which any member has stopped reading. If no member has stopped early, the
         // page ends after the requested partitions.
         let partial = self.by_member.values().filter(|excerpt| !excerpt.reply.is_whole);
         let first_stop = partial.map(|excerpt| excerpt.reply.rest.clone()).min();
-        let mut rest = first_stop.or(self.scope.records_from(from, limit).rest);
+        let after_partitions = self.scope.records_from(from, limit).rest;
+        let mut next_page_from = first_stop.or(after_partitions);
         let mut entries = Vec::new();
         for (member, excerpt) in &self.by_member {
             entries.extend(excerpt.entries.iter().map(|entry| (self.scope.stored(&entry.key), *member, entry)));
         }
         entries.sort_by(|(one_key, ..), (other_key, ..)| one_key.cmp(other_key));
-        for (stored, member, entry) in entries {
-            if rest.as_ref().is_some_and(|rest| stored >= rest) {
+        for (stored_key, member, entry) in entries {
+            if next_page_from.as_ref().is_some_and(|page_end| stored_key >= page_end) {
                 break;
             }
             if !page.add(member, entry, limit) {
-                rest = Some(stored);
+                next_page_from = Some(stored_key);
                 break;
             }
         }
-        // After a quarter of the retention the scan pauses to read the logs, well before they are trimmed.
+        // The logs must not be trimmed before the watch reads them. So a long scan pauses to read the logs whenever the
+        // cursor lags by more than a quarter of the retention.
         let age_ms = u64::from(self.now.saturating_sub(cursor.time)) * 1000;
         page.cursor.reads_logs_first = age_ms > self.scope.bucket.feed_retention_ms / 4;
-        page.cursor.unread = rest;
+        page.cursor.unread = next_page_from;
         if !self.are_complete() {
-            // A silent member may be the only one with some state, so its whole log is read when it is back.
+            // The scan may have missed a record, such as one that only an unreachable member has. Forget the positions
+            // in the logs of such members, so that these logs are later read from their start, and stop skipping the
+            // old records that repair copies.
             page.cursor.logs.retain(|log, _| self.has_reply_from_store_of(*log));
             page.cursor.horizon = 0;
             page.cursor.has_all_unlogged = false;
@@ -197,31 +218,36 @@ impl Excerpts<'_> {
         self.by_member.values().any(|excerpt| excerpt.reply.current.store() == log.store())
     }
 
-    /// A page from the members' change logs. It skips the entries whose changes were reported from another log.
+    /// A page of up to `limit` keys from the members' change logs. It skips the entries whose changes were reported
+    /// from another log. `Self::page` explains `may_wait`.
     fn page_of_entries(&self, cursor: &Cursor, limit: usize, may_wait: bool) -> Page {
         let mut page = Page::after(cursor);
         for excerpt in self.by_member.values() {
             // Skip to the excerpt's first entry: the positions before that entry have no watched key.
             excerpt.advance(&mut page.cursor, 0, self.now);
         }
-        let are_whole = self.by_member.values().all(|excerpt| excerpt.reply.is_whole);
-        let allows_duplicates = are_whole && !may_wait;
+        let no_reply_is_truncated = self.by_member.values().all(|excerpt| excerpt.reply.is_whole);
+        // After a truncated reply, a missing original entry may be in the next page, so waiting for it is cheap.
+        let allows_duplicates = no_reply_is_truncated && !may_wait;
         let mut merge = Merge::new(&self.by_member);
         let mut is_full = false;
         while let Some(log) = merge.next_log(&page.cursor, allows_duplicates) {
             let entry = &log.unread()[0];
-            if !page.cursor.covers(entry.arrival) && !page.add(log.member, entry, limit) {
+            let is_reported = page.cursor.covers(entry.arrival);
+            if !is_reported && !page.add(log.member, entry, limit) {
                 is_full = true;
                 break;
             }
             log.next += 1;
             log.excerpt.advance(&mut page.cursor, log.next, self.now);
         }
-        let has_read_logs = are_whole && !is_full;
+        let has_read_logs = no_reply_is_truncated && !is_full;
         if has_read_logs {
+            // An initial scan that has paused for the logs can resume.
             page.cursor.reads_logs_first = false;
         }
-        page.cursor.is_caught_up = has_read_logs && cursor.unread.is_none();
+        let is_scan_over = cursor.unread.is_none();
+        page.cursor.is_caught_up = has_read_logs && is_scan_over;
         self.advance_time(&mut page.cursor, &merge.logs);
         self.prune(&mut page.cursor);
         page
@@ -236,8 +262,8 @@ impl Excerpts<'_> {
         if !cursor.is_caught_up || !self.are_complete() {
             return;
         }
-        // The horizon waits for the unread entries from anti-entropy and transfers. Their changes may be of any age, so
-        // a later horizon could skip a change whose original log is gone.
+        // An entry from anti-entropy or a transfer (`Pulled`) may be for a change of any age. Keep the horizon while
+        // such an entry is unread: if the horizon passed the change, the watch could mistake it for already reported.
         let mut unread = logs.iter().flat_map(LogReader::unread);
         if !unread.any(|entry| matches!(entry.arrival, Arrival::Pulled(_))) {
             cursor.horizon = cursor.horizon.max(reached.saturating_sub(self.grace));

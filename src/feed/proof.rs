@@ -16,14 +16,15 @@ use crate::message::client::RequestError;
 use crate::node::NodeId;
 
 impl Excerpts<'_> {
-    /// Whether these excerpts already show that each log reaches its witness in the cursor. If so, a page without
-    /// events can skip the round trip for [`Self::prove`].
+    /// Whether the members' replies for a page already confirm every witness of the cursor. If so, a page without
+    /// events needs no second round of requests for [`Self::prove`].
     pub fn show_witnesses(&self, cursor: &Cursor) -> bool {
         cursor.witnesses.iter().all(|(node, witness)| {
             let Some(excerpt) = self.by_member.get(node) else {
                 return false;
             };
-            // A log that is still being written was not rolled back, even if its cached tail is behind the witness.
+            // A rollback takes a restart, which begins a new log. So a member that still writes to the witness's log
+            // was not rolled back, even if a cached reply shows an earlier end of that log.
             excerpt.reply.current == witness.log
                 || excerpt.reply.logs.iter().any(|log| log.id == witness.log && log.last >= witness.last)
         })
@@ -55,16 +56,18 @@ impl Excerpts<'_> {
             let placement = self.scope.ring.placement(slice);
             let readers = placement.readers();
             let required = readers.len() / 2 + 1;
+            let is_majority_lost = self.count_among(&lost, readers, cursor) >= required;
             // A cursor from before the cluster grew may have too few witnesses for a majority, so the loss of all its
             // witnesses counts too.
-            if self.count_among(&lost, readers, cursor) >= required || lost.len() == cursor.witnesses.len() {
+            if is_majority_lost || lost.len() == cursor.witnesses.len() {
                 return Err(stale(
                     "is from the future: most owners of a partition were rolled back or have lost their disks",
                 ));
             }
-            let doubted = self.count_among(&unproven, readers, cursor);
-            if doubted >= required {
-                let up = (readers.len() - doubted) as u8;
+            let unproven_owners = self.count_among(&unproven, readers, cursor);
+            if unproven_owners >= required {
+                // Don't return yet: a later partition may show that the cursor is stale, which no retry can fix.
+                let up = (readers.len() - unproven_owners) as u8;
                 outcome = Err(RequestError::OwnersDown { required: required as u8, up, owners: readers.len() as u8 });
             }
         }
@@ -74,7 +77,8 @@ impl Excerpts<'_> {
     /// Records in the cursor where the newest log of each replying member ends. Request these excerpts after the gets
     /// of the page, so that the recorded ends include every state that the gets have returned.
     pub fn witness(&self, cursor: &mut Cursor) {
-        // A silent member keeps its old witness, since it may belong to the majority that holds a reported state.
+        // A member that has not replied keeps its old witness, since the member may belong to the majority that holds a
+        // reported state.
         cursor.witnesses.retain(|node, _| self.is_member(*node) && !self.by_member.contains_key(node));
         for (node, excerpt) in &self.by_member {
             let Some(newest) = excerpt.reply.logs.last() else {
@@ -101,15 +105,15 @@ impl Excerpts<'_> {
         self.scope.ring.layout().members().iter().any(|member| member.node == node)
     }
 
-    /// The number of a partition's `owners` that are among `nodes`.
+    /// Counts the `owners` of a partition that are among `suspects`, the nodes whose witnesses are lost or unproven.
     ///
-    /// `nodes` may include former members, whose partitions are no longer known. To be safe, each owner without a
-    /// witness is taken for the replacement of one such member, and counts too.
-    fn count_among(&self, nodes: &BTreeSet<NodeId>, owners: &[NodeId], cursor: &Cursor) -> usize {
-        let present = owners.iter().filter(|owner| nodes.contains(*owner)).count();
-        let newcomers = owners.iter().filter(|owner| !cursor.witnesses.contains_key(*owner)).count();
-        let former = nodes.iter().filter(|node| !self.is_member(**node)).count();
-        present + newcomers.min(former)
+    /// A suspect may have left the cluster, and the ring does not tell which partitions it owned. The count assumes the
+    /// worst: each owner without a witness in the cursor has replaced one departed suspect, and counts in its place.
+    fn count_among(&self, suspects: &BTreeSet<NodeId>, owners: &[NodeId], cursor: &Cursor) -> usize {
+        let suspect_owners = owners.iter().filter(|owner| suspects.contains(*owner)).count();
+        let owners_without_witness = owners.iter().filter(|owner| !cursor.witnesses.contains_key(*owner)).count();
+        let departed_suspects = suspects.iter().filter(|node| !self.is_member(**node)).count();
+        suspect_owners + owners_without_witness.min(departed_suspects)
     }
 }
 

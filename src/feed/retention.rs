@@ -2,6 +2,9 @@
 //!
 //! A tombstone ages by the wall clock. A block ages by its store's *service time*, which runs only while the store is
 //! in contact with a majority.
+//!
+//! A *block* is a group of change log entries of one bucket. Trimming deletes old blocks, but leaves the newest of them
+//! as a *marker* without entries, by which a lagging watch notices that it has missed changes.
 
 use bytes::Bytes;
 
@@ -12,11 +15,21 @@ use crate::store::{Batch, Family, Range, RangeRead, StoredKey, successor};
 use crate::time::WallTime;
 use crate::version::Record;
 
-/// Blocks and tombstones outlive the cursors by this time, since the times of all three are rounded to seconds.
+/// Blocks and tombstones are kept this much longer than the retention. Their times and a cursor's time are rounded to
+/// seconds, so without a margin a valid cursor could need data that is already gone.
 const MARGIN_MS: u64 = 5000;
 
-/// The milliseconds for which tombstone GC must still keep a record, so that a new owner can log the delete for the
-/// watches that lag. `None` if the record is no tombstone of a feed, or has outlived the retention.
+/// The blocks that show whether a bucket has anything to trim: its marker, and its oldest block with entries.
+const PROBE_BLOCKS: usize = 2;
+
+/// The most blocks in one read while a bucket has a backlog to trim.
+const BACKLOG_BLOCKS: usize = 4096;
+
+/// The milliseconds for which tombstone GC must still keep a record. `None` if the record is not a tombstone in a
+/// bucket with a feed, or has outlived the feed's retention.
+///
+/// A new or rebuilt owner logs only the records that it receives. Without the tombstone its log would lack the delete,
+/// and a lagging watch would miss that delete.
 pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTime) -> Option<u64> {
     let written = u64::from(Record::feed_dot(record)?.time.seconds) * 1000;
     let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_feed())?;
@@ -27,7 +40,7 @@ pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTim
     if failpoints::is_planted(PlantedBug::PurgeWithinRetention) {
         return None;
     }
-    // A clock that was years ahead must not keep the tombstone for years.
+    // A write time in the future counts as age too, or a clock that was years ahead would keep the tombstone for years.
     let age_ms = now.0.abs_diff(written);
     (bucket.feed_retention_ms + MARGIN_MS).checked_sub(age_ms)
 }
@@ -52,8 +65,7 @@ impl Default for Trim {
 impl Trim {
     /// The next blocks to read; `None` at the end of the pass.
     pub fn range(&self) -> Option<Range> {
-        // Two blocks show whether a bucket has anything to trim: its marker, and its oldest block with entries.
-        let blocks = if self.is_behind { 4096 } else { 2 };
+        let blocks = if self.is_behind { BACKLOG_BLOCKS } else { PROBE_BLOCKS };
         let range = Range::of_records(self.from.clone()?, BlockKey::RANGE.1, blocks, crate::limits::RANGE_BYTES_MAX);
         Some(Range { family: Family::Index, ..range })
     }
@@ -66,23 +78,24 @@ impl Trim {
             self.from = None;
             return batch;
         };
-        let end = BlockKey { bucket, log_number: u32::MAX, last: u64::MAX }.to_bytes();
+        let bucket_end = BlockKey { bucket, log_number: u32::MAX, last: u64::MAX }.to_bytes();
         let retention_ms = match ring.bucket_of(bucket) {
             Some(bucket) => bucket.feed_retention_ms,
             None if ring.is_deleted(bucket) => 0,
-            // The node may not have heard of the bucket yet.
+            // The node may not have heard of the bucket yet, so keep its entries.
             None => u64::MAX,
         };
         let due: Vec<_> = read
             .entries
             .iter()
-            .take_while(|(key, block)| *key < end && is_due(block, retention_ms, service_time))
+            .take_while(|(key, block)| *key < bucket_end && is_due(block, retention_ms, service_time))
             .collect();
         for (index, (key, block)) in due.iter().enumerate() {
             let stays_as_marker = retention_ms > 0 && index + 1 == due.len();
+            let has_entries = block::service_time(block).is_some();
             if !stays_as_marker {
                 batch.delete(Family::Index, key.clone());
-            } else if block::service_time(block).is_some() {
+            } else if has_entries {
                 batch.put(Family::Index, key.clone(), block::trimmed(block));
             }
         }
@@ -91,13 +104,14 @@ impl Trim {
         // the newest marker.
         self.from = match due.last() {
             Some((key, _)) if self.is_behind => Some(successor(key)),
-            _ => Some(end),
+            _ => Some(bucket_end),
         };
         batch
     }
 }
 
-/// Whether a block is a marker, or has outlived the retention. `service_time` is the store's, in seconds.
+/// Whether a block is due for trimming: it is a marker already, or has outlived the retention. A retention of zero
+/// means that the bucket has no feed any more. `service_time` is the store's current service time, in seconds.
 fn is_due(block: &[u8], retention_ms: u64, service_time: u32) -> bool {
     let Some(written) = block::service_time(block) else {
         return true;

@@ -2,6 +2,9 @@
 //!
 //! *Shares* split a feed among several consumers: the share `(index, count)` has the partitions whose number modulo
 //! `count` is `index`. A *slice* is the part of a partition whose buckets have the same replication factor.
+//!
+//! The *initial scan* reports the existing keys to a new watch, one *page* (reply) at a time. It goes in the order of
+//! the *stored keys*, the keys of the storage engine, which begin with the slice.
 
 use std::sync::Arc;
 
@@ -18,7 +21,8 @@ use crate::store::{SliceId, StoredKey, successor};
 /// The most partitions that one page of the initial scan reads.
 const PARTITIONS_AT_ONCE: usize = 64;
 
-/// The same limit for large partitions: the rest of the current partition, and the next one.
+/// The most partitions that one page of the initial scan reads if partitions are large: the rest of the current
+/// partition, and the next one.
 const LARGE_PARTITIONS_AT_ONCE: usize = 2;
 
 /// An upper bound for all stored keys.
@@ -57,6 +61,7 @@ impl Scope {
         let bucket = Arc::clone(ring.bucket(&watch.bucket)?);
         let feed = ring.feed_of(bucket.id).ok_or_else(|| RequestError::NoFeed { name: bucket.name.clone() })?;
         if watch.keys.is_key || !watch.keys.prefix.is_empty() {
+            // Called only to check the length of the key or prefix.
             ring.locate(&bucket.name, &watch.keys.prefix)?;
         }
         if let Some((index, count)) = watch.keys.share
@@ -68,7 +73,7 @@ impl Scope {
         Ok(Self { ring, bucket, feed, keys: watch.keys.clone() })
     }
 
-    /// Whether a key matches the watched key or prefix, whatever the share.
+    /// Whether a key matches the watched key or prefix. Unlike [`Self::contains`], this ignores the key's partition.
     pub fn spans(&self, key: &[u8]) -> bool {
         if self.keys.is_key { key == self.keys.prefix } else { key.starts_with(&self.keys.prefix) }
     }
@@ -106,15 +111,17 @@ impl Scope {
     /// Plans the next page of the initial scan: which partitions and keys to request from the members. The page begins
     /// at the stored key `from`, and has up to `limit` keys.
     pub(super) fn records_from(&self, from: &Bytes, limit: usize) -> ScanStep {
-        let mut slices = self.slices().skip_while(|slice| StoredKey::range_of(*slice).1 <= from).peekable();
+        let start_of = |slice: SliceId| StoredKey::range_of(slice).0;
+        let end_of = |slice: SliceId| StoredKey::range_of(slice).1;
+        let mut slices = self.slices().skip_while(|slice| end_of(*slice) <= from).peekable();
         // If the last page ended within a slice, slices are probably large, and this page will fill up soon too.
         // Members that own only later slices would then read keys that the page discards, so request few slices.
-        let resumes_within_slice = slices.peek().is_some_and(|slice| StoredKey::range_of(*slice).0 < from);
-        let has_other_owners = self.ring.layout().members().len() > self.bucket.n.into();
+        let resumes_within_slice = slices.peek().is_some_and(|slice| start_of(*slice) < from);
+        let owners_vary_by_slice = self.ring.layout().members().len() > self.bucket.n.into();
         let count =
-            if resumes_within_slice && has_other_owners { LARGE_PARTITIONS_AT_ONCE } else { PARTITIONS_AT_ONCE };
+            if resumes_within_slice && owners_vary_by_slice { LARGE_PARTITIONS_AT_ONCE } else { PARTITIONS_AT_ONCE };
         let partitions = slices.by_ref().take(count).map(|slice| slice.partition.0).collect();
-        let rest = slices.next().map(|slice| StoredKey::range_of(slice).0);
+        let rest = slices.next().map(start_of);
         // Members don't filter by prefix, so a watch with a prefix can't tell how many records fill its page.
         let limit = if self.keys.prefix.is_empty() { limit as u32 + 1 } else { u32::MAX };
         let wanted = if self.keys.is_key {

@@ -39,20 +39,24 @@ impl PageStates {
         self.bytes
     }
 
-    /// How many keys to read at once next, given the expected lengths of the `unread` ones. Returns `None` if they
-    /// would not fit into the page, or if `has_memory` says that the client has no room for their bytes. An empty page
-    /// always gets keys, so that the watch makes progress.
+    /// Sizes the next batch of concurrent gets (a *piece*). `unread` has the expected size of each remaining key's
+    /// state, and `has_memory` tells whether the client's memory budget allows that many more bytes.
+    ///
+    /// Returns `None` if the batch would exceed the page's size or the client's budget. An empty page always gets a
+    /// batch, so that the watch makes progress.
     pub fn next_piece(
         &self,
         unread: impl Iterator<Item = ExpectedLen>,
         has_memory: impl FnOnce(usize) -> bool,
     ) -> Option<Piece> {
         let room = WATCH_BYTES_MAX.saturating_sub(self.bytes);
-        let piece = Pieces { keys: self.states.len(), bytes: self.bytes }.next(unread, room);
+        let read_so_far = Pieces { keys: self.states.len(), bytes: self.bytes };
+        let piece = read_so_far.next(unread, room);
         if self.states.is_empty() || (piece.bytes <= room && has_memory(piece.bytes)) { Some(piece) } else { None }
     }
 
-    /// Adds the result of the get of the page's next key.
+    /// Adds the result of the quorum get for the page's next key. Only a failure of the first key is passed on. A later
+    /// failure just ends the page, so the client gets the earlier keys, and the next page retries the failed key.
     pub fn add(&mut self, key: &[u8], result: Result<Got, RequestError>) -> StateOutcome {
         self.bytes += key.len() + result.as_ref().map_or(0, len_of);
         let is_first = self.states.is_empty();
@@ -77,7 +81,8 @@ pub fn state_of_reply(reply: Result<ClientReply, RequestError>) -> Result<Got, R
         Err(RequestError::RecordTooLarge { values, context, .. }) => {
             Ok(Got { values, context, explain: None, from_fallbacks: false, version: None })
         }
-        // The coordinator and this node disagree on the bucket's metadata, so the client must retry.
+        // The watch chose the get's context and quorum itself, so these errors are not the client's fault: the
+        // coordinator and this node disagree on the bucket's metadata. Return an error that the client retries.
         Err(RequestError::BadContext(_) | RequestError::BadQuorum { .. }) => Err(RequestError::overloaded()),
         Err(error) => Err(error),
     }

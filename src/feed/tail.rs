@@ -1,5 +1,8 @@
 //! A *tail* caches the newest entries of one member's change log. All watches of a bucket on this node share the tail,
 //! and long polls to the member extend it.
+//!
+//! A tail has one *chunk* of entries for each reply to a poll. A member begins a new log at each start, and the tail
+//! caches only one log.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -44,6 +47,7 @@ impl Tail {
         Self { from: reply.logs.first().map_or(0, |log| log.last), reply, chunks: VecDeque::new(), bytes: 0, added: 0 }
     }
 
+    /// The id and end of the cached log; `None` if the member has logged nothing yet.
     fn log(&self) -> Option<&LogEnd> {
         self.reply.logs.first()
     }
@@ -62,8 +66,8 @@ impl Tail {
     /// entries are evicted first, down to `bytes_max`. A reply that does not continue the cached log resets the tail.
     ///
     /// Returns true if all watches must wake, even those whose keys have not changed: after a reset, after a restart of
-    /// the member, and each time half of `bytes_max` was added. Idle watches thus advance their cursors before eviction
-    /// overtakes them.
+    /// the member, and each time half of `bytes_max` was added. The last case lets idle watches advance their cursors
+    /// before their positions are evicted, which would cause cache misses.
     pub fn extend(&mut self, mut reply: Changes, poll: u64, bytes_max: usize) -> bool {
         let chunk = match Chunk::decode(&mut reply, poll) {
             Some(chunk) if self.is_continued_by(&reply) => chunk,
@@ -81,6 +85,7 @@ impl Tail {
             self.bytes -= oldest.bytes;
             self.from = oldest.last;
         }
+        // An idle member sends empty replies, whose chunks must not pile up.
         self.chunks.pop_back_if(|newest| newest.entries.is_empty());
         self.bytes += chunk.bytes;
         self.added += chunk.bytes;
@@ -106,28 +111,29 @@ impl Tail {
         self.chunks.back().is_some_and(|chunk| chunk.entries_of(scope).next().is_some())
     }
 
-    /// The entries after a cursor; `None` on a cache miss, after which the watch must ask the member.
-    /// The polls with the numbers in `searched` are known to have no entry for the watch.
+    /// The cached entries of the watched keys after `cursor`; `None` on a cache miss, after which the watch must ask
+    /// the member. `searched` has the sequence numbers of the replies that are known to have none of the watched keys.
     pub fn excerpt(&self, scope: &Scope, cursor: &Cursor, searched: &Range<u64>) -> Option<Excerpt> {
-        let read = match self.log() {
+        let cursor_position = match self.log() {
             Some(log) => cursor.read(log.id)?,
             None => 0,
         };
-        if read < self.from || !self.reply.is_whole {
+        // The tail lacks entries if it begins after the cursor, or if the member's last reply was truncated.
+        if cursor_position < self.from || !self.reply.is_whole {
             return None;
         }
-        // A cursor from another node may be a little ahead of this tail, which is harmless while the log still grows.
-        // If the log has ended, a cursor that is ahead, or names further logs of the store, may mean a rollback. Only
-        // the member can tell.
+        // A cursor that another node has served may be ahead of this tail. That is harmless while the member still
+        // writes to the cached log. But after a restart of the member, a cursor that is ahead, or tracks several of its
+        // logs, may have read entries that a rollback has undone. Only the member can tell.
         let has_ended = self.log().is_none_or(|log| log.id != self.reply.current);
         let logs_of_member = cursor.logs.keys().filter(|log| log.store() == self.reply.current.store());
-        if has_ended && (read > self.end() || logs_of_member.count() > 1) {
+        if has_ended && (cursor_position > self.end() || logs_of_member.count() > 1) {
             return None;
         }
         let mut entries = Vec::new();
-        for chunk in self.chunks.iter().rev().take_while(|chunk| chunk.last > read) {
+        for chunk in self.chunks.iter().rev().take_while(|chunk| chunk.last > cursor_position) {
             if !searched.contains(&chunk.poll) {
-                entries.extend(chunk.entries_of(scope).filter(|entry| entry.at.position > read).cloned());
+                entries.extend(chunk.entries_of(scope).filter(|entry| entry.at.position > cursor_position).cloned());
             }
             if failpoints::is_planted(PlantedBug::SkipPrefixBetweenPolls) && !scope.keys.prefix.is_empty() {
                 break;
@@ -154,9 +160,13 @@ impl Chunk {
         Some(Self { entries, last, bytes, poll })
     }
 
+    /// The chunk's entries for the watched keys.
     fn entries_of(&self, scope: &Scope) -> impl Iterator<Item = &Entry> {
-        let entries = &self.entries[self.entries.partition_point(|entry| entry.key < scope.keys.prefix)..];
-        entries.iter().take_while(|entry| scope.spans(&entry.key)).filter(|entry| scope.contains(&entry.key))
+        // The entries are sorted by key, so those with the watched prefix are adjacent.
+        let first = self.entries.partition_point(|entry| entry.key < scope.keys.prefix);
+        let with_prefix = self.entries[first..].iter().take_while(|entry| scope.spans(&entry.key));
+        // The watch may also be limited to some of the partitions.
+        with_prefix.filter(|entry| scope.contains(&entry.key))
     }
 }
 

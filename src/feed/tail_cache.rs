@@ -2,7 +2,8 @@
 //! watch.
 //!
 //! One long poll for each bucket and member serves any number of watches, and wakes only those whose keys have changed.
-//! The replies to the polls of a feed are numbered, so that an idle watch can skip those without its keys.
+//! Each reply to a poll gets a sequence number. A waiting watch remembers the range of replies that had none of its
+//! keys (`searched`), and does not search these replies again.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -66,8 +67,10 @@ struct Registration<S> {
 }
 
 impl<S: Default> TailCache<S> {
-    /// Registers a watch, which the cache wakes until the returned waiter is dropped. If the same request has waited
-    /// before, pass that waiter as `previous`, so that the watch skips the polls that had no entry for it.
+    /// Registers a watch, which the cache wakes until the returned waiter is dropped.
+    ///
+    /// A request registers again each time it wakes. Pass its last waiter as `previous`, so that the watch need not
+    /// search the cached replies that are already known to have none of its keys.
     pub fn follow(&mut self, scope: Scope, previous: Option<&Waiter<S>>, now: Moment) -> Arc<Waiter<S>> {
         let followed = self.feeds.entry(scope.feed).or_insert(Followed {
             members: BTreeMap::new(),
@@ -88,6 +91,7 @@ impl<S: Default> TailCache<S> {
         let id = self.next_waiter;
         self.next_waiter += 1;
         let waiter = Arc::new(Waiter { scope, woken: S::default(), id, searched });
+        // The range begins empty. `polled` extends it until a reply has a key of this watch.
         let no_polls = followed.next_poll..followed.next_poll;
         followed.registrations.push(Registration { id, waiter: Arc::downgrade(&waiter), searched: no_polls });
         waiter
@@ -102,8 +106,8 @@ impl<S: Default> TailCache<S> {
         matches!(self.member(feed, node), Some(Member::Unpolled))
     }
 
-    /// The members that are not down, each with its cached entries after the cursor, or with `None` on a cache miss.
-    /// Without a cursor, every member is a miss.
+    /// Looks up each member's cached log entries after `cursor`. Members that are down are left out. `None` in the
+    /// result is a cache miss, for which the caller must ask the member. Pass no cursor to bypass the cache.
     pub fn excerpts(&self, waiter: &Waiter<S>, cursor: Option<&Cursor>) -> Vec<(NodeId, Option<Excerpt>)> {
         let mut excerpts = Vec::new();
         for member in waiter.scope.ring.layout().members() {
@@ -117,8 +121,8 @@ impl<S: Default> TailCache<S> {
         excerpts
     }
 
-    /// Drops all tails, so that [`Self::start_polls`] starts every poll again. Call this when a restart has ended the
-    /// polls.
+    /// Drops all tails, so that [`Self::start_polls`] starts every poll again. Call this when the actor that sends the
+    /// polls restarts, since its polls end with it.
     pub fn reset_polls(&mut self) {
         for followed in self.feeds.values_mut() {
             for member in followed.members.values_mut() {
@@ -151,12 +155,15 @@ impl<S: Default> TailCache<S> {
         }
         match followed.members.get(&node)? {
             Member::Up(tail) => Some(tail.wanted(POLL_MS)),
+            // There is no tail yet. Ask where the member's log ends, so that a tail can begin there.
             _ => Some(Wanted::Ends),
         }
     }
 
     /// Caches a member's reply, which is `None` if the poll has failed, and calls `wake` for each affected watch.
-    /// Returns whether the poll was useful: it has woken a watch, or the last watches have only just stopped waiting.
+    ///
+    /// Returns whether the next poll is urgent: this poll has woken a watch, or the last watch has only just stopped
+    /// waiting. Otherwise the caller may pause, to get more entries in one reply.
     pub fn polled(&mut self, feed: FeedId, node: NodeId, reply: Option<Changes>, mut wake: impl FnMut(&S)) -> bool {
         let tails: usize = self.feeds.values().map(|followed| followed.members.len()).sum();
         let Some(Followed { members, registrations, next_poll, .. }) = self.feeds.get_mut(&feed) else {
@@ -165,11 +172,12 @@ impl<S: Default> TailCache<S> {
         let poll = *next_poll;
         *next_poll += 1;
         let member = members.entry(node).or_insert(Member::AwaitingFirstReply);
-        let wakes_all = member.update(reply, poll, TAIL_BYTES_MAX / tails.max(1));
+        let bytes_per_tail = TAIL_BYTES_MAX / tails.max(1);
+        let wakes_all = member.update(reply, poll, bytes_per_tail);
         let had_waiters = !registrations.is_empty();
         registrations.retain(|registration| registration.waiter.strong_count() > 0);
         if registrations.is_empty() {
-            // The clients of those watches may be about to send their next requests.
+            // A client whose watch has just returned is likely to send its next request at once.
             return had_waiters;
         }
         let mut has_woken = false;
@@ -178,6 +186,7 @@ impl<S: Default> TailCache<S> {
                 continue;
             };
             let has_news = matches!(&*member, Member::Up(tail) if tail.has_news(&waiter.scope));
+            // The watch can skip this reply. A range has no holes, so it stops growing at the first reply with news.
             if !has_news && registration.searched.end == poll {
                 registration.searched.end += 1;
             }
@@ -191,7 +200,11 @@ impl<S: Default> TailCache<S> {
 }
 
 impl Member {
-    /// Applies the result of a poll. Returns whether all watches must wake, whatever their keys.
+    /// Marks the member up or down after a poll, and caches the `reply`, which is `None` if the poll has failed. `poll`
+    /// is the reply's sequence number, and `bytes_max` is the size limit of the tail.
+    ///
+    /// Returns whether all watches must wake, whatever their keys: the member has come up or gone down, which changes
+    /// the logs that watches can read, or `Tail::extend` asks for it.
     fn update(&mut self, reply: Option<Changes>, poll: u64, bytes_max: usize) -> bool {
         match (&mut *self, reply) {
             (Self::Up(tail), Some(reply)) => tail.extend(reply, poll, bytes_max),

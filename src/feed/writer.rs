@@ -2,6 +2,9 @@
 //!
 //! The *open batch* is the write batch that the shard is filling. An entry goes into the same batch as its record, so a
 //! crash keeps both or neither.
+//!
+//! Entries are stored in *blocks*, each of which reserves a range of log positions for one bucket. A *feed dot* is the
+//! log and position of an entry. A *checkpoint* records where the log ends, for recovery after a crash.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,7 +27,7 @@ pub struct LogWriter {
     pub time: FeedTime,
     /// The blocks of the open batch.
     open: Vec<OpenBlock>,
-    /// The last position for the checkpoint of the open batch.
+    /// The last position of the shard's newest block; `None` if no block needs a checkpoint.
     last: Option<u64>,
     /// The batches that wait for their commit, each with the last position of its blocks.
     submitted: VecDeque<(Ticket, u64)>,
@@ -41,15 +44,17 @@ struct OpenBlock {
 impl LogWriter {
     /// Creates a shard's writer. Call this only once all batches that the shard has submitted are committed.
     ///
-    /// A restarted shard may have left blocks reserved, which hold up the log's readers. The writer's first batch
-    /// releases these blocks. That is safe: each block was either committed, or never submitted and so seen by no peer.
+    /// If the shard has restarted, its previous writer may have left blocks reserved, and no reader can pass a reserved
+    /// block. The new writer's first batch therefore marks these blocks as committed. No change is missed: each block
+    /// is either on disk, or was never submitted, in which case no peer has seen its records.
     pub fn new(log: Arc<dyn SharedLog>, shard: ShardId) -> Self {
         let mut last = None;
         log.change(&mut |log| last = log.last_in_flight(shard));
         Self { log: Some(log), shard, last, ..Self::default() }
     }
 
-    /// Whether a checkpoint waits for the next write batch.
+    /// Whether the shard must submit a write batch, even without records, because reserved blocks await their
+    /// checkpoint.
     pub fn needs_a_batch(&self) -> bool {
         self.last.is_some()
     }
@@ -62,12 +67,16 @@ impl LogWriter {
 
     /// Logs a changed record in the open batch, and reserves a new block if its bucket has none with room. Returns the
     /// entry's feed dot; `None` if the writer has no log.
+    ///
+    /// `arrival` tells how the record has reached this store, and `has_expired` whether a value of the replaced record
+    /// had expired.
     pub fn append(&mut self, key: &StoredKey, record: &Bytes, arrival: Arrival, has_expired: bool) -> Option<FeedDot> {
         let bucket = key.bucket();
         let has_room = |open: &OpenBlock| open.key.bucket == bucket && open.dot.position < open.key.last;
         if !self.open.iter().rev().any(has_room) {
             self.log.as_ref()?.change(&mut |log| {
                 let key = log.reserve(self.shard, bucket);
+                // The dot starts just before the block's first position, and advances with each entry.
                 let dot = FeedDot { log: log.id(), position: key.last - POSITIONS, time: self.time };
                 let bytes = block::begin(log.service_time, self.time.verified_seconds());
                 self.open.push(OpenBlock { key, dot, bytes });
@@ -94,7 +103,8 @@ impl LogWriter {
         }
     }
 
-    /// Makes the blocks of a committed batch readable.
+    /// Lets watches read the blocks of the batch with this `ticket`, which the store has synced. Call this in the order
+    /// in which the batches were submitted. A batch that wrote nothing to the log is ignored.
     pub fn committed(&mut self, ticket: Ticket) {
         if let Some((_, last)) = self.submitted.pop_front_if(|(oldest, _)| *oldest == ticket)
             && let Some(log) = &self.log
