@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use cartwheel::redis::{Call, Code, Effect, Failure, Reply};
 
-/// How to build the reply to a command from the replies to the next calls of its batch.
+/// How to build the reply to a command from the replies to its calls, which are consecutive in the batch.
 #[derive(Debug)]
 pub enum Shape {
     /// A reply that is already known, and needs no call.

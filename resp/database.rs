@@ -1,8 +1,12 @@
 //! Runs the calls of a batch on a bucket.
 //!
-//! The calls on one key form a *group*, which runs as one operation. A *piece* is as many groups as may run
-//! concurrently within the limits on keys and memory. Database 0 is *unwritten* until its first write creates its
-//! bucket.
+//! - A *batch* is the commands of one pipeline or transaction.
+//! - A *call* is the part of a command that concerns one key: `MGET a b` has two calls.
+//! - A *group* is all calls of a batch on one key. A group runs as one operation.
+//! - A *piece* is as many groups as may run concurrently within the limits on keys and memory.
+//! - A *large* value has at least `LARGE_RECORD_LEN` bytes. Each client may use only a share of the node's memory, so
+//!   the memory for a large value is reserved before the value is read.
+//! - Database 0 is *unwritten* until its first write creates its bucket.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -47,14 +51,14 @@ pub struct Database<'a> {
     pub gateway: &'a Gateway,
     pub caller: &'a Caller,
     pub bucket: Arc<Bucket>,
-    /// The client's memory for the replies of the batch, until the connection has queued them.
+    /// The memory that is charged to the client for the batch's replies, until they move to the connection's output.
     pub held: Arc<Reservation>,
     /// False for a database whose bucket the first write will create. `bucket` is then the policy of that bucket.
     pub exists: bool,
     pub deadline: Instant,
     pub is_transaction: bool,
-    /// Whether the calls are exempt from the rate limit. They are if they check the keys of a listing, as for `SCAN`,
-    /// since the listing has already taken a token from the rate limiter.
+    /// Whether the command has already taken a token from the rate limiter, so that its calls need none. `SCAN`, for
+    /// example, takes one token to list keys, and none to check that each listed key exists.
     pub has_token: bool,
 }
 
@@ -98,7 +102,8 @@ impl<'a> Database<'a> {
                 }
             }
         };
-        // An operator may have created another bucket of that name meanwhile.
+        // If an operator has just created a bucket with the same name, `provide` returns the operator's bucket, which
+        // may not be this database.
         if bucket.redis_database != Some(number) {
             return Err(errors::no_database(number));
         }
@@ -113,12 +118,17 @@ impl<'a> Database<'a> {
     }
 
     /// Runs the calls of a batch in pieces that fit the client's memory. Returns one reply for each call.
+    ///
+    /// If time or memory runs out, the calls that have not run get an error. `watched` is the state of the connection's
+    /// `WATCH`, and is updated if the calls show that the watched key may have changed.
     pub async fn run(&self, calls: Vec<(Bytes, Call)>, mut watched: Option<&mut Watched>) -> Vec<Reply> {
         let mut replies = Replies { all: vec![Reply::Nil; calls.len()], bytes: 0 };
         let mut waiting = VecDeque::from(Group::of(calls));
-        let guard = watched.as_deref().and_then(Watched::required_version);
+        let watched_version = watched.as_deref().and_then(Watched::required_version);
         while !waiting.is_empty() {
-            if let Err(failure) = self.run_piece(&mut waiting, &mut replies, guard, watched.as_deref_mut()).await {
+            if let Err(failure) =
+                self.run_piece(&mut waiting, &mut replies, watched_version, watched.as_deref_mut()).await
+            {
                 for group in &waiting {
                     replies.insert(group, std::iter::repeat(Reply::Error(failure.clone())));
                 }
@@ -131,32 +141,36 @@ impl<'a> Database<'a> {
         replies.all
     }
 
-    /// Takes the next piece from `waiting`, runs it, and adds its replies. `guard` is the version of a watched key, on
-    /// which writes are conditional. Fails without running any group if the batch is out of time or memory.
+    /// Takes as many groups from `waiting` as fit in memory, runs them concurrently, and stores their replies.
+    ///
+    /// With a `watched_version` from `WATCH`, a write applies only if its key still has that version. Fails without
+    /// running any group if the batch is out of time or memory.
     async fn run_piece(
         &self,
         waiting: &mut VecDeque<Group>,
         replies: &mut Replies,
-        guard: Option<u64>,
+        watched_version: Option<u64>,
         mut watched: Option<&mut Watched>,
     ) -> Result<(), Failure> {
         let piece = self.next_piece(waiting, replies.bytes)?;
+        // A piece with large values runs on a copy of `self` that holds the memory for those values until the return.
         let mut with_reservation = None;
         if piece.bytes > 0 {
             let reserved = Box::pin(self.reserve(piece.bytes, replies.bytes)).await?;
             with_reservation = Some(Self { held: Arc::new(reserved), ..self.clone() });
         }
         let mut groups: Vec<_> = waiting.drain(..piece.keys).collect();
-        // A group that runs one call at a time leaves all but its first call for later pieces.
+        // A group that is marked `runs_singly` below runs only its first call now. Its other calls return to the queue.
         waiting.extend(groups.iter_mut().filter_map(Group::split_off_later));
         let database = with_reservation.as_ref().unwrap_or(self);
-        let outcomes = database.run_groups(&groups, guard).await;
-        let mut counted = self.held.bytes();
+        let outcomes = database.run_groups(&groups, watched_version).await;
+        let mut charged_bytes = self.held.bytes();
         if let Some(database) = &with_reservation {
-            counted += database.held.bytes();
+            charged_bytes += database.held.bytes();
         }
         for (group, outcome) in groups.into_iter().zip(outcomes) {
-            // One call may have caused the refusal of its whole group, so the calls are retried one at a time.
+            // One call can make its whole group fail, as a `SET` over the quota does to a `GET` of the same key. Retry
+            // the calls one at a time, so that only the call at fault fails.
             if retries::must_run_singly(&group, &outcome, self.is_transaction) {
                 waiting.push_back(Group { runs_singly: true, ..group });
                 continue;
@@ -164,25 +178,25 @@ impl<'a> Database<'a> {
             if let Some(watched) = &mut watched {
                 watched.observe(&group, &outcome);
             }
-            self.add_replies(&group, outcome, replies, counted);
+            self.add_replies(&group, outcome, replies, charged_bytes);
         }
         self.held.set(replies.bytes);
         Ok(())
     }
 
     /// Adds the replies of a group. A read-only group gets errors instead if its replies don't fit into the client's
-    /// memory. `counted` is the bytes that the client was already charged for this batch.
-    fn add_replies(&self, group: &Group, outcome: GroupOutcome, replies: &mut Replies, counted: usize) {
+    /// memory. `charged_bytes` is the memory that the client was already charged for this batch.
+    fn add_replies(&self, group: &Group, outcome: GroupOutcome, replies: &mut Replies, charged_bytes: usize) {
         let mut added = match outcome {
             Ok(done) => done.replies,
             Err(error) if group.writes() => vec![Reply::Error(errors::of_write(error)); group.calls.len()],
             Err(error) => vec![Reply::Error(errors::of_read(error)); group.calls.len()],
         };
         if !group.writes() {
-            // The key's value was charged once, but each call of the group may return that value.
+            // Replies can outgrow the charged memory: ten `GET`s of a key read the value once, but return it ten times.
             let added_bytes: usize = added.iter().map(Reply::size).sum();
-            let uncounted = (replies.bytes + added_bytes).saturating_sub(counted);
-            if uncounted > SESSION_ANSWER_BYTES_MAX || self.caller.account().reserve(uncounted).is_err() {
+            let uncharged_bytes = (replies.bytes + added_bytes).saturating_sub(charged_bytes);
+            if uncharged_bytes > SESSION_ANSWER_BYTES_MAX || self.caller.account().reserve(uncharged_bytes).is_err() {
                 added.fill(Reply::Error(errors::OVER_SHARE.into()));
             }
         }
@@ -199,11 +213,13 @@ impl<'a> Database<'a> {
             let limit = SESSION_ANSWER_BYTES_MAX as u64;
             return Err(errors::of_read(RequestError::AnswerTooLarge { len: reply_bytes as u64, limit }));
         }
+        // Take groups until their large values fill `SESSION_READ_BYTES_MAX`. A small value counts as zero bytes.
         let lens = waiting.iter().take(KEYS_AT_ONCE).map(|group| ExpectedLen::Large(self.large_len(group)));
         Ok(Pieces::default().next(lens, SESSION_READ_BYTES_MAX))
     }
 
-    /// The length of the large value that a group will read. Small values need no reservation, and count as zero.
+    /// The bytes to reserve for a group: an upper bound on the length of its key's value. Zero if no call keeps the
+    /// value in memory, or if this node does not know the value to be large.
     fn large_len(&self, group: &Group) -> usize {
         if !group.calls().any(Call::holds_value) {
             return 0;
@@ -211,8 +227,11 @@ impl<'a> Database<'a> {
         self.gateway.large_len(self.bucket.redis_database.unwrap_or(0), &group.key)
     }
 
-    /// Reserves the memory for large values, and waits for it for up to half of the remaining time. A batch whose
-    /// replies already hold much memory does not wait, since it could be waiting for itself.
+    /// Reserves the memory to read `large_bytes` of values. If the client's share of memory is used up, waits for up to
+    /// half of the batch's remaining time, and then fails with `OOM`.
+    ///
+    /// `reply_bytes` is the size of the batch's replies so far. From `MEMORY_UNIT` bytes on, the batch fails instead of
+    /// waiting: its own replies may hold the missing memory, and are freed only after the batch ends.
     async fn reserve(&self, large_bytes: usize, reply_bytes: usize) -> Result<Reservation, Failure> {
         let wait = Duration::from_millis(self.remaining_ms().into()) / 2;
         let may_wait = || if reply_bytes < MEMORY_UNIT { Ok(()) } else { Err(RequestError::overloaded()) };
@@ -220,8 +239,8 @@ impl<'a> Database<'a> {
     }
 
     /// Runs groups concurrently, and retries transient failures while there is time.
-    async fn run_groups(&self, groups: &[Group], guard: Option<u64>) -> Vec<GroupOutcome> {
-        let mut outcomes = self.attempt(groups.iter(), guard).await;
+    async fn run_groups(&self, groups: &[Group], watched_version: Option<u64>) -> Vec<GroupOutcome> {
+        let mut outcomes = self.attempt(groups.iter(), watched_version).await;
         loop {
             let failed: Vec<_> =
                 (0..groups.len()).filter(|&index| retries::is_transient(&groups[index], &outcomes[index])).collect();
@@ -229,30 +248,39 @@ impl<'a> Database<'a> {
                 return outcomes;
             }
             sleep(RETRY_PAUSE).await;
-            let retried = Box::pin(self.attempt(failed.iter().map(|index| &groups[*index]), guard)).await;
+            let retried = Box::pin(self.attempt(failed.iter().map(|index| &groups[*index]), watched_version)).await;
             for (index, outcome) in failed.into_iter().zip(retried) {
                 outcomes[index] = outcome;
             }
         }
     }
 
-    /// Sends each group once, and returns the outcomes in the order of the groups.
-    async fn attempt(&self, groups: impl Iterator<Item = &Group> + Clone, guard: Option<u64>) -> Vec<GroupOutcome> {
+    /// Runs each group once, without retries, and returns the outcomes in the order of the groups.
+    async fn attempt(
+        &self,
+        groups: impl Iterator<Item = &Group> + Clone,
+        watched_version: Option<u64>,
+    ) -> Vec<GroupOutcome> {
         let Bucket { ttl_ms, value_len_max, .. } = *self.bucket;
+        // Commands such as `SRANDMEMBER` need a random seed, and a fresh request id serves as one.
         let seed = u128::from_be_bytes(self.gateway.request_id().0) as u64;
         let environment = Environment { now: self.gateway.time(), ttl_ms, value_len_max, seed };
+        // The bytes that read-only calls have processed, over all groups. Calls fail once this count is over its limit.
+        let mut processed_bytes = 0;
         if !self.exists {
-            let mut work = 0;
-            return groups.map(|group| self.run_without_bucket(group, environment, &mut work)).collect();
+            return groups.map(|group| self.run_without_bucket(group, environment, &mut processed_bytes)).collect();
         }
         if !self.bucket.is_linearizable() {
             return join_all(groups.map(|group| Box::pin(self.run_on_last_writer(group, environment)))).await;
         }
-        let requests = groups.clone().map(|group| self.request(group, guard, environment)).collect();
+        // In a linearizable bucket, each group is a single get or put.
+        let requests = groups.clone().map(|group| self.request(group, watched_version, environment)).collect();
         let outcomes =
             self.gateway.send_all(self.caller, &self.held, requests, self.has_token, self.remaining_ms()).await;
-        let mut work = 0;
-        groups.zip(outcomes).map(|(group, outcome)| group.replies(outcome?, environment, &mut work)).collect()
+        groups
+            .zip(outcomes)
+            .map(|(group, outcome)| group.replies(outcome?, environment, &mut processed_bytes))
+            .collect()
     }
 
     /// The request for a group in a linearizable bucket: a get if the group only reads, and otherwise a put that
@@ -265,7 +293,10 @@ impl<'a> Database<'a> {
             return KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: group.part() });
         }
         let operation = group.operation(version);
-        let issued = Some(Issued { stamp: Stamp::next(environment.now, Stamp::ZERO), is_final: false });
+        // A Redis client sends no write timestamp, so this node assigns the current time. `is_final` is only for a
+        // write that is resent after losing to a later timestamp.
+        let stamp = Stamp::next(environment.now, Stamp::ZERO);
+        let issued = Some(Issued { stamp, is_final: false });
         KeyRequest::Put(Put {
             bucket,
             key,
@@ -277,14 +308,17 @@ impl<'a> Database<'a> {
         })
     }
 
-    /// Runs a group in an unwritten database: reads find no key, and writes fail.
-    fn run_without_bucket(&self, group: &Group, environment: Environment, work: &mut usize) -> GroupOutcome {
+    /// Runs a group in an unwritten database: reads find no key, and writes fail. Adds the bytes that the reads process
+    /// to `processed_bytes`.
+    fn run_without_bucket(&self, group: &Group, environment: Environment, processed_bytes: &mut usize) -> GroupOutcome {
         if group.writes() {
-            // `open` creates the bucket for any caller who may write, so report the missing permission.
+            // `open` would have created the bucket if the caller were allowed to write, so expect this check to fail.
             self.gateway.authorize(self.caller, Put::KIND, Some(&self.bucket.name))?;
             return Err(RequestError::UnknownBucket { name: self.bucket.name.clone() });
         }
-        Ok(GroupReplies { replies: group.run_reads(Key::new(None, environment), work), version: Some(0) })
+        let missing_key = Key::new(None, environment);
+        // Version 0 stands for a key without a value.
+        Ok(GroupReplies { replies: group.run_reads(missing_key, processed_bytes), version: Some(0) })
     }
 
     /// Runs a group in a last-writer-wins bucket: gets the value if the calls need it, evaluates the calls at this
@@ -295,7 +329,8 @@ impl<'a> Database<'a> {
         request.held = Arc::clone(&self.held);
         let mut value = None;
         if LastWriterRun::needs_read(group) {
-            value = request.get(Bytes::new(), group.part()).await?.values.pop();
+            let empty_context = Bytes::new();
+            value = request.get(empty_context, group.part()).await?.values.pop();
         }
         let run = LastWriterRun::of(group, Key::new(value, environment), self.is_transaction, |call| {
             self.gateway.count_refused_command(call.name());
@@ -303,10 +338,14 @@ impl<'a> Database<'a> {
         });
         match run.write {
             LastWriterWrite::Put(value) => {
-                request.replace(value.value.clone(), None, Expiry::kept([&value])).await?;
+                let attributes = None;
+                let expiry = Expiry::kept([&value]);
+                request.replace(value.value.clone(), attributes, expiry).await?;
             }
             LastWriterWrite::Delete => {
-                request.delete(Bytes::new(), None).await?;
+                let empty_context = Bytes::new();
+                let condition = None;
+                request.delete(empty_context, condition).await?;
             }
             LastWriterWrite::Nothing => {}
         }

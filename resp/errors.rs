@@ -5,7 +5,7 @@ use cartwheel::redis::Failure;
 
 pub const OVER_SHARE: &str = "OOM this client holds its whole share of the node's memory; read the replies, use fewer keys in one command, or raise memory.budget";
 
-/// The Redis error for a request that has changed nothing. `TRYAGAIN` marks the failures that may pass.
+/// The Redis error for a request that has changed nothing. `TRYAGAIN` marks transient failures.
 pub fn of_read(error: RequestError) -> Failure {
     let code = match (&error, error.kind()) {
         (RequestError::Unauthenticated { .. }, _) => "NOAUTH",

@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use crate::database::{Database, RETRY_PAUSE};
 use crate::{errors, table};
 
-/// `DBSIZE` counts by listing the keys, within these limits of number and time. Beyond them it uses the owners'
-/// estimate, which may miss recent writes and include expired keys.
+/// `DBSIZE` counts exactly by listing up to `LISTED_MAX` keys, for up to `LISTING_TIME`. Beyond either limit, `DBSIZE`
+/// returns the replicas' estimate, which may miss recent writes and include expired keys.
 const LISTED_MAX: usize = 1000;
 const LISTING_TIME: Duration = Duration::from_secs(1);
 
@@ -32,7 +32,9 @@ impl Database<'_> {
         // A listing includes a deleted key while any owner lacks the tombstone, so a quorum read checks each key.
         let check = table::call(if options.of_type.is_some() { "type" } else { "exists" }, Vec::new())?;
         let calls = keys.iter().map(|key| (key.clone(), check.clone())).collect();
-        let replies = Self { has_token: true, ..self.clone() }.run(calls, None).await;
+        let watched = None;
+        // The listing has already taken a token from the rate limiter, so the checks take none.
+        let replies = Self { has_token: true, ..self.clone() }.run(calls, watched).await;
         let mut wanted = Vec::with_capacity(keys.len());
         for (key, reply) in keys.into_iter().zip(replies) {
             let is_wanted = match (reply, &options.of_type) {
@@ -110,18 +112,20 @@ impl Database<'_> {
         }
     }
 
-    /// `DBSIZE`: an exact count for a small database, and otherwise the owners' estimate.
+    /// `DBSIZE`: an exact count for a small database, and otherwise the replicas' estimate.
     pub async fn size(&self) -> Result<Reply, Failure> {
         let sizes =
             self.gateway.ask(self.caller, &BucketSizes {}, self.remaining_ms()).await.map_err(errors::of_read)?;
-        let counted = sizes.iter().find(|size| size.name == self.bucket.name).map(|size| size.keys as usize);
-        if counted.is_none_or(|count| count <= LISTED_MAX)
-            && let Ok(listed) = timeout(LISTING_TIME, self.all(None, LISTED_MAX)).await
+        let estimate = sizes.iter().find(|size| size.name == self.bucket.name).map(|size| size.keys as usize);
+        let may_be_small = estimate.is_none_or(|count| count <= LISTED_MAX);
+        let pattern = None;
+        if may_be_small
+            && let Ok(listed) = timeout(LISTING_TIME, self.all(pattern, LISTED_MAX)).await
             && let Some(keys) = listed?
         {
             return Ok(Reply::count(keys.len()));
         }
-        Ok(Reply::count(counted.ok_or("TRYAGAIN no owner of the database has reported its size")?))
+        Ok(Reply::count(estimate.ok_or("TRYAGAIN no owner of the database has reported its size")?))
     }
 
     /// `FLUSHDB`, which truncates the bucket.
@@ -130,11 +134,13 @@ impl Database<'_> {
             return Err(Failure::SYNTAX);
         }
         if !self.exists {
+            // There is no bucket to truncate yet, but a caller without the permission still gets an error.
             self.gateway
                 .authorize(self.caller, BucketChange::KIND, Some(&self.bucket.name))
                 .map_err(errors::of_read)?;
             return Ok(Reply::Ok);
         }
+        // `id` and `request` only make retries safe. This request is sent once, so both stay unset.
         let truncate =
             BucketChange { name: self.bucket.name.clone(), id: None, change: BucketEdit::Truncate, request: 0 };
         self.gateway.ask(self.caller, &truncate, self.remaining_ms()).await.map_err(errors::of_write)?;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::errors;
 use crate::shared::Shared;
 
-/// The most subscriptions of a connection, which compares each event with all of them.
+/// The maximum number of subscriptions per connection. Each event is compared with every subscription.
 const SUBSCRIPTIONS_MAX: usize = 128;
 
 /// A connection ends with an error if a feed is unavailable for this long.
@@ -65,7 +65,7 @@ struct SubscriptionId {
     name: Bytes,
 }
 
-/// How far an event has been sent.
+/// The point at which the matching of an event with the subscriptions was paused, and will resume.
 #[derive(Default)]
 struct Position {
     /// 0 for the event's keyspace channel, and 1 for its keyevent channel.
@@ -107,7 +107,7 @@ impl<'a> Subscriptions<'a> {
         if self.len() >= SUBSCRIPTIONS_MAX {
             return Err(format!("ERR a connection has at most {SUBSCRIPTIONS_MAX} subscriptions: use a pattern").into());
         }
-        // The limits of a pattern apply to the name of a channel too.
+        // Parse even a plain channel name as a glob, so that the size limits of `Glob::new` apply to the name.
         let glob = Glob::new(name)?;
         let pattern = if matching == Matching::Pattern { Some(glob) } else { None };
         let mut databases = shared.gateway.databases();
@@ -166,7 +166,9 @@ impl<'a> Subscriptions<'a> {
         names + keys
     }
 
-    /// The next piece of messages, which may be empty. The feeds are read only once all earlier events are sent.
+    /// Polls for the next messages to push to the client. The list is empty if no subscription has matched.
+    ///
+    /// The change feeds are read only while no event is pending, so that events don't pile up for a slow client.
     pub fn poll(&mut self, task: &mut Context<'_>) -> Poll<Result<Vec<Reply>, Failure>> {
         if self.has_pending() {
             return Poll::Ready(Ok(self.next_piece()));
@@ -181,15 +183,21 @@ impl<'a> Subscriptions<'a> {
         if has_batch { Poll::Ready(Ok(self.next_piece())) } else { Poll::Pending }
     }
 
-    /// Matches pending events with the subscriptions, and stops after [`PIECE_LEN`] compared bytes. The next call
-    /// resumes at `self.position`, which may be in the middle of an event.
+    /// Compares both publications of each pending event with every subscription, and returns a message for each match.
+    ///
+    /// Pauses after comparing `PIECE_LEN` bytes, so that the thread can serve other connections. The next call resumes
+    /// at `self.position`, which may be in the middle of an event.
     fn next_piece(&mut self) -> Vec<Reply> {
         let mut messages = Vec::new();
         let mut compared = 0;
         while let Some(event) = self.pending.front() {
             let mut resumed = std::mem::take(&mut self.position);
             for (index, publication) in event.publications().iter().enumerate().skip(resumed.publication) {
-                let start = resumed.after.take().map_or(Bound::Unbounded, Bound::Excluded);
+                // Only the publication that was paused skips subscriptions: `take` leaves `None` for the next one.
+                let start = match resumed.after.take() {
+                    Some(last_compared) => Bound::Excluded(last_compared),
+                    None => Bound::Unbounded,
+                };
                 for (id, subscription) in self.all.range((start, Bound::Unbounded)) {
                     if let Some(message) = subscription.message(&id.name, publication) {
                         messages.push(message);
@@ -270,26 +278,33 @@ impl Follower {
         Ok(Self { gateway: gateway.clone(), caller, database, bucket: bucket.id, watch })
     }
 
+    /// Turns the watch into a stream with one batch of events per long poll. The stream ends after its first error.
     fn into_stream<'a>(self) -> LocalBoxStream<'a, Result<Vec<Event>, RequestError>> {
         let batches = stream::try_unfold(self, |mut follower| async move {
             let node = follower.gateway.node();
-            // The stream is not polled while its client is slow to read. In a task of its own, the request still
-            // completes, and releases its flow-control credit.
+            // Run the request in its own task, because the stream is not polled while its client is slow to read.
+            // An unpolled request would not complete, and would keep counting against the limit on requests in flight.
             let task = actix_rt::spawn(async move {
                 let events = follower.next_events().await?;
                 Ok(Some((events, follower)))
             });
+            // A task that has panicked or was cancelled is reported as `Restarted`.
             task.await.unwrap_or(Err(RequestError::Restarted { node }))
         });
         batches.boxed_local()
     }
 
-    /// Waits for the next batch of events, and retries transient errors for up to [`OUTAGE_MAX`].
+    /// Waits for the next batch of events, and retries transient errors for up to `OUTAGE_MAX`.
+    ///
+    /// Fails if the database number no longer belongs to the watched bucket, or if the cursor has become stale although
+    /// the bucket was not truncated.
     async fn next_events(&mut self) -> Result<Vec<Event>, RequestError> {
         let database = self.database;
         let began = Instant::now();
         loop {
-            let outcome = self.gateway.ask(&self.caller, &self.watch, 2 * WAIT_MS).await;
+            // The request's timeout must outlast the wait of the long poll.
+            let timeout_ms = 2 * WAIT_MS;
+            let outcome = self.gateway.ask(&self.caller, &self.watch, timeout_ms).await;
             if self.gateway.databases().get(&database).is_none_or(|bucket| bucket.name != self.watch.bucket) {
                 let cause = format!("the bucket {} is no longer the Redis database {database}", self.watch.bucket);
                 return Err(RequestError::NotServing { node: self.gateway.node(), cause });
@@ -307,7 +322,8 @@ impl Follower {
                     if current == self.bucket {
                         return Err(error);
                     }
-                    // FLUSHDB has given the bucket a new id. All its keys are new, so the watch starts over.
+                    // `FLUSHDB` has truncated the bucket, which gives it a new id. Every key in the bucket was written
+                    // since then, so read the feed from its start.
                     self.bucket = current;
                     self.watch.cursor.clear();
                 }

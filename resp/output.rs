@@ -11,7 +11,7 @@ pub struct Output {
     pub is_resp3: bool,
     queued: VecDeque<Bytes>,
     queued_len: usize,
-    /// The buffer for new replies, which follows the buffers in `queued`.
+    /// The open buffer, to which new replies are appended. It is written to the socket after the buffers in `queued`.
     last: BytesMut,
 }
 
@@ -58,7 +58,8 @@ impl Output {
                 self.list('*', all.len(), all)
             }
         }
-        // Queued buffers are freed once written, so an idle connection does not keep the buffer of a long reply.
+        // Move a large open buffer to the queue, which frees it once it is written. Otherwise an idle connection would
+        // keep the large allocation.
         if self.last.len() >= 2 * SHARED_LEN {
             self.queue_open_buffer();
         }
@@ -70,6 +71,8 @@ impl Output {
         let _ = write!(self.last, "{mark}{text}\r\n");
     }
 
+    /// Encodes an array, set, map or push: a header with the type byte `mark` and the count `len`, and then the
+    /// elements. For a map, `len` counts pairs of elements.
     fn list(&mut self, mark: char, len: usize, all: Vec<Reply>) {
         self.line(mark, len);
         for reply in all {
@@ -90,6 +93,7 @@ impl Output {
         self.last.put_slice(b"\r\n");
     }
 
+    /// Moves the bytes of the open buffer, `last`, to the end of the write queue, and leaves `last` empty.
     fn queue_open_buffer(&mut self) {
         self.queued_len += self.last.len();
         self.queued.push_back(std::mem::take(&mut self.last).freeze());

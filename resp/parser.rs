@@ -1,8 +1,9 @@
 //! Parses commands into *words*: the name and the arguments. A command is either a RESP array of bulk strings, or an
 //! *inline* command, which is one line of text as typed into telnet.
 //!
-//! A general RESP decoder starts over at each read, and takes nested values that no command has. This parser reads each
-//! byte once, and checks each length before the bytes arrive.
+//! A general RESP decoder parses an incomplete command from its start after each socket read, and accepts nested
+//! values, which no command has. This parser resumes where it stopped, and rejects a declared length that is over the
+//! limit without waiting for the data.
 
 use bytes::{Buf, Bytes, BytesMut};
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, REDIS_ARGUMENTS_MAX};

@@ -29,8 +29,8 @@ const KNOWN: &[(&str, &str)] = &[
     ("4f6acf9158ab088369a532180d522a27cd382083", "incrby"),
 ];
 
-/// The most script texts that a node remembers, since texts that differ only in formatting have different SHA-1s. A
-/// client loads a forgotten script again.
+/// The maximum number of SHA-1s that a node remembers for `EVALSHA`. Few scripts are known, but each reformatting of a
+/// script has another SHA-1. At the limit the node forgets all SHA-1s, and clients resend a script on `NOSCRIPT`.
 const LOADED_MAX: usize = 1024;
 
 /// A known script that a client has sent.
@@ -77,7 +77,7 @@ fn fingerprint(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text).to_ascii_lowercase().replace('"', "'");
     let mut code = Vec::new();
     for mut line in text.split(['\n', '\r']) {
-        // Code may follow a block comment on its line, so such a line stays whole.
+        // Strip a Lua line comment (`--`), but not a block comment (`--[[ ]]`), which code may follow on the same line.
         if let Some((before, comment)) = line.split_once("--")
             && !comment.starts_with('[')
         {

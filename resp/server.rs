@@ -56,18 +56,21 @@ impl RespServer {
             next_id: 1.into(),
             closed: Default::default(),
         });
-        let mut turns = (0..gateway.shards()).cycle();
+        // New connections are assigned to the threads of the shards in round-robin order.
+        let mut shard_numbers = (0..gateway.shards()).cycle();
         let address = listener.address();
         let (stop, stopped) = oneshot::channel();
         let ended = actix_rt::spawn(async move {
-            let serve = |arriving, slot| {
+            // `slot` counts the connection towards `connections_max`.
+            let assign_to_shard = |arriving, slot| {
                 let shared = Arc::clone(&shared);
                 let serve = move || drop(actix_rt::spawn(connection::serve(shared, arriving, slot)));
-                shards.run(ShardId(turns.next().unwrap_or(0)), Box::new(serve));
+                shards.run(ShardId(shard_numbers.next().unwrap_or(0)), Box::new(serve));
             };
-            let _stopped = acceptor.run(listener, stopped, serve).await;
+            let _stopped = acceptor.run(listener, stopped, assign_to_shard).await;
+            // The listener has stopped: tell the open connections to close.
             let _ = shared.closed.set(());
-            // Each open connection holds a reference.
+            // Wait until all connections have closed: each open connection holds a reference to `shared`.
             while Arc::strong_count(&shared) > 1 {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }

@@ -1,4 +1,7 @@
 //! The table of commands, and how multi-key commands become calls. `src/redis/table.rs` has the commands on one key.
+//!
+//! A *call* is the part of a command that concerns one key: `MGET a b` has two calls. A command's *shape* says how to
+//! combine the replies of its calls.
 
 use std::ops::RangeInclusive;
 
@@ -112,6 +115,7 @@ pub fn find(name: &[u8]) -> Option<Command> {
     if command.has(Flag::Script) {
         return None;
     }
+    // A `KeyCommand` counts only the arguments after the key, whereas a `Command` counts the key too.
     let with_key = command.arguments.start() + 1..=command.arguments.end().saturating_add(1);
     Some(row(command.name, with_key, &[InTransaction], Handling::Key(command)))
 }
@@ -127,7 +131,8 @@ pub fn call(name: &str, arguments: Vec<Bytes>) -> Result<Call, Failure> {
     KeyCommand::named(name.as_bytes()).and_then(|command| command.call(arguments)).ok_or_else(|| Failure::arity(name))
 }
 
-/// The key and call for a script that stands for the command `name`. The `arguments` begin with the number of keys.
+/// Translates `EVAL` or `EVALSHA` of a known Lua script into a key and a call of the equivalent command `name`.
+/// `arguments` are the words after the script: `numkeys key [argument …]`.
 pub fn script_call(name: &str, arguments: &[Bytes]) -> Result<(Bytes, Call), Failure> {
     let key_count = integer(&arguments[0])?;
     match &arguments[1..] {
@@ -143,8 +148,10 @@ fn each(name: &str, keys: &[Bytes], calls: &mut Calls) -> Result<usize, Failure>
     Ok(keys.len())
 }
 
-/// Splits the multi-key `command` into calls of the single-key command `setter`, one for each key and value in `pairs`,
-/// and each with the `options`. Returns the number of calls. The conditions `NX` and `XX` fail for several keys.
+/// Splits a multi-key `command` into one call of `setter` per key: `MSET a 1 b 2` becomes `SET a 1` and `SET b 2`.
+/// Keys and values alternate in `pairs`, and every call gets the `options`. Returns the number of calls.
+///
+/// Fails for `NX` or `XX` with different keys, since a condition can be checked atomically on only one key.
 fn set_each(
     command: &str,
     setter: &str,
@@ -189,8 +196,11 @@ fn msetex(arguments: &[Bytes], calls: &mut Calls) -> Result<Shape, Failure> {
     let (pairs, options) = arguments[1..].split_at_checked(2 * count).ok_or(Failure::SYNTAX)?;
     let is_only_for_set =
         |option: &Bytes| ["get", "ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|name| is(option, name));
-    // The options are repeated in the call for each key, so their number and length are bounded first.
-    if options.len() > 6 || options.iter().any(|option| option.len() > 32 || is_only_for_set(option)) {
+    // The options are copied into the call for each key, so unbounded options could multiply the command's size.
+    let options_max = 6;
+    let option_len_max = 32;
+    let is_invalid = |option: &Bytes| option.len() > option_len_max || is_only_for_set(option);
+    if options.len() > options_max || options.iter().any(is_invalid) {
         return Err(Failure::SYNTAX);
     }
     set_each("msetex", "msetex", pairs, options, calls).map(Shape::AllSet)

@@ -56,7 +56,8 @@ impl Session<'_> {
         let text = |bytes: &[u8]| {
             String::from_utf8(bytes.to_vec()).ok().filter(|text| text.len() <= CREDENTIAL_LEN_MAX).ok_or(WRONG)
         };
-        // Without TLS there are no users, and a login must not suggest any protection.
+        // User accounts exist only with TLS. Refuse a named user on a plaintext connection, or the client would believe
+        // that its password was checked.
         if self.security == Security::Plaintext && user != b"default" {
             return Err(WRONG.into());
         }

@@ -11,8 +11,10 @@ use crate::scripts::Loaded;
 pub(super) const REDIS_VERSION: &str = "7.2.4";
 
 impl Session<'_> {
+    /// Answers a command that reads and writes no key. `name` is in lower case.
     pub(super) fn local(&mut self, name: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
         Ok(match (name, arguments) {
+            // As in Redis, a RESP2 subscriber gets `pong` in an array, the form of all its other messages.
             ("ping", _) if self.is_subscribed() && !self.output.is_resp3 => {
                 Reply::Array(vec![Reply::text("pong"), Reply::Bulk(arguments.first().cloned().unwrap_or_default())])
             }
@@ -53,8 +55,8 @@ impl Session<'_> {
                 Reply::Array(arguments.iter().map(|sha| scripts.find(sha).is_ok().into()).collect())
             }
             (_, lower, _) => {
-                // Most clients try this subcommand when they connect, and expect a refusal, so it is not worth
-                // counting.
+                // Most clients try `CLIENT MAINT_NOTIFICATIONS` when they connect, and tolerate the error, so keep that
+                // subcommand out of the metric of refused commands.
                 if lower != "maint_notifications" {
                     self.count_refusal(name);
                 }

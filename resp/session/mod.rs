@@ -2,6 +2,7 @@
 //!
 //! Most commands don't run on arrival. A command adds two things to the *batch*: one *call* for each key, and a
 //! *shape*, which says how to combine the replies of the calls. [`Session::flush`] then runs the whole batch.
+//! The *words* of a command are its name and its arguments.
 
 mod control;
 mod local;
@@ -34,7 +35,7 @@ use crate::unsupported;
 /// The time limit of a batch. It is below the five seconds after which client libraries send a command again.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The most commands of a batch while the client is short of memory.
+/// The maximum number of commands in a batch while the client is near its memory limit.
 const SHORT_BATCH: usize = 4;
 
 /// A batch takes no further command once it exceeds this many words or bytes.
@@ -65,8 +66,8 @@ pub struct Session<'a> {
     deadline: Instant,
     transaction: Option<Transaction>,
     watched: Option<Watched>,
-    /// Whether a `WATCH` has failed, or a `SELECT` has dropped it. The next `EXEC` then aborts rather than run
-    /// unguarded.
+    /// Whether a `WATCH` has failed, or was cancelled by a `SELECT`. The next `EXEC` then aborts, since it can't check
+    /// that the watched key is unchanged.
     lacks_a_watch: bool,
     subscriptions: Subscriptions<'a>,
     pub output: Output,
@@ -148,19 +149,23 @@ impl<'a> Session<'a> {
         bytes += self.subscriptions.held();
         match &mut self.memory {
             Some(memory) if Arc::ptr_eq(memory.account(), caller.account()) => memory.set(bytes),
-            // Each login opens another account.
+            // Nothing was charged yet, or a new login has given the connection another memory account to charge.
             memory => *memory = Some(caller.account().hold(bytes)),
         }
-        // A connection that holds little is never refused, whatever the client's other connections hold.
-        bytes < MEMORY_UNIT || caller.account().has_room(0)
+        // A connection under `MEMORY_UNIT` bytes always passes, even if the client's other connections fill its share.
+        let extra_bytes = 0;
+        bytes < MEMORY_UNIT || caller.account().has_room(extra_bytes)
     }
 
     pub fn begin_batch(&mut self) {
         self.deadline = Instant::now() + TIMEOUT;
     }
 
+    /// Whether the batch must run before it takes another command. This bounds the memory for the commands, and for the
+    /// large values that they will read.
     pub fn is_batch_full(&self) -> bool {
-        // A client that is short of memory gets backpressure after a few commands, instead of errors for many.
+        // End the batch early if the client is near its memory limit. Between batches the connection can wait for the
+        // client to read its replies, whereas the reads of one long batch would fail with `OOM`.
         if self.batch.shapes.len() == SHORT_BATCH
             && self.caller.as_ref().is_some_and(|caller| !caller.account().has_room(SESSION_READ_BYTES_MAX))
         {
@@ -241,7 +246,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Adds the calls of a command to the open batch, and returns how to build the command's reply.
+    /// Adds the calls of a command to the open batch, and returns how to build the command's reply. After `MULTI`, the
+    /// calls go to the transaction, and the reply is `QUEUED`.
     fn plan(&mut self, command: &Command, mut words: Vec<Bytes>) -> Result<Shape, Failure> {
         if self.transaction.is_some() {
             // Copy the words: each points into a read buffer, which would otherwise stay allocated until `EXEC`.
@@ -252,21 +258,23 @@ impl<'a> Session<'a> {
         let batch = self.open_batch();
         batch.words += words.len();
         batch.bytes += words.iter().map(Bytes::len).sum::<usize>();
+        // `add_calls` borrows all of `self`, so take the calls out of the batch, and put them back below.
         let mut calls = std::mem::take(&mut batch.calls);
-        let first = calls.len();
+        let first_new_call = calls.len();
         let mut shape = self.add_calls(command, words, &mut calls);
-        if !self.shared.config.multi_key_writes && write_several_keys(&calls[first..]) {
+        if !self.shared.config.multi_key_writes && write_several_keys(&calls[first_new_call..]) {
             shape = Err(SEVERAL_KEYS.into());
         }
         if let Err(failure) = &shape {
-            calls.truncate(first);
+            // No part of a rejected command may run.
+            calls.truncate(first_new_call);
             if failure.code() == Code::CrossSlot {
                 self.count_refusal(command.name);
             }
         }
         // Count the large values that the calls will read, so that `is_batch_full` can bound their memory.
         if let Some(database) = self.database {
-            for (key, _) in calls[first..].iter().filter(|(_, call)| call.holds_value()) {
+            for (key, _) in calls[first_new_call..].iter().filter(|(_, call)| call.holds_value()) {
                 self.open_batch().large_bytes += self.shared.gateway.large_len(database, key);
             }
         }
@@ -295,6 +303,7 @@ impl<'a> Session<'a> {
     ) -> Result<Shape, Failure> {
         let call = match command.handling {
             Handling::Key(key_command) => {
+                // The words are `NAME key argument…`, and the call takes only the arguments after the key.
                 let key = std::mem::take(&mut words[1]);
                 words.drain(..2);
                 (key, key_command.call(words).ok_or_else(|| Failure::arity(command.name))?)
@@ -334,7 +343,8 @@ impl<'a> Session<'a> {
 
     /// Runs the commands that were queued since `MULTI`, and returns the reply to `EXEC`:
     ///
-    /// - `EXECABORT` if a command was rejected while queuing, or if [`Self::refusal_of`] has an objection;
+    /// - `EXECABORT` if a command was rejected while queuing, if `WATCH` has failed, or if the transaction uses keys
+    ///   that it may not combine;
     /// - a nil array if the key of a `WATCH` may have changed;
     /// - otherwise an array with the reply of each command.
     async fn run_transaction(&mut self, transaction: Transaction) -> Reply {
@@ -386,8 +396,8 @@ impl<'a> Session<'a> {
         Database::open(&self.shared.gateway, self.caller.as_ref().ok_or(NO_LOGIN)?, number, access, self.deadline).await
     }
 
-    /// Runs calls on the selected database, and returns one reply for each. Also notes in `self.watched` what the calls
-    /// reveal about the watched key.
+    /// Runs calls on the selected database, and returns one reply for each. If a call uses the key of a `WATCH`, also
+    /// records in `self.watched` the key's version, or that the key may have changed.
     async fn run(&mut self, calls: Vec<(Bytes, Call)>, is_transaction: bool) -> Vec<Reply> {
         if calls.is_empty() {
             return Vec::new();
