@@ -50,7 +50,7 @@ impl Arguments {
 }
 
 /// The options of `bucket create` that `bucket update` lacks.
-const FIXED_OPTIONS: [&str; 6] = ["--n", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
+const FIXED_OPTIONS: [&str; 7] = ["-n", "--n", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
 
 /// Replaces the "unexpected argument" of a fixed setting in `bucket update`, which would suggest a typo.
 fn explain_fixed_option(error: clap::Error) -> clap::Error {
@@ -61,7 +61,7 @@ fn explain_fixed_option(error: clap::Error) -> clap::Error {
     }
     let message = format!(
         "{option} is fixed when a bucket is created\n  Create another bucket with `cartwheel bucket create`, and move the \
-         keys with `cartwheel export` and `cartwheel import`.\n"
+         keys with\n  `cartwheel export` and `cartwheel import`.\n"
     );
     clap::Error::raw(ErrorKind::UnknownArgument, message)
 }

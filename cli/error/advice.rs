@@ -69,10 +69,7 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A consistency level (r, w) is at most the bucket's replication factor (n), and w at most a majority in a \
              linearizable bucket: see `cartwheel bucket list`."
         }
-        RequestError::BadBucket { .. } => {
-            "`cartwheel bucket create --help` lists the valid values; the replication factor (n) is at most 3 or the \
-             number of members, whichever is more (see `cartwheel status`)."
-        }
+        RequestError::BadBucket { .. } => "`cartwheel bucket create --help` lists the valid values.",
         RequestError::ClockOff { .. } => "Try another node with --endpoint, and correct the clock of this node (NTP).",
         RequestError::RateLimited { .. } => {
             "Send fewer requests, or run `cartwheel bucket update NAME --rate-limit NUMBER`."

@@ -31,7 +31,7 @@ const CASES: &[(i32, &str, &str)] = &[
     (3, "list default --cursor zzzz", "invalid cursor: 3 bytes are too few"),
     (3, "bucket create default --n 3 -w 3", "already exists with another policy: w is 2, requested 3"),
     (3, "bucket create odd --n 5", "n = 5 is outside 1 to 3"),
-    (3, "bucket create odd --n 5", "(n) is at most 3 or the number of members"),
+    (3, "bucket create odd --n 5", "the number of members, or 3 if there are fewer"),
     (3, "import default /no/such/place", "can't read /no/such/place"),
     (3, "put default endless --file /dev/zero", "/dev/zero is longer than 8388608 bytes, the maximum of any bucket"),
 ];
