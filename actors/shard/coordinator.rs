@@ -236,6 +236,9 @@ impl CoordinatorActor {
     fn note_saturation(&mut self, now: Moment) {
         let is_disk_saturated = self.parts.replica_state.is_saturated.load(Ordering::Relaxed);
         self.quantum.set_saturated(self.machine.is_saturated(is_disk_saturated), now);
+        if is_disk_saturated {
+            self.quantum.note_loads(self.parts.replica_state.completed_loads.load(Ordering::Relaxed), now);
+        }
     }
 
     /// Schedules the next quantum of queued requests for after the replica and the sockets have had the thread.

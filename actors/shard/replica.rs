@@ -295,6 +295,7 @@ impl ReplicaActor {
         let has_unwritten = self.machine.unwritten() > 0;
         self.parts.state.publish(self.machine.origin(), has_unwritten);
         self.parts.state.is_saturated.store(self.machine.is_saturated(), Relaxed);
+        self.parts.state.completed_loads.store(self.machine.completed_loads(), Relaxed);
         if has_unwritten {
             self.parts.rebuild.note_queued();
         }

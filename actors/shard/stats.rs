@@ -79,6 +79,7 @@ pub struct ReplicaState {
     has_unwritten: AtomicBool,
     /// Backpressure for the coordinator, on which no safety depends.
     pub(super) is_saturated: AtomicBool,
+    pub(super) completed_loads: AtomicU64,
 }
 
 impl ReplicaState {

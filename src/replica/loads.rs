@@ -14,6 +14,7 @@ use crate::store::{StoredKey, Ticket};
 pub(super) struct Loads<A> {
     queues: BTreeMap<StoredKey, VecDeque<Command<A>>>,
     keys: BTreeMap<Ticket, StoredKey>,
+    pub(super) completed: u64,
 }
 
 /// The error when too many commands or loads are waiting. The command was not queued.
@@ -21,7 +22,7 @@ pub(super) struct LoadsFull<A>(pub(super) Command<A>);
 
 impl<A> Default for Loads<A> {
     fn default() -> Self {
-        Self { queues: BTreeMap::new(), keys: BTreeMap::new() }
+        Self { queues: BTreeMap::new(), keys: BTreeMap::new(), completed: 0 }
     }
 }
 
@@ -57,6 +58,7 @@ impl<A> Loads<A> {
     pub(super) fn end(&mut self, ticket: Ticket) -> Option<(StoredKey, VecDeque<Command<A>>)> {
         let key = self.keys.remove(&ticket)?;
         let queue = self.queues.remove(&key)?;
+        self.completed += 1;
         Some((key, queue))
     }
 

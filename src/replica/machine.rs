@@ -152,6 +152,11 @@ impl<A: Clone> Replica<A> {
         self.loads.is_saturated()
     }
 
+    /// The loads from disk that have ended since the replica's start, which tell a slow disk from a stuck one.
+    pub fn completed_loads(&self) -> u64 {
+        self.loads.completed
+    }
+
     /// The origin of the replica's next dot.
     pub fn origin(&self) -> Origin {
         self.policy.origin()

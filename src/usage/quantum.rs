@@ -21,6 +21,7 @@ pub struct Quantum {
     /// A moving average, since the length of a reply is unknown until its record is read.
     reply_len: usize,
     saturated_since: Option<Moment>,
+    completed_loads: u64,
 }
 
 impl Quantum {
@@ -31,6 +32,15 @@ impl Quantum {
         } else if self.saturated_since.is_none() {
             self.saturated_since = Some(now);
         }
+    }
+
+    /// Notes how many loads a saturated disk has completed in all. A disk that makes progress has not stalled, however
+    /// long a flood keeps it saturated.
+    pub fn note_loads(&mut self, completed: u64, now: Moment) {
+        if completed != self.completed_loads && self.saturated_since.is_some() {
+            self.saturated_since = Some(now);
+        }
+        self.completed_loads = completed;
     }
 
     /// Whether requests have to wait for those in flight, even in a new quantum.
@@ -87,6 +97,18 @@ mod tests {
             }
             assert_eq!(requests_of(&mut quantum), requests);
         }
+    }
+
+    #[test]
+    fn requests_wait_their_turn_again_once_a_stalled_disk_makes_progress() {
+        let mut quantum = Quantum::default();
+        quantum.set_saturated(true, NOW);
+        quantum.note_loads(7, NOW);
+        let later = NOW.after(STALL);
+        quantum.note_loads(7, later);
+        assert!(quantum.has_room(later));
+        quantum.note_loads(8, later);
+        assert!(!quantum.has_room(later));
     }
 
     #[test]
