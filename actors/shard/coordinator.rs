@@ -22,7 +22,7 @@ use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::usage::{FairQueue, Quantum, is_too_late_to_start};
+use cartwheel::usage::{FairQueue, Flow, Quantum, is_too_late_to_start};
 use cartwheel::version::ContextSecret;
 
 use super::bucket_meter::BucketMeter;
@@ -194,7 +194,10 @@ impl CoordinatorActor {
                     is_urgent |= request.deadline < next_sweep;
                     self.start_request(request, &ring, now, wall);
                 } else {
-                    let flow = request.client.flow();
+                    let flow = match request.forwarded_by {
+                        Some(peer) => Flow::of_peer(peer),
+                        None => request.client.flow(),
+                    };
                     self.queue.push(flow, QueuedRequest { request, ring: Arc::clone(&ring), arrived: now });
                 }
             }

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::client_memory::Holder;
+use crate::node::NodeId;
 use crate::time::Moment;
 
 /// Whether a queued request has waited for three quarters of its time, and is to be refused. A write that started with
@@ -21,7 +22,7 @@ pub fn is_too_late_to_start(arrived: Moment, deadline: Moment, now: Moment) -> b
     now.since(arrived) >= deadline.since(arrived) * 3 / 4
 }
 
-/// The sender of a request. The default is the flow of peers and extensions.
+/// The sender of a request. The default is the flow of extensions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flow {
     /// A hash of the address and the user, so that more connections bring no more turns.
@@ -32,6 +33,11 @@ pub struct Flow {
 impl Flow {
     /// The requests of the node's own actors, such as the gets of watches.
     pub const INTERNAL: Self = Self { tenant: 1, connection: 0 };
+
+    /// The flow of the requests that a peer forwards, whichever of its clients have sent them.
+    pub fn of_peer(NodeId(peer): NodeId) -> Self {
+        Self { tenant: xxh3_64(&peer.to_be_bytes()), connection: 0 }
+    }
 
     /// The flow of a client's connection, whose number is unique at its node.
     pub fn of(holders: &[Holder], connection: u64) -> Self {
