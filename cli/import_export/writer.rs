@@ -44,6 +44,9 @@ impl Writer {
 
         let replaced = match self.value_type {
             ValueType::Bytes if item.values.len() > 1 && self.conflict != ConflictRule::Siblings => {
+                if self.only_missing && matches!(self.held(&item).await, Ok(Held::Kept)) {
+                    return Outcome::Unchanged;
+                }
                 let siblings = item.values.len();
                 let cause = format!("it has {siblings} siblings, and this bucket keeps one value: merge them first");
                 return Outcome::Skipped(Named::new(name, cause));

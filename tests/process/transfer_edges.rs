@@ -47,6 +47,23 @@ async fn an_export_fails_on_a_closed_pipe_or_a_full_disk() {
 }
 
 #[tokio::test]
+async fn an_import_reports_siblings_that_its_bucket_cannot_keep_until_they_are_merged() {
+    let cluster = Cluster::start().await;
+    let endpoints = cluster.endpoints();
+    for value in ["milk", "tea"] {
+        run(&["put", "default", "cart", value, "-w", "3", "--endpoint", &endpoints]).await.ok();
+    }
+    let exported = run(&["export", "default", "-", "--endpoint", &endpoints]).await.ok();
+    run(&["bucket", "create", "latest", "--conflict", "lww", "--endpoint", &endpoints]).await.ok();
+    let import = ["import", "latest", "-", "--only-missing", "--endpoint", &endpoints];
+    let first = run_with_input(&import, exported.as_bytes()).await;
+    assert!(first.stderr.contains("it has 2 siblings"), "{}", first.stderr);
+    first.failed(3);
+    run(&["put", "latest", "cart", "milk,tea", "--endpoint", &endpoints]).await.ok();
+    run_with_input(&import, exported.as_bytes()).await.ok();
+}
+
+#[tokio::test]
 async fn an_unsuitable_stream_for_import_or_export_is_a_usage_error() {
     for command in ["export", "import"] {
         let error = run(&[command, "default", "-", "--format", "tree"]).await.failed(2);
