@@ -323,7 +323,7 @@ impl Follower {
                         return Err(error);
                     }
                     // `FLUSHDB` has truncated the bucket, which gives it a new id. Every key in the bucket was written
-                    // since then, so read the feed from its start.
+                    // since then, so the watch starts over, and reports all keys.
                     self.bucket = current;
                     self.watch.cursor.clear();
                 }

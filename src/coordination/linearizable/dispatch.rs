@@ -294,8 +294,8 @@ impl<C> Proposer<'_, C> {
             return;
         };
         match outcome {
-            // Don't try the next owner: a proposer reports a full disk only if it has found no other owner to take
-            // over.
+            // Don't try the next owner: a proposer reports a full disk only if no other owner can take over, or if too
+            // few owners have room for a quorum.
             Err(error @ RequestError::DiskFull { .. }) => self.reply(&mut request, Err(error)),
             Err(error) if error.kind() == ErrorKind::RetryElsewhere => {
                 request.refusals.push((from, error));
