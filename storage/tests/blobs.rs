@@ -12,7 +12,7 @@ use cartwheel::store::{Batch, Bulk, Durability, Family, SliceId, StoredKey, Tabl
 use cartwheel_storage::BLOB_BYTES_MIN;
 use tempfile::TempDir;
 
-use crate::bulk::{bytes_of, commit, entries, ingest, staged, until};
+use crate::bulk::{bytes_of, commit, entries, ingest, random_bytes, staged, until};
 use crate::contract::{Shard, Subject};
 use crate::rocks::Rocks;
 
@@ -28,7 +28,7 @@ fn key(n: u8, number: u64) -> StoredKey {
 }
 
 fn large() -> Option<Bytes> {
-    Some(Bytes::from_iter(rand::random_iter::<u8>().take(LEN)))
+    Some(random_bytes(LEN).into())
 }
 
 fn write(store: &Rocks, changes: impl IntoIterator<Item = (StoredKey, Option<Bytes>)>) {

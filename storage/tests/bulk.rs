@@ -1,6 +1,7 @@
 //! Ingested tables and dropped slices.
 
 use std::fs::{self, File};
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
@@ -30,9 +31,16 @@ fn table(n: u8) -> Table {
     table_of(n, RECORDS)
 }
 
+/// The kernel's generator is optimised, whereas `rand` would be compiled without optimisation into this program.
+pub fn random_bytes(len: usize) -> Vec<u8> {
+    let mut bytes = vec![0; len];
+    File::open("/dev/urandom").unwrap().read_exact(&mut bytes).unwrap();
+    bytes
+}
+
 /// Long random keys make the table large.
 pub fn table_of(n: u8, records: u64) -> Table {
-    let key = |number| StoredKey::new(slice(n), KeyHash(number * 2), BucketId(0), &rand::random::<[u8; 500]>());
+    let key = |number| StoredKey::new(slice(n), KeyHash(number * 2), BucketId(0), &random_bytes(500));
     Table { records: (0..records).map(|number| (key(number), Record::new().encode())).collect(), file: None }
 }
 
