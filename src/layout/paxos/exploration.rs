@@ -12,9 +12,10 @@
 mod cluster;
 
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
 use cluster::{Cluster, Event, Mistake};
+use xxhash_rust::xxh3::Xxh3Default;
 
 /// A depth-first search for a run in which the proposers don't agree.
 #[derive(Default)]
@@ -26,7 +27,7 @@ struct Search {
 impl Search {
     /// The events that lead to a violation, the last one first.
     fn violation(&mut self, cluster: &Cluster) -> Option<Vec<Event>> {
-        let mut hasher = DefaultHasher::new();
+        let mut hasher = Xxh3Default::new();
         cluster.hash(&mut hasher);
         if !self.visited.insert(hasher.finish()) {
             return None;

@@ -168,12 +168,15 @@ impl Cluster {
         }
         let vote = &self.voters[voter].memory;
         let unsaved = vote.accept(accept.ballot, accept.value).ok()?;
-        let mut next = self.clone();
         let mut vote = unsaved.saved().0;
         if mistake == Some(Mistake::LineagesReplaceValues) {
             let unsaved = Vote::default().accept(accept.ballot, accept.value).ok()?;
             vote = unsaved.saved().0;
         }
+        if accept.accepted_by[voter] && self.voters[voter].memory == vote && self.voters[voter].disk == vote {
+            return None;
+        }
+        let mut next = self.clone();
         next.voters[voter].disk = vote.clone();
         next.voters[voter].memory = vote;
         next.accepts[request].accepted_by[voter] = true;
