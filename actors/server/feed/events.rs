@@ -18,6 +18,9 @@ use crate::shard::ShardDispatcher;
 /// The most gets of all watches in flight.
 pub const GETS_MAX: usize = 400;
 
+/// A page counts twice, which leaves room for its encoding. In base64, that is a third longer than the page.
+const COPIES: usize = 2;
+
 /// The quorum gets for one page of a watch.
 pub struct Gets<'a> {
     pub shards: &'a ShardDispatcher,
@@ -60,7 +63,7 @@ impl Gets<'_> {
                 }
                 let bytes_before = page.bytes();
                 let outcome = page.add(&key.key, result);
-                self.held.add(page.bytes() - bytes_before);
+                self.held.add(COPIES * (page.bytes() - bytes_before));
                 match outcome {
                     StateOutcome::Added => {}
                     StateOutcome::PageEnded => return Ok(States::Read(page.states)),
@@ -78,8 +81,8 @@ impl Gets<'_> {
         // A client that is short of memory still gets one key.
         for keys_max in [GETS_MAX, 1] {
             let lens = unread.iter().take(keys_max).map(|key| self.shards.expected_len(&self.scope.bucket, &key.key));
-            let piece = page.next_piece(lens, |bytes| account.has_room(bytes))?;
-            if let Ok(reserved) = account.reserve(piece.bytes) {
+            let piece = page.next_piece(lens, |bytes| account.has_room(COPIES * bytes))?;
+            if let Ok(reserved) = account.reserve(COPIES * piece.bytes) {
                 return Some((piece.keys, reserved));
             }
         }
