@@ -83,6 +83,20 @@ impl Call<'_> {
         Ok(response(status, JSON, body::hold(self.caller.account(), to_json(value))?))
     }
 
+    /// Like [`Self::reply`], for a body with `values_len` bytes of stored values, which may be megabytes.
+    pub async fn reply_with_values(
+        &self,
+        status: StatusCode,
+        values_len: usize,
+        value: impl Serialize + Send + 'static,
+    ) -> Result<Response, Problem> {
+        let account = self.caller.account();
+        // Refuse before the work, which the long replies of other clients would wait for.
+        drop(account.reserve(values_len / 3 * 4)?);
+        let json = self.shared.encoder.run(account, values_len, move || to_json(&value)).await?;
+        Ok(response(status, JSON, body::hold(account, json)?))
+    }
+
     pub fn ok(&self, value: &impl Serialize) -> Result<Response, Problem> {
         self.reply(StatusCode::OK, value)
     }

@@ -4,13 +4,14 @@
 //!   server ─► connection ─► dispatch: route, origin, login, permission ─► routes/ ─► Gateway of the node
 //! ```
 //!
-//! The server has a thread of its own, so a blocked shard delays no probe and no scrape. `routes/` is the one table
+//! The server has threads of its own, so a blocked shard delays no probe and no scrape. `routes/` is the one table
 //! from which requests are dispatched and the OpenAPI document is generated.
 
 mod body;
 mod call;
 mod connection;
 mod dispatch;
+mod encoder;
 mod members;
 mod metrics;
 mod openapi;

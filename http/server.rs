@@ -14,6 +14,7 @@ use cartwheel_actors::{Acceptor, Gateway};
 use tokio::sync::oneshot;
 
 use crate::connection::{self, IDLE_TIMEOUT};
+use crate::encoder::Encoder;
 use crate::members::Surveys;
 use crate::shared::Shared;
 
@@ -73,6 +74,7 @@ impl HttpServer {
             stop,
         };
         let (gateway, used, address) = (Arc::clone(&server.gateway), Arc::clone(&server.used), server.address.clone());
+        let encoder = Encoder::start(Arc::clone(&shards), threads);
         let run = async move || {
             let shared = Shared {
                 node,
@@ -81,6 +83,7 @@ impl HttpServer {
                 gateway,
                 hosts,
                 surveys: Surveys::default(),
+                encoder,
                 used,
                 closed: Default::default(),
             };

@@ -12,6 +12,7 @@ use cartwheel_actors::runtime::tls::Tls;
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep};
 
+use crate::encoder::Encoder;
 use crate::members::Surveys;
 
 pub struct Shared {
@@ -23,6 +24,7 @@ pub struct Shared {
     /// The host names under which the API is served without TLS.
     pub hosts: Vec<String>,
     pub surveys: Surveys,
+    pub encoder: Encoder,
     /// When the last request has begun, in microseconds; zero for never.
     pub used: Arc<AtomicU64>,
     /// Set once the listener is closed.

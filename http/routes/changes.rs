@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use cartwheel::message::Message;
 use cartwheel::message::client::{EventKind, RequestError, Watch, Watched, WatchedKeys};
-use cartwheel_actors::Caller;
+use cartwheel_actors::{Caller, Gateway};
 use futures::{StreamExt, stream};
 use http_body_util::{Either, StreamBody};
 use hyper::body::Frame;
@@ -19,6 +19,7 @@ use super::options::{Encoding, decoded};
 use super::values::{JsonKey, Values};
 use crate::body::{Response, response, to_json};
 use crate::call::Call;
+use crate::encoder::Encoder;
 use crate::problem::Problem;
 use crate::route::{Action, Content, Route};
 
@@ -115,31 +116,28 @@ fn watch_of(call: &Call<'_>) -> Result<Watch, Problem> {
 
 async fn poll(call: Call<'_>) -> Result<Response, Problem> {
     let watch = watch_of(&call)?;
-    call.ok(&Changes::of(call.gateway.ask(&call.caller, &watch, watch.wait_ms + PAGE_MS).await?))
+    let changes = Changes::of(call.gateway.ask(&call.caller, &watch, watch.wait_ms + PAGE_MS).await?);
+    call.reply_with_values(StatusCode::OK, changes.values_len(), changes).await
 }
 
 /// The next batch is read only when the connection has taken the last one, so a slow reader holds one batch.
 async fn events(call: Call<'_>) -> Result<Response, Problem> {
     let watch = watch_of(&call)?;
+    let wait_ms = watch.wait_ms.max(100);
+    let mut reader =
+        EventReader { gateway: call.gateway.clone(), encoder: call.shared.encoder.clone(), caller: call.caller, watch };
     // The first batch does not wait, and a lasting error is the status of the response.
-    let first = match call.gateway.ask(&call.caller, &Watch { wait_ms: 0, ..watch.clone() }, PAGE_MS).await {
+    let first = match reader.next_message(0).await {
         // After any other status, a browser would never connect again.
         Err(error) if error.is_worth_a_retry() => return Ok(response(StatusCode::OK, EVENT_STREAM, problem(error))),
         first => first?,
     };
-    let watch = Watch { cursor: first.cursor.clone(), wait_ms: watch.wait_ms.max(100), ..watch };
-    let first = message(&call.caller, first);
-    let state = (call.gateway.clone(), call.caller, watch);
-    let rest = stream::unfold(Some(state), async |state| {
-        let (gateway, caller, watch) = state?;
-        let watched = gateway.ask(&caller, &watch, watch.wait_ms + PAGE_MS).await;
-        Some(match watched {
-            Ok(watched) => {
-                let next = Watch { cursor: watched.cursor.clone(), ..watch };
-                (message(&caller, watched), Some((gateway, caller, next)))
-            }
-            Err(error) => (problem(error), None),
-        })
+    let rest = stream::unfold(Some(reader), move |reader| async move {
+        let mut reader = reader?;
+        match reader.next_message(wait_ms).await {
+            Ok(message) => Some((message, Some(reader))),
+            Err(error) => Some((problem(error), None)),
+        }
     });
     let frames = stream::iter([first]).chain(rest).map(|bytes| Ok::<_, Infallible>(Frame::data(bytes)));
     let mut response =
@@ -149,11 +147,29 @@ async fn events(call: Call<'_>) -> Result<Response, Problem> {
     Ok(response)
 }
 
-/// The watch has had room for its batch, which counts until the client has read it.
-fn message(caller: &Caller, watched: Watched) -> Bytes {
-    let changes = Changes::of(watched);
-    let message = [b"data: ", &to_json(&changes)[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat();
-    caller.account().hold(message.len()).attach_to(message.into())
+/// The watch behind one stream of server-sent events.
+struct EventReader {
+    gateway: Gateway,
+    encoder: Encoder,
+    caller: Caller,
+    watch: Watch,
+}
+
+impl EventReader {
+    /// The next batch as one message, which is a heartbeat if no event arrives within `wait_ms`.
+    async fn next_message(&mut self, wait_ms: u32) -> Result<Bytes, RequestError> {
+        self.watch.wait_ms = wait_ms;
+        let watched = self.gateway.ask(&self.caller, &self.watch, wait_ms + PAGE_MS).await?;
+        self.watch.cursor = watched.cursor.clone();
+        let changes = Changes::of(watched);
+        let values_len = changes.values_len();
+        let encode =
+            move || [b"data: ", &to_json(&changes)[..], b"\nid: ", changes.cursor.as_bytes(), b"\n\n"].concat().into();
+        let account = self.caller.account();
+        let message = self.encoder.run(account, values_len, encode).await?;
+        // The watch has had room for its batch, which counts until the client has read it.
+        Ok(account.hold(message.len()).attach_to(message))
+    }
 }
 
 fn problem(error: RequestError) -> Bytes {
@@ -169,5 +185,9 @@ impl Changes {
             values: Values::new(event.state.values, &event.state.context, None),
         });
         Self { events: events.collect(), cursor: BASE64_URL_SAFE_NO_PAD.encode(cursor), is_caught_up }
+    }
+
+    fn values_len(&self) -> usize {
+        self.events.iter().map(|event| event.values.values_len()).sum()
     }
 }

@@ -120,7 +120,10 @@ async fn read(call: Call<'_>) -> Result<Response, Problem> {
             }
             response
         }
-        _ => call.reply(StatusCode::MULTIPLE_CHOICES, &Values::new(values, &context, None))?,
+        _ => {
+            let siblings = Values::new(values, &context, None);
+            call.reply_with_values(StatusCode::MULTIPLE_CHOICES, siblings.values_len(), siblings).await?
+        }
     };
     if let Some(expires_ms) = expires_ms {
         response.headers_mut().insert("cartwheel-expires-ms", expires_ms.into());
@@ -136,7 +139,8 @@ fn is_known(call: &Call<'_>, tag: &str) -> bool {
 
 async fn explain(call: Call<'_>) -> Result<Response, Problem> {
     let (Got { values, context, explain, version, .. }, _) = get(&call, &call.query()?, true).await?;
-    Ok(with_version(call.ok(&Values::new(values, &context, explain))?, version))
+    let values = Values::new(values, &context, explain);
+    Ok(with_version(call.reply_with_values(StatusCode::OK, values.values_len(), values).await?, version))
 }
 
 async fn locate(call: Call<'_>) -> Result<Response, Problem> {

@@ -107,13 +107,15 @@ async fn list(call: Call<'_>) -> Result<Response, Problem> {
     } else {
         (keys, None)
     };
-    call.ok(&Page {
+    let values_len = values.iter().flatten().map(Values::values_len).sum();
+    let page = Page {
         keys: as_json(&keys),
         values,
         prefixes: (!query.delimiter.is_empty()).then(|| as_json(&prefixes)),
         next: (!next.is_empty()).then(|| BASE64_URL_SAFE_NO_PAD.encode(&next)),
         incomplete,
-    })
+    };
+    call.reply_with_values(StatusCode::OK, values_len, page).await
 }
 
 fn as_json(keys: &[Bytes]) -> Vec<JsonKey> {

@@ -1,10 +1,11 @@
 //! Values and keys in JSON.
 
+use base64::display::Base64Display;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use cartwheel::message::client::{Explain, Sibling};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::options::decoded;
 use crate::problem::Problem;
@@ -22,7 +23,9 @@ pub struct Values {
 #[derive(Serialize, JsonSchema)]
 struct JsonValue {
     /// The value in base64.
-    value: String,
+    #[serde(serialize_with = "in_base64")]
+    #[schemars(with = "String")]
+    value: Bytes,
     content_type: String,
     metadata: Vec<(String, String)>,
     /// When the value expires, in milliseconds since 1970; absent if it never does.
@@ -30,18 +33,22 @@ struct JsonValue {
     expires_ms: Option<u64>,
 }
 
+fn in_base64<S: Serializer>(value: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&Base64Display::new(value, &BASE64_STANDARD))
+}
+
 impl Values {
     pub fn new(siblings: Vec<Sibling>, context: &[u8], explain: Option<Box<Explain>>) -> Self {
         let value = |Sibling { value, attributes, expires_ms }| {
             let attributes: Box<cartwheel::version::Attributes> = Option::unwrap_or_default(attributes);
-            JsonValue {
-                value: BASE64_STANDARD.encode(value),
-                content_type: attributes.content_type,
-                metadata: attributes.metadata,
-                expires_ms,
-            }
+            JsonValue { value, content_type: attributes.content_type, metadata: attributes.metadata, expires_ms }
         };
         Self { values: siblings.into_iter().map(value).collect(), context: BASE64_STANDARD.encode(context), explain }
+    }
+
+    /// The bytes of all siblings, before base64.
+    pub fn values_len(&self) -> usize {
+        self.values.iter().map(|sibling| sibling.value.len()).sum()
     }
 }
 
