@@ -63,6 +63,7 @@ pub mod supervision;
 
 pub use admin::HostFacts;
 pub use cluster::{Members, reason_of_refusal};
+pub use frames::{grow_input, shrink_input};
 pub use server::{
     Acceptor, AuthStats, Caller, ConnectionState, Gateway, KeyCall, KeyError, Slot, Vitals, refuse_protocol,
 };

@@ -14,7 +14,7 @@ use cartwheel::admission::Protocol;
 use cartwheel::limits::{HALF_FRAME_TIMEOUT, SESSION_ANSWER_BYTES_MAX};
 use cartwheel_actors::runtime::tls::Accepted;
 use cartwheel_actors::runtime::{Arriving, Stream};
-use cartwheel_actors::{ConnectionState, Slot, refuse_protocol};
+use cartwheel_actors::{ConnectionState, Slot, grow_input, refuse_protocol, shrink_input};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
@@ -28,8 +28,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a closing connection waits for the client to close first. A TCP reset could discard the last replies.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// The bytes by which the input buffer grows. Buffers up to this size count as small.
-const READ_LEN: usize = 16 * 1024;
+/// A connection with more bytes of unread replies is busy, and is charged again whenever it has written some.
+const SMALL_OUTPUT_LEN: usize = 16 * 1024;
 
 /// The most commands of a batch.
 const BATCH_MAX: usize = 256;
@@ -62,8 +62,14 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
     if !slot.is_admitted() {
         session.close_with("ERR max number of clients reached".into()).await;
     }
-    let mut connection =
-        Connection { shared: &shared, stream, session, input: BytesMut::new(), parser: Parser::default() };
+    let mut connection = Connection {
+        shared: &shared,
+        stream,
+        session,
+        input: BytesMut::new(),
+        peak_input_len: 0,
+        parser: Parser::default(),
+    };
     if connection.run(&slot.state).await.is_ok() {
         let _ = timeout(HANDSHAKE_TIMEOUT, connection.close()).await;
     }
@@ -74,6 +80,7 @@ struct Connection<'a> {
     stream: Box<dyn Stream>,
     session: Session<'a>,
     input: BytesMut,
+    peak_input_len: usize,
     parser: Parser,
 }
 
@@ -111,7 +118,7 @@ impl Connection<'_> {
                 // A busy connection is not evicted. A client that has not logged in gets no such protection.
                 state.set_busy(self.session.is_logged_in(), shared.clock.now());
                 has_backlog = self.execute().await;
-                let stays_busy = self.session.is_subscribed() || self.session.output.len() > READ_LEN;
+                let stays_busy = self.session.is_subscribed() || self.session.output.len() > SMALL_OUTPUT_LEN;
                 state.set_busy(stays_busy, shared.clock.now());
             }
         }
@@ -137,16 +144,14 @@ impl Connection<'_> {
     fn poll_io(&mut self, task: &mut Context<'_>, may_execute: bool, has_backlog: bool) -> Poll<io::Result<bool>> {
         let unread = self.session.output.len();
         let _ = self.poll_write(task)?;
-        let has_freed_memory = self.session.output.len() < unread && (unread > READ_LEN || !may_execute);
+        let has_freed_memory = self.session.output.len() < unread && (unread > SMALL_OUTPUT_LEN || !may_execute);
         if has_freed_memory || self.session.is_closing || (may_execute && has_backlog) {
             return Poll::Ready(Ok(true));
         }
         if !may_execute {
             return Poll::Pending;
         }
-        if self.input.capacity() - self.input.len() < READ_LEN / 4 {
-            self.input.reserve(READ_LEN);
-        }
+        grow_input(&mut self.input);
         if let Poll::Ready(len) = pin!(self.stream.read_buf(&mut self.input)).poll(task)? {
             return Poll::Ready(Ok(len > 0));
         }
@@ -171,7 +176,7 @@ impl Connection<'_> {
 
     /// Parses and runs one batch. Returns true if the batch was cut short, so that the input may hold further commands.
     async fn execute(&mut self) -> bool {
-        let arrived = self.input.len();
+        self.peak_input_len = self.peak_input_len.max(self.input.len());
         let unread = self.session.output.len();
         let mut room = BATCH_MAX;
         self.session.begin_batch();
@@ -186,10 +191,7 @@ impl Connection<'_> {
             room = if self.session.output.len() > unread || self.session.is_batch_full() { 0 } else { room - 1 };
         }
         self.session.flush().await;
-        if arrived > 4 * READ_LEN && self.input.len() < READ_LEN {
-            // Without a copy, the few remaining bytes would keep the large buffer alive.
-            self.input = BytesMut::from(&self.input[..]);
-        }
+        shrink_input(&mut self.input, &mut self.peak_input_len);
         if self.session.has_notifications() {
             // Other connections run between two pieces of a batch of notifications.
             tokio::task::yield_now().await;

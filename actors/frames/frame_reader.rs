@@ -13,9 +13,10 @@ use cartwheel::message::frame::{Begun, Frame, FrameError, Parsed};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{Instant, timeout_at};
 
+use super::input_buffer::{grow_input, shrink_input};
 use crate::runtime::{Account, Reservation};
 
-/// The size of one socket read: enough for a burst of small frames, or for some chunks.
+/// The size of one read from a peer: enough for a burst of small frames, or for some chunks.
 const READ_LEN: usize = 64 * 1024;
 
 /// The most frames returned per call. After a large frame the buffer may hold megabytes of small frames, and the caller
@@ -33,6 +34,7 @@ const BYTES_AT_ONCE_MAX: usize = 4 * READ_LEN;
 pub struct FrameReader<R> {
     source: R,
     buffer: BytesMut,
+    peak_len: usize,
     limit: u32,
     chunks: Option<Chunks>,
     received: u64,
@@ -120,7 +122,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     fn new(source: R, limit: u32, chunks: Option<Chunks>) -> Self {
         Self {
             source,
-            buffer: BytesMut::with_capacity(READ_LEN),
+            buffer: BytesMut::new(),
+            peak_len: 0,
             limit,
             chunks,
             received: 0,
@@ -157,14 +160,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         // Only the time that the node spends reading counts against the client's deadline for a frame.
         let mut deadline = None;
         loop {
+            self.peak_len = self.peak_len.max(self.buffer.len());
             if self.broken.is_none() {
                 self.broken = self.parse(frames).err();
             }
             if let Some(unfinished) = &mut self.unfinished {
-                if unfinished.bytes() > BYTES_AT_ONCE_MAX && self.buffer.len() < READ_LEN {
-                    // The rest would keep the buffer of a long frame.
-                    self.buffer = BytesMut::from(&self.buffer[..]);
-                }
+                shrink_input(&mut self.buffer, &mut self.peak_len);
                 unfinished.set(self.buffer.len());
             }
             if !frames.is_empty() {
@@ -218,7 +219,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     async fn read(&mut self) -> Result<(), ReadError> {
         // The buffer grows by received bytes, never by an announced length.
-        self.buffer.reserve(READ_LEN);
+        if self.chunks.is_some() {
+            self.buffer.reserve(READ_LEN);
+        } else {
+            grow_input(&mut self.buffer);
+        }
         let read = self.source.read_buf(&mut self.buffer).await?;
         self.received += read as u64;
         let dropped = self.dropping.min(self.buffer.len());

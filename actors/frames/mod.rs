@@ -3,6 +3,7 @@
 mod batch_reply;
 mod forwarded_replies;
 mod frame_reader;
+mod input_buffer;
 mod outbox;
 mod reply_to;
 mod writer;
@@ -16,6 +17,7 @@ pub use batch_reply::{BatchReply, ITEM_LEN};
 pub use forwarded_replies::ForwardedReplies;
 pub use forwarded_replies::packed;
 pub use frame_reader::{FrameReader, ReadError};
+pub use input_buffer::{grow_input, shrink_input};
 pub use outbox::{Closed, Outbox};
 pub use reply_to::ReplyTo;
 pub(crate) use reply_to::values_len;

@@ -14,13 +14,11 @@ use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, HEADER_LEN};
 use tokio::sync::Notify;
 
+use super::input_buffer::KEPT_BUFFER_LEN;
 use crate::runtime::{Account, Reservation};
 
 /// The kind of a chunk.
 pub const CHUNK_KIND: Kind = Kind(0);
-
-/// An idle client must not keep the buffer of a long reply, which no account counts.
-const KEPT_BUFFER_LEN: usize = 128 * 1024;
 
 /// Outgoing frames of one connection, and the requests in flight on it.
 #[derive(Debug)]
@@ -136,6 +134,7 @@ impl Outbox {
                 queue.cut.make_contiguous()[..begun].rotate_left(1);
             }
         }
+        // An idle client must not keep the buffer of a long reply, which no account counts.
         if self.joined_max.is_none() && queue.frames.len() > KEPT_BUFFER_LEN {
             return Some(std::mem::take(&mut queue.frames).freeze());
         }
