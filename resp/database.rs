@@ -53,7 +53,8 @@ pub struct Database<'a> {
     pub bucket: Arc<Bucket>,
     /// The memory that is charged to the client for the batch's replies, until they move to the connection's output.
     pub held: Arc<Reservation>,
-    /// False for a database whose bucket the first write will create. `bucket` is then the policy of that bucket.
+    /// Whether the bucket exists. Database 0 has no bucket until its first write; until then, `bucket` holds the
+    /// settings that the bucket will get.
     pub exists: bool,
     pub deadline: Instant,
     pub is_transaction: bool,
@@ -293,8 +294,8 @@ impl<'a> Database<'a> {
             return KeyRequest::Get(Get { bucket, key, context: Bytes::new(), options, part: group.part() });
         }
         let operation = group.operation(version);
-        // A Redis client sends no write timestamp, so this node assigns the current time. `is_final` is only for a
-        // write that is resent after losing to a later timestamp.
+        // The timestamp lets the proposer recognize a resent write. A Redis client sends none, so this node assigns
+        // the current time. `is_final` matters only in last-writer-wins buckets.
         let stamp = Stamp::next(environment.now, Stamp::ZERO);
         let issued = Some(Issued { stamp, is_final: false });
         KeyRequest::Put(Put {

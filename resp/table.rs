@@ -111,7 +111,8 @@ pub fn find(name: &[u8]) -> Option<Command> {
         return Some(command.clone());
     }
     let command = KeyCommand::named(name)?;
-    // The commands that stand for Lua scripts can be reached only through `EVAL` and `EVALSHA`.
+    // Cartwheel runs no Lua: `EVAL` and `EVALSHA` map each known script to an internal command, such as `script:renew`.
+    // Clients can't call these commands by name.
     if command.has(Flag::Script) {
         return None;
     }

@@ -219,7 +219,7 @@ impl Excerpts<'_> {
     }
 
     /// A page of up to `limit` keys from the members' change logs. It skips the entries whose changes were reported
-    /// from another log. `Self::page` explains `may_wait`.
+    /// from another log. With `may_wait`, a replica's entry whose original has not arrived is left for a later page.
     fn page_of_entries(&self, cursor: &Cursor, limit: usize, may_wait: bool) -> Page {
         let mut page = Page::after(cursor);
         for excerpt in self.by_member.values() {
@@ -227,7 +227,8 @@ impl Excerpts<'_> {
             excerpt.advance(&mut page.cursor, 0, self.now);
         }
         let no_reply_is_truncated = self.by_member.values().all(|excerpt| excerpt.reply.is_whole);
-        // After a truncated reply, a missing original entry may be in the next page, so waiting for it is cheap.
+        // If a replica's entry is reported before its original arrives, the change is reported twice. Allow that only
+        // if the caller can't wait and no reply is truncated: the rest of a truncated reply may hold the original.
         let allows_duplicates = no_reply_is_truncated && !may_wait;
         let mut merge = Merge::new(&self.by_member);
         let mut is_full = false;

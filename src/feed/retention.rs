@@ -53,19 +53,20 @@ pub struct Trim {
     /// The block key at which the pass continues; `None` at its end.
     from: Option<Bytes>,
     /// Whether the last read had only blocks to trim.
-    is_behind: bool,
+    has_backlog: bool,
 }
 
 impl Default for Trim {
+    /// A pass that begins at the store's first block.
     fn default() -> Self {
-        Self { from: Some(BlockKey::RANGE.0), is_behind: false }
+        Self { from: Some(BlockKey::RANGE.0), has_backlog: false }
     }
 }
 
 impl Trim {
     /// The next blocks to read; `None` at the end of the pass.
     pub fn range(&self) -> Option<Range> {
-        let blocks = if self.is_behind { BACKLOG_BLOCKS } else { PROBE_BLOCKS };
+        let blocks = if self.has_backlog { BACKLOG_BLOCKS } else { PROBE_BLOCKS };
         let range = Range::of_records(self.from.clone()?, BlockKey::RANGE.1, blocks, crate::limits::RANGE_BYTES_MAX);
         Some(Range { family: Family::Index, ..range })
     }
@@ -99,11 +100,11 @@ impl Trim {
                 batch.put(Family::Index, key.clone(), block::trimmed(block));
             }
         }
-        self.is_behind = due.len() == read.entries.len() && !read.whole;
+        self.has_backlog = due.len() == read.entries.len() && !read.whole;
         // Stay in this bucket if it may have more to trim. Each read leaves a marker, and the next pass removes all but
         // the newest marker.
         self.from = match due.last() {
-            Some((key, _)) if self.is_behind => Some(successor(key)),
+            Some((key, _)) if self.has_backlog => Some(successor(key)),
             _ => Some(bucket_end),
         };
         batch
