@@ -28,7 +28,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a closing connection waits for the client to close first. A TCP reset could discard the last replies.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// A connection with more bytes of unread replies is busy, and is charged again whenever it has written some.
+/// With more bytes of unread replies than this, a connection is safe from eviction, and its memory use is recounted
+/// after each socket write.
 const SMALL_OUTPUT_LEN: usize = 16 * 1024;
 
 /// The most commands of a batch.
@@ -37,8 +38,9 @@ const BATCH_MAX: usize = 256;
 /// The most bytes of unfinished commands and unread replies before a login.
 const ANONYMOUS_BYTES_MAX: usize = 16 * 1024;
 
-/// Serves a connection until it ends. `slot` is its place among the port's limited connections, from which a newer
-/// connection may evict it. A connection over the limit gets only a brief time for its handshake, and then an error.
+/// Serves a connection until it ends. `slot` counts the connection towards the port's connection limit, at which a new
+/// connection may evict an idle one. A connection over the limit gets only a brief time for its handshake, and then an
+/// error.
 pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot) {
     let address = arriving.address();
     let opened = async {
@@ -193,7 +195,7 @@ impl Connection<'_> {
         self.session.flush().await;
         shrink_input(&mut self.input, &mut self.peak_input_len);
         if self.session.has_notifications() {
-            // Other connections run between two pieces of a batch of notifications.
+            // More notifications are pending. Let other connections run first.
             tokio::task::yield_now().await;
         }
         tokio::task::coop::consume_budget().await;

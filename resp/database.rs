@@ -103,8 +103,8 @@ impl<'a> Database<'a> {
                 }
             }
         };
-        // If an operator has just created a bucket with the same name, `provide` returns the operator's bucket, which
-        // may not be this database.
+        // An operator may have just created a bucket with the name meant for database 0. `provide` then returns that
+        // bucket, which may have another database number, or none.
         if bucket.redis_database != Some(number) {
             return Err(errors::no_database(number));
         }
@@ -154,14 +154,16 @@ impl<'a> Database<'a> {
         mut watched: Option<&mut Watched>,
     ) -> Result<(), Failure> {
         let piece = self.next_piece(waiting, replies.bytes)?;
-        // A piece with large values runs on a copy of `self` that holds the memory for those values until the return.
+        // Reserve memory for the piece's large values. A copy of `self` carries the reservation, which is released when
+        // this function returns.
         let mut with_reservation = None;
         if piece.bytes > 0 {
             let reserved = Box::pin(self.reserve(piece.bytes, replies.bytes)).await?;
             with_reservation = Some(Self { held: Arc::new(reserved), ..self.clone() });
         }
         let mut groups: Vec<_> = waiting.drain(..piece.keys).collect();
-        // A group that is marked `runs_singly` below runs only its first call now. Its other calls return to the queue.
+        // A group that is being retried call by call (`runs_singly`) runs only its first call now. Its other calls
+        // return to the queue.
         waiting.extend(groups.iter_mut().filter_map(Group::split_off_later));
         let database = with_reservation.as_ref().unwrap_or(self);
         let outcomes = database.run_groups(&groups, watched_version).await;
@@ -231,8 +233,8 @@ impl<'a> Database<'a> {
     /// Reserves the memory to read `large_bytes` of values. If the client's share of memory is used up, waits for up to
     /// half of the batch's remaining time, and then fails with `OOM`.
     ///
-    /// `reply_bytes` is the size of the batch's replies so far. From `MEMORY_UNIT` bytes on, the batch fails instead of
-    /// waiting: its own replies may hold the missing memory, and are freed only after the batch ends.
+    /// `reply_bytes` is the size of the batch's replies so far. If that size is at least `MEMORY_UNIT`, the batch never
+    /// waits: its own replies may hold the missing memory, and are freed only after the batch ends.
     async fn reserve(&self, large_bytes: usize, reply_bytes: usize) -> Result<Reservation, Failure> {
         let wait = Duration::from_millis(self.remaining_ms().into()) / 2;
         let may_wait = || if reply_bytes < MEMORY_UNIT { Ok(()) } else { Err(RequestError::overloaded()) };

@@ -140,7 +140,7 @@ impl Database<'_> {
                 .map_err(errors::of_read)?;
             return Ok(Reply::Ok);
         }
-        // `id` and `request` only make retries safe. This request is sent once, so both stay unset.
+        // The fields `id` and `request` deduplicate retries. The truncation is never retried, so both stay unset.
         let truncate =
             BucketChange { name: self.bucket.name.clone(), id: None, change: BucketEdit::Truncate, request: 0 };
         self.gateway.ask(self.caller, &truncate, self.remaining_ms()).await.map_err(errors::of_write)?;

@@ -193,7 +193,8 @@ impl<'a> Subscriptions<'a> {
         while let Some(event) = self.pending.front() {
             let mut resumed = std::mem::take(&mut self.position);
             for (index, publication) in event.publications().iter().enumerate().skip(resumed.publication) {
-                // Only the publication that was paused skips subscriptions: `take` leaves `None` for the next one.
+                // Resume after the last subscription compared. `take` clears that position, so the next publication
+                // starts at the first subscription.
                 let start = match resumed.after.take() {
                     Some(last_compared) => Bound::Excluded(last_compared),
                     None => Bound::Unbounded,

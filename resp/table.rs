@@ -22,9 +22,9 @@ pub enum Handling {
     Key(&'static KeyCommand),
     /// Calls on several keys, which the function adds to the batch.
     Keys(fn(&[Bytes], &mut Calls) -> Result<Shape, Failure>),
-    /// The call that stands for a known script, given by its text.
+    /// `EVAL`: recognizes a Lua script by its text, and runs the equivalent single-key command.
     Eval,
-    /// The call that stands for a known script, given by its SHA-1.
+    /// `EVALSHA`: like `Eval`, but recognizes the script by its SHA-1.
     EvalSha,
     /// The session replies without asking another node.
     Local,

@@ -7,8 +7,8 @@
 //!   entry   flags u8 | feed dot, if flagged | length u32 | key | length u32 | outline
 //! ```
 //!
-//! - The *service time* counts the seconds for which the store has been in contact with a majority. Blocks age by this
-//!   clock, so a node that was down keeps the entries that no watch could read meanwhile.
+//! - The *service time* counts the seconds for which the store has been in contact with a majority. The retention uses
+//!   this clock, so entries don't expire while their node is down and no watch can read them.
 //! - The *verified time* is the cluster's time in seconds since 1970, or zero if the node did not know that time.
 //! - A *feed dot* is the log and position of a change's *original entry*, in the store that made the change.
 //! - The *outline* of a record is its version vector or, in a linearizable bucket, its Paxos ballot.
@@ -94,11 +94,11 @@ pub struct Entry {
     pub arrival: Arrival,
     /// Whether a value of the replaced record had expired.
     pub has_expired: bool,
-    /// The version vector and ballot that a get of the key must reflect, from [`Record::write_outline`].
+    /// The version vector and ballot of the logged record. The watch must report this version or a newer one.
     pub outline: Bytes,
 }
 
-/// The position of an entry among the logs of one reply.
+/// Where an entry lies in a member's reply, which may span several logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntryPosition {
     /// The index of the entry's log in the reply.

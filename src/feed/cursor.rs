@@ -48,8 +48,8 @@ pub struct Cursor {
     pub(super) began: u32,
     /// The watch has reported every change that any owner logged before this time, in seconds since 1970.
     pub(super) horizon: u32,
-    /// Whether every member replied at the start of the watch and throughout its initial scan. If so, the watch can
-    /// skip a record from before the feed was turned on, when repair copies that record to another owner.
+    /// Whether every member replied at the start of the watch and throughout its initial scan. If so, the watch has
+    /// missed no record that predates the feed, and can ignore the entry that repair logs when it copies such a record.
     pub(super) has_all_unlogged: bool,
     /// Whether the initial scan is over, and the last page has read the logs without reaching a size limit.
     pub is_caught_up: bool,
@@ -58,10 +58,12 @@ pub struct Cursor {
     /// Whether the initial scan pauses to catch up with the logs, which would otherwise be trimmed during a long scan.
     pub(super) reads_logs_first: bool,
     pub(super) logs: BTreeMap<LogId, Progress>,
-    /// The end of each member's newest log after the last event. The cluster must prove that it still has these ends.
+    /// Where each member's newest log ended when the watch last reported events. `proof.rs` detects a rollback by
+    /// checking that the logs still reach these positions.
     pub(super) witnesses: BTreeMap<NodeId, Witness>,
-    /// A copy of the feed's `kept_from` as of the cursor's last check, in seconds since 1970. Raising a feed's
-    /// retention sets that time: older tombstones may already be purged, so older cursors are stale.
+    /// A copy of the feed's `kept_from` as of the cursor's last check, in seconds since 1970. When the retention is
+    /// raised, `kept_from` records how far back the old retention reached. Earlier tombstones may be purged, so earlier
+    /// cursors are stale.
     ///
     /// The copy ensures that a cursor is checked only once for each raise. Otherwise a `kept_from` in the future, set
     /// by fast clocks, would make even new cursors stale.
@@ -81,7 +83,7 @@ pub(super) struct Progress {
     pub(super) read: u64,
     /// The number of positions before `read` whose entries a crash may have lost.
     pub(super) doubtful: u64,
-    /// When a reply has last listed the log, in seconds since 1970.
+    /// The last time that a member's reply mentioned this log, in seconds since 1970.
     pub(super) seen: u32,
 }
 
@@ -201,7 +203,7 @@ impl Cursor {
         let bytes = if scope.keys.prefix.is_empty() {
             u32::try_from(entries * ENTRY_BYTES).unwrap_or(u32::MAX).max(READ_BYTES_MIN)
         } else {
-            // Any number of entries may lie between two keys with the prefix.
+            // Members don't filter by prefix, so there is no telling how many entries fill the page.
             u32::MAX
         };
         Wanted::Entries { after: self.positions(), bytes, wait_ms: 0 }

@@ -30,9 +30,9 @@ impl Excerpt {
         let mut entries = Vec::new();
         for (log_index, last, block) in std::mem::take(&mut reply.blocks) {
             let trimmed_time = block::time_if_trimmed(&block);
-            // A trimmed block is harmless if it is older than the watch, or than the time up to which all changes were
-            // reported. Such blocks come from a member that missed the start of the watch, or rejoined with its old
-            // store. A time of zero is unknown, and proves nothing.
+            // A trimmed block is harmless if it predates the watch's start or the cursor's horizon, before which all
+            // changes were reported. Such blocks come from a member that missed the start of the watch, or rejoined
+            // with its old store. A time of zero is unknown, and proves nothing.
             if trimmed_time.is_some_and(|time| time != 0 && time < reported_until) {
                 continue;
             }
@@ -42,7 +42,7 @@ impl Excerpt {
                 }
             });
             // If the cursor has a position in this member's log, a trimmed or malformed block means missed changes.
-            // Otherwise only blocks from the cursor's time on matter: the watch got earlier changes from other members.
+            // Otherwise a block older than `cursor.time` is not needed: other members have supplied its changes.
             let is_needed = resumed_at.is_some() || trimmed_time.is_some_and(|time| time >= cursor.time);
             if decoded.is_none() && is_needed {
                 return Err(stale("is older than the change log of a node"));

@@ -33,8 +33,8 @@ pub trait SharedLog: std::fmt::Debug + Send + Sync {
 /// The positions of a store's change logs. The blocks themselves are in the store.
 #[derive(Debug)]
 pub struct ChangeLog {
-    /// The end of each log, by log number. The current log is listed only after its first commit, so that no cursor
-    /// names a log that a crash can undo.
+    /// The end of each log, by log number. The current log is listed only after its first commit. Until then a crash
+    /// could leave no trace of the log, so no cursor may refer to it.
     logs: BTreeMap<u32, LogEnd>,
     /// The number and the id of the current log.
     log_number: u32,

@@ -39,7 +39,7 @@ impl<'a> Merge<'a> {
     }
 
     /// The log whose first unread entry comes next; `None` if each log is at its end, or waits for an original entry.
-    /// With `allows_duplicates`, no log waits for an original that is missing from the excerpts.
+    /// With `allows_duplicates`, a waiting log is chosen as a last resort, and its change may be reported twice.
     pub(super) fn next_log(&mut self, cursor: &Cursor, allows_duplicates: bool) -> Option<&mut LogReader<'a>> {
         self.last_turn = self.choose(cursor, allows_duplicates)?;
         Some(&mut self.logs[self.last_turn])
@@ -66,9 +66,9 @@ impl<'a> Merge<'a> {
         round_robin.filter(|log| !self.logs[*log].unread().is_empty())
     }
 
-    /// The index of the log that `log` waits for, which has the original of the next entry of `log`. `None` if there is
-    /// nothing to wait for: the change is already reported, the entry refers to no original, or no replying member is
-    /// expected to send the original.
+    /// The index of the log that `log` waits for: the next entry of `log` is a copy, and that log has the original.
+    /// `None` if there is nothing to wait for: the change is already reported, the entry refers to no original, or no
+    /// replying member is expected to send the original.
     fn awaited_log(&self, log: usize, cursor: &Cursor) -> Option<usize> {
         let entry = self.logs[log].unread().first()?;
         if cursor.covers(entry.arrival) {

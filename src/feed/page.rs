@@ -55,8 +55,8 @@ pub struct Changed {
 
 impl Changed {
     /// Whether the logged writes of this key are gone for good, as after corruption, so that the watch must not wait
-    /// for them. Call this after a get has found the writes on none of the owners that it asked; `asked` is their
-    /// number.
+    /// for them. Call this after a get has failed to find the writes. `asked` is the number of owners that the get
+    /// asked.
     pub fn is_lost(&self, scope: &Scope, asked: u8) -> bool {
         let target = scope.ring.target(&scope.bucket, &self.key);
         let readers = target.readers();
@@ -111,7 +111,7 @@ impl Page {
 
 impl Excerpts<'_> {
     /// Checks that a majority of the owners of each watched partition has replied. A reply does not count if the owner
-    /// is still rebuilding the partition, or is so far ahead in a layout change that writes may no longer reach it.
+    /// is still rebuilding the partition, or reports a newer layout in which writes may go to other owners.
     pub fn check(&self) -> Result<(), RequestError> {
         if self.are_complete() {
             return Ok(());
@@ -263,8 +263,9 @@ impl Excerpts<'_> {
         if !cursor.is_caught_up || !self.are_complete() {
             return;
         }
-        // An entry from anti-entropy or a transfer (`Pulled`) may be for a change of any age. Keep the horizon while
-        // such an entry is unread: if the horizon passed the change, the watch could mistake it for already reported.
+        // An entry from anti-entropy or a transfer (`Pulled`) may be for a change of any age. Don't advance the horizon
+        // while such an entry is unread: if the horizon passed the change, the watch could mistake it for already
+        // reported.
         let mut unread = logs.iter().flat_map(LogReader::unread);
         if !unread.any(|entry| matches!(entry.arrival, Arrival::Pulled(_))) {
             cursor.horizon = cursor.horizon.max(reached.saturating_sub(self.grace));

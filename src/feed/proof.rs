@@ -1,8 +1,8 @@
 //! Detects that the cluster has lost states that a watch has already reported, as after a rollback to disk snapshots
 //! (REPLICATION.md, "Change feed").
 //!
-//! After a page with events, the cursor records where each member's change log ends. Such a log end is a *witness*.
-//! Each reported state was logged by a majority of its owners, at or before their witnesses.
+//! After a page with events, the cursor records where each member's change log ends. Such a log end is a *witness*. For
+//! each reported value or delete, a majority of the key's owners have a log entry at or before their witness.
 //!
 //! To *prove* a cursor is to confirm that the logs still reach its witnesses. If the witnesses of a majority of a
 //! partition's owners are lost, a reported state may be lost too, and the cursor is stale.
@@ -23,7 +23,7 @@ impl Excerpts<'_> {
             let Some(excerpt) = self.by_member.get(node) else {
                 return false;
             };
-            // A rollback takes a restart, which begins a new log. So a member that still writes to the witness's log
+            // A rollback requires a restart, which begins a new log. So a member that still writes to the witness's log
             // was not rolled back, even if a cached reply shows an earlier end of that log.
             excerpt.reply.current == witness.log
                 || excerpt.reply.logs.iter().any(|log| log.id == witness.log && log.last >= witness.last)
@@ -35,8 +35,8 @@ impl Excerpts<'_> {
     /// Fails with `StaleCursor` if the witnesses of a majority of a partition's owners are lost. Fails with
     /// `OwnersDown` if that depends on members that have not replied.
     pub fn prove(&self, cursor: &Cursor) -> Result<(), RequestError> {
-        // A witness is unproven if no reply confirms it. It is also lost if its own node can't confirm it later,
-        // because that node has replied already or has left the cluster.
+        // A witness is unproven if no reply confirms it. An unproven witness is lost if there is no reply left to wait
+        // for: the witness's node has replied already, or has left the cluster.
         let mut unproven = BTreeSet::new();
         let mut lost = BTreeSet::new();
         for (node, witness) in &cursor.witnesses {
@@ -57,8 +57,8 @@ impl Excerpts<'_> {
             let readers = placement.readers();
             let required = readers.len() / 2 + 1;
             let is_majority_lost = self.count_among(&lost, readers, cursor) >= required;
-            // A cursor from before the cluster grew may have too few witnesses for a majority, so the loss of all its
-            // witnesses counts too.
+            // A cursor from before the cluster grew may have too few witnesses for a majority, so a cursor is also
+            // stale if all its witnesses are lost.
             if is_majority_lost || lost.len() == cursor.witnesses.len() {
                 return Err(stale(
                     "is from the future: most owners of a partition were rolled back or have lost their disks",
@@ -74,8 +74,8 @@ impl Excerpts<'_> {
         outcome
     }
 
-    /// Records in the cursor where the newest log of each replying member ends. Request these excerpts after the gets
-    /// of the page, so that the recorded ends include every state that the gets have returned.
+    /// Records in the cursor where the newest log of each replying member ends. The members must have been asked after
+    /// the page's gets finished, so that their logs include every write that the gets returned.
     pub fn witness(&self, cursor: &mut Cursor) {
         // A member that has not replied keeps its old witness, since the member may belong to the majority that holds a
         // reported state.

@@ -19,7 +19,7 @@ use crate::version::Record;
 /// seconds, so without a margin a valid cursor could need data that is already gone.
 const MARGIN_MS: u64 = 5000;
 
-/// The blocks that show whether a bucket has anything to trim: its marker, and its oldest block with entries.
+/// The number of blocks to read to see if a bucket needs trimming: the marker, and the oldest block with entries.
 const PROBE_BLOCKS: usize = 2;
 
 /// The most blocks in one read while a bucket has a backlog to trim.
@@ -40,7 +40,7 @@ pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTim
     if failpoints::is_planted(PlantedBug::PurgeWithinRetention) {
         return None;
     }
-    // A write time in the future counts as age too, or a clock that was years ahead would keep the tombstone for years.
+    // Use the absolute difference. Otherwise a tombstone from a clock that was years ahead would stay for years.
     let age_ms = now.0.abs_diff(written);
     (bucket.feed_retention_ms + MARGIN_MS).checked_sub(age_ms)
 }
@@ -72,7 +72,7 @@ impl Trim {
     }
 
     /// Takes the blocks that were read for [`Self::range`], and returns the write batch that trims the first bucket
-    /// among them. Get `ring` after the read, so that the bucket's retention is at least as recent as its blocks.
+    /// among them. Fetch `ring` after reading the blocks, or an outdated retention setting could trim new blocks.
     pub fn read(&mut self, read: &RangeRead, ring: &Ring, service_time: u32) -> Batch {
         let mut batch = Batch::new();
         let Some(BlockKey { bucket, .. }) = read.entries.first().and_then(|(key, _)| BlockKey::parse(key)) else {
@@ -101,8 +101,8 @@ impl Trim {
             }
         }
         self.has_backlog = due.len() == read.entries.len() && !read.whole;
-        // Stay in this bucket if it may have more to trim. Each read leaves a marker, and the next pass removes all but
-        // the newest marker.
+        // Stay in this bucket if it may have more to trim. A backlog that takes several reads leaves one marker per
+        // read. The next pass deletes all but the newest marker.
         self.from = match due.last() {
             Some((key, _)) if self.has_backlog => Some(successor(key)),
             _ => Some(bucket_end),

@@ -114,8 +114,8 @@ impl Scope {
         let start_of = |slice: SliceId| StoredKey::range_of(slice).0;
         let end_of = |slice: SliceId| StoredKey::range_of(slice).1;
         let mut slices = self.slices().skip_while(|slice| end_of(*slice) <= from).peekable();
-        // If the last page ended within a slice, slices are probably large, and this page will fill up soon too.
-        // Members that own only later slices would then read keys that the page discards, so request few slices.
+        // If the last page ended within a slice, slices are probably large, and one or two will fill this page. Members
+        // that own only later slices would then read keys that the page discards, so request few slices.
         let resumes_within_slice = slices.peek().is_some_and(|slice| start_of(*slice) < from);
         let owners_vary_by_slice = self.ring.layout().members().len() > self.bucket.n.into();
         let count =

@@ -10,7 +10,7 @@ use crate::usage::{ExpectedLen, Piece, Pieces};
 /// The bytes that a sibling takes in a reply besides its value and attributes.
 const SIBLING_OVERHEAD: usize = 16;
 
-/// The states of the first keys of a page, up to [`WATCH_BYTES_MAX`]. The first state may have any size.
+/// The states read so far for a page. They total at most `WATCH_BYTES_MAX` bytes, unless the first alone is larger.
 #[derive(Debug)]
 pub struct PageStates {
     pub states: Vec<Got>,

@@ -28,7 +28,7 @@ pub struct Tail {
     added: usize,
 }
 
-/// The entries of one reply in the order of their keys, so that a watch of other keys costs one binary search.
+/// The entries of one reply, sorted by key, so that each watch finds its keys by binary search.
 #[derive(Debug)]
 struct Chunk {
     entries: Vec<Entry>,
@@ -123,8 +123,8 @@ impl Tail {
             return None;
         }
         // A cursor that another node has served may be ahead of this tail. That is harmless while the member still
-        // writes to the cached log. But after a restart of the member, a cursor that is ahead, or tracks several of its
-        // logs, may have read entries that a rollback has undone. Only the member can tell.
+        // writes to the cached log. But a member that has restarted may have been rolled back. The watch must then ask
+        // the member if the cursor is ahead, or tracks more than one of the member's logs.
         let has_ended = self.log().is_none_or(|log| log.id != self.reply.current);
         let logs_of_member = cursor.logs.keys().filter(|log| log.store() == self.reply.current.store());
         if has_ended && (cursor_position > self.end() || logs_of_member.count() > 1) {

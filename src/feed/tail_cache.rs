@@ -62,7 +62,7 @@ pub struct Waiter<S> {
 struct Registration<S> {
     id: u64,
     waiter: Weak<Waiter<S>>,
-    /// The polls since the registration, up to the first one with an entry for the watch.
+    /// The sequence numbers of the replies that the watch can skip: from its registration until a reply has its keys.
     searched: Range<u64>,
 }
 
@@ -186,7 +186,8 @@ impl<S: Default> TailCache<S> {
                 continue;
             };
             let has_news = matches!(&*member, Member::Up(tail) if tail.has_news(&waiter.scope));
-            // The watch can skip this reply. A range has no holes, so it stops growing at the first reply with news.
+            // The watch can skip a reply without its keys. `searched` is contiguous, so it ends at the first reply with
+            // a watched key.
             if !has_news && registration.searched.end == poll {
                 registration.searched.end += 1;
             }

@@ -113,7 +113,7 @@ impl<C> Proposer<'_, C> {
         if let Err(error) = self.admit(&mut request, from.repeated, &voters) {
             return self.reply(&mut request, Err(error));
         }
-        // A quorum read would find differing votes while a batch of the key is in flight.
+        // While this node is proposing for the key, the owners may disagree, so a get skips the quorum read.
         let may_read_directly =
             !request.operation.is_write() && !self.state().queues.contains_key(&request.target.stored);
         if may_read_directly && voters.place(self.machine.node).is_some() {
@@ -165,8 +165,8 @@ impl<C> Proposer<'_, C> {
             }
             checked => checked?,
         }
-        // Shorten the deadline, so that the write ends before it is `attempt_age_max` old. Later, tombstone GC may have
-        // purged the evidence of an earlier attempt, and the write could be applied twice.
+        // Shorten the deadline, so that the write ends within `attempt_age_max` of its timestamp. After that time,
+        // tombstone GC may have purged the evidence of an earlier attempt, and the write could be applied twice.
         let age = Duration::from_millis(time.0.saturating_sub(stamp.time().0));
         let time_left = self.machine.options.attempt_age_max.saturating_sub(age);
         request.deadline = request.deadline.min(self.now.after(time_left));

@@ -6,8 +6,9 @@
 //!
 //! A node may have started from an old snapshot, and so have forgotten promises and votes. After each start, its store
 //! is therefore *unrecovered* until it has caught up with all other owners, and *recovered* from then on. A quorum of
-//! recovered stores decides a poll at once. Unrecovered stores count only once no further reply is expected, and only
-//! if no owner has refused, was too busy to reply, or has contradicted a read.
+//! recovered stores decides a poll at once. Unrecovered stores count only once no further reply is expected. Even then,
+//! they don't count if any owner has refused, was too busy to reply, or has answered a read without a vote for the
+//! newest record.
 
 use bytes::Bytes;
 

@@ -59,8 +59,8 @@ impl<C> Proposer<'_, C> {
     /// decision, or `None` while the poll must wait for replies.
     fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<Decision> {
         let Some(request) = &poll.request else {
-            // The request for the peers comes from the local replica's reply. If that reply is in and there is still no
-            // request, the local replica has failed.
+            // The request to the peers can't be built until the local replica has replied. A reply that left no request
+            // means that the local replica has failed.
             return if poll.in_flight.is_empty() { Some(Decision::NoQuorum) } else { None };
         };
         let age = self.now.since(poll.began);
@@ -312,7 +312,7 @@ impl<C> Proposer<'_, C> {
                 }
                 has_waiting_client
             }
-            // A Prepare has no client. It is useful until a layout change brings other quorums.
+            // A Prepare has no client. Its result is needed unless a layout change may have altered the quorums.
             Purpose::Prepare => poll.voters.stage == self.voters(&poll.target).stage,
         }
     }

@@ -78,8 +78,8 @@ impl<C> Request<C> {
         }
     }
 
-    /// The reply to a successful get, put or delete. `changed` is `Some` if the operation has changed the key. Its
-    /// number matters only for an increment, where it is the new total.
+    /// The reply to a successful get, put or delete. `changed` is `Some` if the operation has changed the key. After an
+    /// increment it holds the new total; otherwise the number inside is ignored.
     fn success(
         &mut self,
         version: u64,
