@@ -103,8 +103,8 @@ impl<'a> Database<'a> {
                 }
             }
         };
-        // An operator may have just created a bucket with the name meant for database 0. `provide` then returns that
-        // bucket, which may have another database number, or none.
+        // `provide` creates the bucket for database 0 only if its name is free, and otherwise returns the existing one.
+        // If an operator has just taken that name, the bucket may serve another Redis database, or no database at all.
         if bucket.redis_database != Some(number) {
             return Err(errors::no_database(number));
         }

@@ -27,6 +27,7 @@ impl Session<'_> {
         self.output.push(reply);
     }
 
+    /// Runs the command `name`, and returns its reply. The arms without a `return` reply `OK`.
     async fn reply_to(&mut self, name: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
         match (name, arguments) {
             ("scan", _) => return self.database(Access::Read).await?.scan(arguments).await,
@@ -41,6 +42,7 @@ impl Session<'_> {
             ("select", [number]) => self.select(number).await?,
             ("watch", _) => {
                 if let Err(failure) = self.watch(arguments).await {
+                    // Make the next `EXEC` abort, or it would run without the check that the client asked for.
                     self.lacks_a_watch = true;
                     return Err(failure);
                 }

@@ -164,8 +164,9 @@ impl<'a> Session<'a> {
     /// Whether the batch must run before it takes another command. This bounds the memory for the commands, and for the
     /// large values that they will read.
     pub fn is_batch_full(&self) -> bool {
-        // End the batch early if the client is near its memory limit. Between batches the connection can wait for the
-        // client to read its replies, whereas the reads of one long batch would fail with `OOM`.
+        // Check the client's memory once, when the batch reaches `SHORT_BATCH` commands (each has one shape), and end
+        // the batch there if little is left. Between batches the connection can wait for the client to take its
+        // replies, which frees memory. Within a batch it can't wait, so commands would fail with `OOM`.
         if self.batch.shapes.len() == SHORT_BATCH
             && self.caller.as_ref().is_some_and(|caller| !caller.account().has_room(SESSION_READ_BYTES_MAX))
         {

@@ -30,9 +30,9 @@ impl Excerpt {
         let mut entries = Vec::new();
         for (log_index, last, block) in std::mem::take(&mut reply.blocks) {
             let trimmed_time = block::time_if_trimmed(&block);
-            // A trimmed block is harmless if it predates the watch's start or the cursor's horizon, before which all
-            // changes were reported. Such blocks come from a member that missed the start of the watch, or rejoined
-            // with its old store. A time of zero is unknown, and proves nothing.
+            // Skip a trimmed block that had nothing left to report: it predates the watch (`began`), or the time up to
+            // which the changes of *all* members were reported (`horizon`). Such blocks come from a member that missed
+            // the start of the watch, or rejoined with its old store. A time of zero is unknown, and proves nothing.
             if trimmed_time.is_some_and(|time| time != 0 && time < reported_until) {
                 continue;
             }
@@ -41,8 +41,10 @@ impl Excerpt {
                     entries.push(entry);
                 }
             });
-            // If the cursor has a position in this member's log, a trimmed or malformed block means missed changes.
-            // Otherwise a block older than `cursor.time` is not needed: other members have supplied its changes.
+            // `decoded` is `None` for a trimmed or malformed block. That means missed changes in two cases:
+            // - The watch resumes from a position in this member's log, and so needs every later block.
+            // - The block is trimmed, and no older than `cursor.time`, up to which the watch has read the logs of the
+            //   members that replied. Those members have supplied the changes of older blocks.
             let is_needed = resumed_at.is_some() || trimmed_time.is_some_and(|time| time >= cursor.time);
             if decoded.is_none() && is_needed {
                 return Err(stale("is older than the change log of a node"));

@@ -1,12 +1,14 @@
 //! The coordinator as the proposer of linearizable buckets (CONSENSUS.md). The rules of a register are in `register/`.
 //!
-//! ```text
-//!   request ─► a get at an owner: read a quorum ── equal votes ─────────────────────────────────► reply
-//!                 ▼
-//!              dispatch ── another owner proposes: forward ─────────────────────────────────────► reply
-//!                 ▲  └──── this node: wait for its round, and for the key's batch ─► Accept ───► reply
-//!                 └─────── any failure; a write that may have been applied is retried as a repeat
-//! ```
+//! The path of a request:
+//!
+//! 1. A get tries a quorum read first, if this node owns the key and is not proposing for it. If a quorum has voted for
+//!    the local record, the get is normally answered from that record.
+//! 2. All other gets, and all writes, are *dispatched* to the key's proposer. If that is another node, the request is
+//!    forwarded.
+//! 3. The proposer waits until it has won a round and the key's previous batch has ended. It then proposes the request,
+//!    and replies once a quorum agrees.
+//! 4. After a failed attempt, the request returns to step 2.
 //!
 //! Terms:
 //!

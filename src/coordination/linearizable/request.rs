@@ -92,6 +92,8 @@ impl<C> Request<C> {
         let seal = |version| Context { stamp: Stamp(version), ..Context::default() }.seal(secret, bucket.id, key);
         match &self.message {
             KeyRequest::Get(get) => {
+                // Like an HTTP `HEAD`, a head get omits the value. Its context holds the wildcard `ANY_VERSION`, so a
+                // write with that context replaces any version instead of being a compare-and-set.
                 let is_head = get.part == Some(Part::Head);
                 if is_head && let Some(sibling) = &mut value {
                     sibling.value = Bytes::new();
