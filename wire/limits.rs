@@ -104,7 +104,7 @@ pub const SESSION_ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The memory of a connection is counted in whole units of this size. A connection with less is never refused for
 /// lack of memory, and touches no state that shards share; the limit of connections bounds such memory.
-pub const MEMORY_UNIT: usize = 64 * 1024;
+pub const MEMORY_UNIT: usize = 32 * 1024;
 
 /// A shorter reply is sent even to a client that is over its share of memory. A connection has at most a thousand.
 pub const LONG_REPLY_LEN: usize = 1024;

@@ -95,9 +95,9 @@ impl Account {
         reservation
     }
 
-    /// Reserves bytes now, or fails with `Overloaded`. Fewer bytes than a unit are always granted.
+    /// Reserves bytes now, or fails with `Overloaded`. Up to one unit is always granted.
     pub fn reserve(self: &Arc<Self>, bytes: usize) -> Result<Reservation, RequestError> {
-        if bytes < self.unit || self.has_room(bytes) { Ok(self.hold(bytes)) } else { Err(RequestError::overloaded()) }
+        if bytes <= self.unit || self.has_room(bytes) { Ok(self.hold(bytes)) } else { Err(RequestError::overloaded()) }
     }
 
     /// Reserves the memory for a read of `len` bytes, after the connection's earlier reads. Fails with `Overloaded` if

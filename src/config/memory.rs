@@ -33,7 +33,7 @@ const GROWING_PART: u64 = 5;
 const CLIENT_BYTES_MIN: u64 = 64 * MIB;
 const CLIENT_BYTES_MAX: u64 = 2048 * MIB;
 
-/// The budget for each connection. The buffers of a busy connection, which no share counts, take about a third of this.
+/// The budget for each connection. The buffers of a busy connection, which no share counts, take about half of this.
 const BYTES_PER_CONNECTION: u64 = 256 * 1024;
 const CONNECTIONS_MIN: u32 = 2048;
 
