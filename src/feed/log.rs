@@ -114,7 +114,7 @@ impl ChangeLog {
         self.logs.is_empty()
     }
 
-    /// Reserves the next [`POSITIONS`] log positions for a new block of `bucket`, and returns the block's key. Readers
+    /// Reserves the next `POSITIONS` log positions for a new block of `bucket`, and returns the block's key. Readers
     /// stop before the block until `shard` has committed it.
     pub fn reserve(&mut self, shard: ShardId, bucket: BucketId) -> BlockKey {
         self.reserved += POSITIONS;
