@@ -54,7 +54,7 @@ pub struct Changed {
 }
 
 impl Changed {
-    /// Whether the logged writes of this key are gone for good, as after corruption, so that the watch must not wait
+    /// Whether the logged writes of this key are permanently lost, as after corruption, so the watch must not wait
     /// for them. Call this after a get has failed to find the writes. `asked` is the number of owners that the get
     /// asked.
     pub fn is_lost(&self, scope: &Scope, asked: u8) -> bool {
