@@ -10,6 +10,9 @@ use std::net::IpAddr;
 /// A connection is modest while it holds at most this part of the limit.
 const MODEST_PART: i64 = 32;
 
+/// An address or a user with modest connections may hold this multiple of the free memory: the largest share.
+const MODEST_FACTOR: i64 = 7;
+
 /// A group of connections or watches with one share of the memory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holder {
@@ -25,12 +28,21 @@ pub struct MemoryLedger {
     limit: i64,
     total: i64,
     held: BTreeMap<Holder, i64>,
+    /// The bytes that addresses hold beyond the largest share. Every connection may read some requests whatever its
+    /// share, so hundreds of connections can overdraw it. The overdraft must not take the room of other clients.
+    overdraft: i64,
     connections: u64,
 }
 
 impl MemoryLedger {
     pub fn new(limit_bytes: u64) -> Self {
-        Self { limit: i64::try_from(limit_bytes).unwrap_or(i64::MAX), total: 0, held: BTreeMap::new(), connections: 0 }
+        Self {
+            limit: i64::try_from(limit_bytes).unwrap_or(i64::MAX),
+            total: 0,
+            overdraft: 0,
+            held: BTreeMap::new(),
+            connections: 0,
+        }
     }
 
     /// A number that no earlier connection has had.
@@ -47,7 +59,12 @@ impl MemoryLedger {
     /// Enters bytes that these holders have taken together, or have released if `bytes` is negative.
     pub fn add(&mut self, holders: &[Holder], bytes: i64) {
         self.total += bytes;
+        let share_max = self.limit / (MODEST_FACTOR + 1) * MODEST_FACTOR;
         for holder in holders {
+            if let Holder::Address(_) = holder {
+                let before = self.held.get(holder).copied().unwrap_or(0);
+                self.overdraft += (before + bytes).max(share_max) - before.max(share_max);
+            }
             match self.held.get_mut(holder) {
                 Some(held) if *held == -bytes => _ = self.held.remove(holder),
                 Some(held) => *held += bytes,
@@ -60,7 +77,7 @@ impl MemoryLedger {
     pub fn has_room(&self, holders: &[Holder], held: usize, wanted: usize) -> bool {
         // Even the longest reply must fit into a node that is nearly idle.
         let wanted = (wanted as i64).min(self.limit / 4);
-        let free = self.limit.saturating_sub(self.total + wanted);
+        let free = self.limit.saturating_sub(self.total - self.overdraft + wanted);
         let of_connection = held as i64 + wanted;
         if of_connection > free {
             return false;
@@ -69,7 +86,7 @@ impl MemoryLedger {
             let factor = match holder {
                 Holder::Watches(_) => 1,
                 // Many clients may be behind one address, or log in as one user.
-                Holder::Address(_) | Holder::User(_) if of_connection <= self.limit / MODEST_PART => 7,
+                Holder::Address(_) | Holder::User(_) if of_connection <= self.limit / MODEST_PART => MODEST_FACTOR,
                 Holder::Address(_) | Holder::User(_) => 3,
             };
             self.held.get(holder).unwrap_or(&0) + wanted <= free.saturating_mul(factor)
@@ -115,6 +132,16 @@ mod tests {
             assert!(ledger.has_room(&client(200, "bob"), 0, 100));
             assert!(ledger.has_room(&client(1, "ann"), 0, 30), "a modest connection of the same client");
         }
+    }
+
+    #[test]
+    fn a_client_that_overdraws_its_share_leaves_room_for_others() {
+        let mut ledger = MemoryLedger::new(1000);
+        ledger.add(&client(1, "ann"), 1200);
+        assert!(!ledger.has_room(&client(1, "ann"), 0, 0));
+        assert_eq!(fill(&mut ledger, &client(2, "bob"), 10), 60);
+        ledger.add(&client(1, "ann"), -1200);
+        assert_eq!(ledger.overdraft, 0);
     }
 
     #[test]
