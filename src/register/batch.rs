@@ -50,6 +50,8 @@ pub(crate) struct Register {
     /// The ballot of the operation that has written the value; 0 without a value.
     version: u64,
     entries: DedupEntries,
+    /// The round of the stored record; `None` without a record.
+    round: Option<Round>,
     /// Whether the state differs from its record.
     pub(crate) is_changed: bool,
     /// The greatest growth among the operations that were applied.
@@ -74,7 +76,8 @@ impl Register {
             Value::Tombstone | Value::Reset(_) => None,
         };
         let version = state.try_get_u64().ok()?;
-        Some(Self { value, version, entries: DedupEntries::parse(state)?, ..Self::default() })
+        let round = Some(Ballot(stored.stamp.0).round());
+        Some(Self { value, version, round, entries: DedupEntries::parse(state)?, ..Self::default() })
     }
 
     /// The outcome of a get at any owner; `None` if the value may have expired, which only the proposer decides.
@@ -203,6 +206,9 @@ pub(crate) fn apply(
         register.attempt(operation, Ballot(ballot), proposal)
     });
     let outcomes = outcomes.collect();
+    if register.round.is_some_and(|round| round != proposal.round) {
+        register.entries.expect_repeats(proposal.time);
+    }
     register.entries.evict(entries, proposal.time, WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms)));
     outcomes
 }

@@ -108,6 +108,14 @@ impl DedupEntries {
         has_lowered
     }
 
+    /// Makes a hot key keep its entries as it does after a repeat. A new proposer would otherwise evict them before the
+    /// repeats of its predecessor's writes arrive.
+    pub(super) fn expect_repeats(&mut self, now: WallTime) {
+        if now.0.abs_diff(self.evicted.time().0) < FAILOVER_MS {
+            self.repeated = self.repeated.max(self.evicted);
+        }
+    }
+
     pub(super) fn note_repeat(&mut self, operation: &Operation) {
         self.repeated = self.repeated.max(operation.stamp);
     }
