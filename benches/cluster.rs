@@ -114,6 +114,7 @@ impl Cluster {
                 deadline: NOW.after(Duration::from_secs(5)),
                 repeated: false,
                 forwarded_by: None,
+                is_relayed: false,
             };
             let coordinator = &mut self.nodes[at].coordinator;
             coordinator.start(request, NOW, WallTime(0), &mut wishes);

@@ -344,6 +344,10 @@ planted_bugs! {
     JudgeWithoutZones,
     /// A shard coordinates a key that a truncation has just moved to another shard.
     KeepTheShardAfterTruncation,
+    /// The monitor finds no sick node and no slow link.
+    RankAllPeersAlike,
+    /// An owner that can't reach the proposer preempts it, instead of relaying through another owner.
+    PreemptAcrossACutLink,
     /// A shard starts all requests in the order of their arrival.
     SkipTheFairQueue,
     /// The size of a bucket keeps the bytes of replaced values.

@@ -88,6 +88,38 @@ impl Latencies {
     }
 }
 
+/// Why a node that still runs is unfit for requests (a gray failure).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub enum Sickness {
+    /// The node's syncs or reads take much longer than those of its peers.
+    Disk,
+    /// The node's event loops lag much more than those of its peers.
+    Cpu,
+    /// The node's links reach a majority of the members, but too many of these links stall.
+    Network,
+    /// The node's links reach no majority of the members.
+    NoQuorum,
+}
+
+impl Sickness {
+    /// The name in JSON, logs and metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Disk => "disk",
+            Self::Cpu => "cpu",
+            Self::Network => "network",
+            Self::NoQuorum => "no_quorum",
+        }
+    }
+
+    /// Whether the cause is certainly in the node itself. Bad links may be the fault of the peers.
+    pub fn is_local(self) -> bool {
+        matches!(self, Self::Disk | Self::Cpu)
+    }
+}
+
 /// The state of a peer, ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

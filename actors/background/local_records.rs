@@ -83,7 +83,14 @@ impl LocalRecords<'_> {
         let deadline = self.0.shards.deadline(0);
         let send = |client| {
             let mut requests = self.0.shards.requests();
-            requests.push(ClientRequest { client, key_request, deadline, repeated: false, forwarded_by: None });
+            requests.push(ClientRequest {
+                client,
+                key_request,
+                deadline,
+                repeated: false,
+                forwarded_by: None,
+                is_relayed: false,
+            });
             requests.send();
         };
         self.ask(send).await;

@@ -14,6 +14,7 @@ use cartwheel::message::clock::ClockQuery;
 use cartwheel::message::feed::ChangesRead;
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::hello::VersionRange;
+use cartwheel::message::probe::Probe;
 use cartwheel::message::{Kind, Message, encode, encode_as};
 use cartwheel::node::{ClusterId, IncarnationId, NodeId, StoreId};
 use tokio::sync::{Notify, oneshot};
@@ -258,17 +259,24 @@ impl Link {
     }
 }
 
-// The calls in flight on one connection, and their credits. Extensions and change feeds have their own credits, so that
-// neither can block the other calls of nodes.
+// The calls in flight on one connection, and their credits. Extensions, change feeds and probes have their own credits,
+// so that no class of calls blocks another.
 //
 // A credit is released when the reply arrives or the connection ends. A caller that stops waiting does not release its
 // credit, because the peer is still working on the call.
 
 /// The credits of each class of calls.
-pub(crate) const CALL_CREDITS: [u32; 3] = [BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS];
+pub(crate) const CALL_CREDITS: [u32; 4] = [BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, PROBE_CREDITS];
+
+/// A monitor has one probe in flight, and may have abandoned some in a restart.
+const PROBE_CREDITS: u32 = 4;
 
 pub(crate) fn class_of(kind: Kind) -> usize {
-    if kind == ChangesRead::KIND { 2 } else { kind.is_of_extensions().into() }
+    match kind {
+        ChangesRead::KIND => 2,
+        Probe::KIND => 3,
+        _ => kind.is_of_extensions().into(),
+    }
 }
 
 /// The caller that waits for a reply.

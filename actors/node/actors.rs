@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::coordination::CoordinatorOptions;
+use cartwheel::failure::stall_tolerance;
 use cartwheel::node::ShardId;
 use tokio::sync::oneshot;
 
@@ -14,7 +15,9 @@ use crate::background::{
     publish_sizes, recover, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
-use crate::cluster::{ClockWatch, GossipActor, GossipParts, LayoutSyncActor, Phases, RingActor};
+use crate::cluster::{
+    ClockWatch, GossipActor, GossipParts, LayoutSyncActor, MonitorActor, MonitorParts, Phases, RingActor,
+};
 use crate::runtime::{Mailbox, RangeReader, SharedStats};
 use crate::server::feed::inherit_log_ends;
 use crate::shard::{CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers};
@@ -40,6 +43,7 @@ impl NodeParts {
             let started = self.start_shard(ShardId(shard), mailboxes, &starts);
             started.await.map_err(|_| StartError::Shard { shard })?;
         }
+        self.start_monitor(mailboxes.monitor);
         let links = self.link_keeper();
         links.follow(self.members.current().list());
         supervision.start("gossip", mailboxes.gossip, self.gossip(links));
@@ -74,6 +78,21 @@ impl NodeParts {
         let node = Arc::clone(&self.background);
         let job = JobActor(move || run(Arc::clone(&node)));
         self.supervision.start(name, Mailbox::new(), job);
+    }
+
+    fn start_monitor(&self, mailbox: Mailbox<MonitorActor>) {
+        let parts = MonitorParts {
+            handle: self.services.shards.monitor.clone(),
+            peers: self.peers.clone(),
+            ring: self.ring.clone(),
+            clock: Arc::clone(&self.options.runtime.clock),
+            tolerance: stall_tolerance(millis(self.options.config.coordination.silent_ms)),
+        };
+        let supervision = Arc::clone(&self.supervision);
+        let start = move || {
+            supervision.start("monitor", mailbox, MonitorActor::new(parts));
+        };
+        self.options.runtime.shards.run(ShardId(0), Box::new(start));
     }
 
     fn phases(&self) -> Phases {
@@ -136,6 +155,7 @@ impl NodeParts {
             shard,
             shards: self.options.shards,
             secret: config.cluster.secret.clone(),
+            delays: Arc::clone(&self.services.shards.monitor.delays[shard.index()]),
             large_records: Arc::clone(&self.services.shards.large_records),
             cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
             ring: self.ring.clone(),
@@ -174,6 +194,7 @@ impl NodeParts {
             cluster_clock: self.services.cluster_clock.clone(),
             gossip: self.members.snapshot.clone(),
             rebuild: Arc::clone(&self.services.rebuild),
+            monitor: self.services.shards.monitor.clone(),
             peer_states: Arc::clone(&self.peer_states),
             stats: self.stats(shard),
             secret: config.cluster.secret.clone(),

@@ -23,8 +23,8 @@ use crate::bridge::{
     Seed,
 };
 use crate::cluster::{
-    ClusterClock, ForceRemoved, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, RingActor,
-    StoreRefusal, first_gossip, first_ring,
+    ClusterClock, ForceRemoved, GossipActor, KnownBuckets, LayoutSource, LayoutSyncActor, Members, MonitorActor,
+    MonitorHandle, RingActor, StoreRefusal, first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Registered};
 use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
@@ -44,6 +44,7 @@ pub struct Mailboxes {
     pub anti_entropy: Mailbox<AntiEntropyActor>,
     pub layout_sync: Mailbox<LayoutSyncActor>,
     pub gossip: Mailbox<GossipActor>,
+    pub monitor: Mailbox<MonitorActor>,
     pub shards: Vec<ShardMailboxes>,
 }
 
@@ -64,6 +65,7 @@ impl Mailboxes {
             anti_entropy: Mailbox::new(),
             layout_sync: Mailbox::new(),
             gossip: Mailbox::new(),
+            monitor: Mailbox::new(),
             shards: (0..shards).map(shard).collect(),
         }
     }
@@ -260,6 +262,11 @@ fn dispatcher(options: &NodeOptions, mailboxes: &Mailboxes, ring: &Snapshot<Ring
         coordinators: shards.clone().map(|shard| shard.coordinator.address()).collect(),
         replicas: shards.clone().map(|shard| shard.replica.address()).collect(),
         replica_states: shards.clone().map(|_| Arc::default()).collect(),
+        monitor: MonitorHandle {
+            ranking: Snapshot::default(),
+            delays: shards.clone().map(|_| Arc::default()).collect(),
+            actor: mailboxes.monitor.address(),
+        },
         stats: shards.map(|_| Arc::default()).collect(),
         meter: Arc::new(BucketMeter::new(options.shards)),
         large_records: Arc::new(LargeRecordMap::new(ring.read().layout().partition_bits())),

@@ -72,6 +72,7 @@ impl Routes<'_> {
         RingActor::routes(node, &self.mailboxes.ring.address(), &mut router);
         self.background_routes(&mut router);
         GossipActor::routes(node, &self.mailboxes.gossip.address(), &mut router);
+        self.shards.monitor.routes(node, &mut router);
         ClockWatch::routes(&mut router, self.cluster_clock.clone());
         let cold = TABLE.iter().filter(|entry| entry.path == Path::Cold);
         router.check(cold.map(|entry| entry.kind))?;

@@ -5,6 +5,7 @@
 mod change_log;
 mod client_memory;
 mod clock;
+mod delay_gauge;
 mod entropy;
 mod mailbox;
 mod metadata;
@@ -28,6 +29,7 @@ use self::tls::Tls;
 pub(crate) use change_log::NodeLog;
 pub use client_memory::{Account, ClientMemory, Reservation};
 pub use clock::{Clock, MonotonicClock};
+pub(crate) use delay_gauge::ShardDelays;
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};
 pub(crate) use metadata::read_metadata;

@@ -208,6 +208,7 @@ impl Session {
             deadline: self.services.shards.deadline(frame.remaining_ms),
             repeated: frame.flags == Flags::REPEATED,
             forwarded_by: None,
+            is_relayed: false,
         });
     }
 

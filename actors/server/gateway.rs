@@ -105,6 +105,7 @@ impl Gateway {
                 deadline,
                 repeated: false,
                 forwarded_by: None,
+                is_relayed: false,
             });
             Ok(reply)
         };
@@ -330,6 +331,7 @@ impl Gateway {
             deadline: shards.deadline(timeout_ms),
             repeated,
             forwarded_by: None,
+            is_relayed: false,
         });
         requests.send();
         reply.await.map_err(|_| RequestError::Restarted { node })?

@@ -271,6 +271,7 @@ impl PeerSession {
             deadline: shards.deadline(item.remaining_ms),
             repeated: item.repeated,
             forwarded_by: Some(self.peer),
+            is_relayed: item.relayed == Some(true),
             key_request,
         })
     }

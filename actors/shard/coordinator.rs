@@ -30,7 +30,7 @@ use super::peer_batches::PeerBatches;
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::{PeerStates, ReplicaState, ShardStats};
 use crate::bridge::{PeerEvent, ShardLinks};
-use crate::cluster::ClusterClock;
+use crate::cluster::{ClusterClock, MonitorHandle};
 use crate::failpoints::{Step, step};
 use crate::frames::{ForwardedReplies, ReplyTo, values_len};
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
@@ -56,6 +56,7 @@ pub struct CoordinatorParts {
     pub rebuild: Arc<StoreRebuild>,
     /// Publishes the state of the peers.
     pub peer_states: Arc<PeerStates>,
+    pub monitor: MonitorHandle,
     /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
     pub meter: Arc<BucketMeter>,
@@ -134,7 +135,9 @@ impl CoordinatorActor {
         self.parts.meter.sizes.update(self.machine.bucket_sizes_mut());
         self.parts.ring.update(self.machine.ring_mut());
         self.machine.set_awaits_seed(self.parts.rebuild.awaits_seed());
+        self.parts.monitor.ranking.update(self.machine.ranking_mut());
         self.machine.sweep(now, &mut self.effects);
+        self.parts.monitor.watch(self.machine.take_concerns());
         for (peer, health) in self.machine.peer_changes() {
             let shard = self.parts.shard;
             self.parts.peer_states.report(shard, peer, health);
@@ -151,9 +154,16 @@ impl CoordinatorActor {
         if self.idle_sweeps == IDLE_SWEEPS {
             self.sweep_every(IDLE_SWEEP, context);
         }
+        self.expect_sweep(if self.idle_sweeps >= IDLE_SWEEPS { IDLE_SWEEP } else { self.parts.sweep }, now);
+    }
+
+    /// Tells the monitor when the next sweep is due, which measures the lag of the event loop.
+    fn expect_sweep(&self, wait: Duration, now: Moment) {
+        self.parts.monitor.delays[self.parts.shard.index()].lag.set_due(Some(now.after(wait)), now);
     }
 
     fn sweep_every(&mut self, period: Duration, context: &mut Context<Self>) {
+        self.expect_sweep(period, self.parts.clock.now());
         if let Some(earlier) = self.sweeps.replace(context.run_interval(period, Self::sweep)) {
             context.cancel_future(earlier);
         }

@@ -24,6 +24,7 @@ use super::large_records::{LargeRecordMap, send_once_reserved};
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::ShardStats;
 use super::unknown_buckets::UnknownBuckets;
+use crate::cluster::MonitorHandle;
 use crate::frames::ReplyTo;
 use crate::runtime::{Clock, SharedStats, Snapshot, post};
 
@@ -43,6 +44,7 @@ pub struct ShardDispatcher {
     /// The stats, by shard.
     pub stats: Vec<Arc<SharedStats<ShardStats>>>,
     pub replica_states: Vec<Arc<ReplicaState>>,
+    pub monitor: MonitorHandle,
     pub meter: Arc<BucketMeter>,
     pub large_records: Arc<LargeRecordMap>,
 }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Supervised, WrapFuture};
 use cartwheel::entropy::Entropy;
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::failure::BacklogAge;
 use cartwheel::feed::LogWriter;
 use cartwheel::gc::{ClockKey, Clocks, SliceClocks};
 use cartwheel::hints::HintQuota;
@@ -35,7 +36,7 @@ use super::stats::ShardStats;
 use crate::cluster::ClusterClock;
 use crate::failpoints::{Step, step};
 use crate::frames::Outbox;
-use crate::runtime::{Completions, NodeLog, Runtime, SharedStats, Sink, Snapshot, StoreRebuild, post};
+use crate::runtime::{Completions, NodeLog, Runtime, ShardDelays, SharedStats, Sink, Snapshot, StoreRebuild, post};
 
 /// The advice to operators if the stored slice clocks are damaged, which would make every start of the node fail.
 const WITHOUT_CLOCKS: &str = "If the other nodes are intact, start with an empty directory";
@@ -70,6 +71,7 @@ pub struct ReplicaParts {
     /// Publishes the stats of the shard.
     pub stats: Arc<SharedStats<ShardStats>>,
     pub state: Arc<ReplicaState>,
+    pub delays: Arc<ShardDelays>,
     pub large_records: Arc<LargeRecordMap>,
     pub runtime: Runtime,
     pub cluster_clock: ClusterClock,
@@ -92,6 +94,8 @@ pub struct ReplicaActor {
     pub(super) startup: Option<ReplicaStartup>,
     /// The open peer connections that have sent commands. A restart loses replies, and so closes these connections.
     peers: Vec<Weak<Outbox>>,
+    sync_age: BacklogAge,
+    read_age: BacklogAge,
 }
 
 impl ReplicaActor {
@@ -113,6 +117,8 @@ impl ReplicaActor {
             flushing: false,
             resuming: false,
             peers: Vec::new(),
+            sync_age: BacklogAge::default(),
+            read_age: BacklogAge::default(),
         }
     }
 
@@ -291,7 +297,10 @@ impl ReplicaActor {
         replies.send(view, &self.parts.coordinator);
     }
 
-    fn report(&self) {
+    fn report(&mut self) {
+        let now = self.parts.runtime.clock.now();
+        self.parts.delays.sync.set_due(self.sync_age.waiting_since(self.machine.pending_batches(), now), now);
+        self.parts.delays.read.set_due(self.read_age.waiting_since(self.machine.pending_loads(), now), now);
         let has_unwritten = self.machine.unwritten() > 0;
         self.parts.state.publish(self.machine.origin(), has_unwritten);
         self.parts.state.is_saturated.store(self.machine.is_saturated(), Relaxed);

@@ -124,6 +124,7 @@ mod tests {
             deadline: unknown.clock.now().after(wait),
             repeated: false,
             forwarded_by: None,
+            is_relayed: false,
         };
         unknown.send_later(&[], request);
         reply

@@ -3,8 +3,9 @@
 use super::peers::NoCredit;
 use super::request::{EncodedRequest, KeyRequest};
 use super::step::{Effect, Step};
+use crate::bucket::Bucket;
 use crate::failure::PeerState;
-use crate::message::client::{ClientReply, RequestError};
+use crate::message::client::{ClientReply, Operation, RequestError};
 use crate::message::replica::ForwardItem;
 use crate::node::NodeId;
 use crate::quorum::{Places, Tally};
@@ -21,6 +22,10 @@ pub(super) struct Forwarding {
     tried: Places,
     /// The owners that have the request and have not replied.
     in_flight: Places,
+    /// The owners whose replies no longer count, since the write has moved to another owner.
+    superseded: Places,
+    /// Whether the request is a write that may move away from a sick owner.
+    may_move: bool,
     /// The time at which a slow read is also sent to another owner (hedged).
     hedge_at: Moment,
     /// Whether an owner was skipped because it had no credits left.
@@ -40,6 +45,8 @@ impl Forwarding {
             repeated,
             tried: Places::default(),
             in_flight: Places::default(),
+            superseded: Places::default(),
+            may_move: may_move(key_request, &step.common.target.bucket),
             hedge_at: step.now,
             credits_spent: false,
             refusal: None,
@@ -53,8 +60,9 @@ impl Forwarding {
         !self.in_flight.is_empty()
     }
 
-    pub(super) fn is_read(&self) -> bool {
-        !self.is_write
+    /// The owners whose replies can end the request.
+    fn awaited(&self) -> Places {
+        self.in_flight.without(self.superseded)
     }
 
     /// Handles the reply of the coordinating node. If that node could not start the request, the request is forwarded
@@ -70,6 +78,9 @@ impl Forwarding {
         }
         let len = self.request.body.len();
         step.peers.give_forward(from, len, step.now);
+        if step.common.replica_set.place(from).is_some_and(|place| self.superseded.contains(place)) {
+            return;
+        }
         match outcome {
             Err(RequestError::NotServing { .. }) => self.try_next(step),
             // These errors concern one owner's clock, disk or links: another owner may succeed, but must not
@@ -108,10 +119,20 @@ impl Forwarding {
         place.is_some_and(|place| self.in_flight.remove(place))
     }
 
-    /// Hedges a slow read to another owner. A write is not hedged: each coordinator would create its own version.
+    /// Hedges a slow read to another owner. A write moves to another owner only if its owner is sick. The new attempt is
+    /// a retry, and only its reply counts.
     pub(super) fn hedge<C>(&mut self, step: &mut Step<'_, C>) {
-        if self.is_read() && step.now >= self.hedge_at {
+        let awaited = self.awaited();
+        step.watch_if_late(awaited);
+        let untried = step.healthy(step.common.replica_set.readers().without(self.tried));
+        let has_better_owner = step.healthy(awaited).is_empty() && !untried.is_empty();
+        if !self.is_write && (has_better_owner || step.now >= self.hedge_at) {
             self.send_next(step);
+        } else if self.may_move && has_better_owner {
+            self.may_be_kept = true;
+            if self.send_next(step) {
+                self.superseded = self.superseded.or(awaited);
+            }
         }
     }
 
@@ -135,7 +156,11 @@ impl Forwarding {
     }
 
     fn try_next<C>(&mut self, step: &mut Step<'_, C>) {
-        if step.common.is_answered() || self.send_next(step) || self.is_in_flight() {
+        // The link of a superseded attempt may end while the latest attempt is in flight.
+        if self.is_write && !self.awaited().is_empty() {
+            return;
+        }
+        if step.common.is_answered() || self.send_next(step) || !self.awaited().is_empty() {
             return;
         }
         if self.send_to_fallback(step) {
@@ -165,7 +190,7 @@ impl Forwarding {
         let rank = |place: &usize| {
             let owner = step.common.replica_set.node(*place);
             let (state, latency) = step.peers.detector.rank(owner, step.now);
-            (state, !step.common.replica_set.is_near(*place), latency)
+            (state, step.peers.detector.ranking.rank(owner), !step.common.replica_set.is_near(*place), latency)
         };
         let untried = step.common.replica_set.readers().without(self.tried);
         if self.is_conditional {
@@ -205,6 +230,7 @@ impl Forwarding {
             remaining_ms: u32::try_from(remaining).unwrap_or(u32::MAX).max(1),
             repeated: self.repeated || self.may_be_kept,
             body: self.request.body.clone(),
+            relayed: None,
         };
         step.effects.push(Effect::Forward(owner, item));
         self.in_flight.insert(place);
@@ -215,6 +241,17 @@ impl Forwarding {
     fn tally(&self) -> Tally {
         Tally { required: 1, acknowledged: 0, failed: self.tried.len() }
     }
+}
+
+/// Whether two owners may coordinate a write at the same time. Increments could both count, only the first owner decides
+/// a condition, and a late attempt that is stamped on arrival would replace newer writes.
+fn may_move(request: &KeyRequest, bucket: &Bucket) -> bool {
+    let is_idempotent = match request {
+        KeyRequest::Get(_) => false,
+        KeyRequest::Put(put) => matches!(put.operation, Operation::Store(_) | Operation::Add(_)),
+        KeyRequest::Delete(_) => true,
+    };
+    is_idempotent && request.condition().is_none() && request.issued().is_some() && !bucket.stamp_on_arrival
 }
 
 /// The error for a request that could not be forwarded to any owner.

@@ -21,7 +21,7 @@ use super::step::{Common, Effect, Step};
 use super::write::Write;
 use crate::clock_offset::ClockOffsets;
 use crate::counters::{CoordinatorCounters, OutcomeCounters, RequestCounters};
-use crate::failure::Health;
+use crate::failure::{Concern, Health, Ranking};
 use crate::key::BucketId;
 use crate::layout::View;
 use crate::membership::Gossip;
@@ -102,6 +102,16 @@ impl<C> Coordinator<C> {
     /// The heartbeats of the peers. The caller keeps the heartbeats up to date.
     pub fn gossip_mut(&mut self) -> &mut Option<Arc<Gossip>> {
         &mut self.gossip
+    }
+
+    /// The ranking of the peers. The caller keeps the ranking up to date.
+    pub fn ranking_mut(&mut self) -> &mut Arc<Ranking> {
+        &mut self.peers.detector.ranking
+    }
+
+    /// The nodes that the monitor should probe, as noted since the last call.
+    pub fn take_concerns(&mut self) -> BTreeMap<NodeId, Concern> {
+        self.peers.detector.take_concerns()
     }
 
     /// The estimated sizes of the buckets. The caller keeps the sizes up to date.

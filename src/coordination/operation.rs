@@ -10,6 +10,7 @@ use super::read::Read;
 use super::step::{Common, Step};
 use super::write::Write;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::LATE_AFTER;
 use crate::node::NodeId;
 use crate::replica::{RecordReply, ReplicaError, ReplicaReply};
 use crate::time::Moment;
@@ -44,12 +45,12 @@ impl<C> Operation<C> {
         matches!(self.state, State::Forward(_)) || place.is_some_and(|place| in_flight.contains(place))
     }
 
-    /// Whether a sweep must visit the operation: its deadline has passed, or it is a read that may be hedged, or it is
-    /// a write with an overdue acknowledgement.
+    /// Whether a sweep must visit the operation: its deadline has passed, or it is a read or a late forward that may be
+    /// hedged, or it is a write with an overdue acknowledgement.
     pub(super) fn is_due(&self, now: Moment, silent_after: Duration) -> bool {
         let slow = match &self.state {
             State::Read(_) => true,
-            State::Forward(forward) => forward.is_read(),
+            State::Forward(_) => self.common.waits_since(now) >= LATE_AFTER,
             State::Write(_) => self.common.waits_since(now) >= silent_after,
             State::CorruptRepair(_) | State::Hinting(_) | State::Handoff(_) => false,
         };

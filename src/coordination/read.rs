@@ -127,7 +127,11 @@ impl Read {
 
     /// Asks the remaining owners if the owners that were asked first are slow.
     pub(super) fn hedge<C>(&mut self, step: &mut Step<'_, C>) {
-        if self.hedged || step.now < self.hedge_at || self.repair.is_some() {
+        step.watch_if_late(step.common.gets.or(step.common.puts));
+        if let Some(repair) = &mut self.repair {
+            return repair.hedge(&mut self.merge, step);
+        }
+        if self.hedged || step.now < self.hedge_at {
             return;
         }
         self.hedged = true;
@@ -155,8 +159,11 @@ impl Read {
     fn got<C>(&mut self, place: usize, reply: RecordReply, leaf: Option<LeafSum>, step: &mut Step<'_, C>) {
         let local = step.is_local(place);
         if !local {
-            step.p95.observe(step.now.since(step.common.started));
             let owner = step.common.replica_set.node(place);
+            // The late replies of a sick node would delay the hedges that hide it.
+            if step.peers.detector.ranking.is_healthy(owner) {
+                step.p95.observe(step.now.since(step.common.started));
+            }
             let latency = self.stopwatch.latency(place, step.now);
             let detector = &mut step.peers.detector;
             detector.read(owner, latency, !self.hedged, step.now);
@@ -438,11 +445,13 @@ impl Read {
 }
 
 /// Whether to ask an owner now. Owners are asked in passes, healthiest first, and `worst` is the worst peer state that
-/// the current pass accepts. An owner that is up but was late for its last read waits for the second pass.
+/// the current pass accepts. An owner that is up but was late for its last read waits for the second pass, and a sick
+/// owner for the last one.
 fn is_next<C>(place: usize, worst: PeerState, step: &mut Step<'_, C>) -> bool {
     let owner = step.common.replica_set.node(place);
     let detector = &mut step.peers.detector;
     match worst {
+        _ if !detector.ranking.is_healthy(owner) => worst == PeerState::Down,
         PeerState::Up => detector.is_preferred(owner, step.now),
         _ => detector.state(owner) <= worst,
     }

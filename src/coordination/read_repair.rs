@@ -58,6 +58,13 @@ impl ReadRepair {
         step.common.replica_set.acknowledge(place, &mut self.tracker);
     }
 
+    /// Sends the record to further owners if the repair waits for an owner that has turned out to be sick.
+    pub(super) fn hedge<C>(&mut self, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
+        if step.healthy(step.common.puts) != step.common.puts {
+            self.widen(merge, step);
+        }
+    }
+
     /// Sends the record to fallbacks in place of owners that are silent.
     pub(super) fn on_silence<C>(&mut self, silent: Places, merge: &mut ReadMerge, step: &mut Step<'_, C>) {
         self.send_to_fallbacks(silent, merge, step);
@@ -109,7 +116,7 @@ impl ReadRepair {
             let lacking = if step.common.replica_set.are_joint() {
                 self.tracker.lacking(Places::default())
             } else {
-                self.tracker.lacking(step.common.puts)
+                self.tracker.lacking(step.healthy(step.common.puts))
             };
             if lacking.is_empty() {
                 return;

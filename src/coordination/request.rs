@@ -27,8 +27,10 @@ pub struct ClientRequest<C> {
     pub deadline: Moment,
     /// Whether the request may have been sent before, to any node.
     pub repeated: bool,
-    /// The node that forwarded the request, if any. A forwarded request is never forwarded again.
+    /// The node that forwarded the request, if any. Only a request for a register is forwarded again.
     pub forwarded_by: Option<NodeId>,
+    /// Whether the forwarding node can't reach the key's proposer, and this node should pass the request on.
+    pub is_relayed: bool,
 }
 
 /// An encoded request, for forwarding.

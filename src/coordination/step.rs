@@ -14,6 +14,7 @@ use super::replica_set::ReplicaSet;
 use crate::bucket::BucketDurability;
 use crate::counters::CoordinatorCounters;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::{Concern, LATE_AFTER};
 use crate::layout::View;
 use crate::message::Kind;
 use crate::message::client::{ClientReply, Explain, ExplainStep, RequestError};
@@ -196,6 +197,25 @@ impl<C> Step<'_, C> {
 
     pub(super) fn is_local(&self, place: usize) -> bool {
         self.common.replica_set.node(place) == self.node
+    }
+
+    /// Those of `places` whose nodes are healthy in the ranking of peers.
+    pub(super) fn healthy(&self, mut places: Places) -> Places {
+        for place in places.iter() {
+            if !self.peers.detector.ranking.is_healthy(self.common.replica_set.node(place)) {
+                places.remove(place);
+            }
+        }
+        places
+    }
+
+    /// Has the `awaited` nodes probed if the operation is late.
+    pub(super) fn watch_if_late(&mut self, awaited: Places) {
+        if self.common.waits_since(self.now) >= LATE_AFTER {
+            for place in awaited.iter() {
+                self.peers.detector.watch(self.common.replica_set.node(place), Concern::Late);
+            }
+        }
     }
 
     /// The owner for which this node stands in.

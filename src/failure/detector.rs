@@ -1,9 +1,11 @@
 //! The failure detector of one coordinator, which derives the state of each peer from observations.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::peer::{Peer, Probes};
+use super::ranking::{Concern, LATE_AFTER, Ranking};
 use super::state::{Cause, Health};
 use super::{Latencies, PeerState};
 use crate::node::NodeId;
@@ -54,6 +56,10 @@ pub struct Detector {
     /// The time at which this node last resumed after a pause of its process.
     woke: Moment,
     compared: Moment,
+    /// The ranking of the node's monitor. The caller keeps the ranking up to date.
+    pub ranking: Arc<Ranking>,
+    /// The nodes that the monitor should probe.
+    concerns: BTreeMap<NodeId, Concern>,
 }
 
 impl Detector {
@@ -64,7 +70,20 @@ impl Detector {
             ticked: Moment::default(),
             woke: Moment::default(),
             compared: Moment::default(),
+            ranking: Arc::default(),
+            concerns: BTreeMap::new(),
         }
+    }
+
+    /// Asks the node's monitor to probe a node.
+    pub fn watch(&mut self, node: NodeId, concern: Concern) {
+        let noted = self.concerns.entry(node).or_insert(concern);
+        *noted = concern.max(*noted);
+    }
+
+    /// The concerns since the last call.
+    pub fn take_concerns(&mut self) -> BTreeMap<NodeId, Concern> {
+        std::mem::take(&mut self.concerns)
     }
 
     /// Notes that the link to a peer is up, as of the last tick.
@@ -129,6 +148,9 @@ impl Detector {
         let silent_after = self.options.silent_after;
         for (node, peer) in &mut self.peers {
             let waited = peer.silence(now);
+            if waited >= LATE_AFTER {
+                self.concerns.insert(*node, Concern::Late);
+            }
             if waited >= silent_after / 2 && peer.health.state != PeerState::Down {
                 // Phi is infinite if no heartbeat was ever received, which is no evidence of an outage.
                 let phi = phi(*node);
@@ -188,7 +210,7 @@ impl Detector {
         };
         let since = peer.forward_since;
         let late = since.is_some_and(|since| now.since(since) >= self.options.forwards_late_after);
-        let state = if late { PeerState::Down } else { peer.health.state };
+        let state = if late || !self.ranking.is_healthy(node) { PeerState::Down } else { peer.health.state };
         (state, peer.latency.magnitude(now))
     }
 

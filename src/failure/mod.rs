@@ -21,15 +21,27 @@
 //!
 //! Silence is evaluated only in [`Detector::tick`], which detects pauses of this node: replies that this node has not
 //! read must not count against its peers.
+//!
+//! A node that replies, but slowly, is found by the node's [`Monitor`]. The monitor's [`Ranking`] comes before the
+//! states above in the choice of peers.
 
+mod backlog_age;
 mod detector;
+mod monitor;
 mod overview;
+mod peak;
 mod peer;
+mod probed_peer;
+mod ranking;
 mod silence;
+mod stalls;
 mod state;
 
-pub use cartwheel_wire::failure::{Latencies, Latency, PeerState};
+pub use backlog_age::BacklogAge;
+pub use cartwheel_wire::failure::{Latencies, Latency, PeerState, Sickness};
 pub use detector::{Away, Class, Detector, DetectorOptions};
+pub use monitor::{Delays, Monitor, stall_tolerance};
 pub use overview::Overview;
+pub use ranking::{Concern, LATE_AFTER, Rank, Ranking};
 pub use silence::{Look, Silence};
 pub use state::{Cause, Health};

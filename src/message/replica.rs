@@ -145,6 +145,9 @@ pub struct ForwardItem {
     pub repeated: bool,
     /// The body of the client's frame.
     pub body: Bytes,
+    /// `Some(true)` if the sender can't reach the key's proposer, and the receiver can. Since cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub relayed: Option<bool>,
 }
 
 /// Replies to forwarded requests.

@@ -1,6 +1,7 @@
 //! Records that are being loaded from disk, with the commands that wait for each.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
@@ -29,6 +30,10 @@ impl<A> Default for Loads<A> {
 impl<A> Loads<A> {
     pub(super) fn is_loading(&self, key: &StoredKey) -> bool {
         self.queues.contains_key(key)
+    }
+
+    pub(super) fn tickets(&self) -> Option<RangeInclusive<Ticket>> {
+        Some(*self.keys.first_key_value()?.0..=*self.keys.last_key_value()?.0)
     }
 
     pub(super) fn is_saturated(&self) -> bool {

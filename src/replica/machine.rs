@@ -3,6 +3,7 @@
 //! For each command, the replica finds the record in memory or on disk, asks `Policy` for a decision, and passes any
 //! changed record to the write pipeline.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -190,6 +191,16 @@ impl<A: Clone> Replica<A> {
     /// The store's error, if the store has failed.
     pub fn failure(&self) -> Option<&StoreError> {
         self.failed.as_ref()
+    }
+
+    /// The oldest and the newest batch that is not committed; `None` if there is none.
+    pub fn pending_batches(&self) -> Option<RangeInclusive<Ticket>> {
+        self.pipeline.uncommitted_tickets()
+    }
+
+    /// The oldest and the newest load in progress; `None` if there is none.
+    pub fn pending_loads(&self) -> Option<RangeInclusive<Ticket>> {
+        self.loads.tickets()
     }
 
     /// A ticket that was never used before, not even before a restart of the replica.

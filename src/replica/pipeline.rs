@@ -7,6 +7,7 @@
 //! [`Pipeline::store`] adds everything that must be written atomically with a record.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -113,6 +114,10 @@ impl<A: Clone> Pipeline<A> {
     /// The number of hints refused as over the quota.
     pub(super) fn hints_refused(&self) -> u64 {
         self.hints.refused
+    }
+
+    pub(super) fn uncommitted_tickets(&self) -> Option<RangeInclusive<Ticket>> {
+        Some(*self.batches.first_key_value()?.0..=*self.batches.last_key_value()?.0)
     }
 
     /// A ticket that was never used before, not even before a restart of the replica.

@@ -65,6 +65,7 @@ pub fn request(key_request: KeyRequest) -> ClientRequest<()> {
         deadline: Moment::from_micros(60_000_000),
         repeated: false,
         forwarded_by: None,
+        is_relayed: false,
     }
 }
 

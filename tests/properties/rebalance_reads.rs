@@ -58,6 +58,7 @@ fn start(coordinator: &mut Coordinator<()>) -> OperationId {
         deadline: NOW.after(Duration::from_secs(5)),
         repeated: false,
         forwarded_by: None,
+        is_relayed: false,
     };
     let mut effects = Vec::new();
     coordinator.start(request, NOW, WallTime(0), &mut effects);

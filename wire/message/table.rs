@@ -26,6 +26,7 @@ macro_rules! with_messages {
                 23 Scan => Scanned: Client Cold Array Read Read 1;
                 24 Watch => Watched: Client Cold Array Read Read 1;
                 25 HotKeys => HotKeysDescription: Client Cold Map Read Read 1;
+                26 Ping => Pong: Client Cold Map Read Monitor 2;
                 30 ClusterUpgrade => ClusterDescription: Client Cold Map Write Admin 1;
                 31 Survey => Vec<MemberStatus>: Client Cold Map Read Monitor 1;
                 32 BucketCreate => BucketDescription: Client Cold Map Write Admin 1;
@@ -76,6 +77,7 @@ macro_rules! with_messages {
                 75 PromisesRaise => PromisesRaised: Node Cold Map Write Peer 1;
                 76 ChangesRead => Changes: Node Cold Map Read Peer 1;
                 77 SizesQuery => SizesRead: Node Cold Map Read Peer 1;
+                78 Probe => Probe: Node Cold Map Read Peer 2;
                 83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
                 84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
                 85 MembersPush => (): Node Cold Map Write Peer 1;

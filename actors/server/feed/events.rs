@@ -124,6 +124,13 @@ impl Gets<'_> {
             options: QuorumOptions::default(),
             part: Some(Part::Settled),
         });
-        ClientRequest { client, key_request, deadline: self.deadline, repeated: false, forwarded_by: None }
+        ClientRequest {
+            client,
+            key_request,
+            deadline: self.deadline,
+            repeated: false,
+            forwarded_by: None,
+            is_relayed: false,
+        }
     }
 }

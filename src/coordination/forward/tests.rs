@@ -62,6 +62,7 @@ fn put() -> ClientRequest<()> {
         deadline: NOW.after(Duration::from_secs(5)),
         repeated: false,
         forwarded_by: None,
+        is_relayed: false,
     }
 }
 

@@ -1,14 +1,11 @@
-//! Routes a request to its proposer, and the reply to the client (CONSENSUS.md, "The proposer").
+//! Admits a request, sends it to its proposer, and returns the reply to the client. `routing.rs` chooses the proposer.
 //!
-//! A key's *proposer* is the owner that runs Paxos for the key, normally the first live owner in the preference list.
-//! Paxos is safe whichever owner proposes. The routing only keeps owners from preempting each other.
-//!
-//! The *voters* are the key's owners, and a *place* is an index in the preference list. An owner is *suspected* while
-//! it leaves a ping unanswered. A write keeps one timestamp (*stamp*) in all its attempts, for deduplication.
+//! The *voters* are the key's owners. A write keeps one timestamp (*stamp*) in all its attempts, for deduplication.
 
 use std::time::Duration;
 
 use super::request::{Request, operation_of};
+use super::routing::Route;
 use super::state::{Linearizable, Task};
 use crate::coordination::explaining;
 use crate::coordination::machine::Coordinator;
@@ -102,6 +99,7 @@ impl<C> Proposer<'_, C> {
             target,
             operation: Operation::get(),
             forwarded_by: from.forwarded_by,
+            is_relayed: from.is_relayed,
             started: self.now,
             deadline: from.deadline,
             is_in_doubt: false,
@@ -116,11 +114,21 @@ impl<C> Proposer<'_, C> {
         // While this node is proposing for the key, the owners may disagree, so a get skips the quorum read.
         let may_read_directly =
             !request.operation.is_write() && !self.state().queues.contains_key(&request.target.stored);
-        if may_read_directly && voters.place(self.machine.node).is_some() {
+        // A sick node would wait for its own replica, or for its links to a quorum.
+        if may_read_directly
+            && !self.has_healthier_owner(&request, &voters)
+            && voters.place(self.machine.node).is_some()
+        {
             self.get(request, voters)
         } else {
             self.dispatch(request)
         }
+    }
+
+    /// Whether this node is sick, and a healthy owner can take the request.
+    pub(super) fn has_healthier_owner(&mut self, request: &Request<C>, voters: &Voters) -> bool {
+        self.machine.peers.detector.ranking.sickness.is_some()
+            && self.machine.healthy_route(request, voters, self.now).is_some()
     }
 
     /// Validates a request before it has any effect, and sets `request.operation`. A write also gets a timestamp if it
@@ -184,81 +192,17 @@ impl<C> Proposer<'_, C> {
             return self.wait(request);
         }
         let voters = self.voters(&request.target);
-        match self.proposer_of(&request, &voters) {
-            Ok(Some(node)) if node == self.machine.node => self.enqueue(request, voters),
-            Ok(Some(node)) => self.forward(request, node),
-            Ok(None) => self.wait(request),
+        match self.machine.route(&request, &voters, self.now) {
+            Ok(Route::Propose) => self.enqueue(request, voters),
+            Ok(Route::Forward(node)) => self.forward(request, node, None),
+            Ok(Route::Relay(node)) => self.forward(request, node, Some(true)),
+            Ok(Route::Wait) => self.wait(request),
             Err(error) => self.reply(&mut request, Err(error)),
         }
     }
 
-    /// The first owner in the preference list that can propose; `None` if the request must wait for a suspected owner.
-    /// Fails if every owner has refused or is down, or if the request was forwarded to a node that may not propose.
-    fn proposer_of(&self, request: &Request<C>, voters: &Voters) -> Result<Option<NodeId>, RequestError> {
-        let Coordinator { node, peers, linearizable, .. } = &*self.machine;
-        let may_propose = proposer_place(voters, *node).is_some();
-        if !may_propose && request.forwarded_by.is_some() {
-            return Err(RequestError::NotServing { node: *node, cause: "it does not propose for the key".to_owned() });
-        }
-        let linked = voters.places(|owner| owner == *node || peers.is_linked(owner));
-        let mut refusal = request.refusals.last().map(|(_, error)| error);
-        let mut has_suspected_owner = false;
-        for place in voters.proposers.and(linked).iter() {
-            let owner = voters.node(place);
-            if owner == *node {
-                // This node proposes if its store has not failed recently, and if it is connected to a quorum.
-                if let Some(round) = linearizable.rounds.get(&request.target.stored.slice())
-                    && let Some(cause) = round.unfit_cause(self.now)
-                {
-                    refusal = Some(cause);
-                } else if voters.is_quorum(linked) {
-                    return Ok(Some(owner));
-                }
-            } else if linearizable.probes.is_suspected(owner) {
-                has_suspected_owner = true;
-            } else if !request.was_refused_by(owner) && !self.is_ruled_out_by_sender(request, voters, place) {
-                return Ok(Some(owner));
-            }
-        }
-        match refusal {
-            // No other owner can take the request, so propose despite the full disk: the request may need no space.
-            Some(RequestError::DiskFull { .. }) if may_propose => Ok(Some(*node)),
-            _ if has_suspected_owner => Ok(None),
-            Some(error) => Err(error.clone()),
-            None => Err(RequestError::OwnersDown {
-                required: voters.required,
-                up: linked.len(),
-                owners: voters.all().len(),
-            }),
-        }
-    }
-
-    /// Whether a request that was forwarded to this node must not be forwarded on to the owner at `place`.
-    ///
-    /// Senders try the owners in the order of the preference list, so the sender has already skipped those that come
-    /// before this node. Forwarding the request back to one of them could form a loop.
-    fn is_ruled_out_by_sender(&self, request: &Request<C>, voters: &Voters, place: usize) -> bool {
-        let Some(sender) = request.forwarded_by else {
-            return false;
-        };
-        let Some(local_place) = proposer_place(voters, self.machine.node) else {
-            return false;
-        };
-        if place >= local_place {
-            return false;
-        }
-        // The sender is itself earlier in the list, and has failed to propose. The request must only move down the
-        // list.
-        if proposer_place(voters, sender).is_some_and(|sender_place| sender_place < local_place) {
-            return true;
-        }
-        // The sender may have skipped the owner only because the link between those two is bad. Allow the owner if it
-        // has just replied to this node.
-        !self.machine.linearizable.probes.has_just_replied(voters.node(place), self.now)
-    }
-
-    /// Sends a request to the proposer `to`, or retries later if the flow-control credits for that peer are spent.
-    fn forward(&mut self, request: Box<Request<C>>, to: NodeId) {
+    /// Sends a request to the proposer or relay `to`, or retries later if the credits for that peer are spent.
+    fn forward(&mut self, request: Box<Request<C>>, to: NodeId, relayed: Option<bool>) {
         let encoded = request.message.encoded();
         let len = encoded.body.len();
         if self.machine.peers.take_forward(to, len, self.now).is_err() {
@@ -269,7 +213,7 @@ impl<C> Proposer<'_, C> {
         let repeated = request.operation.is_repeat;
         let task = Task::Forward { to, len, sent: self.now, request: Some(request) };
         let operation = self.state().tasks.insert_with(|_| task);
-        let item = ForwardItem { operation, kind: encoded.kind, remaining_ms, repeated, body: encoded.body };
+        let item = ForwardItem { operation, kind: encoded.kind, remaining_ms, repeated, body: encoded.body, relayed };
         self.effects.push(Effect::Forward(to, item));
     }
 
@@ -350,16 +294,11 @@ impl<C> Proposer<'_, C> {
     /// unknown.
     fn error_of_all_attempts(&self, request: &Request<C>, error: RequestError) -> RequestError {
         let refuses_only_last_attempt = !error.leaves_the_outcome_open() && !error.settles_all_attempts();
-        if request.is_in_doubt && refuses_only_last_attempt {
+        // A client that has hedged takes `RetryTooLate` to mean that the hedge has had no effect.
+        if request.is_in_doubt && (refuses_only_last_attempt || error == RequestError::RetryTooLate) {
             let required = self.voters(&request.target).required;
             return RequestError::QuorumUnreachable { required, acknowledged: 0, failed: required };
         }
         error
     }
-}
-
-/// A node's index in the preference list; `None` if the node may not propose: it is not an owner, or is a new owner to
-/// which the key is still moving.
-fn proposer_place(voters: &Voters, node: NodeId) -> Option<usize> {
-    voters.place(node).filter(|place| voters.proposers.contains(*place))
 }

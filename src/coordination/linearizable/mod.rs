@@ -28,6 +28,7 @@ mod polling;
 mod probes;
 mod proposer;
 mod request;
+mod routing;
 mod state;
 
 pub(super) use state::Linearizable;

@@ -147,6 +147,11 @@ impl Poll {
         self.is_read() && !dissenters.is_empty()
     }
 
+    /// Whether an owner has refused the request, or disagrees with a read.
+    pub(super) fn is_contested(&self) -> bool {
+        self.refused.is_some() || self.has_dissenter()
+    }
+
     /// Whether there would be a quorum if all `awaited` owners agreed. Of the replies so far, only those of recovered
     /// stores count.
     pub(super) fn is_enough(&self, awaited: Places) -> bool {
@@ -170,7 +175,7 @@ impl Poll {
         }
         // No further reply is expected, so unrecovered stores may now complete the quorum. They don't count if an owner
         // has refused, was busy or disagrees: that owner may hold a promise or a vote that they have forgotten.
-        let is_opposed = self.refused.is_some() || self.has_busy_owner || self.has_dissenter();
+        let is_opposed = self.is_contested() || self.has_busy_owner;
         if has_wanted_ballot && !is_opposed && self.voters.is_quorum(self.agreeing) {
             return Some(Decision::Quorum);
         }

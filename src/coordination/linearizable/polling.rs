@@ -11,11 +11,13 @@
 
 use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
-use super::probes::PROBE_AFTER;
+use super::request::Request;
+use super::routing::Route;
 use super::state::{Phase, Purpose, Task};
 use crate::coordination::peers::NoCredit;
 use crate::coordination::step::Effect;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::{Concern, LATE_AFTER};
 use crate::message::register::{AcceptorItem, AcceptorReply, AcceptorRequest};
 use crate::message::replica::Address;
 use crate::node::{NodeId, OperationId};
@@ -55,8 +57,8 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Sends a poll's request to as many further owners as the poll needs, suspected owners last. Returns the poll's
-    /// decision, or `None` while the poll must wait for replies.
+    /// Sends a poll's request to as many further owners as the poll needs, sick and suspected owners last. Returns the
+    /// poll's decision, or `None` while the poll must wait for replies.
     fn advance(&mut self, id: OperationId, poll: &mut Poll) -> Option<Decision> {
         let Some(request) = &poll.request else {
             // The request to the peers can't be built until the local replica has replied. A reply that left no request
@@ -66,13 +68,16 @@ impl<C> Proposer<'_, C> {
         let age = self.now.since(poll.began);
         // Prepares and Accepts go to all owners. Reads and pulls go to just a quorum, until they become slow.
         let asks_all =
-            matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(..)) || age >= PROBE_AFTER;
+            matches!(request, AcceptorRequest::Prepare(_) | AcceptorRequest::Accept(..)) || age >= LATE_AFTER;
         let responsive = poll.voters.places(|owner| !self.machine.linearizable.probes.is_suspected(owner));
         let unasked = poll.voters.all().without(poll.in_flight.or(poll.replied));
-        let unasked_responsive = unasked.and(responsive);
-        let unasked_suspected = unasked.without(responsive);
-        for place in unasked_responsive.iter().chain(unasked_suspected.iter()) {
-            let likely_to_reply = poll.in_flight.and(responsive);
+        let ranking = &self.machine.peers.detector.ranking;
+        let mut healthy = responsive;
+        if !ranking.ranks.is_empty() {
+            healthy = responsive.and(poll.voters.places(|owner| ranking.is_healthy(owner)));
+        }
+        for place in unasked.and(healthy).iter().chain(unasked.without(healthy).iter()) {
+            let likely_to_reply = poll.in_flight.and(healthy);
             let is_needed = !poll.is_enough(likely_to_reply);
             if asks_all || is_needed {
                 self.ask(id, poll, place, is_needed);
@@ -81,7 +86,14 @@ impl<C> Proposer<'_, C> {
         // A peer whose disk hangs still answers probes and is never suspected, so the wait needs a time limit too.
         let is_overdue = age >= self.machine.options.silent_after;
         let awaited = if is_overdue { Places::default() } else { poll.in_flight.and(responsive) };
-        poll.decision(awaited)
+        let decision = poll.decision(awaited);
+        // If only a sick owner could still outvote the others, a retry among the healthy owners is faster. The sick
+        // owner does not count as down, since that could make a quorum of unrecovered stores.
+        let awaits_only_sick = !awaited.is_empty() && awaited.and(healthy).is_empty();
+        if decision.is_none() && awaits_only_sick && poll.is_contested() && poll.voters.is_quorum(healthy) {
+            return Some(Decision::NoQuorum);
+        }
+        decision
     }
 
     /// Sends the request of a poll to the owner at `place`, unless flow control has no credits left for that owner.
@@ -254,7 +266,7 @@ impl<C> Proposer<'_, C> {
 
     /// Runs on a timer: times out requests, probes slow peers, and dispatches the waiting requests again.
     pub(in crate::coordination) fn sweep(&mut self) {
-        self.machine.linearizable.probes.tick(self.now);
+        self.machine.linearizable.probes.tick(self.now, &self.machine.peers.detector.ranking);
         if self.state().operations() == 0 {
             return;
         }
@@ -266,8 +278,8 @@ impl<C> Proposer<'_, C> {
         self.state().queues = queues;
         let now = self.now;
         let is_slow = |task: &Task<C>| match task {
-            Task::Poll(poll, purpose) => purpose.is_some() && now.since(poll.began) >= PROBE_AFTER,
-            Task::Forward { sent, request, .. } => request.is_some() && now.since(*sent) >= PROBE_AFTER,
+            Task::Poll(poll, purpose) => purpose.is_some() && now.since(poll.began) >= LATE_AFTER,
+            Task::Forward { sent, request, .. } => request.is_some() && now.since(*sent) >= LATE_AFTER,
         };
         for id in self.state().tasks.ids_where(is_slow) {
             // The task is a poll or a forwarded request, so only one of these two calls has an effect.
@@ -302,7 +314,7 @@ impl<C> Proposer<'_, C> {
     /// Times out the overdue requests of a poll. Returns whether the poll's result is still needed.
     fn time_out_requests(&mut self, poll: &Poll, purpose: &mut Purpose<C>) -> bool {
         match purpose {
-            Purpose::Get(request) => self.is_pending(request),
+            Purpose::Get(request) => self.is_pending(request) && !self.has_healthier_owner(request, &poll.voters),
             Purpose::Batch(batch) => {
                 let mut has_waiting_client = false;
                 for request in &mut batch.requests {
@@ -317,7 +329,7 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Probes the proposer of a slow forwarded request, and fails over if that proposer is suspected.
+    /// Probes the proposer of a slow forwarded request, and fails over if that proposer is suspected or sick.
     fn sweep_forward(&mut self, id: OperationId) {
         let Some(Task::Forward { to, len, sent, mut request }) =
             self.state().tasks.lend(id, |task| matches!(task, Task::Forward { .. }))
@@ -328,7 +340,7 @@ impl<C> Proposer<'_, C> {
         let mut given_up = None;
         if let Some(forwarded) = &mut request {
             self.probe(to, &forwarded.target);
-            if !self.is_pending(forwarded) || self.state().probes.is_suspected(to) {
+            if !self.is_pending(forwarded) || self.state().probes.is_suspected(to) || self.is_replaced(to, forwarded) {
                 given_up = request.take();
             }
         }
@@ -339,8 +351,19 @@ impl<C> Proposer<'_, C> {
         }
     }
 
+    /// Whether a healthy owner has taken over from `proposer`. If another owner still reaches the proposer, a request in
+    /// flight stays: a hot key may have evicted the dedup entry that its retry would need.
+    fn is_replaced(&mut self, proposer: NodeId, request: &Request<C>) -> bool {
+        if self.machine.peers.detector.ranking.is_healthy(proposer) {
+            return false;
+        }
+        let voters = self.voters(&request.target);
+        matches!(self.machine.healthy_route(request, &voters, self.now), Some(Route::Propose | Route::Forward(_)))
+    }
+
     /// Sends a probe if one is due. A probe takes no flow-control credit, since a peer has at most one in flight.
     fn probe(&mut self, peer: NodeId, target: &Target) {
+        self.machine.peers.detector.watch(peer, Concern::Late);
         if self.machine.peers.is_linked(peer) && self.machine.linearizable.probes.start_if_due(peer, self.now) {
             let stage = Stage::of(self.machine.ring.layout().view());
             self.send(peer, self.machine.linearizable.probe_id, target, stage, AcceptorRequest::Probe);

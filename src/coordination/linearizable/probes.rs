@@ -7,11 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::failure::{LATE_AFTER, Ranking};
 use crate::node::NodeId;
 use crate::time::Moment;
-
-/// A peer is probed once a request to it is this old, and at most this often.
-pub(super) const PROBE_AFTER: Duration = Duration::from_millis(20);
 
 /// A peer is suspected after this much silence plus four round trips, so a distant or busy peer gets longer.
 const SUSPECT_AFTER: Duration = Duration::from_millis(100);
@@ -38,10 +36,11 @@ struct Peer {
 }
 
 impl Peer {
-    /// How long the peer may leave a probe unanswered before it is suspected.
-    fn patience(&self) -> Duration {
+    /// How long the peer may leave a probe unanswered before it is suspected. `baseline` is the round trip that the
+    /// node's monitor has measured, which is known before the first probe.
+    fn patience(&self, baseline: Duration) -> Duration {
         let [last, previous] = self.round_trips;
-        SUSPECT_AFTER + 4 * last.min(previous).min(ROUND_TRIP_MAX)
+        SUSPECT_AFTER + 4 * last.min(previous).max(baseline).min(ROUND_TRIP_MAX)
     }
 }
 
@@ -58,7 +57,7 @@ impl Probes {
     /// Records a probe as sent if one is due. Returns whether the caller must send the probe.
     pub(super) fn start_if_due(&mut self, node: NodeId, now: Moment) -> bool {
         let peer = self.peers.entry(node).or_default();
-        let is_due = !peer.is_probing && now.since(peer.probed) >= PROBE_AFTER;
+        let is_due = !peer.is_probing && now.since(peer.probed) >= LATE_AFTER;
         if is_due {
             peer.is_probing = true;
             peer.probed = now;
@@ -83,12 +82,12 @@ impl Probes {
     }
 
     /// Suspects each peer that has a probe in flight and has been silent for too long.
-    pub(super) fn tick(&mut self, now: Moment) {
+    pub(super) fn tick(&mut self, now: Moment, ranking: &Ranking) {
         // Silence counts only up to the previous tick: if this node was paused since, replies may be waiting unread.
         let previous_tick = std::mem::replace(&mut self.ticked, now);
-        for peer in self.peers.values_mut().filter(|peer| peer.is_probing) {
+        for (node, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.is_probing) {
             let silent_since = peer.probed.max(peer.heard.unwrap_or_default());
-            peer.is_suspected = previous_tick.since(silent_since) >= peer.patience();
+            peer.is_suspected = previous_tick.since(silent_since) >= peer.patience(ranking.round_trip(*node));
         }
     }
 }

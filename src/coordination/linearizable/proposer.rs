@@ -46,7 +46,11 @@ const BATCH_MAX: usize = 256;
 const PREPARE_BACKOFF: Duration = Duration::from_millis(20);
 const DOUBLINGS_MAX: u32 = 4;
 
-/// A round that has lasted this long resets the backoff.
+/// The round trips by which the backoff is longer: this node's Prepare, pull and refused Accept, after which the rival
+/// needs as many for its own batch.
+const BACKOFF_ROUND_TRIPS: u32 = 6;
+
+/// A round that has lasted this long after its backoff resets the backoff.
 const STEADY_AFTER: Duration = Duration::from_secs(1);
 
 /// After a failure of the local store, this node leaves the slice's writes to the next owner for this long.
@@ -163,10 +167,11 @@ impl<C> Proposer<'_, C> {
         // A pseudo-random factor from 0.5 to 1.5, in 256ths, so that rival proposers don't retry in step.
         let random = xxh3_64_with_seed(&now.as_micros().to_be_bytes(), self.machine.node.0) as u32;
         let jitter_256ths = 128 + random % 256;
+        let travel_time = BACKOFF_ROUND_TRIPS * self.quorum_round_trip(voters);
         let own_round = self.round(target);
-        let has_prepared_recently = now.since(own_round.prepared) < STEADY_AFTER;
+        let has_prepared_recently = now.since(own_round.prepared) < STEADY_AFTER + travel_time;
         own_round.streak = if has_prepared_recently { (own_round.streak + 1).min(DOUBLINGS_MAX) } else { 0 };
-        let backoff = PREPARE_BACKOFF * 2_u32.pow(own_round.streak);
+        let backoff = PREPARE_BACKOFF * 2_u32.pow(own_round.streak) + travel_time;
         own_round.not_before = now.after(backoff * jitter_256ths / 256);
         own_round.prepared = now;
         own_round.is_preparing = true;
@@ -179,6 +184,14 @@ impl<C> Proposer<'_, C> {
         let begin = Action::Acceptor(voters.stage, AcceptorRequest::Begin(lowest_round));
         self.machine.counters.consensus.prepares += 1;
         self.start_poll(Poll::new(target.clone(), voters.clone(), None, now), Purpose::Prepare, begin);
+    }
+
+    /// The round trip to the farthest owner of the nearest majority.
+    fn quorum_round_trip(&self, voters: &Voters) -> Duration {
+        let ranking = &self.machine.peers.detector.ranking;
+        let mut round_trips = Vec::from_iter(voters.all().iter().map(|place| ranking.round_trip(voters.node(place))));
+        round_trips.sort_unstable();
+        round_trips.get(round_trips.len() / 2).copied().unwrap_or_default()
     }
 
     /// Sends a batch, without its timed-out requests, to the local replica, which applies the operations to the key's
@@ -232,7 +245,9 @@ impl<C> Proposer<'_, C> {
             return;
         }
         let voters = self.voters(target);
-        let Some(round) = self.won_round(target, &voters) else {
+        let round =
+            if self.has_healthier_owner(&requests[0], &voters) { None } else { self.won_round(target, &voters) };
+        let Some(round) = round else {
             for request in requests {
                 self.dispatch(request);
             }

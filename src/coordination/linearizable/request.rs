@@ -34,6 +34,7 @@ pub(super) struct Request<C> {
     pub(super) target: Target,
     pub(super) operation: Operation,
     pub(super) forwarded_by: Option<NodeId>,
+    pub(super) is_relayed: bool,
     pub(super) started: Moment,
     pub(super) deadline: Moment,
     /// Whether an attempt by this node may have been applied.

@@ -86,6 +86,7 @@ fn gets() -> Vec<Example> {
 
 fn forwards() -> Vec<Example> {
     let item = ForwardItem {
+        relayed: None,
         operation: operation(1),
         kind: Kind(17),
         remaining_ms: 1500,

@@ -342,6 +342,7 @@ impl Cluster {
             deadline: self.around.now.after(DEADLINE),
             repeated: false,
             forwarded_by: None,
+            is_relayed: false,
         };
         let outcome = self.nodes[via].request(request, &mut self.around);
         self.take(outcome);

@@ -229,6 +229,7 @@ impl Node {
             deadline: around.now.after(remaining),
             repeated: false,
             forwarded_by: Some(from),
+            is_relayed: item.relayed == Some(true),
         };
         self.request(request, around)
     }

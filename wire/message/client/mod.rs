@@ -43,7 +43,7 @@ pub use status::{
     ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, MemberStatus, PeerStatus,
     RebuildStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription, Survey, TlsStatus,
 };
-pub use status::{Counters, CountersDescription};
+pub use status::{Counters, CountersDescription, Ping, Pong};
 pub use status::{Hints, HintsDescription, HintsForOwner};
 pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
 pub use users::{

@@ -9,6 +9,17 @@ use crate::failure::PeerState;
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
 
+/// Asks whether a node is fit for requests. The node replies without its disk or its peers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ping {}
+
+/// The reply to [`Ping`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pong {
+    /// Whether the node has stalled in the last seconds, or reaches no majority. Clients should prefer other nodes.
+    pub is_sick: bool,
+}
+
 /// Requests the status of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {}

@@ -223,8 +223,14 @@ impl World {
         key_request: KeyRequest,
         repeated: bool,
     ) {
-        let request =
-            ClientRequest { client, key_request, deadline: self.now().after(millis(800)), repeated, forwarded_by };
+        let request = ClientRequest {
+            client,
+            key_request,
+            deadline: self.now().after(millis(800)),
+            repeated,
+            forwarded_by,
+            is_relayed: false,
+        };
         let wall = WallTime(self.wall().0 + self.nodes[node].clock_offset_ms);
         self.coordinate(node, |coordinator, now, effects| coordinator.start(request, now, wall, effects));
     }

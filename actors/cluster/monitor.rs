@@ -1,0 +1,208 @@
+//! The actor around the monitor of gray failures: sends its probes, and publishes the ranking of peers.
+//!
+//! The actor runs on the first shard, whose links carry the probes, and where no background job delays it. A restart
+//! loses the ranking: all peers count as healthy until their next stall.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, SpawnHandle, Supervised, WrapFuture};
+use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::failure::{Concern, Delays, Monitor, Ranking};
+use cartwheel::limits::REQUEST_TIMEOUT_MAX;
+use cartwheel::message::Message;
+use cartwheel::message::client::{Ping, Pong, RequestError};
+use cartwheel::message::probe::Probe;
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use cartwheel::time::Moment;
+
+use crate::bridge::{Call, Peers, Router};
+use crate::runtime::{Clock, ShardDelays, Snapshot};
+
+const BUSY_TICK: Duration = Duration::from_millis(10);
+const IDLE_TICK: Duration = Duration::from_millis(100);
+
+/// The monitor, as the other parts of a node see it.
+#[derive(Clone)]
+pub struct MonitorHandle {
+    pub ranking: Snapshot<Ranking>,
+    /// The delays, by shard.
+    pub delays: Vec<Arc<ShardDelays>>,
+    pub actor: Addr<MonitorActor>,
+}
+
+impl MonitorHandle {
+    /// Has these peers probed for the next seconds.
+    pub fn watch(&self, concerns: BTreeMap<NodeId, Concern>) {
+        if !concerns.is_empty() {
+            // If the mailbox is full, the next late request raises the concern again.
+            let _ = self.actor.try_send(Concerns(concerns));
+        }
+    }
+
+    /// Adds the handlers of the peers' probes and the clients' pings.
+    pub fn routes(&self, node: NodeId, router: &mut Router) {
+        router.to_actor::<Probe, _>(node, &self.actor);
+        let ranking = self.ranking.clone();
+        router.route(move |_: Ping| ready(Ok(Pong { is_sick: ranking.read().sickness.is_some() })));
+    }
+}
+
+#[derive(Clone)]
+pub struct MonitorParts {
+    pub handle: MonitorHandle,
+    pub peers: Peers,
+    pub ring: Snapshot<Ring>,
+    pub clock: Arc<dyn Clock>,
+    /// The shortest delay that can count as a stall.
+    pub tolerance: Duration,
+}
+
+pub struct MonitorActor {
+    parts: MonitorParts,
+    machine: Monitor,
+    timer: Option<SpawnHandle>,
+    ticked: Moment,
+    /// When the timer should fire.
+    due: Moment,
+}
+
+impl MonitorActor {
+    pub fn new(parts: MonitorParts) -> Self {
+        let now = parts.clock.now();
+        Self { machine: Monitor::new(parts.peers.own(), parts.tolerance), parts, timer: None, ticked: now, due: now }
+    }
+
+    fn tick(&mut self, context: &mut Context<Self>) {
+        let now = self.parts.clock.now();
+        let mut delays = Delays { disk: Duration::ZERO, lag: now.since(self.due) };
+        for shard in &self.parts.handle.delays {
+            delays.disk = delays.disk.max(shard.sync.take(now)).max(shard.read.take(now));
+            delays.lag = delays.lag.max(shard.lag.take(now));
+        }
+        self.ticked = now;
+        if self.is_active() {
+            self.update_members();
+            for peer in self.machine.tick(delays, now) {
+                self.probe(peer, self.machine.report(now), context);
+            }
+            self.publish(now);
+        }
+        self.tick_after(if self.machine.is_busy(now) { BUSY_TICK } else { IDLE_TICK }, context);
+    }
+
+    /// Whether the active cluster version has probes.
+    fn is_active(&self) -> bool {
+        let active = self.parts.ring.read().active_version();
+        Probe::KIND.entry().is_some_and(|entry| entry.since <= active)
+            && !failpoints::is_planted(PlantedBug::RankAllPeersAlike)
+    }
+
+    fn tick_after(&mut self, wait: Duration, context: &mut Context<Self>) {
+        self.due = self.parts.clock.now().after(wait);
+        if let Some(earlier) = self.timer.replace(context.run_later(wait, Self::tick)) {
+            context.cancel_future(earlier);
+        }
+    }
+
+    /// Ticks now or soon. A tick visits all members, so messages cause at most one in each `BUSY_TICK`.
+    fn wake(&mut self, context: &mut Context<Self>) {
+        let now = self.parts.clock.now();
+        let next = self.ticked.after(BUSY_TICK);
+        if next <= now {
+            self.tick(context);
+        } else if self.due > now.after(BUSY_TICK) {
+            self.tick_after(next.since(now), context);
+        }
+    }
+
+    /// Ticks if the timer is overdue, so that the monitor knows of a pause before it sees the replies that have waited.
+    fn notice_a_pause(&mut self, context: &mut Context<Self>) {
+        if self.parts.clock.now() >= self.due.after(BUSY_TICK) {
+            self.tick(context);
+        }
+    }
+
+    fn update_members(&mut self) {
+        let ring = self.parts.ring.read();
+        let mut members = BTreeMap::new();
+        for member in ring.layout().members() {
+            if !ring.layout().lineage().has_lost(member.node) {
+                members.insert(member.node, self.parts.peers.link(member.node).and_then(|link| link.incarnation()));
+            }
+        }
+        self.machine.set_members(&members);
+    }
+
+    fn probe(&self, peer: NodeId, report: Probe, context: &mut Context<Self>) {
+        let peers = self.parts.peers.clone();
+        // The link of a silent peer ends long before this timeout.
+        let call = async move { peers.call_within(peer, report, REQUEST_TIMEOUT_MAX).await };
+        context.spawn(call.into_actor(self).map(move |reply, actor, context| {
+            actor.notice_a_pause(context);
+            actor.machine.on_reply(peer, reply.ok(), actor.parts.clock.now());
+            actor.wake(context);
+        }));
+    }
+
+    fn publish(&self, now: Moment) {
+        let ranking = self.machine.ranking(now);
+        let published = self.parts.handle.ranking.current();
+        if ranking == *published {
+            return;
+        }
+        if ranking.ranks != published.ranks {
+            tracing::debug!(ranks = ?ranking.ranks, sickness = ?ranking.sickness, "the ranking of peers has changed");
+        }
+        if ranking.lasting_sickness != published.lasting_sickness {
+            match ranking.lasting_sickness {
+                Some(sickness) => tracing::warn!(cause = sickness.name(), "this node is sick"),
+                None => tracing::info!("this node is no longer sick"),
+            }
+        }
+        self.parts.handle.ranking.replace(ranking);
+    }
+}
+
+impl Actor for MonitorActor {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        self.tick_after(IDLE_TICK, context);
+    }
+}
+
+impl Supervised for MonitorActor {
+    fn restarting(&mut self, _: &mut Self::Context) {
+        *self = Self::new(self.parts.clone());
+    }
+}
+
+#[derive(actix::Message)]
+#[rtype(result = "()")]
+struct Concerns(BTreeMap<NodeId, Concern>);
+
+impl Handler<Concerns> for MonitorActor {
+    type Result = ();
+
+    fn handle(&mut self, Concerns(concerns): Concerns, context: &mut Self::Context) {
+        let now = self.parts.clock.now();
+        for (peer, concern) in concerns {
+            self.machine.watch(peer, concern, now);
+        }
+        self.wake(context);
+    }
+}
+
+impl Handler<Call<Probe>> for MonitorActor {
+    type Result = Result<Probe, RequestError>;
+
+    fn handle(&mut self, Call(report): Call<Probe>, context: &mut Self::Context) -> Self::Result {
+        self.machine.on_probe(report, self.parts.clock.now());
+        self.wake(context);
+        Ok(self.machine.report(self.parts.clock.now()))
+    }
+}

@@ -1,0 +1,324 @@
+//! The monitor of gray failures: finds out whether this node, a peer or a link is much slower than the rest
+//! (SICK_NODES.md).
+//!
+//! A node judges its own disk and event loop, as in Lifeguard (Dadgar, Phillips and Currey, 2018), and its links by
+//! probes. Every judgement is relative to the other nodes, so a cluster that is overloaded as a whole has no sick node.
+//! Probes are sent on demand: a cluster whose replies come in time sends none.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cartwheel_wire::failure::Sickness;
+
+use super::peak::Peak;
+use super::probed_peer::{Lateness, ProbedPeer};
+use super::ranking::{Concern, Rank, Ranking};
+use super::stalls::Stalls;
+use crate::message::probe::Probe;
+use crate::node::{IncarnationId, NodeId};
+use crate::time::Moment;
+
+/// A delay is a stall if it exceeds the tolerance, and this multiple of the other nodes' delays.
+const OUTLIER_FACTOR: u32 = 4;
+
+/// The number of peers that are probed for comparison.
+const WITNESSES: usize = 4;
+
+/// Bounds the cost of probes in a large cluster in which all replies are late.
+const PROBES_PER_TICK: usize = 8;
+
+/// The time after which bad links need an operator. The hold-down after two stalls is shorter.
+const LASTING_AFTER: Duration = Duration::from_secs(5);
+
+/// The shortest delay that can count as a stall, for the setting `coordination.silent_ms`. Healthy disks and schedulers
+/// cause shorter delays, and a failover would cost more than it saves.
+pub fn stall_tolerance(silent_after: Duration) -> Duration {
+    (silent_after / 20).max(Duration::from_millis(50))
+}
+
+/// The longest delays of this node since the last tick, including those of unfinished work.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Delays {
+    /// Of a sync or a read.
+    pub disk: Duration,
+    /// Of a timer of any shard's event loop.
+    pub lag: Duration,
+}
+
+/// One node's monitor. The caller sends the probes that [`Self::tick`] asks for, and publishes the [`Ranking`].
+#[derive(Debug)]
+pub struct Monitor {
+    node: NodeId,
+    tolerance: Duration,
+    /// The other members of the layout.
+    peers: BTreeMap<NodeId, ProbedPeer>,
+    is_member: bool,
+    /// A delay is kept until the peers' reports have arrived, with which it is compared.
+    disk: Peak<150>,
+    lag: Peak<150>,
+    /// The delay with which the peers compare theirs.
+    reported_delay: Peak<2000>,
+    disk_stalls: Stalls,
+    cpu_stalls: Stalls,
+    /// When this node last resumed after a pause.
+    resumed: Moment,
+    /// Since when the good links reach no majority of the members.
+    cut_off_since: Option<Moment>,
+}
+
+impl Monitor {
+    /// No delay below `tolerance` counts as a stall.
+    pub fn new(node: NodeId, tolerance: Duration) -> Self {
+        Self {
+            node,
+            tolerance,
+            peers: BTreeMap::new(),
+            is_member: true,
+            disk: Peak::default(),
+            lag: Peak::default(),
+            reported_delay: Peak::default(),
+            disk_stalls: Stalls::default(),
+            cpu_stalls: Stalls::default(),
+            resumed: Moment::default(),
+            cut_off_since: None,
+        }
+    }
+
+    /// Sets the members of the layout, each with the process to which this node's link is up.
+    pub fn set_members(&mut self, members: &BTreeMap<NodeId, Option<IncarnationId>>) {
+        self.is_member = members.contains_key(&self.node);
+        self.peers.retain(|node, _| members.contains_key(node));
+        for (node, incarnation) in members {
+            if *node != self.node {
+                self.peers.entry(*node).or_default().set_link(*incarnation);
+            }
+        }
+    }
+
+    /// Has a member probed for the next seconds. Other nodes, and this node, are ignored.
+    pub fn watch(&mut self, node: NodeId, concern: Concern, now: Moment) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.watch(concern, now);
+        }
+    }
+
+    /// Takes the probe of a peer, which gets [`Self::report`] as its reply.
+    pub fn on_probe(&mut self, report: Probe, now: Moment) {
+        for doubted in &report.doubts {
+            self.watch(*doubted, Concern::Late, now);
+        }
+        for avoided in &report.avoids {
+            self.watch(*avoided, Concern::Relay, now);
+        }
+        if let Some(peer) = self.peers.get_mut(&report.node) {
+            peer.set_report(report, now);
+        }
+    }
+
+    /// Ends the probe of a peer. `report` is `None` if the probe has failed.
+    pub fn on_reply(&mut self, from: NodeId, report: Option<Probe>, now: Moment) {
+        let Some(peer) = self.peers.get_mut(&from) else {
+            return;
+        };
+        if !peer.is_probing {
+            return;
+        }
+        peer.end_probe(now);
+        if let Some(report) = report {
+            if peer.probed >= self.resumed {
+                peer.measure(now);
+            }
+            peer.set_report(report, now);
+        }
+    }
+
+    /// Judges this node and its links. Returns the peers to which the caller must send [`Self::report`] as a probe.
+    pub fn tick(&mut self, delays: Delays, now: Moment) -> Vec<NodeId> {
+        if delays.lag >= self.tolerance / 2 {
+            self.resumed = now;
+        }
+        self.disk.observe(delays.disk, now);
+        self.lag.observe(delays.lag, now);
+        self.reported_delay.observe(delays.disk.max(delays.lag), now);
+        self.judge_itself(now);
+        self.judge_links(now);
+        self.watch_troubles(now);
+        let mut due = Vec::from_iter(self.peers.iter_mut().filter(|(_, peer)| peer.is_probe_due(now)));
+        due.sort_by_key(|(_, peer)| peer.probed);
+        let mut probed = Vec::new();
+        for (node, peer) in due.into_iter().take(PROBES_PER_TICK) {
+            peer.start_probe(now);
+            probed.push(*node);
+        }
+        probed
+    }
+
+    /// Whether a judgement is near, so that ticks should be a few milliseconds apart. Otherwise 100 ms are enough.
+    pub fn is_busy(&self, now: Moment) -> bool {
+        self.doubts_itself(now) || self.peers.values().any(|peer| peer.is_probing && peer.lateness != Lateness::Stalled)
+    }
+
+    pub fn report(&self, now: Moment) -> Probe {
+        let mut report = Probe {
+            node: self.node,
+            delay_ms: millis(self.reported_delay.get(now)),
+            sickness: self.sickness(now),
+            avoids: Vec::new(),
+            doubts: Vec::new(),
+            reaches: Vec::new(),
+        };
+        for (node, peer) in &self.peers {
+            if peer.is_avoided(now) {
+                report.avoids.push(*node);
+            } else if peer.lateness == Lateness::Doubtful {
+                report.doubts.push(*node);
+            } else if peer.has_just_replied(now) && peer.rank(self.node, now) == Rank::Healthy {
+                report.reaches.push(*node);
+            }
+        }
+        report
+    }
+
+    pub fn ranking(&self, now: Moment) -> Ranking {
+        let mut ranking = Ranking {
+            sickness: self.sickness(now),
+            lasting_sickness: self.lasting_sickness(now),
+            ..Ranking::default()
+        };
+        for (node, peer) in &self.peers {
+            let rank = peer.rank(self.node, now);
+            if rank != Rank::Healthy {
+                ranking.ranks.insert(*node, rank);
+            }
+            if let Some(baseline) = peer.baseline() {
+                ranking.round_trips_ms.insert(*node, millis(baseline));
+            }
+        }
+        for (node, peer) in &self.peers {
+            let Some((report, _)) = peer.report(now) else {
+                continue;
+            };
+            ranking.has_healthy_peer |= report.sickness.is_none();
+            for reached in &report.reaches {
+                if ranking.is_healthy(*node) && matches!(ranking.rank(*reached), Rank::SlowLink | Rank::Silent) {
+                    ranking.relays.insert((*node, *reached));
+                }
+            }
+        }
+        if ranking.sickness.is_some() {
+            ranking.ranks.insert(self.node, Rank::Sick);
+        }
+        ranking
+    }
+
+    /// Counts a stall if this node's delay is an outlier for a majority of the peers that have reported theirs.
+    fn judge_itself(&mut self, now: Moment) {
+        let mut limits = Vec::new();
+        for (report, age) in self.peers.values().filter_map(|peer| peer.report(now)) {
+            // The peer may have stalled too since its report, as on shared storage.
+            limits.push(self.limit(Duration::from_millis(report.delay_ms.into())) + age);
+        }
+        limits.sort_unstable();
+        let Some(&limit) = limits.get(limits.len() / 2) else {
+            return;
+        };
+        if self.lag.get(now) >= limit {
+            self.cpu_stalls.count(now);
+        } else if self.disk.get(now) >= limit {
+            // A starved process is slow to see its syncs end.
+            if self.lag.get(now) >= self.tolerance { self.cpu_stalls.count(now) } else { self.disk_stalls.count(now) }
+        }
+    }
+
+    fn judge_links(&mut self, now: Moment) {
+        let measured = self.peers.values().filter(|peer| peer.has_just_replied(now));
+        let mut jitters = Vec::from_iter(measured.map(|peer| peer.jitter.get(now)));
+        jitters.sort_unstable();
+        // The lower median, so that one slow link of two is an outlier.
+        let usual_jitter = jitters.get(jitters.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+        let limit = self.limit(usual_jitter);
+        for peer in self.peers.values_mut() {
+            peer.judge(limit, self.resumed, now);
+        }
+        if self.has_majority(|peer| !peer.has_bad_link(self.node, now)) {
+            self.cut_off_since = None;
+        } else {
+            self.cut_off_since.get_or_insert(now);
+        }
+    }
+
+    /// Keeps probing the peers that are not healthy, to see them recover, and a few witnesses for comparison.
+    fn watch_troubles(&mut self, now: Moment) {
+        let mut concern = self.sickness(now).map(|_| Concern::Relay);
+        if self.doubts_itself(now) {
+            concern = Some(Concern::Late);
+        }
+        for peer in self.peers.values_mut().filter(|peer| peer.is_linked) {
+            if peer.rank(self.node, now) != Rank::Healthy {
+                peer.watch(Concern::Relay, now);
+                concern = concern.max(Some(Concern::Relay));
+            } else if peer.lateness == Lateness::Doubtful {
+                concern = Some(Concern::Late);
+            }
+        }
+        let Some(concern) = concern else {
+            return;
+        };
+        // Each node takes its successors, which spreads the probes over a large cluster.
+        let successors = self.peers.range(self.node..).chain(self.peers.range(..self.node));
+        let witnesses = successors.filter(|(_, peer)| !peer.is_avoided(now)).take(WITNESSES);
+        for witness in Vec::from_iter(witnesses.map(|(node, _)| *node)) {
+            self.watch(witness, concern, now);
+        }
+    }
+
+    fn doubts_itself(&self, now: Moment) -> bool {
+        self.disk.get(now).max(self.lag.get(now)) >= self.tolerance / 2
+    }
+
+    /// The delay from which a node or a link is an outlier beside others with the delay `usual`.
+    fn limit(&self, usual: Duration) -> Duration {
+        self.tolerance.max(OUTLIER_FACTOR * usual)
+    }
+
+    /// Whether this node and the peers that pass a test are a majority of the members.
+    fn has_majority(&self, passes: impl Fn(&ProbedPeer) -> bool) -> bool {
+        let passing = self.peers.values().filter(|peer| passes(peer)).count() + usize::from(self.is_member);
+        2 * passing > self.peers.len() + usize::from(self.is_member)
+    }
+
+    fn sickness(&self, now: Moment) -> Option<Sickness> {
+        if self.cpu_stalls.is_held_down(now) {
+            Some(Sickness::Cpu)
+        } else if self.disk_stalls.is_held_down(now) {
+            Some(Sickness::Disk)
+        } else if self.cut_off_since.is_none() {
+            None
+        } else if self.has_majority(|peer| peer.is_linked) {
+            Some(Sickness::Network)
+        } else {
+            Some(Sickness::NoQuorum)
+        }
+    }
+
+    fn lasting_sickness(&self, now: Moment) -> Option<Sickness> {
+        if self.cpu_stalls.are_lasting(now) {
+            return Some(Sickness::Cpu);
+        }
+        if self.disk_stalls.are_lasting(now) {
+            return Some(Sickness::Disk);
+        }
+        if now.since(self.cut_off_since?) < LASTING_AFTER {
+            return None;
+        }
+        // The pauses of this node stall its links too, which is no fault of the network.
+        self.sickness(now).filter(|sickness| !sickness.is_local())
+    }
+}
+
+fn millis(duration: Duration) -> u32 {
+    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,187 @@
+use super::*;
+
+const TICK_MS: u64 = 10;
+const A: usize = 0;
+const B: usize = 1;
+const C: usize = 2;
+
+fn id(index: usize) -> NodeId {
+    NodeId(index as u64 + 1)
+}
+
+enum Packet {
+    Probe(Probe),
+    Reply(Probe),
+}
+
+/// Three monitors, and the network between them.
+struct Cluster {
+    monitors: Vec<Monitor>,
+    now_ms: u64,
+    /// The one-way delay on the connection that the first node has opened to the second.
+    link_ms: [[u64; 3]; 3],
+    disk_ms: [u64; 3],
+    frozen: Option<usize>,
+    ticked_ms: [u64; 3],
+    /// The time of arrival, the sender and the receiver of each packet.
+    packets: Vec<(u64, usize, usize, Packet)>,
+    has_late_requests: bool,
+    probes: usize,
+}
+
+impl Cluster {
+    fn new(link_ms: u64) -> Self {
+        let members = BTreeMap::from_iter((0..3).map(|index| (id(index), Some(IncarnationId(1)))));
+        let mut monitors = Vec::from_iter((0..3).map(|index| Monitor::new(id(index), Duration::from_millis(50))));
+        for monitor in &mut monitors {
+            monitor.set_members(&members);
+        }
+        let mut cluster = Self {
+            monitors,
+            now_ms: 0,
+            link_ms: [[link_ms; 3]; 3],
+            disk_ms: [1; 3],
+            frozen: None,
+            ticked_ms: [0; 3],
+            packets: Vec::new(),
+            has_late_requests: false,
+            probes: 0,
+        };
+        cluster.run(5000);
+        cluster
+    }
+
+    fn now(&self) -> Moment {
+        Moment::from_micros(self.now_ms * 1000)
+    }
+
+    fn run(&mut self, millis: u64) {
+        for _ in 0..millis {
+            self.now_ms += 1;
+            for node in 0..3 {
+                if self.frozen != Some(node) {
+                    self.tick(node);
+                    self.deliver(node);
+                }
+            }
+        }
+    }
+
+    fn tick(&mut self, node: usize) {
+        let now = self.now();
+        let Some(lag_ms) = self.now_ms.checked_sub(self.ticked_ms[node] + TICK_MS) else {
+            return;
+        };
+        self.ticked_ms[node] = self.now_ms;
+        let monitor = &mut self.monitors[node];
+        for peer in (0..3).filter(|_| self.has_late_requests) {
+            monitor.watch(id(peer), Concern::Late, now);
+        }
+        let delays = Delays { disk: Duration::from_millis(self.disk_ms[node]), lag: Duration::from_millis(lag_ms) };
+        for peer in monitor.tick(delays, now) {
+            let to = peer.0 as usize - 1;
+            self.probes += 1;
+            self.packets.push((self.now_ms + self.link_ms[node][to], node, to, Packet::Probe(monitor.report(now))));
+        }
+    }
+
+    fn deliver(&mut self, node: usize) {
+        let now = self.now();
+        let arrived = self.packets.extract_if(.., |(at, _, to, _)| *to == node && *at <= self.now_ms);
+        for (_, from, _, packet) in Vec::from_iter(arrived) {
+            let monitor = &mut self.monitors[node];
+            match packet {
+                Packet::Reply(report) => monitor.on_reply(id(from), Some(report), now),
+                Packet::Probe(report) => {
+                    monitor.on_probe(report, now);
+                    let reply = Packet::Reply(monitor.report(now));
+                    self.packets.push((self.now_ms + self.link_ms[from][node], node, from, reply));
+                }
+            }
+        }
+    }
+
+    fn ranking(&self, node: usize) -> Ranking {
+        self.monitors[node].ranking(self.now())
+    }
+
+    fn sicknesses(&self) -> [Option<Sickness>; 3] {
+        [A, B, C].map(|node| self.ranking(node).sickness)
+    }
+
+    fn is_healthy(&self) -> bool {
+        (0..3).all(|node| self.ranking(node).ranks.is_empty())
+    }
+}
+
+#[test]
+fn a_slow_disk_is_avoided_at_once_reported_after_seconds_and_then_forgotten() {
+    let mut cluster = Cluster::new(1);
+    cluster.disk_ms[A] = 200;
+    cluster.run(50);
+    assert_eq!(cluster.sicknesses(), [Some(Sickness::Disk), None, None]);
+    assert_eq!(cluster.ranking(B).rank(id(A)), Rank::Sick);
+    assert_eq!(cluster.ranking(A).lasting_sickness, None);
+    cluster.run(5000);
+    assert_eq!(cluster.ranking(A).lasting_sickness, Some(Sickness::Disk));
+    assert!(cluster.ranking(A).has_healthy_peer);
+    cluster.disk_ms[A] = 1;
+    cluster.run(15_000);
+    assert!(cluster.is_healthy());
+    cluster.probes = 0;
+    cluster.run(5000);
+    assert_eq!(cluster.probes, 0, "a healthy cluster sends no probes");
+}
+
+#[test]
+fn nodes_that_are_all_slow_or_far_apart_are_healthy() {
+    for link_ms in [1, 75] {
+        let mut cluster = Cluster::new(link_ms);
+        cluster.has_late_requests = true;
+        for stalled_ms in 0..2000 {
+            cluster.disk_ms = [stalled_ms; 3];
+            cluster.run(1);
+            assert!(cluster.is_healthy(), "after {stalled_ms} ms, with links of {link_ms} ms");
+        }
+    }
+}
+
+#[test]
+fn a_node_that_pauses_again_and_again_stays_avoided_and_blames_its_own_cpu() {
+    let mut cluster = Cluster::new(1);
+    cluster.has_late_requests = true;
+    for _ in 0..6 {
+        cluster.frozen = Some(A);
+        cluster.run(200);
+        assert!(cluster.ranking(B).relays.is_empty());
+        cluster.frozen = None;
+        cluster.run(800);
+        assert_eq!(cluster.sicknesses(), [Some(Sickness::Cpu), None, None]);
+        assert!(!cluster.ranking(B).is_healthy(id(A)));
+        assert_eq!(cluster.monitors[A].report(cluster.now()).avoids, []);
+    }
+    assert_eq!(cluster.ranking(A).lasting_sickness, Some(Sickness::Cpu));
+}
+
+#[test]
+fn a_node_whose_own_connections_hang_tells_the_peers_that_reach_it() {
+    let mut cluster = Cluster::new(1);
+    cluster.has_late_requests = true;
+    cluster.link_ms[A] = [60_000; 3];
+    cluster.run(120);
+    assert_eq!(cluster.sicknesses(), [Some(Sickness::Network), None, None]);
+    assert_eq!(cluster.ranking(C).rank(id(A)), Rank::Sick);
+}
+
+#[test]
+fn the_third_node_relays_around_a_cut_link() {
+    let mut cluster = Cluster::new(1);
+    cluster.link_ms[A][B] = 60_000;
+    cluster.link_ms[B][A] = 60_000;
+    let now = cluster.now();
+    cluster.monitors[B].watch(id(A), Concern::Late, now);
+    cluster.run(100);
+    assert_eq!(cluster.sicknesses(), [None; 3]);
+    assert_eq!(cluster.ranking(B).rank(id(A)), Rank::Silent);
+    assert!(cluster.ranking(B).can_relay(id(C), id(A)));
+}

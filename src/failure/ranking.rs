@@ -1,0 +1,76 @@
+//! The ranking of peers, by which all requests of a node avoid a sick node or a slow link.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cartwheel_wire::failure::Sickness;
+
+use crate::node::NodeId;
+
+/// A reply that takes this long is late: the sender of the request raises [`Concern::Late`].
+pub const LATE_AFTER: Duration = Duration::from_millis(20);
+
+/// How fit a node is for requests, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    #[default]
+    Healthy,
+    /// The link to the node has stalled recently, in either direction.
+    SlowLink,
+    /// The node reports itself as sick.
+    Sick,
+    /// The link to the node is down, or a probe is overdue.
+    Silent,
+}
+
+/// Why a request wants a peer to be probed, from the least to the most urgent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Concern {
+    /// The peer may be able to relay requests to a proposer that this node can't reach.
+    Relay,
+    /// A reply of the peer is late.
+    Late,
+}
+
+/// What one node knows of its own health and of its peers. By default all nodes are healthy.
+///
+/// The ranking only orders nodes. No quorum and no rule of safety depends on it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Ranking {
+    /// This node's sickness, from its first stall on.
+    pub sickness: Option<Sickness>,
+    /// This node's sickness if it has lasted for five seconds, and so needs an operator.
+    pub lasting_sickness: Option<Sickness>,
+    /// Whether a peer has just reported itself as healthy.
+    pub has_healthy_peer: bool,
+    /// The nodes that are not healthy, including this node.
+    pub ranks: BTreeMap<NodeId, Rank>,
+    /// Pairs of a healthy peer, and a node that is not healthy for this node but is for that peer.
+    pub relays: BTreeSet<(NodeId, NodeId)>,
+    /// The shortest recent round trip to each peer, in whole milliseconds.
+    pub round_trips_ms: BTreeMap<NodeId, u32>,
+}
+
+impl Ranking {
+    pub fn rank(&self, node: NodeId) -> Rank {
+        self.ranks.get(&node).copied().unwrap_or_default()
+    }
+
+    pub fn is_healthy(&self, node: NodeId) -> bool {
+        !self.ranks.contains_key(&node)
+    }
+
+    /// Whether the node has answered probes since its start, so that its rank rests on evidence.
+    pub fn is_monitored(&self, node: NodeId) -> bool {
+        self.round_trips_ms.contains_key(&node)
+    }
+
+    /// Zero for this node, and for a peer that is not monitored.
+    pub fn round_trip(&self, node: NodeId) -> Duration {
+        Duration::from_millis(self.round_trips_ms.get(&node).copied().unwrap_or(0).into())
+    }
+
+    pub fn can_relay(&self, relay: NodeId, to: NodeId) -> bool {
+        self.relays.contains(&(relay, to))
+    }
+}
