@@ -5,11 +5,11 @@ use cartwheel::fixed_settings::SettingConflict;
 use cartwheel::key::BucketId;
 use cartwheel::listing::CursorError;
 use cartwheel::message::client::{ErrorKind, RequestError, Role, Sibling};
-use cartwheel::message::hello::{PROTOCOL_VERSIONS, VersionRange};
+use cartwheel::message::hello::VersionRange;
 use cartwheel::node::NodeId;
 use cartwheel::version::{ContextError, SecretDigest};
 
-use super::{Example, data_types, error};
+use super::{Example, ONLY_VERSION_1, data_types, error};
 
 pub fn examples() -> Vec<Example> {
     let mut examples: Vec<Example> = [
@@ -40,7 +40,7 @@ fn of_the_stream() -> Vec<(&'static str, RequestError)> {
     vec![
         (
             "UnsupportedVersion",
-            RequestError::UnsupportedVersion { offered: VersionRange { min: 2, max: 3 }, supported: PROTOCOL_VERSIONS },
+            RequestError::UnsupportedVersion { offered: VersionRange { min: 2, max: 3 }, supported: ONLY_VERSION_1 },
         ),
         ("NoOwnerReplied", RequestError::NoOwnerReplied { owners: 3 }),
         ("Other", RequestError::Other { kind: ErrorKind::FixRequest, message: cause.clone() }),

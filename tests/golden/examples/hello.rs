@@ -3,12 +3,12 @@
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::layout::{Growth, GrowthOutcome};
 use cartwheel::message::client::{Login, Password};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
+use cartwheel::message::hello::{Hello, PeerKind, RebuildState, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::store::StoreAge;
 use cartwheel::version::{Generation, SecretDigest};
 
-use super::{Example, reply, request};
+use super::{Example, ONLY_VERSION_1, reply, request};
 
 const CLUSTER: [u8; 16] = *b"sixteen byte id!";
 
@@ -52,7 +52,7 @@ pub fn growth(outcome: GrowthOutcome) -> Growth {
 
 fn client() -> Hello {
     Hello {
-        versions: PROTOCOL_VERSIONS,
+        versions: ONLY_VERSION_1,
         cluster: None,
         peer_kind: PeerKind::Client("cartwheel-cli".to_owned()),
         login: None,

@@ -8,7 +8,7 @@ use cartwheel::membership::{
 use cartwheel::message::membership::{MembersPull, MembersPulled, MembersPush};
 use cartwheel::node::{IncarnationId, NodeId};
 
-use super::{Example, reply, request};
+use super::{Example, ONLY_VERSION_1, reply, request};
 
 pub fn examples() -> Vec<Example> {
     let pulled = MembersPulled { newer: members(), digest: vec![versions()] };
@@ -52,7 +52,7 @@ fn published() -> PublishedProfile {
             lineage: 0,
             metadata: 0,
         },
-        versions: Default::default(),
+        versions: ONLY_VERSION_1,
     };
     let version = ProfileVersion { life: life(), change: 0 };
     PublishedProfile { version, profile }

@@ -13,6 +13,7 @@ mod hello;
 mod jobs;
 mod layout;
 mod membership;
+mod probe;
 mod register;
 mod replica;
 mod slices;
@@ -25,9 +26,13 @@ mod variants;
 
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
+use cartwheel::message::hello::VersionRange;
 use cartwheel::message::{self, DecodeError, Kind, Message};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+/// The versions in the examples of release 1.0, whose bytes never change.
+pub const ONLY_VERSION_1: VersionRange = VersionRange { min: 1, max: 1 };
 
 /// One body of a message.
 pub struct Example {
@@ -73,6 +78,7 @@ pub fn all() -> Vec<Example> {
     all.extend(tree::examples());
     all.extend(feed::examples());
     all.extend(clock::examples());
+    all.extend(probe::examples());
     all.extend(membership::examples());
     all.extend(layout::examples());
     all.extend(jobs::examples());

@@ -93,10 +93,12 @@ fn forwards() -> Vec<Example> {
         repeated: true,
         body: Bytes::from_static(b"the body of a put"),
     };
+    let relayed = ForwardItem { relayed: Some(true), ..item.clone() };
     let outcomes = [Ok(Bytes::from_static(b"the body of an answer")), Err(RequestError::ContextRequired)];
     let answer = |(slot, outcome)| ForwardedItem { operation: operation(slot), outcome };
     vec![
         request("one put", Forward { sent: WallTime(1_800_000_000_000), items: vec![item] }),
+        request("one relayed put", Forward { sent: WallTime(1_800_000_000_000), items: vec![relayed] }),
         reply::<Forward>("done, and refused", Forwarded { items: (1..).zip(outcomes).map(answer).collect() }),
     ]
 }

@@ -12,7 +12,7 @@ pub fn assert_all_shown<T: DeserializeOwned + Debug>(values: &[T]) {
     assert_eq!(shown, variants::<T>(), "left: shown, right: there are");
 }
 
-/// The name of a value's variant; stored names may differ from it in their case.
+/// The name of a value's variant; stored names may differ from it in their case and underscores.
 fn name<T: Debug>(value: &T) -> String {
     let written = format!("{value:?}");
     written.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default().to_lowercase()
@@ -23,7 +23,7 @@ fn variants<T: DeserializeOwned + Debug>() -> BTreeSet<String> {
     let unknown: StrDeserializer<'_, Error> = "?".into_deserializer();
     let refused = T::deserialize(unknown).expect_err("there is no such variant");
     let refused = refused.to_string();
-    refused.split('`').skip(1).step_by(2).skip(1).map(str::to_lowercase).collect()
+    refused.split('`').skip(1).step_by(2).skip(1).map(|name| name.replace('_', "").to_lowercase()).collect()
 }
 
 #[test]

@@ -5,13 +5,14 @@ use cartwheel::key::BucketId;
 use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, SESSION_REQUESTS_MAX};
 use cartwheel::message::client::{Get, Got, Operation, Put, PutDone, QuorumOptions, RequestError, Sibling, Store};
 use cartwheel::message::frame::{Flags, Frame};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
+use cartwheel::message::hello::{Hello, PeerKind, RebuildState, Welcome};
 use cartwheel::message::{Kind, Message, encode_as};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::version::{Attributes, Context, ContextSecret, Dot, Origin, RequestId, Stamp};
 use serde::Serialize;
 
 use super::document::Document;
+use crate::examples::ONLY_VERSION_1;
 
 const KEY: &[u8] = b"cart:1001";
 
@@ -57,7 +58,7 @@ fn refusal(kind: Kind, call: u64) -> Frame {
 }
 
 fn hello() -> Hello {
-    Hello { versions: PROTOCOL_VERSIONS, cluster: None, peer_kind: PeerKind::Client("example".to_owned()), login: None }
+    Hello { versions: ONLY_VERSION_1, cluster: None, peer_kind: PeerKind::Client("example".to_owned()), login: None }
 }
 
 fn welcome() -> Welcome {

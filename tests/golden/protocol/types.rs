@@ -29,7 +29,7 @@ use cartwheel::message::client::{
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::client::{
-    ClusterUpgrade, Event, EventKind, Expiry, Operation, Store, Watch, Watched, WatchedKeys,
+    ClusterUpgrade, Event, EventKind, Expiry, Operation, Ping, Pong, Store, Watch, Watched, WatchedKeys,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
@@ -142,7 +142,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![BucketUsage, HotKey, HotKeys, HotKeysDescription]);
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
-    shapes.extend(shapes![Growth]);
+    shapes.extend(shapes![Growth, Ping, Pong]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
 }
