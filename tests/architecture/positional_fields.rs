@@ -57,6 +57,10 @@ fn forbidden_attributes(source: &str) -> Vec<usize> {
         if attribute[end..].starts_with(")] // Only in maps.") {
             return false;
         }
+        if attribute[end..].starts_with(")] // Only as the last field.") {
+            // No value follows the last field of an array, so none can move.
+            return attribute[end..].lines().nth(2) != Some("}");
+        }
         let attribute = &attribute[..end];
         let mut words = attribute.split(|c: char| !c.is_alphanumeric() && c != '_');
         words.any(|word| FORBIDDEN.contains(&word))
@@ -79,4 +83,10 @@ fn a_forbidden_attribute_is_found() {
     let source = source.replace("UNTAGGED", FORBIDDEN[3]);
     let source = source.replace("SKIP", FORBIDDEN[0]);
     assert_eq!(forbidden_attributes(&source), [2, 5, 10]);
+}
+
+#[test]
+fn only_the_last_field_of_an_array_may_be_left_out() {
+    let field = format!("    #[serde({} = \"f\")] // Only as the last field.\n    a: Option<u8>,\n", FORBIDDEN[0]);
+    assert_eq!(forbidden_attributes(&format!("struct A {{\n{field}{field}}}\n")), [2]);
 }

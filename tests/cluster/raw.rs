@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cartwheel::message::client::{Get, Got, QuorumOptions, RequestError};
 use cartwheel::message::frame::{Flags, Frame, Parsed};
-use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, Welcome};
+use cartwheel::message::hello::{Hello, PROTOCOL_VERSIONS, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, Message, decode, encode};
 use cartwheel::node::{NodeId, StoreId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -50,13 +50,13 @@ impl Raw {
     /// A connection to the bridge of a node, from one that says it is that member, in the very life
     /// that it lives.
     pub async fn of_member(cluster: &Cluster, at: usize, member: u64) -> Self {
-        let mut raw = Self::with_hello_of_member(cluster, at, member).await;
+        let mut raw = Self::with_hello_of_member(cluster, at, member, PROTOCOL_VERSIONS).await;
         let _: Welcome = decode(Hello::KIND, &raw.answer().await.unwrap().body).unwrap();
         raw
     }
 
     /// The same, before the reply to its `Hello`.
-    pub async fn with_hello_of_member(cluster: &Cluster, at: usize, member: u64) -> Self {
+    pub async fn with_hello_of_member(cluster: &Cluster, at: usize, member: u64, versions: VersionRange) -> Self {
         let (_, Welcome { incarnation, .. }) = Self::welcomed(cluster, member as usize - 1).await;
         let mut raw = Self::connect(&cluster.nodes[at].bridge_address).await;
         let peer_kind = PeerKind::Node {
@@ -71,7 +71,7 @@ impl Raw {
             growth: None,
             generation: Default::default(),
         };
-        let hello = Hello { peer_kind, ..hello(Some(7)) };
+        let hello = Hello { versions, peer_kind, ..hello(Some(7)) };
         raw.ask(Hello::KIND, 1, encode(&hello)).await;
         raw
     }

@@ -31,7 +31,7 @@ const USERS: [(&str, Option<(Role, &str)>); 6] = [
 fn first_user_of_message(name: &str) -> &'static str {
     match name {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
-        | "BucketSizes" | "Survey" => "monitor",
+        | "BucketSizes" | "Survey" | "Ping" => "monitor",
         "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" => "reader",
         "Put" | "PutBatch" | "Delete" | "DeleteBatch" => "writer",
         "BucketCreate" | "BucketChange" => "owner",
