@@ -25,6 +25,9 @@ pub struct FixedSettings {
     /// Digest of the secret that the node also accepts while the cluster changes its secret.
     #[serde(default)]
     pub second_secret: Option<SecretDigest>,
+    /// `cluster.founding_version`; `None` for version 1, so that release 1.0 can read the settings of its clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub founding_version: Option<u16>,
 }
 
 impl FixedSettings {
@@ -68,6 +71,10 @@ impl FixedSettings {
             let (found, wanted) = (self.secret, wanted.secret);
             return Err(SettingConflict::Secret { found, wanted });
         }
+        let (found, wanted) = (self.founding_version.unwrap_or(1), wanted.founding_version.unwrap_or(1));
+        if found != wanted {
+            return Err(SettingConflict::FoundingVersion { found, wanted });
+        }
         Ok(())
     }
 }
@@ -98,6 +105,14 @@ pub enum SettingConflict {
         found: SecretDigest,
         /// The value that this node has.
         wanted: SecretDigest,
+    },
+    /// The cluster version of the first layout.
+    #[error("cluster.founding_version = {found}, not {wanted}")]
+    FoundingVersion {
+        /// The value that the store or the cluster has.
+        found: u16,
+        /// The value that this node has.
+        wanted: u16,
     },
 }
 

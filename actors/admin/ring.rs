@@ -82,6 +82,7 @@ pub fn founding_routes(router: &mut Router, config: &Config) {
         partitions: config.ring.partitions,
         members: cluster.members.iter().map(describe_founder).collect(),
         secret: cluster.secret.digest(cluster.id),
+        founding_version: config.fixed_settings().founding_version,
     };
     router.route(move |_: Founding| ready(Ok(founding.clone())));
 }

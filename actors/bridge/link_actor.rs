@@ -189,8 +189,11 @@ impl LinkTask {
     async fn shake_hands(&self, address: &str) -> Result<(Box<dyn Stream>, Welcome), LinkError> {
         let mut stream = self.parts.runtime.connect(address, Some(self.link.peer)).await?;
         let own = &self.link.identity;
+        // A peer that speaks only version 1 does not compare the founding version.
+        let mut versions = own.versions;
+        versions.min = versions.min.max(own.settings.founding_version.unwrap_or(1));
         let hello = Hello {
-            versions: own.versions,
+            versions,
             cluster: Some(own.cluster.0.to_be_bytes().to_vec()),
             peer_kind: PeerKind::Node {
                 node: own.node,

@@ -14,7 +14,7 @@ use cartwheel::config::Config;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::gc::CopyError;
 use cartwheel::layout::paxos::{Ballot, Promise, Refused, Unsaved};
-use cartwheel::layout::{Epoch, GrowthOutcome, Layout, LayoutMember, LayoutState, Revision};
+use cartwheel::layout::{Epoch, GrowthOutcome, Layout, LayoutMember, LayoutState, Phase, Revision};
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RequestError;
@@ -279,7 +279,9 @@ pub fn first_ring(config: &Config) -> Ring {
         bridge: member.bridge.clone(),
     });
     let members: Vec<LayoutMember> = members.collect();
-    let layout = Layout::first(members, config.ring.partition_bits());
+    let mut epoch = Epoch::first(members, config.ring.partition_bits());
+    epoch.metadata.version = config.cluster.founding_version;
+    let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
     Ring::new(Arc::new(layout), [Bucket::default_bucket(N_DEFAULT).resolved()])
 }
 

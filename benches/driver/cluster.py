@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import secrets
 import shutil
 import subprocess
@@ -34,6 +35,12 @@ class Build:
         asked = subprocess.run([self.program, command, "--help"], capture_output=True, timeout=30)
         return asked.returncode == 0 and flag.encode() in asked.stdout
 
+    def cluster_version(self) -> int:
+        """The newest cluster version that the program speaks."""
+        asked = subprocess.run([self.program, "--version"], capture_output=True, text=True, timeout=30)
+        found = re.search(r"cluster versions \d+ to (\d+)", asked.stdout)
+        return int(found[1]) if found else 1
+
 
 def program(text: str) -> Path:
     if not (os.path.isfile(text) and os.access(text, os.X_OK)):
@@ -58,6 +65,7 @@ class Cluster:
         self.directory = directory.resolve()
         self.has_tls = has_tls
         self.id = secrets.token_hex(16)
+        self.founding_version = build.cluster_version()
         self.ports = dict(enumerate(free_ports(size), 1))
         self.founders = list(self.ports)
         self.nodes: dict[int, Process] = {}
@@ -99,10 +107,12 @@ class Cluster:
 
     def config(self, node: int) -> str:
         """The text of a node's configuration file, which the settings of the build override."""
+        # Release 1.0 refuses the setting.
+        version = f", founding_version = {self.founding_version}" if self.founding_version > 1 else ""
         lines = [
             f'node = {{ id = {node}, data_dir = "{self.data(node).name}", shards = 1, {self.addresses(node)} }}',
             f'memory = {{ budget = "{MEMORY_BUDGET >> 20}MiB" }}',
-            f'cluster = {{ id = "{self.id}", secret = "{self.id}", members = [{self.members()}] }}',
+            f'cluster = {{ id = "{self.id}", secret = "{self.id}", members = [{self.members()}]{version} }}',
         ]
         if self.has_tls:
             for setting, file in (("ca", "ca.crt"), ("certificate", "node.crt"), ("key", "node.key")):

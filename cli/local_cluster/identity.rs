@@ -1,8 +1,10 @@
-//! Identity of a local cluster, the same at every start: id, secret, number of nodes and first port.
+//! Identity of a local cluster, the same at every start: id, secret, number of nodes, first port and founding version.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
+use cartwheel::config::founding_version_as_toml;
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::node::ClusterId;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -21,6 +23,8 @@ pub struct Identity {
     pub nodes: u8,
     /// The port that the cluster was created with. `--port` can override this port for one start.
     pub port: u16,
+    /// `cluster.founding_version`; `None` if release 1.0 has created the cluster.
+    pub founding_version: Option<u16>,
 }
 
 fn cluster_id<'de, D: Deserializer<'de>>(input: D) -> Result<ClusterId, D::Error> {
@@ -95,14 +99,21 @@ impl Identity {
 
     /// A new identity, not stored yet.
     pub fn random(nodes: u8, port: u16) -> Self {
-        Self { id: ClusterId(rand::random()), secret: format!("{:032x}", rand::random::<u128>()), nodes, port }
+        Self {
+            id: ClusterId(rand::random()),
+            secret: format!("{:032x}", rand::random::<u128>()),
+            nodes,
+            port,
+            founding_version: Some(PROTOCOL_VERSIONS.max),
+        }
     }
 
     fn to_toml(&self) -> String {
-        let Self { id, secret, nodes, port } = self;
+        let Self { id, secret, nodes, port, founding_version } = self;
+        let version = founding_version_as_toml(*founding_version);
         format!(
             "# Created by `cartwheel dev`. The data next to this file can't be read without it.\n\
-             id = \"{id}\"\nsecret = \"{secret}\"\nnodes = {nodes}\nport = {port}\n"
+             id = \"{id}\"\nsecret = \"{secret}\"\nnodes = {nodes}\nport = {port}\n{version}"
         )
     }
 }

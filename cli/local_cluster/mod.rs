@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   DATA/dev.lock           locked while the cluster runs, by the process whose id it holds
-//!   DATA/cluster.toml       id, secret, number of nodes and first port, created once
+//!   DATA/cluster.toml       id, secret, number of nodes, first port and founding version, created once
 //!   DATA/nodes              ids of the nodes that run, once some were added or removed
 //!   DATA/cut                ids of the nodes that are cut off, with `--cuttable`
 //!   DATA/node-1/config.toml written at every start, since the ports may differ

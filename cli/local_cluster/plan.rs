@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 
-use cartwheel::config::{Config, MemoryBudget};
+use cartwheel::config::{Config, MemoryBudget, founding_version_as_toml};
 use cartwheel::node::ClusterId;
 
 use super::relays::RelayAddresses;
@@ -17,7 +17,7 @@ pub const NODES_MAX: u8 = 32;
 const PORT_STEP: u16 = 10;
 
 /// Settings that differ per node, which users can't set.
-pub const OWN_SETTINGS: [&str; 14] = [
+pub const OWN_SETTINGS: [&str; 15] = [
     "node.id",
     "node.client",
     "node.bridge",
@@ -25,6 +25,7 @@ pub const OWN_SETTINGS: [&str; 14] = [
     "cluster.id",
     "cluster.secret",
     "cluster.members",
+    "cluster.founding_version",
     "listen.client",
     "listen.bridge",
     "listen.http",
@@ -144,6 +145,7 @@ impl Plan {
     /// The configuration file of a node.
     pub fn config_of(&self, node: &PlannedNode) -> String {
         let Identity { id, secret, .. } = &self.identity;
+        let version = founding_version_as_toml(self.identity.founding_version);
         // JSON escapes the same characters as TOML, and in the same way.
         let data = serde_json::Value::from(node.data_dir().to_string_lossy().as_ref());
         let members: String = self.founding.iter().map(|other| self.member(node, other)).collect();
@@ -155,7 +157,7 @@ impl Plan {
              # The nodes share the cores and the memory of this machine.\nshards = {}\n\n\
              [listen]\nredis = \"\"\n\n\
              [memory]\nbudget = \"{budget}\"\n\n\
-             [cluster]\nid = \"{id}\"\nsecret = \"{secret}\"\nmembers = [\n{members}]\n",
+             [cluster]\nid = \"{id}\"\nsecret = \"{secret}\"\n{version}members = [\n{members}]\n",
             node.id,
             self.own_addresses(node),
             self.shards()
@@ -245,6 +247,15 @@ mod tests {
         assert_eq!(configs[2].bridge_address(), "127.0.0.1:7431");
         assert_eq!(Path::new(&configs[0].node.data_dir), odd.join("node-2/data"));
         assert!(configs.iter().all(|config| config.cluster == configs[0].cluster));
+    }
+
+    #[test]
+    fn a_cluster_of_release_1_0_gets_no_founding_version() {
+        let data = tempfile::tempdir().unwrap();
+        std::fs::write(data.path().join("cluster.toml"), "id = '7'\nsecret = ''\nnodes = 1\nport = 7400").unwrap();
+        let identity = Identity::of(data.path(), Identity::random(1, 7400)).unwrap();
+        let plan = Plan::new(data.path(), 7400, identity, &BTreeSet::from([1]));
+        assert!(!plan.config_of(&plan.nodes[0]).contains("founding_version"));
     }
 
     #[test]

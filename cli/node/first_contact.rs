@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cartwheel::config::{Config, TlsMode, TlsSection, listed};
+use cartwheel::config::{Config, TlsMode, TlsSection, founding_version_as_toml, listed};
 use cartwheel::message::client::{Founding, FoundingDescription, MemberDescription};
 use cartwheel_client::{Client, ClientBuilder, Error, Tls};
 use tokio::time::sleep;
@@ -98,6 +98,7 @@ impl FirstContact {
         let settings = [
             ("cluster.id", cluster.id.to_string() == founding.cluster),
             ("cluster.secret", cluster.secret.accepted().any(|secret| secret.digest(cluster.id) == founding.secret)),
+            ("cluster.founding_version", cluster.founding_version == founding.founding_version.unwrap_or(1)),
             ("ring.partitions", ring.partitions == founding.partitions),
         ];
         match settings.into_iter().find(|(_, is_same)| !is_same) {
@@ -156,9 +157,10 @@ fn is_unanswered(asked: &Result<FoundingDescription, Error>) -> bool {
 fn as_toml(founding: &FoundingDescription) -> String {
     let (id, partitions) = (&founding.cluster, founding.partitions);
     let members = members_as_toml(&founding.members);
+    let version = founding_version_as_toml(founding.founding_version);
     format!(
         "# What this node has learned from its seed.\n[ring]\npartitions = {partitions}\n\n[cluster]\nid = \
-         {id:?}\n{members}"
+         {id:?}\n{version}{members}"
     )
 }
 

@@ -200,6 +200,7 @@ mod tests {
             members: vec![NodeId(1), NodeId(2)],
             secret: SecretDigest([5; 16]),
             second_secret: None,
+            founding_version: None,
         }
     }
 

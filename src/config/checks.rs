@@ -133,6 +133,7 @@ impl Config {
             members,
             secret: self.cluster.secret.digest(self.cluster.id),
             second_secret: self.cluster.secret.accepted().nth(1).map(|second| second.digest(self.cluster.id)),
+            founding_version: (self.cluster.founding_version > 1).then_some(self.cluster.founding_version),
         }
     }
 }
@@ -187,6 +188,14 @@ mod tests {
         let written = settings(&[1, 2, 3], ID, 256, "localhost");
         let read = FixedSettings::decode(&written.encode());
         assert_eq!(read.unwrap(), written);
+    }
+
+    #[test]
+    fn founding_version_1_keeps_the_four_stored_fields_of_release_1_0() {
+        let old = settings(&[1, 2, 3], ID, 256, "localhost");
+        assert_eq!(old.encode()[0], 0x94);
+        let new = FixedSettings { founding_version: Some(2), ..old };
+        assert_eq!(refused(&FixedSettings::decode(&new.encode()).unwrap()), "cluster.founding_version = 1, not 2");
     }
 
     #[test]

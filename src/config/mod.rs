@@ -139,5 +139,13 @@ fn or_else<'a>(given: &'a str, otherwise: &'a str) -> &'a str {
     if given.is_empty() { otherwise } else { given }
 }
 
+/// The TOML line of `cluster.founding_version`. `None` is version 1, and has no line: release 1.0 refuses the setting.
+pub fn founding_version_as_toml(version: Option<u16>) -> String {
+    match version {
+        Some(version) => format!("founding_version = {version}\n"),
+        None => String::new(),
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use cartwheel_wire::message::hello::PROTOCOL_VERSIONS;
 use toml::Value;
 
 use super::address::listed;
@@ -68,7 +69,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 54] = [
+pub(super) const RULES: [(&str, Rule); 55] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -81,6 +82,7 @@ pub(super) const RULES: [(&str, Rule); 54] = [
     ("cluster.secret", Rule::Secret),
     ("cluster.secret_file", Rule::Text(TEXT_LEN_MAX)),
     ("cluster.members", Rule::Members),
+    ("cluster.founding_version", Rule::Between(1, PROTOCOL_VERSIONS.max as i64)),
     ("ring.partitions", Rule::PowerOfTwo(1, 32_768)),
     ("listen.client", Rule::AddressOrEmpty),
     ("listen.bridge", Rule::AddressOrEmpty),

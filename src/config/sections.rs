@@ -62,6 +62,8 @@ pub struct ClusterSection {
     /// The file from which the shell has read the secret, or empty.
     pub secret_file: String,
     pub members: Vec<FoundingMember>,
+    /// The active cluster version of the first layout (decision 76).
+    pub founding_version: u16,
 }
 
 /// A founding member of the cluster.

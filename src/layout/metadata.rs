@@ -77,7 +77,7 @@ impl Default for Metadata {
             was_restored: false,
             commands: Vec::new(),
             last_backup_ms: 0,
-            // Founders of different builds must compute the same first layout.
+            // Founders of different builds must compute the same first layout, so only their configuration raises this.
             version: 1,
             round_floor_ms: 0,
             former_databases: BTreeSet::new(),

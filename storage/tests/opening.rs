@@ -67,7 +67,8 @@ fn the_store_of_another_cluster_is_refused() {
 fn a_store_that_was_created_with_another_fixed_setting_is_refused() {
     let directory = TempDir::new().unwrap();
     open(directory.path(), |_| {}).unwrap();
-    let changes: [fn(&mut FixedSettings); 3] = [
+    let changes: [fn(&mut FixedSettings); 4] = [
+        |settings| settings.founding_version = Some(2),
         |settings| settings.partitions = 128,
         |settings| settings.members.truncate(1),
         |settings| settings.secret = SecretDigest([2; 16]),

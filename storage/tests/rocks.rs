@@ -84,6 +84,7 @@ pub fn settings() -> FixedSettings {
         members: vec![NodeId(1), NodeId(2), NodeId(3)],
         secret: SecretDigest([1; 16]),
         second_secret: None,
+        founding_version: None,
     }
 }
 

@@ -1,6 +1,7 @@
 """This program reads the data directory, backups, exports and messages of every release; see freeze.py."""
 
 import re
+import shutil
 import tarfile
 
 import pytest
@@ -68,6 +69,15 @@ def test_a_cluster_starts_on_its_data_directories_and_delivers_an_old_hint(relea
         with cluster.serving(1), cluster.serving(2):
             cluster.until_hints("delivered")
         until(cluster, 3, "get default hinted -r 1", lambda output: "value" in output)
+
+
+def test_an_old_cluster_keeps_its_version_when_a_founder_returns_with_an_empty_disk(release):
+    cluster = ThreeNodes(release / "cluster")
+    shutil.rmtree(cluster.data(3))
+    with cluster.serving(3), cluster.serving(1), cluster.serving(2):
+        until(cluster, 3, "get default hinted -r 3", lambda output: "value" in output)
+        assert cluster.ask("cluster", "status", "--endpoint", cluster.address(3))["version"] == 1
+    assert not list(cluster.directory.glob("data-*/cartwheel.version-*"))
 
 
 @pytest.mark.parametrize("source", ["../backup", "../encrypted-backup --key-file ../backup.key"], ids=["plain", "key"])

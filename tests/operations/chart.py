@@ -12,7 +12,7 @@ from documents import ROOT
 needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
 
 KUBERNETES = "1.34"
-LEAST = {"cluster": {"id": "ab" * 16}}
+LEAST = {"cluster": {"id": "ab" * 16, "foundingVersion": 2}}
 
 
 def run(*command, **options):

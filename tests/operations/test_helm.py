@@ -59,6 +59,11 @@ def test_each_pod_has_a_valid_configuration_and_only_its_own_key(values, tmp_pat
         run(PROGRAM, "check-config", mount / "cartwheel.toml")
 
 
+def test_the_values_of_an_old_cluster_give_no_founding_version():
+    assert "\n    cluster.founding_version = 2\n" in helm(LEAST, "template")
+    assert "founding_version" not in helm({"cluster": {"id": LEAST["cluster"]["id"]}}, "template")
+
+
 def test_the_default_image_has_the_version_of_the_program():
     chart = yaml.safe_load((ROOT / "deploy/helm/Chart.yaml").read_text())
     assert f'version = "{chart["appVersion"]}"' in (ROOT / "Cargo.toml").read_text().splitlines()

@@ -3,6 +3,7 @@
 use std::fs;
 
 use cartwheel::config::Config;
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
 
 use crate::cluster::{Cluster, directory};
 use crate::command::{Ended, program, run};
@@ -35,6 +36,10 @@ async fn cluster_init_writes_working_configurations_and_overwrites_no_file() {
     cluster.start_node(4);
     cluster.serves(4).await;
     run(&["put", "default", "key", "value", "--endpoint", &cluster.endpoint(4)]).await.ok();
+    for node in [1, 4] {
+        let status = run(&["cluster", "status", "-o", "json", "--endpoint", &cluster.endpoint(node)]).await.json();
+        assert_eq!(status["version"], PROTOCOL_VERSIONS.max, "at node {node}");
+    }
 }
 
 #[tokio::test]

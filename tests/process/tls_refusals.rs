@@ -39,6 +39,7 @@ pub fn node(node: u64) -> PeerKind {
             partitions: 256,
             secret: SecretDigest([0; 16]),
             second_secret: None,
+            founding_version: None,
         },
         state: RebuildState::Complete,
         remembered: None,

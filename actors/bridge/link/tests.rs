@@ -21,6 +21,7 @@ fn link() -> Arc<Link> {
             members: vec![NodeId(1), PEER],
             secret: SecretDigest([0; 16]),
             second_secret: None,
+            founding_version: None,
         },
         versions: Default::default(),
     };

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf, absolute};
 
 use cartwheel::auth::Users;
-use cartwheel::config::{Config, host_of};
+use cartwheel::config::{Config, founding_version_as_toml, host_of};
 use cartwheel::message::client::MemberDescription;
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::node::NodeId;
 use clap::{Args, ValueHint};
 
@@ -85,6 +86,7 @@ impl Init {
     fn founders(&self, data: &Path, secret: &str) -> Vec<Founder> {
         let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
         let (id, listed) = (rand::random::<u128>(), members_as_toml(&members));
+        let version = founding_version_as_toml(Some(PROTOCOL_VERSIONS.max));
         let founder = |member: MemberDescription| {
             let (node, listen) = (member.node, listen_section(&member, self.is_secure(), self.insecure));
             let (path, tls, secret) = if self.is_secure() {
@@ -93,7 +95,7 @@ impl Init {
                 (format!("{node}.toml"), "", format!("secret = \"{secret}\""))
             };
             let own = format!("[node]\nid = {}\ndata_dir = {:?}\n\n", node.0, data.join(node.to_string()));
-            let text = format!("{own}{listen}{tls}[cluster]\nid = \"{id:032x}\"\n{secret}\n{listed}");
+            let text = format!("{own}{listen}{tls}[cluster]\nid = \"{id:032x}\"\n{secret}\n{version}{listed}");
             Founder { member, path: self.dir.join(path), text }
         };
         members.into_iter().map(founder).collect()

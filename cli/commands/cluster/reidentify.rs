@@ -16,8 +16,8 @@ use crate::output::{self, Format};
 /// Give a copied data directory the cluster id, secret and addresses of a new configuration
 ///
 /// Run it on each copy before its first start, and never on a directory that the original cluster still uses. The
-/// configuration keeps node.id, ring.partitions and the ids in cluster.members. The copy forgets all addresses of the
-/// original.
+/// configuration keeps node.id, ring.partitions, cluster.founding_version and the ids in cluster.members. The copy
+/// forgets all addresses of the original.
 #[derive(Debug, Args)]
 pub struct Reidentify {
     /// The new configuration file of the node, with a new cluster.id and cluster.secret

@@ -43,6 +43,10 @@ data:
     tls.key = "node.key"
     cluster.id = {{ required "cluster.id is empty: copy it from node-1/cartwheel.toml" $.Values.cluster.id | quote }}
     cluster.secret_file = "cluster.secret"
+    {{- /* Release 1.0 refuses the setting. */}}
+    {{- if gt (int $.Values.cluster.foundingVersion) 1 }}
+    cluster.founding_version = {{ $.Values.cluster.foundingVersion }}
+    {{- end }}
     cluster.members = [
       {{- range $.Values.cluster.founders }}
       {{- $founder := include "cartwheel.host" (list $.Release .) }}

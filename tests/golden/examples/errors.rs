@@ -191,6 +191,7 @@ fn settings() -> Vec<SettingConflict> {
             found: SecretDigest(*b"digest of secret"),
             wanted: SecretDigest(*b"that of another "),
         },
+        SettingConflict::FoundingVersion { found: 2, wanted: 1 },
     ]
 }
 

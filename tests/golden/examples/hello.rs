@@ -3,7 +3,7 @@
 use cartwheel::fixed_settings::FixedSettings;
 use cartwheel::layout::{Growth, GrowthOutcome};
 use cartwheel::message::client::{Login, Password};
-use cartwheel::message::hello::{Hello, PeerKind, RebuildState, Welcome};
+use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::store::StoreAge;
 use cartwheel::version::{Generation, SecretDigest};
@@ -17,12 +17,21 @@ const AGE: StoreAge = StoreAge { store: StoreId(5), start: 6, incarnation: Incar
 pub fn examples() -> Vec<Example> {
     vec![
         request("a client that leaves the cluster open", client()),
-        request("a node", Hello { cluster: Some(CLUSTER.to_vec()), peer_kind: node(), ..client() }),
+        request("a node", Hello { cluster: Some(CLUSTER.to_vec()), peer_kind: node(None), ..client() }),
         request(
             "a client with a password",
             Hello {
                 login: Some(Login { user: "shop".to_owned(), password: Password("correct horse".to_owned()) }),
                 ..client()
+            },
+        ),
+        request(
+            "a node with founding version 2",
+            Hello {
+                versions: VersionRange { min: 2, max: 2 },
+                cluster: Some(CLUSTER.to_vec()),
+                peer_kind: node(Some(2)),
+                login: None,
             },
         ),
         reply::<Hello>(
@@ -59,7 +68,7 @@ fn client() -> Hello {
     }
 }
 
-fn node() -> PeerKind {
+fn node(founding_version: Option<u16>) -> PeerKind {
     PeerKind::Node {
         node: NodeId(2),
         store: StoreId(0x1122_3344_5566_7788),
@@ -71,6 +80,7 @@ fn node() -> PeerKind {
             members: vec![NodeId(1), NodeId(2), NodeId(3)],
             secret: SecretDigest(*b"digest of secret"),
             second_secret: Some(SecretDigest(*b"that of another ")),
+            founding_version,
         },
         state: RebuildState::Partial,
         remembered: Some(AGE),
@@ -86,6 +96,6 @@ mod tests {
 
     #[test]
     fn every_speaker_has_an_example() {
-        assert_all_shown(&[client().peer_kind, node()]);
+        assert_all_shown(&[client().peer_kind, node(None)]);
     }
 }

@@ -42,6 +42,7 @@ pub fn examples() -> Vec<Example> {
         reply::<Repair>("one peer that is up, one that is down", repair()),
         request("of a new node", Founding {}),
         reply::<Founding>("one founding member", founding()),
+        reply::<Founding>("founding version 2", FoundingDescription { founding_version: Some(2), ..founding() }),
         request("of the whole cluster", Ring {}),
         reply::<Ring>(
             "one member, two partitions",
@@ -83,6 +84,7 @@ fn founding() -> FoundingDescription {
         partitions: 256,
         members: vec![member()],
         secret: SecretDigest(*b"digest of secret"),
+        founding_version: None,
     }
 }
 

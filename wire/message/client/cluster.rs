@@ -222,4 +222,7 @@ pub struct FoundingDescription {
     pub members: Vec<MemberDescription>,
     /// The digest of the secret.
     pub secret: SecretDigest,
+    /// The cluster version of the first layout; `None` for version 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub founding_version: Option<u16>,
 }
