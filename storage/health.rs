@@ -4,6 +4,9 @@ use std::sync::OnceLock;
 
 use cartwheel::store::{StoreError, StoreOperation};
 
+/// The cause of failure after a thread has panicked.
+pub(crate) const THREAD_ENDED: &str = "a thread of the store has ended";
+
 /// A store is healthy until its first failure, and then stays failed.
 #[derive(Default)]
 pub(crate) struct Health {

@@ -3,7 +3,7 @@
 //! ```text
 //!   shards ── submit ─► queue ─► commit thread: one write for all queued batches,
 //!                                one sync if any needs it ──► completions
-//!          ── load ───► queue ─► two readers, many values at a time ──► completions
+//!          ── load ───► queue ─► 2 to 64 readers, many values at a time ──► completions
 //!          ── peek ───► block cache and memtables, on the shard's own thread
 //! ```
 //!
@@ -19,6 +19,7 @@ mod engine;
 mod file_system;
 mod health;
 mod ingestion;
+mod io_wait;
 mod maintenance;
 mod open;
 mod packs;

@@ -1,22 +1,36 @@
-//! The readers: a few threads that wait for the disk, so that no shard blocks.
+//! The readers: threads that wait for the disk, so that no shard blocks.
+//!
+//! By Little's law, a disk with a higher latency needs more concurrent reads for the same rate. So a slow read adds
+//! readers if loads are waiting, and an added reader ends once it has no more slow reads.
 
-use std::mem;
-use std::sync::mpsc::Receiver;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::VecDeque;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+use std::{io, mem};
 
 use bytes::Bytes;
 use cartwheel::limits::LOADS_MAX;
-use cartwheel::store::{CompletionSink, Delivery, Family, Range, ReadPriority, StoreError, Ticket};
+use cartwheel::store::{CompletionSink, Delivery, Family, Range, RangeRead, ReadPriority, StoreError, Ticket};
 
 use crate::engine::Engine;
-use crate::health::Health;
+use crate::health::{Health, THREAD_ENDED};
+use crate::io_wait::{IoWait, runnable_time};
 
-/// The number of reader threads. With two threads, one slow read does not delay all other reads; more threads would not
-/// help on two cores.
-pub(crate) const READERS: usize = 2;
+/// The readers of a fast disk. With two threads, one long read does not delay all other reads.
+const READERS_MIN: usize = 2;
+
+/// The readers of a slow disk. Each holds at most `DELIVERY_BYTES` and one more value.
+const READERS_MAX: usize = 64;
+
+/// The most readers that one slow read adds, so the readers can triple in the time of a read.
+const READERS_PER_SLOW_READ: usize = 2;
+
+/// How long an added reader outlives its last slow read.
+pub(crate) const READER_LINGER: Duration = Duration::from_secs(10);
 
 /// The read queue holds the loads of 32 shards plus one range read. Shards block when the queue is full.
-pub(crate) const READ_QUEUE_MAX: usize = 32 * LOADS_MAX + 1;
+const READ_QUEUE_MAX: usize = 32 * LOADS_MAX + 1;
 
 /// The number of values that one reader takes at a time. A larger number would leave the other readers idle.
 pub(crate) const LOADS_TOGETHER: usize = 32;
@@ -24,9 +38,21 @@ pub(crate) const LOADS_TOGETHER: usize = 32;
 /// A reader delivers values to the shard once it has read this many bytes, even if the request has more values.
 const DELIVERY_BYTES: usize = 1024 * 1024;
 
-pub(crate) enum Request {
-    Load(Load),
-    Close,
+/// The blocking reads of a store.
+pub(crate) trait Disk: Send + Sync {
+    fn read_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
+    fn read_range(&self, range: &Range, priority: ReadPriority) -> Result<RangeRead, StoreError>;
+}
+
+impl Disk for Engine {
+    fn read_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.get(family, key)
+    }
+
+    fn read_range(&self, range: &Range, priority: ReadPriority) -> Result<RangeRead, StoreError> {
+        self.range(range, priority)
+    }
 }
 
 /// A read, and the sink for its result.
@@ -42,19 +68,7 @@ pub(crate) enum Wanted {
 }
 
 impl Load {
-    fn read(self, usable: Result<(), StoreError>, engine: &Engine) {
-        if let Err(error) = usable {
-            return self.fail(&error);
-        }
-        match self.what {
-            Wanted::Values(family, keys) => read_values(&self.sink, family, keys, engine),
-            Wanted::Range(ticket, range, priority) => {
-                Delivery::of_range(self.sink, ticket, engine.range(&range, priority)).deliver();
-            }
-        }
-    }
-
-    pub(crate) fn fail(self, error: &StoreError) {
+    fn fail(self, error: &StoreError) {
         let delivery = match self.what {
             Wanted::Values(_, keys) => {
                 let failed = keys.into_iter().map(|(ticket, _)| (ticket, Err(error.clone())));
@@ -66,46 +80,189 @@ impl Load {
     }
 }
 
-/// Reads values and delivers them to their shard in one call, or in several calls if the values are large.
-fn read_values(sink: &Arc<dyn CompletionSink>, family: Family, keys: Vec<(Ticket, Bytes)>, engine: &Engine) {
-    let (mut loaded, mut bytes) = (Vec::with_capacity(keys.len()), 0);
-    for (ticket, key) in keys {
-        let value = engine.get(family, &key);
-        let len = value.as_ref().ok().and_then(Option::as_ref).map(Bytes::len);
-        bytes += len.unwrap_or_default();
-        loaded.push((ticket, value));
-        if bytes >= DELIVERY_BYTES {
-            Delivery::of_loads(Arc::clone(sink), mem::take(&mut loaded)).deliver();
-            bytes = 0;
+/// The reader threads, and the queue that they share.
+pub(crate) struct Readers {
+    disk: Arc<dyn Disk>,
+    health: Arc<Health>,
+    linger: Duration,
+    state: Mutex<State>,
+    has_loads: Condvar,
+    has_room: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    queue: VecDeque<Load>,
+    threads: Vec<JoinHandle<()>>,
+    /// The number of readers that wait for a load.
+    idle: usize,
+    is_closed: bool,
+}
+
+impl Readers {
+    /// Starts the permanent readers. An added reader ends after `linger` without a slow read.
+    pub(crate) fn start(disk: Arc<dyn Disk>, health: Arc<Health>, linger: Duration) -> io::Result<Arc<Self>> {
+        let (has_loads, has_room) = (Condvar::new(), Condvar::new());
+        let readers = Arc::new(Self { disk, health, linger, state: Mutex::default(), has_loads, has_room });
+        for _ in 0..READERS_MIN {
+            let thread = readers.spawn(None).inspect_err(|_| readers.refuse_loads())?;
+            readers.state().threads.push(thread);
+        }
+        Ok(readers)
+    }
+
+    /// Queues a load, or fails it if the readers are closed. Blocks while the queue is full.
+    pub(crate) fn push(&self, load: Load) {
+        let mut state = self.state();
+        while state.queue.len() >= READ_QUEUE_MAX && !state.is_closed {
+            state = self.has_room.wait(state).unwrap_or_else(PoisonError::into_inner);
+        }
+        if state.is_closed {
+            drop(state);
+            return load.fail(&self.health.abandon(THREAD_ENDED));
+        }
+        state.queue.push_back(load);
+        let has_idle_reader = state.idle > 0;
+        drop(state);
+        // A notification is a system call even if no thread waits.
+        if has_idle_reader {
+            self.has_loads.notify_one();
         }
     }
-    if !loaded.is_empty() {
-        Delivery::of_loads(Arc::clone(sink), loaded).deliver();
+
+    /// Refuses further loads. Returns the threads, which end once the queue is empty.
+    pub(crate) fn close(&self) -> Vec<JoinHandle<()>> {
+        self.refuse_loads();
+        mem::take(&mut self.state().threads)
+    }
+
+    fn refuse_loads(&self) {
+        self.state().is_closed = true;
+        self.has_loads.notify_all();
+        self.has_room.notify_all();
+    }
+
+    /// Waits for the next load; `None` if the reader must end.
+    fn next(&self, ends: Option<Instant>) -> Option<Load> {
+        let mut state = self.state();
+        loop {
+            let left = ends.map(|ends| ends.saturating_duration_since(Instant::now()));
+            if left == Some(Duration::ZERO) && !state.is_closed {
+                // This reader may have been woken for a load.
+                self.has_loads.notify_one();
+                return None;
+            }
+            if state.queue.len() == READ_QUEUE_MAX {
+                self.has_room.notify_all();
+            }
+            if !state.queue.is_empty() || state.is_closed {
+                return state.queue.pop_front();
+            }
+            state.idle += 1;
+            state = match left {
+                Some(left) => self.has_loads.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0,
+                None => self.has_loads.wait(state).unwrap_or_else(PoisonError::into_inner),
+            };
+            state.idle -= 1;
+        }
+    }
+
+    /// Takes back the `unread` loads of a reader after a slow read, and adds readers if too few are idle.
+    fn grow(self: &Arc<Self>, unread: Vec<Load>) {
+        let mut state = self.state();
+        for load in unread.into_iter().rev() {
+            state.queue.push_front(load);
+            self.has_loads.notify_one();
+        }
+        if state.is_closed {
+            return;
+        }
+        state.threads.retain(|thread| !thread.is_finished());
+        let waiting = state.queue.len().saturating_sub(state.idle);
+        let room = READERS_MAX.saturating_sub(state.threads.len());
+        for _ in 0..waiting.min(room).min(READERS_PER_SLOW_READ) {
+            match self.spawn(Some(Instant::now() + self.linger)) {
+                Ok(thread) => state.threads.push(thread),
+                // The present readers still serve the queue.
+                Err(error) => tracing::debug!(%error, "the store can't add a reader thread"),
+            }
+        }
+    }
+
+    fn spawn(self: &Arc<Self>, ends: Option<Instant>) -> io::Result<JoinHandle<()>> {
+        let readers = Arc::clone(self);
+        let read = move || Reader { readers, io_wait: IoWait::default(), ends }.run();
+        thread::Builder::new().name("reader".to_owned()).spawn(read)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// One reader thread. All readers share one queue.
-pub(crate) struct Reader {
-    pub(crate) engine: Arc<Engine>,
-    pub(crate) health: Arc<Health>,
-    pub(crate) requests: Arc<Mutex<Receiver<Request>>>,
+/// One reader thread.
+struct Reader {
+    readers: Arc<Readers>,
+    io_wait: IoWait,
+    /// When an added reader ends; `None` for a permanent reader.
+    ends: Option<Instant>,
 }
 
 impl Reader {
-    /// Reads until it gets `Close` or all senders are gone.
-    pub(crate) fn run(self) {
-        while let Some(load) = self.next() {
-            load.read(self.health.check(), &self.engine);
+    fn run(mut self) {
+        while let Some(load) = self.readers.next(self.ends) {
+            if let Err(error) = self.readers.health.check() {
+                load.fail(&error);
+                continue;
+            }
+            match load.what {
+                Wanted::Values(family, keys) => self.read_values(&load.sink, family, keys),
+                Wanted::Range(ticket, range, priority) => {
+                    Delivery::of_range(load.sink, ticket, self.readers.disk.read_range(&range, priority)).deliver();
+                }
+            }
         }
     }
 
-    /// Takes the next read. One idle reader holds the queue's lock while it waits; the others wait for the lock.
-    fn next(&self) -> Option<Load> {
-        let requests = self.requests.lock();
-        let requests = requests.unwrap_or_else(PoisonError::into_inner);
-        match requests.recv() {
-            Ok(Request::Load(load)) => Some(load),
-            Ok(Request::Close) | Err(_) => None,
+    /// Reads values and delivers them to their shard in one call, or in several calls if the values are large. After a
+    /// slow read, the remaining values are read concurrently.
+    fn read_values(&mut self, sink: &Arc<dyn CompletionSink>, family: Family, keys: Vec<(Ticket, Bytes)>) {
+        let (mut loaded, mut bytes) = (Vec::with_capacity(keys.len()), 0);
+        let mut keys = keys.into_iter();
+        while let Some((ticket, key)) = keys.next() {
+            let began = Instant::now();
+            let value = self.readers.disk.read_value(family, &key);
+            let len = value.as_ref().ok().and_then(Option::as_ref).map_or(0, Bytes::len);
+            bytes += len;
+            loaded.push((ticket, value));
+            // A large value waits for the disk's bandwidth, so more readers would only take more memory.
+            if len < DELIVERY_BYTES && self.io_wait.is_slow(began.elapsed(), runnable_time) {
+                if self.ends.is_some() {
+                    self.ends = Some(Instant::now() + self.readers.linger);
+                }
+                let alone = |key| Load { what: Wanted::Values(family, vec![key]), sink: Arc::clone(sink) };
+                self.readers.grow(keys.map(alone).collect());
+                break;
+            }
+            if bytes >= DELIVERY_BYTES {
+                Delivery::of_loads(Arc::clone(sink), mem::take(&mut loaded)).deliver();
+                bytes = 0;
+            }
+        }
+        if !loaded.is_empty() {
+            Delivery::of_loads(Arc::clone(sink), loaded).deliver();
         }
     }
 }
+
+/// After a reader's panic, loads fail instead of waiting for a thread that has ended.
+impl Drop for Reader {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            self.readers.refuse_loads();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -20,16 +20,13 @@ use crate::compaction::level_0::Limits;
 use crate::compaction::{blob_gc, reclaim};
 use crate::disk_watch::DiskWatch;
 use crate::engine::Engine;
-use crate::health::Health;
+use crate::health::{Health, THREAD_ENDED};
 use crate::open::library::Library;
 use crate::open::{directory, loss};
-use crate::readers::{LOADS_TOGETHER, Load, READ_QUEUE_MAX, READERS, Reader, Request, Wanted};
+use crate::readers::{Disk, LOADS_TOGETHER, Load, READER_LINGER, Readers, Wanted};
 use crate::staging::Staging;
 use crate::tuning::Resources;
 use crate::{OpenError, ingestion};
-
-/// The cause of failure after a thread has panicked.
-const THREAD_ENDED: &str = "a thread of the store has ended";
 
 #[derive(Clone, Debug)]
 pub struct OpenOptions {
@@ -65,7 +62,7 @@ pub struct RocksStore {
     health: Arc<Health>,
     sinks: RwLock<Sinks>,
     commands: SyncSender<Command>,
-    requests: SyncSender<Request>,
+    readers: Arc<Readers>,
     staging: Staging,
     threads: Mutex<Vec<JoinHandle<()>>>,
     /// The threads that reclaim and sample disk space, and throttle compactions. Each ends when its sender is dropped.
@@ -121,10 +118,10 @@ impl RocksStore {
         // Ignore a send error: it means that the thread has already ended.
         let _ = self.commands.send(Command::Close);
         self.staging.close();
-        for _ in 0..READERS {
-            let _ = self.requests.send(Request::Close);
-        }
         for thread in threads {
+            join(thread);
+        }
+        for thread in self.readers.close() {
             join(thread);
         }
         self.health.abandon("it is closed");
@@ -146,16 +143,9 @@ impl RocksStore {
     ) -> io::Result<Self> {
         let health = Arc::<Health>::default();
         let (commands, taken) = sync_channel(COMMIT_QUEUE_MAX);
-        let (requests, asked) = sync_channel(READ_QUEUE_MAX);
         let committing = Committing::new(Arc::clone(&engine), Arc::clone(&health), taken);
         let commit_stats = Arc::clone(&committing.stats);
         let mut threads = vec![spawn("commit", || committing.run())?];
-        let asked = Arc::new(Mutex::new(asked));
-        for _ in 0..READERS {
-            let reader =
-                Reader { engine: Arc::clone(&engine), health: Arc::clone(&health), requests: Arc::clone(&asked) };
-            threads.push(spawn("reader", || reader.run())?);
-        }
         let (staging, stage_tables) = Staging::new(Arc::clone(&engine), limits);
         threads.push(spawn("staging", stage_tables)?);
         let ((open, closed), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
@@ -166,6 +156,7 @@ impl RocksStore {
         let watching = spawn("disk-watch", move || watch.run(&ended))?;
         let ((throttles, ended), own, watch) = (sync_channel(0), Arc::clone(&engine), Arc::clone(&disk));
         let throttling = spawn("throttle", move || backlog::watch(&own, &watch, &ended))?;
+        let readers = Readers::start(Arc::clone(&engine) as Arc<dyn Disk>, Arc::clone(&health), READER_LINGER)?;
         Ok(Self {
             background: Mutex::new(vec![
                 (open, reclaiming),
@@ -178,7 +169,7 @@ impl RocksStore {
             health,
             sinks: RwLock::default(),
             commands,
-            requests,
+            readers,
             staging,
             threads: Mutex::new(threads),
             commit_stats,
@@ -187,10 +178,7 @@ impl RocksStore {
     }
 
     fn read(&self, sink: Arc<dyn CompletionSink>, what: Wanted) {
-        let sent = self.requests.send(Request::Load(Load { what, sink }));
-        if let Err(SendError(Request::Load(load))) = sent {
-            load.fail(&self.health.abandon(THREAD_ENDED));
-        }
+        self.readers.push(Load { what, sink });
     }
 
     fn sink(&self, shard: ShardId) -> Arc<dyn CompletionSink> {
