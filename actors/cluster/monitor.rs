@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, SpawnHandle, Supervised, WrapFuture};
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::failure::{Concern, Delays, Monitor, Ranking};
+use cartwheel::failure::{Concern, Delays, LATE_AFTER, Monitor, Ranking};
 use cartwheel::limits::REQUEST_TIMEOUT_MAX;
 use cartwheel::message::Message;
 use cartwheel::message::client::{Ping, Pong, RequestError};
@@ -18,12 +18,16 @@ use cartwheel::message::probe::Probe;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
+use tokio::time::{Instant, timeout_at};
 
 use crate::bridge::{Call, Peers, Router};
 use crate::runtime::{Clock, ShardDelays, Snapshot};
 
 const BUSY_TICK: Duration = Duration::from_millis(10);
 const IDLE_TICK: Duration = Duration::from_millis(100);
+
+/// A request that still waits raises its concern again after this time, before the probes of the peer end.
+const RAISE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// The monitor, as the other parts of a node see it.
 #[derive(Clone)]
@@ -40,6 +44,30 @@ impl MonitorHandle {
         if !concerns.is_empty() {
             // If the mailbox is full, the next late request raises the concern again.
             let _ = self.actor.try_send(Concerns(concerns));
+        }
+    }
+
+    /// Resolves once one of the nodes for which a request waits is not healthy, and has them probed once they are late.
+    /// Never resolves before cluster version 2.
+    pub async fn any_unhealthy(&self, awaited: &[NodeId]) {
+        if awaited.is_empty() {
+            return std::future::pending().await;
+        }
+        let round_trip = awaited.iter().map(|node| self.ranking.read().round_trip(*node)).max().unwrap_or_default();
+        let mut late_at = Instant::now() + round_trip + LATE_AFTER;
+        loop {
+            let changed = self.ranking.changed();
+            let ranking = self.ranking.current();
+            if awaited.iter().any(|node| !ranking.is_healthy(*node)) {
+                return;
+            }
+            let is_monitored = awaited.iter().any(|node| ranking.is_monitored(*node));
+            if !is_monitored {
+                changed.await;
+            } else if timeout_at(late_at, changed).await.is_err() {
+                self.watch(awaited.iter().map(|node| (*node, Concern::Late)).collect());
+                late_at = Instant::now() + RAISE_AGAIN_AFTER;
+            }
         }
     }
 
