@@ -17,7 +17,7 @@ use cartwheel::version::ContextSecret;
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use crate::bridge::{CallError, Peers, Router};
-use crate::cluster::{ClusterClock, KnownBuckets, SyncBuckets};
+use crate::cluster::{ClusterClock, KnownBuckets, MonitorHandle, SyncBuckets};
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreReader, StoreRebuild, post_to};
 use crate::shard::ShardDispatcher;
 
@@ -63,7 +63,7 @@ impl ListAdmin {
     async fn page(&self, list: List, wait: Duration) -> Result<Listed, RequestError> {
         let ring = self.buckets.ring_of(&list.bucket).await?;
         let (peers, clock) = (self.peers.clone(), Arc::clone(&self.clock));
-        list_page(ring, peers, clock, self.secret.clone(), list, wait).await
+        list_page(ring, peers, &self.shards.monitor, clock, self.secret.clone(), list, wait).await
     }
 
     async fn keys_here(self, list: ReplicaList) -> Result<ReplicaListed, RequestError> {
@@ -102,6 +102,7 @@ impl ListAdmin {
 pub async fn list_page(
     ring: Arc<Ring>,
     peers: Peers,
+    monitor: &MonitorHandle,
     clock: Arc<dyn Clock>,
     secret: ContextSecret,
     mut list: List,
@@ -111,6 +112,7 @@ pub async fn list_page(
     let mut listing = Listing::begin(ring, &list, clock.now(), wait)?;
     let mut in_flight = FuturesUnordered::new();
     loop {
+        listing.avoid_unhealthy(&monitor.ranking.current());
         match listing.step(clock.now()) {
             ListingStep::Done(listed) => {
                 return Ok(Listed { next: secret.seal_cursor(&listed.next), ..listed });
@@ -119,7 +121,12 @@ pub async fn list_page(
             ListingStep::Ask(owner, list) => in_flight.push(ask(&peers, owner, list, wait)),
             ListingStep::Wait(until) => {
                 let wait = until.since(clock.now());
-                let answered = tokio::time::timeout(wait, in_flight.next()).await;
+                let awaited = listing.awaited();
+                let answered = tokio::select! {
+                    biased;
+                    answered = tokio::time::timeout(wait, in_flight.next()) => answered,
+                    () = monitor.any_unhealthy(&awaited) => continue,
+                };
                 if let Ok(Some((owner, list, reply))) = answered {
                     listing.answered(owner, &list, reply);
                 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::cursor::Cursor;
 use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::Ranking;
 use crate::key::PartitionId;
 use crate::limits::{LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, RETRY_AFTER_MS};
 use crate::message::client::{List, Listed, RequestError};
@@ -86,6 +87,19 @@ impl Listing {
             listed: Listed { keys: Vec::new(), next: Bytes::new(), incomplete: Vec::new() },
             done: false,
         })
+    }
+
+    /// Counts the nodes that are not healthy as slow, without waiting for a hedge. Call this before each step.
+    pub fn avoid_unhealthy(&mut self, ranking: &Ranking) {
+        self.slow.extend(ranking.ranks.keys());
+    }
+
+    /// The owners on whose replies the current range relies.
+    pub fn awaited(&self) -> Vec<NodeId> {
+        let Some(read) = self.reads.front() else {
+            return Vec::new();
+        };
+        read.in_flight.iter().copied().filter(|owner| !self.slow.contains(owner)).collect()
     }
 
     pub fn step(&mut self, now: Moment) -> ListingStep {

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::*;
+use crate::failure::Rank;
 use crate::key::{BucketId, KeyHash};
 use crate::layout::{Layout, LayoutMember};
 use crate::limits::LIST_HEDGE;
@@ -199,6 +200,35 @@ fn a_frozen_owner_delays_a_page_by_one_hedge_timeout() {
         assert_eq!((page.keys.len(), page.incomplete), (1, vec![]));
         assert_eq!(ended.since(Moment::default()), LIST_HEDGE);
     }
+}
+
+/// The owners that a listing asks at its start, before any hedge, while these nodes are sick.
+fn asked_beside(sick: &[NodeId], listing: &mut Listing) -> Vec<NodeId> {
+    let ranks = sick.iter().map(|node| (*node, Rank::Sick)).collect();
+    listing.avoid_unhealthy(&Ranking { ranks, ..Ranking::default() });
+    let mut asked = Vec::new();
+    while let ListingStep::Ask(owner, _) = listing.step(Moment::default()) {
+        asked.push(owner);
+    }
+    asked
+}
+
+#[test]
+fn a_sick_owner_is_asked_only_if_the_quorum_needs_it() {
+    let listing = || begin(&Owners::new().ring, Bytes::new(), 10).unwrap();
+    for sick in (1..=MEMBERS).map(NodeId) {
+        let asked = asked_beside(&[sick], &mut listing());
+        assert!(asked.len() == 2 && !asked.contains(&sick), "{asked:?}");
+    }
+    assert_eq!(asked_beside(&[NodeId(1), NodeId(2)], &mut listing()).len(), 3);
+}
+
+#[test]
+fn an_owner_that_falls_sick_during_a_read_is_replaced_at_once() {
+    let mut listing = begin(&Owners::new().ring, Bytes::new(), 10).unwrap();
+    let first = asked_beside(&[], &mut listing);
+    let second = asked_beside(&first[..1], &mut listing);
+    assert_eq!(listing.awaited(), [first[1], second[0]]);
 }
 
 #[test]
