@@ -32,6 +32,9 @@ const ENTRY_BYTES: usize = 80;
 /// The fewest bytes of entries that a page requests from a member.
 const READ_BYTES_MIN: u32 = 4096;
 
+/// The longest time for which a watch leaves out the log of a sick member.
+const SKIP_LOGS_MS_MAX: u64 = 60_000;
+
 /// How far the start of a watch may lie in the future before a node distrusts that time.
 const START_AHEAD_SECONDS_MAX: u64 = 60;
 
@@ -209,6 +212,16 @@ impl Cursor {
         Wanted::Entries { after: self.positions(), bytes, wait_ms: 0 }
     }
 
+    /// Whether the next page may leave out the log of a member that is up. `now` is in seconds since 1970, and `grace`
+    /// is the margin of the horizon in seconds.
+    ///
+    /// Such a member keeps trimming its log, so all logs must have been read recently. An initial scan leaves out no
+    /// member, because the watch would later read that member's logs from their start.
+    pub fn may_skip_logs(&self, scope: &Scope, now: u32, grace: u32) -> bool {
+        let age_ms = u64::from(now.saturating_sub(self.horizon).saturating_sub(grace)) * 1000;
+        self.unread.is_none() && age_ms < SKIP_LOGS_MS_MAX.min(scope.bucket.feed_retention_ms / 4)
+    }
+
     /// The request to each member for the ends of the logs in which this cursor has witnesses.
     pub fn wanted_proof(&self) -> Wanted {
         Wanted::Proof(self.witnesses.values().map(|witness| witness.log).collect())
@@ -308,5 +321,17 @@ mod tests {
         };
         let len = cursor.seal(&ContextSecret::new([7; 16])).len();
         assert!(len < 1500, "{len}");
+    }
+
+    #[test]
+    fn a_log_is_skipped_only_shortly_after_all_logs_were_read_and_never_in_an_initial_scan() {
+        // The retention is 60 s.
+        let scope = Scope::example(3);
+        let mut cursor = Cursor::new(&scope, 1, 1000);
+        cursor.horizon = 900;
+        cursor.unread = None;
+        assert_eq!([1000, 1014, 1015].map(|now| cursor.may_skip_logs(&scope, now, 100)), [true, true, false]);
+        cursor.unread = Some(Bytes::new());
+        assert!(!cursor.may_skip_logs(&scope, 1000, 100));
     }
 }

@@ -45,6 +45,11 @@ impl<'a> Merge<'a> {
         Some(&mut self.logs[self.last_turn])
     }
 
+    /// The members for whose original entries a log waits. A member may be named several times.
+    pub(super) fn awaited_members(&self, cursor: &Cursor) -> Vec<NodeId> {
+        self.turns().filter_map(|log| self.awaited_log(log, cursor)).map(|log| self.logs[log].member).collect()
+    }
+
     /// The index of the log to read next. The first choice is a log that does not wait, the second a log in a deadlock,
     /// and the last, only with `allows_duplicates`, any log with unread entries.
     fn choose(&self, cursor: &Cursor, allows_duplicates: bool) -> Option<usize> {

@@ -37,6 +37,8 @@ pub struct Excerpts<'a> {
 pub struct Page {
     pub changed: Vec<Changed>,
     pub cursor: Cursor,
+    /// The members whose original entries must arrive before the watch reads on in some other log.
+    pub awaited: Vec<NodeId>,
     /// The index of each key in `changed`.
     index_of: BTreeMap<Bytes, usize>,
 }
@@ -82,7 +84,7 @@ impl Changed {
 impl Page {
     /// An empty page that begins at `cursor`.
     fn after(cursor: &Cursor) -> Self {
-        Self { changed: Vec::new(), cursor: cursor.clone(), index_of: BTreeMap::new() }
+        Self { changed: Vec::new(), cursor: cursor.clone(), awaited: Vec::new(), index_of: BTreeMap::new() }
     }
 
     /// Adds an entry from the log of the member `source`. All entries of one key merge into one [`Changed`], so the key
@@ -242,6 +244,7 @@ impl Excerpts<'_> {
             log.next += 1;
             log.excerpt.advance(&mut page.cursor, log.next, self.now);
         }
+        page.awaited = merge.awaited_members(&page.cursor);
         let has_read_logs = no_reply_is_truncated && !is_full;
         if has_read_logs {
             // An initial scan that has paused for the logs can resume.

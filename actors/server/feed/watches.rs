@@ -8,7 +8,8 @@ use cartwheel::counters::OutcomeCounters;
 use cartwheel::feed::{Cursor, Excerpt, Excerpts, Scope};
 use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_LEN, WATCH_READS_MAX};
 use cartwheel::message::client::{Event, EventKind, RequestError, Watch, Watched};
-use cartwheel::message::feed::{ChangesRead, Wanted};
+use cartwheel::message::feed::{Changes, ChangesRead, Wanted};
+use cartwheel::node::NodeId;
 use cartwheel::version::ContextSecret;
 use futures::future::join_all;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -43,6 +44,23 @@ struct Request<'a> {
     watch: &'a Watch,
     account: Arc<Account>,
     deadline: Instant,
+}
+
+/// The members whose logs a step of a watch reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Members {
+    /// A member that the ranking does not count as healthy is left out, as if it were down.
+    Healthy,
+    All,
+}
+
+/// The outcome of reading one member's log.
+enum Fetched {
+    Cached(Excerpt),
+    Reply(Changes),
+    Failed,
+    /// The member is not healthy.
+    Skipped,
 }
 
 impl Watches {
@@ -100,7 +118,10 @@ impl Request<'_> {
             previous = Some(Arc::clone(&waiter));
             cursor.check(&waiter.scope)?;
             let before = cursor.clone();
-            let events = self.page(&waiter, &mut cursor).await?;
+            let ranking = node.shards.monitor.ranking.current();
+            let (events, mut awaited) = self.page(&waiter, &mut cursor).await?;
+            // If the page has read the log of a sick member, the next page would need that log too.
+            awaited.retain(|member| ranking.is_healthy(*member));
             let is_caught_up = cursor.is_caught_up;
             let watched = |events| Watched { events, cursor: cursor.seal(secret), is_caught_up };
             let reply_by = if is_caught_up { heartbeat } else { last_page };
@@ -115,6 +136,7 @@ impl Request<'_> {
                     () = metadata => return Ok(watched(events)),
                     () = drain.begun() => {}
                     () = waiter.woken.notified() => {}
+                    () = node.shards.monitor.any_unhealthy(&awaited) => {}
                     () = sleep_until(heartbeat.max(Instant::now() + Duration::from_millis(5))) => {}
                 }
             }
@@ -137,7 +159,8 @@ impl Request<'_> {
         if self.watch.cursor.is_empty() {
             let _page = self.admit().await?;
             let waiter = self.watches.tails.follow(scope, None);
-            let excerpts = self.excerpts(&waiter, &cursor, Wanted::Ends).await?;
+            // The logs of a skipped member would later be read from their start.
+            let (excerpts, _) = self.excerpts(&waiter, &cursor, Wanted::Ends, Members::All).await?;
             excerpts.check()?;
             excerpts.begin(&mut cursor, !self.watch.from_now);
             excerpts.witness(&mut cursor);
@@ -172,36 +195,70 @@ impl Request<'_> {
         STEP_TIMEOUT.min(self.deadline.saturating_duration_since(Instant::now()) / 2)
     }
 
+    /// The margin of a cursor's horizon, in seconds.
+    fn grace(&self) -> u32 {
+        self.watches.node.config.max_write_age_ms.div_ceil(1000)
+    }
+
     /// The excerpts of the members that are up: from the cached tails if possible, and otherwise from the members.
+    /// Also returns which members were included, which is `All` unless a member was skipped.
     async fn excerpts<'a>(
         &self,
         waiter: &'a Waiter,
         cursor: &Cursor,
         wanted: Wanted,
-    ) -> Result<Excerpts<'a>, RequestError> {
-        let Watches { node, tails, .. } = self.watches;
+        members: Members,
+    ) -> Result<(Excerpts<'a>, Members), RequestError> {
         let scope = &waiter.scope;
         let may_lag = self.watch.wait_ms > 0 && matches!(wanted, Wanted::Entries { .. });
-        let cached = tails.excerpts(waiter, if may_lag { Some(cursor) } else { None });
+        let cached = self.watches.tails.excerpts(waiter, if may_lag { Some(cursor) } else { None });
         let read = &ChangesRead { feed: scope.feed, wanted };
-        let fetches = cached.into_iter().map(async |(member, cached)| {
-            if let Some(excerpt) = cached {
-                return Some((member, Ok(excerpt)));
-            }
-            let reply = Box::pin(node.peers.call_within(member, read.clone(), self.step_timeout())).await.ok()?;
-            Some((member, Excerpt::of(reply, scope, cursor)))
-        });
+        let fetches =
+            cached.into_iter().map(async |(member, cached)| (member, self.fetch(member, cached, read, members).await));
         let mut by_member = BTreeMap::new();
-        for (member, excerpt) in join_all(fetches).await.into_iter().flatten() {
-            by_member.insert(member, excerpt?);
+        let mut included = Members::All;
+        for (member, fetched) in join_all(fetches).await {
+            let excerpt = match fetched {
+                Fetched::Cached(excerpt) => excerpt,
+                Fetched::Reply(reply) => Excerpt::of(reply, scope, cursor)?,
+                Fetched::Failed => continue,
+                Fetched::Skipped => {
+                    included = Members::Healthy;
+                    continue;
+                }
+            };
+            by_member.insert(member, excerpt);
         }
-        Ok(Excerpts { scope, by_member, now: self.now()?, grace: node.config.max_write_age_ms.div_ceil(1000) })
+        Ok((Excerpts { scope, by_member, now: self.now()?, grace: self.grace() }, included))
+    }
+
+    async fn fetch(&self, member: NodeId, cached: Option<Excerpt>, read: &ChangesRead, members: Members) -> Fetched {
+        let node = &self.watches.node;
+        let monitor = &node.shards.monitor;
+        let may_skip = members == Members::Healthy;
+        // A cached tail is skipped too: the other logs would wait for its original entries.
+        if may_skip && !monitor.ranking.read().is_healthy(member) {
+            return Fetched::Skipped;
+        }
+        if let Some(excerpt) = cached {
+            return Fetched::Cached(excerpt);
+        }
+        let awaited = [member];
+        let call = Box::pin(node.peers.call_within(member, read.clone(), self.step_timeout()));
+        tokio::select! {
+            biased;
+            reply = call => reply.map_or(Fetched::Failed, Fetched::Reply),
+            () = monitor.any_unhealthy(&awaited), if may_skip => Fetched::Skipped,
+        }
     }
 
     /// Checks that no reported change was rolled back, and gives the cursor new witnesses. Call this after the gets of
     /// a page, since a get may return a newer state than the excerpts have logged.
     async fn prove(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(), RequestError> {
-        let ends = self.excerpts(waiter, cursor, cursor.wanted_proof()).await?;
+        let (mut ends, included) = self.excerpts(waiter, cursor, cursor.wanted_proof(), Members::Healthy).await?;
+        if included == Members::Healthy && (ends.check().is_err() || ends.prove(cursor).is_err()) {
+            (ends, _) = self.excerpts(waiter, cursor, cursor.wanted_proof(), Members::All).await?;
+        }
         ends.check()?;
         ends.prove(cursor)?;
         ends.witness(cursor);
@@ -209,14 +266,20 @@ impl Request<'_> {
     }
 
     /// Reads the next page of events, and moves the cursor past them. An error leaves the cursor unchanged.
-    async fn page(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<Vec<Event>, RequestError> {
+    /// Also returns the members for whose original entries the watch waits.
+    async fn page(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(Vec<Event>, Vec<NodeId>), RequestError> {
         let Watches { node, secret, gets: credits, .. } = self.watches;
         let _page = self.admit().await?;
         let limit = if self.watch.limit == 0 { LIST_LIMIT_MAX } else { self.watch.limit.min(LIST_LIMIT_MAX) } as usize;
         let may_wait = self.watch.wait_ms > 0;
         let scope = &waiter.scope;
-        let mut excerpts = self.excerpts(waiter, cursor, cursor.wanted(scope, limit)).await?;
+        let may_skip = cursor.may_skip_logs(scope, node.cluster_clock.feed_time().seconds, self.grace());
+        let members = if may_skip { Members::Healthy } else { Members::All };
+        let (mut excerpts, mut included) = self.excerpts(waiter, cursor, cursor.wanted(scope, limit), members).await?;
         loop {
+            if included == Members::Healthy && excerpts.check().is_err() {
+                (excerpts, included) = self.excerpts(waiter, cursor, cursor.wanted(scope, limit), Members::All).await?;
+            }
             excerpts.check()?;
             let mut page = excerpts.page(cursor, limit, may_wait);
             let deadline = node.now().after(self.step_timeout());
@@ -238,7 +301,7 @@ impl Request<'_> {
                     if is_initial_scan {
                         events.retain(|event| event.kind == EventKind::Put);
                     }
-                    return Ok(events);
+                    return Ok((events, page.awaited));
                 }
             }
         }
