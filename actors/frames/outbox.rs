@@ -119,10 +119,8 @@ impl Outbox {
 
     fn take_now(&self) -> Option<Bytes> {
         let mut queue = self.queue();
-        for _ in 0..self.begun(&queue) {
-            let Some(mut cut) = queue.cut.pop_front() else {
-                break;
-            };
+        // Take only one chunk: the next small frame waits until all bytes that are taken here are written.
+        if let Some(mut cut) = queue.cut.pop_front() {
             let piece = cut.rest.split_to(cut.rest.len().min(CHUNK_LEN));
             self.unwritten.add(HEADER_LEN);
             chunk(cut.stream, piece, cut.rest.is_empty()).encode(&mut queue.frames);
@@ -283,6 +281,19 @@ mod tests {
     #[test]
     fn a_short_frame_overtakes_a_long_one() {
         assert_eq!(sent(&[9, 2], 20, 20).unwrap(), [1, 0]);
+    }
+
+    #[test]
+    fn a_small_frame_waits_for_one_chunk_however_many_long_frames_are_queued() {
+        let outbox = Outbox::between_nodes();
+        for call in 0..4 {
+            outbox.push(&frame(call, 2)).unwrap();
+        }
+        assert_eq!(outbox.take_now().unwrap().len(), HEADER_LEN + CHUNK_LEN);
+        let mut small = BytesMut::new();
+        frame(9, 0).encode(&mut small);
+        outbox.push(&frame(9, 0)).unwrap();
+        assert!(outbox.take_now().unwrap().starts_with(&small));
     }
 
     #[test]
