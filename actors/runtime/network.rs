@@ -24,6 +24,11 @@ use super::resolver::Resolver;
 /// connection, so would otherwise never notice that the remote side closed during a network partition or lost power.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 
+/// The most unsent bytes that the kernel queues on a connection between nodes. No small frame can overtake these bytes,
+/// and by default they grow to megabytes. Bytes in flight do not count, so the limit does not shrink the TCP window.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 128 * 1024;
+
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
@@ -53,6 +58,9 @@ pub type HasClosed = Box<dyn Fn() -> bool>;
 /// An accepted connection, not yet attached to a shard.
 pub trait Arriving: Send {
     fn address(&self) -> IpAddr;
+
+    /// Keeps the kernel's queue of unsent bytes short, as a connection between nodes needs.
+    fn limit_unsent(&self) {}
 
     /// Attaches the connection to the calling shard's event loop.
     fn attach(self: Box<Self>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>>;
@@ -85,6 +93,7 @@ impl Network for TcpNetwork {
             let addresses = resolver.resolve(&address, async { Ok(found.await?.collect()) }).await?;
             let stream = TcpStream::connect(&addresses[..]).await?;
             stream.set_nodelay(true)?;
+            limit_unsent(SockRef::from(&stream));
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
@@ -120,7 +129,22 @@ fn configured(accepted: TcpStream) -> io::Result<std::net::TcpStream> {
     accepted.into_std()
 }
 
+#[cfg(target_os = "linux")]
+fn limit_unsent(socket: SockRef<'_>) {
+    // Some sandboxes lack the option, and the connection works without it.
+    if let Err(error) = socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
+        tracing::debug!(%error, "the kernel has refused TCP_NOTSENT_LOWAT");
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn limit_unsent(_: SockRef<'_>) {}
+
 impl Arriving for std::net::TcpStream {
+    fn limit_unsent(&self) {
+        limit_unsent(SockRef::from(self));
+    }
+
     fn address(&self) -> IpAddr {
         // The remote address is unknown if the remote side has already closed the connection.
         let unknown = IpAddr::from(Ipv4Addr::UNSPECIFIED);
@@ -176,6 +200,19 @@ impl AsyncRead for Watched {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn the_kernel_queues_few_bytes_for_a_peer_that_does_not_read() {
+        use tokio::io::AsyncWriteExt;
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        SockRef::from(&listener).set_recv_buffer_size(64 * 1024).unwrap();
+        let mut stream = TcpNetwork::default().connect(listener.address()).await.unwrap();
+        let bytes = vec![0; 4 << 20];
+        let queued = stream.write(&bytes).await.unwrap();
+        assert!(queued < 4 * UNSENT_BYTES_MAX as usize, "{queued}");
+    }
 
     #[tokio::test]
     async fn the_kernel_probes_an_accepted_connection() {

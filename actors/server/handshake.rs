@@ -59,6 +59,9 @@ pub fn accept_frames(
         let services = Arc::clone(&services);
         let run = async move || {
             let address = arriving.address();
+            if matches!(listener_kind, ListenerKind::Bridge) {
+                arriving.limit_unsent();
+            }
             match arriving.attach().await {
                 Ok(stream) if refusal.is_some() => refuse(&services, listener_kind, stream, address).await,
                 Ok(stream) => serve(services, stream, address, listener_kind, Arc::clone(&slot.state)).await,
