@@ -87,6 +87,10 @@ pub enum Feature {
     Panics,
     /// Backups, prunes, and restores of a bucket under another name.
     Backups,
+    /// No node is old, and an operator activates the newest cluster version as soon as the nodes are up.
+    NewestVersion,
+    /// Clients hedge their requests.
+    Hedging,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -145,7 +149,7 @@ impl Feature {
     pub fn all() -> impl Iterator<Item = Self> {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).chain(SNAPSHOT_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
-        drawn.chain([Recovery, Idle]).chain(ALONE).chain(faults.map(Fault))
+        drawn.chain([Recovery, Idle, NewestVersion, Hedging]).chain(ALONE).chain(faults.map(Fault))
     }
 }
 
@@ -187,6 +191,13 @@ impl Features {
         let mut snapshots = Dice::new(seed, "snapshots");
         for (feature, chance) in SNAPSHOT_CHANCES {
             if snapshots.below(100) < chance && !is_alone {
+                own.0.insert(feature);
+            }
+        }
+        // Most runs with `Upgrade` keep their old nodes.
+        let newest_chance = if own.has(Upgrade) { 30 } else { 90 };
+        for (feature, chance) in [(NewestVersion, newest_chance), (Hedging, 75)] {
+            if Dice::new(seed, &feature.to_string()).below(100) < chance {
                 own.0.insert(feature);
             }
         }

@@ -101,6 +101,7 @@ fn cluster(simulation: &Simulation, clients: usize) -> Cluster {
         host: AUDITOR.to_owned(),
         nodes: simulation.all_nodes(),
         seed: simulation.seed,
+        has_hedging: simulation.features.has(Feature::Hedging),
         default_bucket,
         history,
         trace: Trace::default(),

@@ -39,6 +39,8 @@ pub struct Cluster {
     pub(crate) host: String,
     pub(crate) nodes: u64,
     pub(crate) seed: u64,
+    /// Whether new clients hedge their requests.
+    pub(crate) has_hedging: bool,
     /// The bucket that every cluster has.
     pub(crate) default_bucket: Arc<Bucket>,
     pub(crate) history: SharedHistory,
@@ -136,7 +138,7 @@ impl Cluster {
 
     fn builder_with(&self, entropy: &str) -> ClientBuilder {
         let connect = SimulatedConnect { host: self.host.clone(), wires: self.wires.clone(), tap: self.tap.clone() };
-        Client::builder().connect(connect).entropy(Dice::new(self.seed, entropy))
+        Client::builder().connect(connect).entropy(Dice::new(self.seed, entropy)).hedging(self.has_hedging)
     }
 
     /// Request ids come from it, so that no two clients may have the same.

@@ -124,14 +124,15 @@ impl MetadataCommands<'_> {
         self.record(what, Some((setting, value)), None, self.client.change_jobs(kind, change)).await;
     }
 
-    pub(super) async fn upgrade(&self) {
+    /// Returns whether the activation was acknowledged.
+    pub(super) async fn upgrade(&self) -> bool {
         // An old node that knows of no upgraded node confirms the old version.
         let unchanged = || Error::Refused {
             refusal: RequestError::LayoutRefused { cause: "all nodes are old".to_owned() },
             attempts: Vec::new(),
         };
         let upgrade = async { (self.client.upgrade_cluster().await?.version == 2).then_some(()).ok_or_else(unchanged) };
-        self.record("command: upgrade", Some((Setting::Version, Some(2))), None, upgrade).await;
+        self.record("command: upgrade", Some((Setting::Version, Some(2))), None, upgrade).await
     }
 
     /// A number that no other command has.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::message::client::{Founding, HotKeys, MetadataExport, SliceLeaves, SliceRead, Survey};
 use cartwheel_client::Client;
-use futures::future::{OptionFuture, join_all};
+use futures::future::{OptionFuture, join, join_all};
 
 use super::backups::back_up;
 use super::cluster::{ClientResult, Cluster};
@@ -41,7 +41,19 @@ pub async fn operate(
     TypedLoad(load): TypedLoad,
     until: Duration,
 ) -> ClientResult {
-    create_buckets(&cluster, &load, until).await;
+    let activation = features.has(Feature::NewestVersion).then(|| activate_newest_version(&cluster, &load, until));
+    join(OptionFuture::from(activation), send_commands(&cluster, &features, &load, until)).await;
+    if features.has(Feature::Recovery) {
+        recover(&cluster, &load).await;
+        if features.has(Feature::Verdicts) {
+            super::verdicts::check_verdicts(&cluster, features.has(Feature::Http)).await;
+        }
+    }
+    Ok(())
+}
+
+async fn send_commands(cluster: &Cluster, features: &Features, load: &Workload, until: Duration) {
+    create_buckets(cluster, load, until).await;
     let commands = COMMANDS.into_iter().filter(|(feature, _)| features.has(*feature));
     let operators = commands.flat_map(|command| (0..RIVALS).map(move |rival| (command, rival)));
     let operators = operators.map(async |((feature, pause_max), rival)| {
@@ -55,24 +67,36 @@ pub async fn operate(
             }
             cluster.until(next).await;
             if let Some(client) = connect(&cluster, &mut dice).await {
-                let commands = MetadataCommands { cluster: &cluster, client: &client, load: &load };
-                send(feature, &features, &commands, &mut dice).await;
+                let commands = MetadataCommands { cluster: &cluster, client: &client, load };
+                send(feature, features, &commands, &mut dice).await;
             }
         }
     });
     let backups = OptionFuture::from(
         features
             .has(Feature::Backups)
-            .then(|| back_up(cluster.named(format!("{} of backups", cluster.name())), &load, until)),
+            .then(|| back_up(cluster.named(format!("{} of backups", cluster.name())), load, until)),
     );
     futures::join!(join_all(operators), backups);
-    if features.has(Feature::Recovery) {
-        recover(&cluster, &load).await;
-        if features.has(Feature::Verdicts) {
-            super::verdicts::check_verdicts(&cluster, features.has(Feature::Http)).await;
+}
+
+/// The activation needs all nodes up, so the first attempts follow each other closely, before the faults begin.
+async fn activate_newest_version(cluster: &Cluster, load: &Workload, until: Duration) {
+    let cluster = &cluster.named(format!("{} of the version", cluster.name()));
+    let mut dice = cluster.dice();
+    let mut pause = millis(25);
+    while cluster.now() < until {
+        if let Some(client) = connect(cluster, &mut dice).await
+            && (MetadataCommands { cluster, client: &client, load }).upgrade().await
+        {
+            if cluster.now() < secs(1) {
+                cluster.happened("a cluster version that was activated in the first second");
+            }
+            return;
         }
+        cluster.sleep(pause).await;
+        pause = secs(1).min(2 * pause);
     }
-    Ok(())
 }
 
 async fn create_buckets(cluster: &Cluster, load: &Workload, until: Duration) {
@@ -113,7 +137,7 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
         Feature::Inspection => inspect(cluster, client).await,
         Feature::Cancel => cancel().await,
         Feature::Redis => commands.renumber_database(features, dice).await,
-        Feature::Upgrade => commands.upgrade().await,
+        Feature::Upgrade => _ = commands.upgrade().await,
         _ => {
             // A change can be cancelled only for some rounds of gossip.
             if change_layout(cluster, client, dice).await.is_some() && features.has(Feature::Cancel) && dice.one_in(2) {

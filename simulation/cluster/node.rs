@@ -210,8 +210,7 @@ fn options(around: &NodeEnvironment, seed: u64, record_cache_bytes: u64) -> turm
         client_bytes: 256 << 20,
         host: Arc::new(NoFacts),
         fatal: Arc::new(move |reason| exited_nodes.add(node, reason)),
-        // The further version has no features.
-        versions: VersionRange { max: PROTOCOL_VERSIONS.max + u16::from(!is_old), ..PROTOCOL_VERSIONS },
+        versions: VersionRange { max: PROTOCOL_VERSIONS.max - u16::from(is_old), ..PROTOCOL_VERSIONS },
     })
 }
 
@@ -221,7 +220,8 @@ fn may_be_old(NodeEnvironment { features, history, host, node, founding, .. }: &
     let history = history.borrow();
     let mut activations = history.commands.iter().filter(|command| matches!(command.sets, Some((Setting::Version, _))));
     let is_member = node <= founding && *host == name(*node) && !may_leave;
-    features.has(Feature::Upgrade) && is_member && !activations.any(|command| command.span.is_possible())
+    let has_old_nodes = features.has(Feature::Upgrade) && !features.has(Feature::NewestVersion);
+    has_old_nodes && is_member && !activations.any(|command| command.span.is_possible())
 }
 
 fn set_addresses(around: &NodeEnvironment, config: &mut Config) {
