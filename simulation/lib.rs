@@ -24,9 +24,9 @@
 //! | of | faults |
 //! |---|---|
 //! | nodes | power cuts of one machine, a minority or all, with the loss of unsynced writes; killed processes; a second process on a copy of a directory |
-//! | the network | pairs that are cut, cut one way or held; a node alone, halves, a ring of majorities, two halves that share a node; slow links; connections that break in the middle of a frame |
+//! | the network | pairs that are cut, cut one way or held; a node alone, halves, a ring of majorities, two halves that share a node; slow and lossy links; outgoing connections that hang; connections that break in the middle of a frame |
 //! | machines | pauses, as by SIGSTOP; slow nodes; wall clocks that jump and drift |
-//! | disks | stuck and failing ones; unreadable and corrupt records; wiped, copied and rolled back stores; permanent node failures |
+//! | disks | slow, stuck and failing ones; unreadable and corrupt records; wiped, copied and rolled back stores; permanent node failures |
 //! | actors | panics between two messages, and in the middle of their work |
 //! | clients | killed processes that start again and know nothing |
 //!
@@ -66,7 +66,7 @@ pub use clients::{
 };
 pub use convergence::Alone;
 pub use dice::Dice;
-pub use faults::{Fault, FaultKind, KeyChoice, MachineFault, Mix, Pair, Planned, links};
+pub use faults::{Fault, FaultKind, GrayFault, KeyChoice, MachineFault, Mix, Pair, Planned, links};
 pub use feature::{Feature, Features};
 pub use report::Report;
 pub use simulation::Simulation;

@@ -52,6 +52,7 @@ pub struct Disk {
     pub store: Arc<SlowStore>,
     openings: Cell<u64>,
     stuck: Cell<Stuck>,
+    sync_delay: Cell<Duration>,
     /// How many failures it was told of.
     failures: Cell<u32>,
     snapshot: DiskSnapshot,
@@ -64,6 +65,7 @@ impl Disk {
             store: Arc::new(SlowStore::new(dice)),
             openings: Cell::new(0),
             stuck: Cell::new(Stuck::Nothing),
+            sync_delay: Cell::new(Duration::ZERO),
             failures: Cell::new(0),
             snapshot: DiskSnapshot::default(),
         }
@@ -88,6 +90,16 @@ impl Disk {
     /// It writes again.
     pub fn unstick(&self) {
         self.stuck.set(Stuck::Nothing);
+    }
+
+    /// From now on each sync takes so much longer.
+    pub fn delay_syncs(&self, delay: Duration) {
+        self.sync_delay.set(delay);
+    }
+
+    /// From now on each load of a record takes so much longer.
+    pub fn delay_reads(&self, delay: Duration) {
+        self.store.delay_loads((delay.as_micros() / WRITE_EVERY.as_micros()) as u64);
     }
 
     /// Keeps a copy of what it holds.
@@ -135,6 +147,8 @@ impl Disk {
     /// From now on it writes, syncs and reads.
     pub fn work_again(&self) {
         self.stuck.set(Stuck::Nothing);
+        self.delay_syncs(Duration::ZERO);
+        self.delay_reads(Duration::ZERO);
         self.store.can_read_again();
     }
 
@@ -232,6 +246,7 @@ pub fn is_whole(record: &Bytes) -> bool {
 /// The committer: writes, reads and syncs for as long as the node lives.
 pub async fn commit(disk: Rc<Disk>, mut dice: Dice) {
     let mut until_sync = 1;
+    let mut delayed = Duration::ZERO;
     loop {
         disk.store.wait_for_work().await;
         tokio::time::sleep(WRITE_EVERY).await;
@@ -246,9 +261,14 @@ pub async fn commit(disk: Rc<Disk>, mut dice: Dice) {
         if disk.stuck.get() == Stuck::Syncs {
             continue;
         }
+        if delayed < disk.sync_delay.get() {
+            delayed += WRITE_EVERY;
+            continue;
+        }
         until_sync -= 1;
         if until_sync == 0 {
             disk.store.memory().sync();
+            delayed = Duration::ZERO;
             until_sync = dice.between(1, WRITES_PER_SYNC_MAX);
         }
     }

@@ -47,6 +47,8 @@ struct State {
     /// The records that were submitted since they were last taken.
     submitted: Vec<Submitted>,
     turn: u64,
+    /// The turns that a fault adds to each load.
+    load_delay: u64,
     dice: Dice,
     met: BTreeMap<&'static str, u64>,
 }
@@ -78,6 +80,7 @@ impl SlowStore {
             usage: None,
             submitted: Vec::new(),
             turn: 0,
+            load_delay: 0,
             dice,
             met: BTreeMap::new(),
         };
@@ -87,6 +90,11 @@ impl SlowStore {
     /// What is behind the disk.
     pub fn memory(&self) -> &MemoryStore {
         &self.memory
+    }
+
+    /// From now on each load takes so many more turns.
+    pub fn delay_loads(&self, turns: u64) {
+        self.state().load_delay = turns;
     }
 
     /// The next reads of a record fail.
@@ -254,7 +262,8 @@ impl ReplicaStore for SlowStore {
         let mut state = self.state();
         let slow = state.dice.one_in(LOADS_PER_SLOW_ONE);
         let turns = 1 + state.dice.below(TURNS_MAX) * if slow { 10 } else { 1 };
-        let load = Load { due: state.turn + turns, sink: state.sinks.of(shard), ticket, family, key };
+        let load =
+            Load { due: state.turn + turns + state.load_delay, sink: state.sinks.of(shard), ticket, family, key };
         state.loads.push(load);
         self.asked.notify_one();
     }

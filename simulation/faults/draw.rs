@@ -8,7 +8,7 @@ use super::full_disks::full_disks;
 use super::machine::MachineFault;
 use super::mix::Mix;
 use super::snapshots::RESTORE_TIME;
-use super::{Fault, FaultKind, KeyChoice, Pair, Planned, links, shapes};
+use super::{Fault, FaultKind, GrayFault, KeyChoice, Pair, Planned, links, shapes};
 use crate::dice::Dice;
 
 /// The longest time that a fault lasts, in milliseconds.
@@ -79,6 +79,7 @@ impl Drawing<'_> {
             FaultKind::Stranger => self.stranger(at),
             FaultKind::Suspend => self.suspend(at),
             FaultKind::PausedVm => self.paused_vm(at),
+            FaultKind::Gray => self.gray(at),
             FaultKind::ClockSkew => self.skew_clock(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
             FaultKind::Stop => vec![(at, Fault::Stop(self.node()))],
@@ -185,6 +186,14 @@ impl Drawing<'_> {
                 self.machine(at, drift)
             }
         }
+    }
+
+    fn gray(&mut self, at: Duration) -> Vec<Planned> {
+        let node = self.node();
+        let peers = Vec::from_iter((node + 1..=self.nodes).chain(1..node));
+        let end = at + Duration::from_secs(1) + self.length();
+        let fault = *self.dice.pick(&GrayFault::ALL);
+        fault.episode(node, &peers, at..end, self.dice)
     }
 
     /// The links of a node to all others.

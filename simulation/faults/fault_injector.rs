@@ -128,6 +128,8 @@ impl FaultInjector {
                 nodes.iter().for_each(|node| self.disk(*node).get_stuck_at_syncs());
             }
             Fault::Unstick(nodes) => nodes.iter().for_each(|node| self.disk(*node).unstick()),
+            Fault::DelaySyncs(node, delay) => self.disk(*node).delay_syncs(*delay),
+            Fault::DelayReads(node, delay) => self.disk(*node).delay_reads(*delay),
             Fault::Crash(nodes) => nodes.iter().for_each(|node| self.crash(sim, *node)),
             Fault::Kill(nodes) => nodes.iter().for_each(|node| self.kill(sim, *node)),
             Fault::Restart(nodes) => nodes.iter().for_each(|node| self.restart(sim, *node)),
@@ -140,6 +142,8 @@ impl FaultInjector {
             Fault::Release(pairs) => self.link(sim, pairs, LinkFault::Release),
             Fault::Stall(pairs) => each(pairs, |a, b| self.wires.stall(a, b, true)),
             Fault::Unstall(pairs) => each(pairs, |a, b| self.wires.stall(a, b, false)),
+            Fault::BlockOutgoing(pairs) => each(pairs, |a, b| self.wires.block(a, b)),
+            Fault::UnblockOutgoing(pairs) => each(pairs, |a, b| self.wires.unblock(a, b)),
             Fault::SlowLinks(pairs, latency) => self.link(sim, pairs, LinkFault::Slow(*latency)),
             Fault::SpeedUpLinks(pairs, latency) => {
                 self.link(sim, pairs, LinkFault::SpeedUp(*latency));

@@ -82,6 +82,8 @@ pub enum FaultKind {
     Stranger,
     /// Once in a run, a virtual machine is paused: both clocks stand still, until a time server corrects the wall clock.
     PausedVm,
+    /// One node has a [`GrayFault`](super::GrayFault) for a few seconds.
+    Gray,
 }
 
 impl FaultKind {
@@ -94,6 +96,7 @@ impl FaultKind {
         (Self::FullDisks, 20),
         (Self::Stranger, 25),
         (Self::PausedVm, 25),
+        (Self::Gray, 50),
     ];
 
     /// The kinds that a seed draws together.

@@ -11,6 +11,7 @@ mod draw;
 mod duplicate;
 mod fault_injector;
 mod full_disks;
+mod gray;
 mod key_choice;
 mod kinds;
 mod ledger;
@@ -32,6 +33,7 @@ use cartwheel::store::StoreOperation;
 use crate::cluster::name;
 
 pub(crate) use fault_injector::FaultInjector;
+pub use gray::GrayFault;
 pub use key_choice::KeyChoice;
 pub use kinds::FaultKind;
 pub(crate) use ledger::{Ledger, disk};
@@ -56,6 +58,10 @@ pub enum Fault {
     StickSyncs(Vec<u64>),
     /// The disks of these nodes write again, without a crash.
     Unstick(Vec<u64>),
+    /// Each sync of a node takes so much longer. Zero ends the fault.
+    DelaySyncs(u64, Duration),
+    /// Each read of a record from a node's disk takes so much longer. Zero ends the fault.
+    DelayReads(u64, Duration),
     /// The machines of these nodes lose power in the same moment, and of what was not synced a random
     /// end. Connecting to them ends with a timeout.
     Crash(Vec<u64>),
@@ -86,6 +92,10 @@ pub enum Fault {
     Stall(Vec<Pair>),
     /// What has waited on stalled connections arrives.
     Unstall(Vec<Pair>),
+    /// As [`Fault::Stall`], and the connects of the first host to the second get no answer either.
+    BlockOutgoing(Vec<Pair>),
+    /// The end of [`Fault::BlockOutgoing`].
+    UnblockOutgoing(Vec<Pair>),
     /// A message between these hosts takes up to so long, each a random time.
     SlowLinks(Vec<Pair>, Duration),
     /// One slowness of that length between these hosts ends.
@@ -175,6 +185,8 @@ impl Fault {
             Self::Stick(_) => "stick",
             Self::StickSyncs(_) => "stick syncs",
             Self::Unstick(_) => "unstick",
+            Self::DelaySyncs(..) => "delay syncs",
+            Self::DelayReads(..) => "delay reads",
             Self::Crash(_) => "crash",
             Self::Kill(_) => "kill",
             Self::Restart(_) => "restart",
@@ -187,6 +199,8 @@ impl Fault {
             Self::Release(_) => "release",
             Self::Stall(_) => "stall",
             Self::Unstall(_) => "unstall",
+            Self::BlockOutgoing(_) => "block outgoing",
+            Self::UnblockOutgoing(_) => "unblock outgoing",
             Self::SlowLinks(..) => "slow links",
             Self::SpeedUpLinks(..) => "speed up links",
             Self::Wipe(_) => "wipe",
@@ -249,6 +263,8 @@ impl Fault {
             | Self::Hold(pairs)
             | Self::Stall(pairs)
             | Self::Unstall(pairs)
+            | Self::BlockOutgoing(pairs)
+            | Self::UnblockOutgoing(pairs)
             | Self::SlowLinks(pairs, _)
             | Self::SpeedUpLinks(pairs, _)
             | Self::Release(pairs) => pairs.iter().cloned().flat_map(|(a, b)| [a, b]).collect(),
@@ -260,6 +276,8 @@ impl Fault {
             | Self::RollBack(node)
             | Self::LoseLogs(node)
             | Self::FreeSpace(node, _)
+            | Self::DelaySyncs(node, _)
+            | Self::DelayReads(node, _)
             | Self::StartDuplicate(node)
             | Self::Stop(node)
             | Self::Machine(node, _)

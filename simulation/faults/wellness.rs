@@ -64,6 +64,8 @@ fn troubled_by(fault: &Fault) -> Vec<String> {
         | Fault::Mend(pairs)
         | Fault::Hold(pairs)
         | Fault::Release(pairs)
+        | Fault::BlockOutgoing(pairs)
+        | Fault::UnblockOutgoing(pairs)
         | Fault::SlowLinks(pairs, _)
         | Fault::SpeedUpLinks(pairs, _) => pairs.iter().map(|(first, _)| first.clone()).collect(),
         _ => fault.names(),

@@ -53,7 +53,7 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     fn is_lost(&self) -> bool {
-        self.wires.links.is_cut(self.from, self.to) || self.is_dark()
+        self.wires.links.is_cut(self.from, self.to) || self.wires.is_blocked(self.from, self.to) || self.is_dark()
     }
 
     fn is_dark(&self) -> bool {

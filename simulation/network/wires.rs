@@ -4,7 +4,7 @@
 //! The other end finds that the connection was closed, or reset where it was being read: a reset may
 //! overtake what was sent before, as TCP's does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -41,6 +41,8 @@ type Ends = BTreeMap<(String, String), Vec<Weak<Cut>>>;
 #[derive(Default)]
 struct Shared {
     ends: Mutex<Ends>,
+    /// The pairs of a host and another host to which it can't connect.
+    blocked: Mutex<BTreeSet<(String, String)>>,
     outages: Outages,
     backlogs: Backlogs,
     counts: Counts,
@@ -122,8 +124,24 @@ impl Wires {
         cuts.filter(|cut| cut.is_accepted).for_each(|cut| cut.stall(is_stalled));
     }
 
+    /// Stalls the connections that a host has opened to another one, and loses its further connects.
+    pub(crate) fn block(&self, from: &str, to: &str) {
+        self.shared.blocked().insert((from.to_owned(), to.to_owned()));
+        self.stall(from, to, true);
+    }
+
+    pub(crate) fn unblock(&self, from: &str, to: &str) {
+        self.shared.blocked().remove(&(from.to_owned(), to.to_owned()));
+        self.stall(from, to, false);
+    }
+
+    pub(super) fn is_blocked(&self, from: &str, to: &str) -> bool {
+        self.shared.blocked().contains(&(from.to_owned(), to.to_owned()))
+    }
+
     /// Nothing breaks any more that has not yet.
     pub(crate) fn mend(&self) {
+        self.shared.blocked().clear();
         for cut in self.shared.ends().values().flatten().filter_map(Weak::upgrade) {
             cut.stall(false);
             if !cut.is_broken() {
@@ -152,6 +170,10 @@ fn host(address: SocketAddr) -> io::Result<String> {
 }
 
 impl Shared {
+    fn blocked(&self) -> MutexGuard<'_, BTreeSet<(String, String)>> {
+        self.blocked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn ends(&self) -> MutexGuard<'_, Ends> {
         self.ends.lock().unwrap_or_else(PoisonError::into_inner)
     }
