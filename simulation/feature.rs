@@ -91,6 +91,8 @@ pub enum Feature {
     NewestVersion,
     /// Clients hedge their requests.
     Hedging,
+    /// With `Recovery`: a node of the healthy cluster gets a gray failure, which must not delay requests at other nodes.
+    TailLatency,
     /// A kind of fault.
     Fault(FaultKind),
 }
@@ -122,7 +124,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 10] = [
+const LATER_CHANCES: [(Feature, u64); 11] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -133,6 +135,7 @@ const LATER_CHANCES: [(Feature, u64); 10] = [
     (Probes, 25),
     (Verdicts, 35),
     (Floods, 12),
+    (TailLatency, 15),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];
@@ -251,7 +254,7 @@ impl Features {
         self.0.retain(|feature| match feature {
             Fault(ClockJump | ClockDrift | LongClockError | PausedVm) => !needs_right_time,
             Fault(FailWrite | FailSync) => true,
-            Fault(StartDuplicate) | Fallbacks => false,
+            Fault(StartDuplicate) | Fallbacks | TailLatency => false,
             Fault(kind) => !kind.destroys(),
             _ => true,
         });
@@ -292,6 +295,10 @@ impl Features {
             if !self.has(needed) {
                 self.0.remove(&feature);
             }
+        }
+        // The short steps of timed requests would make a long run too expensive.
+        if self.has(Generations) {
+            self.0.remove(&TailLatency);
         }
         // A duplicate node is refused only while the original replies at the member's address. Until then it counts as
         // the member, also for the phases of a layout change (REPLICATION.md, "Combined faults").

@@ -62,7 +62,7 @@ mod trace;
 pub use clients::{
     ClientResult, Cluster, REDIS_PORT, RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch,
     RecordedGet, RecordedGetBatch, RecordedList, RecordedPut, RecordedPutBatch, RetryPolicy, WriteJournal,
-    change_layouts, change_member, work,
+    change_layouts, change_member, check_tail_latency, work,
 };
 pub use convergence::Alone;
 pub use dice::Dice;

@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use crate::faults::Planned;
 use crate::trace::now;
 
 /// What a healed cluster gets before the last look: broken links are made again, requests under
@@ -42,6 +43,8 @@ pub struct Progress {
     pub crashes: RefCell<Vec<u64>>,
     /// The nodes that clients have asked to start.
     pub starts: RefCell<Vec<u64>>,
+    /// The faults that clients have asked for, by time. They don't prolong the planned faults.
+    pub injected: RefCell<Vec<Planned>>,
     has_planned_faults: Cell<bool>,
     pub old_copy: Cell<OldCopy>,
 }
@@ -56,6 +59,7 @@ impl Progress {
             first_reads: Cell::new(false),
             crashes: RefCell::default(),
             starts: RefCell::default(),
+            injected: RefCell::default(),
             has_planned_faults: Cell::new(true),
             old_copy: Cell::new(OldCopy::Over),
         }
@@ -69,6 +73,13 @@ impl Progress {
     /// Whether all planned faults have ended.
     pub fn are_faults_over(&self) -> bool {
         !self.has_planned_faults.get() && self.old_copy.get() == OldCopy::Over
+    }
+
+    /// Removes and returns the injected faults that are due.
+    pub fn take_injected(&self, now: Duration) -> Vec<Planned> {
+        let mut injected = self.injected.borrow_mut();
+        let due = injected.partition_point(|(at, _)| *at <= now);
+        injected.drain(..due).collect()
     }
 
     /// A client is done.

@@ -88,6 +88,7 @@ pub(super) const SOMETIMES: &[&str] = &[
     "a node of another cluster at a member's address",
     "a cluster that was healthy after its faults",
     "a join after the faults",
+    "timed requests beside a gray failure",
     "an add to a set",
     "a remove from a set",
     "a delete of a set",

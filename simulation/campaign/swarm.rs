@@ -147,6 +147,10 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
                 config.repair.generation_origins = 0;
             }
         });
+    if features.has(Feature::TailLatency) {
+        // A message takes at least one step, and the bound on latency is for a local network.
+        simulation = simulation.step(millis(2));
+    }
     simulation.alone = alone;
     simulation.settles_within = has_gc.then_some(SETTLING);
     simulation.has_latecomer = features.has(Feature::Recovery);

@@ -14,6 +14,7 @@ use cartwheel_client::ClientBuilder;
 use super::recorded::{RecordedClient, Recorder};
 use crate::cluster::{Addresses, CLUSTER, MemberLists, client_address, duplicate_address};
 use crate::dice::Dice;
+use crate::faults::Fault;
 use crate::history::SharedHistory;
 use crate::network::{SimulatedConnect, Tap, Wires};
 use crate::progress::Progress;
@@ -64,7 +65,7 @@ impl Cluster {
         self.recorded(nodes, retries, true).await
     }
 
-    /// A client of the second process with a node's id ([`Fault::StartDuplicate`](crate::Fault)); it
+    /// A client of the second process with a node's id ([`Fault::StartDuplicate`]); it
     /// waits until that one serves.
     pub async fn client_of_duplicate(&self, node: u64, retries: u32) -> RecordedClient {
         let recorder = self.recorder(retries, true);
@@ -199,9 +200,17 @@ impl Cluster {
         self.sleep(time.saturating_sub(now())).await;
     }
 
-    /// These nodes lose power in the next step, as by [`Fault::Crash`](crate::Fault::Crash), until all is healed.
+    /// These nodes lose power in the next step, as by [`Fault::Crash`], until all is healed.
     pub fn crash(&self, nodes: &[u64]) {
         self.progress.crashes.borrow_mut().extend(nodes);
+    }
+
+    /// Plans a fault for a time since the run began, for a client that chooses the fault by the cluster's state. The
+    /// client must work until that time.
+    pub fn inject(&self, at: Duration, fault: Fault) {
+        let mut injected = self.progress.injected.borrow_mut();
+        injected.push((at, fault));
+        injected.sort_by_key(|(at, _)| *at);
     }
 
     /// Starts the node that has been off since the run began.

@@ -22,6 +22,7 @@ mod recorded;
 mod recovery;
 mod redis_client;
 mod registers;
+mod tail_latency;
 mod typed_client;
 mod typed_worker;
 mod verdicts;
@@ -43,6 +44,7 @@ pub use recorded::{
     RecordedBucket, RecordedClient, RecordedDelete, RecordedDeleteBatch, RecordedGet, RecordedGetBatch, RecordedList,
     RecordedPut, RecordedPutBatch,
 };
+pub use tail_latency::check_tail_latency;
 pub(crate) use typed_worker::TypedLoad;
 pub use work::{RetryPolicy, work};
 

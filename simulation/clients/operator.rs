@@ -12,8 +12,10 @@ use super::cluster::{ClientResult, Cluster};
 use super::layout_commands::change_layout;
 use super::metadata_commands::MetadataCommands;
 use super::recovery::recover;
+use super::tail_latency::check_tail_latency;
 use super::typed_worker::{TypedLoad, Workload};
 use crate::dice::Dice;
+use crate::faults::GrayFault;
 use crate::feature::{Feature, Features};
 use crate::time::{millis, secs};
 
@@ -34,6 +36,9 @@ const COMMANDS: [(Feature, Duration); 10] = [
 /// The operators for each kind of command.
 const RIVALS: u64 = 2;
 
+/// Longer than the hold-down of a node that has stalled, and than the interval of anti-entropy, which recovers registers.
+const REST_AFTER_FAULTS: Duration = secs(12);
+
 /// Creates the buckets of the typed workload, sends the commands of these features until a time, and recovers.
 pub async fn operate(
     cluster: Cluster,
@@ -47,6 +52,12 @@ pub async fn operate(
         recover(&cluster, &load).await;
         if features.has(Feature::Verdicts) {
             super::verdicts::check_verdicts(&cluster, features.has(Feature::Http)).await;
+        }
+        if features.has(Feature::TailLatency) {
+            // The faults may have prevented the activation, or rolled it back.
+            activate_newest_version(&cluster, &load, cluster.now() + secs(10)).await;
+            let fault = *Dice::new(cluster.seed, "gray fault").pick(&GrayFault::ALL);
+            check_tail_latency(&cluster, fault, REST_AFTER_FAULTS).await?;
         }
     }
     Ok(())

@@ -250,7 +250,7 @@ pub async fn commit(disk: Rc<Disk>, mut dice: Dice) {
     loop {
         disk.store.wait_for_work().await;
         tokio::time::sleep(WRITE_EVERY).await;
-        if dice.one_in(WRITES_PER_STALL) {
+        if dice.one_in(WRITES_PER_STALL) && !disk.store.is_steady() {
             tokio::time::sleep(Duration::from_millis(dice.below(STALL_MS_MAX))).await;
         }
         disk.store.turn();

@@ -49,6 +49,7 @@ struct State {
     turn: u64,
     /// The turns that a fault adds to each load.
     load_delay: u64,
+    is_steady: bool,
     dice: Dice,
     met: BTreeMap<&'static str, u64>,
 }
@@ -81,6 +82,7 @@ impl SlowStore {
             submitted: Vec::new(),
             turn: 0,
             load_delay: 0,
+            is_steady: false,
             dice,
             met: BTreeMap::new(),
         };
@@ -95,6 +97,15 @@ impl SlowStore {
     /// From now on each load takes so many more turns.
     pub fn delay_loads(&self, turns: u64) {
         self.state().load_delay = turns;
+    }
+
+    /// From now on no load and no write stalls at random.
+    pub fn make_steady(&self) {
+        self.state().is_steady = true;
+    }
+
+    pub fn is_steady(&self) -> bool {
+        self.state().is_steady
     }
 
     /// The next reads of a record fail.
@@ -260,7 +271,7 @@ impl ReplicaStore for SlowStore {
 
     fn load(&self, shard: ShardId, ticket: Ticket, family: Family, key: Bytes) {
         let mut state = self.state();
-        let slow = state.dice.one_in(LOADS_PER_SLOW_ONE);
+        let slow = state.dice.one_in(LOADS_PER_SLOW_ONE) && !state.is_steady;
         let turns = 1 + state.dice.below(TURNS_MAX) * if slow { 10 } else { 1 };
         let load =
             Load { due: state.turn + turns + state.load_delay, sink: state.sinks.of(shard), ticket, family, key };

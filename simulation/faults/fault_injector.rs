@@ -72,6 +72,9 @@ impl FaultInjector {
         for (_, fault) in self.planned.drain(..due).collect::<Vec<_>>() {
             self.make(sim, &fault);
         }
+        for (_, fault) in self.progress.take_injected(now) {
+            self.make(sim, &fault);
+        }
         self.act_on_snapshot(sim);
         if self.look_at <= now {
             self.look_at = now + LOOK_EVERY;
@@ -171,6 +174,7 @@ impl FaultInjector {
             }
             Fault::KillClient(client) => self.kill_client(sim, client),
             Fault::Machine(node, fault) => self.machine(sim, *node, *fault),
+            Fault::SteadyDisks => self.disks.iter().for_each(|disk| disk.store.make_steady()),
             Fault::Readable => self.disks.iter().for_each(|d| d.store.can_read_again()),
         }
     }

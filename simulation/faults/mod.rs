@@ -173,6 +173,8 @@ pub enum Fault {
     Machine(u64, MachineFault),
     /// From now on every disk can be read.
     Readable,
+    /// From now on no disk stalls at random, as all disks otherwise do for up to 60 ms. The usual latencies stay.
+    SteadyDisks,
 }
 
 /// Something that happens at a simulated time.
@@ -232,6 +234,7 @@ impl Fault {
             Self::UnreadableData { .. } => "unreadable data",
             Self::KillClient(_) => "kill a client",
             Self::Readable => "readable",
+            Self::SteadyDisks => "steady disks",
         }
     }
 
@@ -287,7 +290,7 @@ impl Fault {
             | Self::UnreadableData { node, .. } => vec![name(*node)],
             Self::CorruptUnshared { node, lacking } => vec![name(*node), name(*lacking)],
             Self::KillClient(client) => vec![client.clone()],
-            Self::Readable | Self::CopyAllDisks | Self::RollBackAll => Vec::new(),
+            Self::Readable | Self::SteadyDisks | Self::CopyAllDisks | Self::RollBackAll => Vec::new(),
         }
     }
 }

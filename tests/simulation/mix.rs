@@ -60,6 +60,7 @@ fn the_first_seeds_are_clean_and_send_every_message_field_and_command() {
                 | Feature::ManyPartitions
                 | Feature::Generations
                 | Feature::SingleNode
+                | Feature::TailLatency
         ),
     };
     let all: Features = Feature::all().filter(is_wanted).collect();
