@@ -26,7 +26,7 @@ use crate::faults::{FaultInjector, Ledger, Plan, Replacements, SnapshotPlan, pla
 use crate::feature::Feature;
 use crate::history::START;
 use crate::history::SharedHistory;
-use crate::network::{LATENCY_MAX, Outage, Tap, Wires};
+use crate::network::{LATENCY_MAX, LATENCY_MIN, Outage, Tap, Wires};
 use crate::panics;
 use crate::progress::{OldCopy, Progress};
 use crate::report::Report;
@@ -124,7 +124,7 @@ fn network(simulation: &Simulation) -> Sim<'static> {
         .epoch(SystemTime::UNIX_EPOCH + START)
         .simulation_duration(Duration::MAX)
         .tick_duration(simulation.step)
-        .min_message_latency(Duration::from_millis(1))
+        .min_message_latency(LATENCY_MIN)
         .max_message_latency(LATENCY_MAX)
         .enable_random_order()
         .build()

@@ -151,6 +151,7 @@ impl FaultInjector {
             Fault::SpeedUpLinks(pairs, latency) => {
                 self.link(sim, pairs, LinkFault::SpeedUp(*latency));
             }
+            Fault::FixLatency(pairs, latency) => self.link(sim, pairs, LinkFault::FixLatency(*latency)),
             Fault::Wipe(node) => _ = self.wipe(sim, *node),
             Fault::Destroy(node) => self.destroy(sim, *node),
             Fault::Move(node) => self.move_node(sim, *node),

@@ -100,6 +100,8 @@ pub enum Fault {
     SlowLinks(Vec<Pair>, Duration),
     /// One slowness of that length between these hosts ends.
     SpeedUpLinks(Vec<Pair>, Duration),
+    /// Each message between these hosts takes exactly so long, until all is healed or [`Fault::SlowLinks`] hits them.
+    FixLatency(Vec<Pair>, Duration),
     /// A node loses power and its disk; it is down until it is restarted.
     Wipe(u64),
     /// A node loses power and its disk, and never starts again.
@@ -205,6 +207,7 @@ impl Fault {
             Self::UnblockOutgoing(_) => "unblock outgoing",
             Self::SlowLinks(..) => "slow links",
             Self::SpeedUpLinks(..) => "speed up links",
+            Self::FixLatency(..) => "fix latency",
             Self::Wipe(_) => "wipe",
             Self::Destroy(_) => "destroy",
             Self::Move(_) => "move",
@@ -270,6 +273,7 @@ impl Fault {
             | Self::UnblockOutgoing(pairs)
             | Self::SlowLinks(pairs, _)
             | Self::SpeedUpLinks(pairs, _)
+            | Self::FixLatency(pairs, _)
             | Self::Release(pairs) => pairs.iter().cloned().flat_map(|(a, b)| [a, b]).collect(),
             Self::Wipe(node)
             | Self::Destroy(node)

@@ -28,6 +28,8 @@ pub enum LinkFault {
     Slow(Duration),
     /// One slowness of that length ends.
     SpeedUp(Duration),
+    /// A message takes exactly so long, until the next change of the latency.
+    FixLatency(Duration),
 }
 
 /// What the simulated network has to do; a direction is its sender and its receiver.
@@ -43,6 +45,8 @@ pub enum Command {
     Open(String, String),
     /// Take up to so long for a message between two hosts.
     Latency(String, String, Duration),
+    /// Take exactly so long for a message between two hosts.
+    FixLatency(String, String, Duration),
 }
 
 /// What becomes of a message in one direction.
@@ -81,6 +85,7 @@ impl LinkLedger {
         link.count(direction, fault);
         match fault {
             LinkFault::Slow(_) | LinkFault::SpeedUp(_) => vec![link.latency(&hosts)],
+            LinkFault::FixLatency(latency) => vec![Command::FixLatency(from.to_owned(), to.to_owned(), latency)],
             _ => link.commands(&hosts),
         }
     }
@@ -119,6 +124,7 @@ impl Link {
             LinkFault::MendOneWay => all[direction].mend(),
             LinkFault::Hold => self.holds += 1,
             LinkFault::Release => self.holds = self.holds.saturating_sub(1),
+            LinkFault::FixLatency(_) => {}
             LinkFault::Slow(latency) => self.slow.push(latency),
             LinkFault::SpeedUp(latency) => {
                 let ended = self.slow.iter().position(|slow| *slow == latency);

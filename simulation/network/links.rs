@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use turmoil::Sim;
 
+use super::LATENCY_MIN;
 use super::link_ledger::{Command, LinkFault, LinkLedger};
 
 /// The faults between the hosts of a run.
@@ -43,7 +44,10 @@ fn carry_out(sim: &Sim<'_>, command: &Command) {
             sim.repair_oneway(from.as_str(), to.as_str());
         }
         Command::Open(from, to) => sim.repair_oneway(from.as_str(), to.as_str()),
+        Command::FixLatency(one, other, latency) => sim.set_link_latency(one.as_str(), other.as_str(), *latency),
         Command::Latency(one, other, latency) => {
+            // A fixed latency has raised the minimum too.
+            sim.set_link_latency(one.as_str(), other.as_str(), LATENCY_MIN);
             sim.set_link_max_message_latency(one.as_str(), other.as_str(), *latency);
         }
     }

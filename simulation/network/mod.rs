@@ -26,6 +26,9 @@ pub use outages::Outage;
 pub use tap::Tap;
 pub use wires::Wires;
 
+/// The shortest that a message takes.
+pub const LATENCY_MIN: Duration = Duration::from_millis(1);
+
 /// The longest that a message takes where nothing is slow.
 pub const LATENCY_MAX: Duration = Duration::from_millis(10);
 

@@ -15,6 +15,7 @@ mod failing_extension;
 mod feeds;
 mod first_scenario;
 mod frozen_peers;
+mod gray_failures;
 mod growing;
 mod hints;
 mod jobs;

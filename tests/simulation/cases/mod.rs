@@ -19,6 +19,7 @@ pub mod flood;
 pub mod full_disks;
 pub mod full_trees;
 pub mod generations;
+pub mod gray_failures;
 pub mod hints;
 pub mod interleavings;
 pub mod interrupted_transfers;

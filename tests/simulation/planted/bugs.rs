@@ -4,7 +4,7 @@ use Shown::{In, Only, Showing, With};
 use cartwheel::failpoints::PlantedBug;
 use cartwheel_simulation::FaultKind::*;
 use cartwheel_simulation::Feature::*;
-use cartwheel_simulation::{Feature, Simulation};
+use cartwheel_simulation::{Feature, GrayFault, Simulation};
 
 use crate::cases;
 use crate::cases::interleavings::Setting;
@@ -38,6 +38,8 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::CountReplacedValues, Only(&[Files, Fault(CrashOne)])),
     (PlantedBug::KeepTheShardAfterTruncation, In(cases::truncations::beside_requests)),
     (PlantedBug::JudgeWithoutZones, Only(&[Files, Zones, Recovery, Verdicts])),
+    (PlantedBug::RankAllPeersAlike, In(|seed| cases::gray_failures::one_sick_node(seed, 3, GrayFault::HungSyncs))),
+    (PlantedBug::PreemptAcrossACutLink, In(cases::gray_failures::cut_link_between_zones)),
     (PlantedBug::RefuseRenewalsOverQuota, In(cases::full_disks::over_a_quota)),
     (PlantedBug::EndLeasesByTheClusterTime, In(cases::leases::across_a_step_of_the_cluster_time)),
     (PlantedBug::TransferFromOneOwner, In(cases::bulk_transfers::from_diverged_owners)),
