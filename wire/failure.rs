@@ -104,6 +104,8 @@ pub enum Sickness {
 }
 
 impl Sickness {
+    pub const ALL: [Self; 4] = [Self::Disk, Self::Cpu, Self::Network, Self::NoQuorum];
+
     /// The name in JSON, logs and metrics.
     pub fn name(self) -> &'static str {
         match self {

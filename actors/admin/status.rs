@@ -120,6 +120,7 @@ impl StatusAdmin {
             awaits_seed: self.rebuild.awaits_seed(),
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
             shared_settings: self.shared_settings.clone(),
+            sickness: self.shards.monitor.ranking.current().lasting_sickness,
         }
     }
 

@@ -364,7 +364,7 @@ impl Gateway {
         Some(shorten(Context::open(context, secret, bucket, key).ok()?).seal(secret, bucket, key))
     }
 
-    /// Fails with `NotServing` if no request of a client can succeed at this node.
+    /// Fails with `NotServing` if this node is not ready.
     pub fn check_ready(&self) -> Result<(), RequestError> {
         check_ready(&self.services)
             .map_err(|cause| RequestError::NotServing { node: self.node(), cause: cause.to_owned() })

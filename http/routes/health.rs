@@ -22,7 +22,7 @@ pub fn routes() -> Vec<Route> {
         get("/health/live", "Whether the process runs", live).responds(200, "The process runs.", Content::of(TEXT)),
         get("/health/ready", "Whether this node serves, with or without a quorum", Action::Open(ready))
             .responds(200, "The node serves.", Content::of(TEXT))
-            .responds(503, "No request can succeed at this node: `detail` says why.", None),
+            .responds(503, "This node is sick, or can serve no request: `detail` says why.", None),
         get(
             "/health/cluster",
             "The verdict of `cartwheel health`",

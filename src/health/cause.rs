@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::failure::Sickness;
 use crate::message::client::ClockStatus;
 use crate::node::NodeId;
 use crate::store::{DiskPressure, DiskUsage};
@@ -34,6 +35,8 @@ pub enum Cause {
         /// The peers that can't connect to the node.
         from: Vec<NodeId>,
     },
+    /// A node runs, but its disk, its CPU or its links have been much worse than those of its peers for five seconds.
+    Sick { node: NodeId, sickness: Sickness },
     /// A node was force-removed, and is still in the layout.
     RemovedOwner { node: NodeId },
     /// The open layout change waits for a node that is down or force-removed.
@@ -103,6 +106,7 @@ impl Cause {
             Self::Unreachable { node, from } => {
                 format!("{node} runs, but {} can't connect to it", listed(from))
             }
+            Self::Sick { node, sickness } => format!("{node} is sick: {}", symptom(*sickness)),
             Self::RemovedOwner { node } => {
                 format!("{node} was removed, and its partitions lack a replica")
             }
@@ -158,6 +162,12 @@ impl Cause {
             }
             Self::Down { .. } => "Start the node. If it is permanently lost, see `cartwheel cluster remove --help`.",
             Self::Unreachable { .. } => "Check the node's setting node.bridge, and the network between these nodes.",
+            Self::Sick { sickness, .. } => match sickness {
+                Sickness::Disk => "Check the node's disk for errors, throttling and other users, or replace the disk.",
+                Sickness::Cpu => "Check the node's machine for a CPU quota, steal time, swapping and busy processes.",
+                Sickness::Network => "Check the node's network for packet loss and for a saturated link.",
+                Sickness::NoQuorum => "Check the node's firewall, routes and DNS, and its log for TLS errors.",
+            },
             Self::RemovedOwner { .. } => "Run `cartwheel cluster commit` once no other change is open.",
             Self::ChangeWaits { is_removed: false, .. } => {
                 "Start or remove the node, or run `cartwheel cluster cancel` during transfers."
@@ -188,6 +198,15 @@ impl Cause {
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }
+    }
+}
+
+fn symptom(sickness: Sickness) -> &'static str {
+    match sickness {
+        Sickness::Disk => "its disk is much slower than those of its peers",
+        Sickness::Cpu => "its process pauses, or is starved of CPU",
+        Sickness::Network => "its network links stall",
+        Sickness::NoQuorum => "its network links reach no majority of the members",
     }
 }
 

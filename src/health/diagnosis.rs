@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::Cause;
-use super::observations::{Observations, unreachable_from};
+use super::observations::{Observations, confirmed_sickness, unreachable_from};
 use crate::membership::MemberState;
 use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, StatusDescription};
 use crate::store::DiskPressure;
@@ -77,6 +77,9 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
     let from = unreachable_from(seen, status);
     if !from.is_empty() {
         causes.push(Cause::Unreachable { node, from });
+    }
+    if let Some(sickness) = confirmed_sickness(seen, status) {
+        causes.push(Cause::Sick { node, sickness });
     }
     // A new store that lacks nothing is complete once it has heard of all owners. If one is down, that is the cause.
     let all_are_up = || seen.data_nodes().into_iter().all(|other| seen.is_up(other));

@@ -1,7 +1,7 @@
 //! The observations from which the health verdict is computed.
 
 use crate::bucket::Bucket;
-use crate::failure::PeerState;
+use crate::failure::{PeerState, Sickness};
 use crate::membership::MemberState;
 use crate::message::client::{ClusterDescription, RingDescription, StatusDescription};
 use crate::node::NodeId;
@@ -37,9 +37,30 @@ impl Observations<'_> {
 /// For this long after a node starts, links to and from the node may be down without counting as a fault.
 const GRACE_MS: u64 = 5000;
 
+/// The sickness that a node reports, unless its peers may be at fault.
+///
+/// A node also reports bad links if its peers are down, frozen or sick. The fault is the node's own only if a majority
+/// of the members is healthy without it. The rule `cartwheel:sick` in `deploy/prometheus/alerts.yml` must agree.
+pub(super) fn confirmed_sickness(seen: &Observations<'_>, status: &StatusDescription) -> Option<Sickness> {
+    let sickness = status.sickness?;
+    if sickness.is_local() {
+        return Some(sickness);
+    }
+    // The members refuse the links of a decommissioned node.
+    if !seen.data_nodes().contains(&status.node) {
+        return None;
+    }
+    let running = seen.ring.members.iter().filter_map(|member| seen.status(member.node));
+    let healthy = running.filter(|member| member.sickness.is_none() && member.uptime_ms >= GRACE_MS).count();
+    (2 * healthy > seen.ring.members.len()).then_some(sickness)
+}
+
 /// The nodes that can't connect to a running target. An isolated node is listed only if the target is isolated too.
 pub(super) fn unreachable_from(seen: &Observations<'_>, target: &StatusDescription) -> Vec<NodeId> {
-    let counts = |peer: &StatusDescription| !is_cut_off(seen, peer) || is_cut_off(seen, target);
+    let is_isolated = |status: &StatusDescription| {
+        is_cut_off(seen, status) || confirmed_sickness(seen, status).is_some_and(|sickness| !sickness.is_local())
+    };
+    let counts = |peer: &StatusDescription| !is_isolated(peer) || is_isolated(target);
     seen.statuses.iter().filter(|peer| misses(peer, target) && counts(peer)).map(|peer| peer.node).collect()
 }
 

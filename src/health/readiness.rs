@@ -1,8 +1,9 @@
-//! Readiness: whether any request of a client can succeed at this node. A member in a minority is ready.
+//! Readiness: whether a proxy should send requests to this node. A member in a minority is ready.
 
 use std::time::Duration;
 
 use super::diagnosis::BLOCKED_MS;
+use crate::failure::Sickness;
 use crate::message::client::TlsStatus;
 
 /// The facts about a node that decide its readiness.
@@ -20,6 +21,10 @@ pub struct Readiness {
     /// Whether any member refuses the node as decommissioned.
     pub is_shut_out: bool,
     pub is_restoring: bool,
+    /// The node's sickness, if it has lasted for five seconds.
+    pub sickness: Option<Sickness>,
+    /// Whether a peer has just reported itself as healthy.
+    pub has_healthy_peer: bool,
     /// `None` without TLS.
     pub tls: Option<TlsStatus>,
 }
@@ -52,6 +57,14 @@ impl Readiness {
             }
             if tls.lacks_host {
                 return Err("its certificate lacks the host of its address for clients");
+            }
+        }
+        // A sick node is better than none. Bad links may be a network partition, in which clients reach no other node.
+        if self.has_healthy_peer {
+            match self.sickness {
+                Some(Sickness::Disk) => return Err("it is sick: its disk is much slower than those of its peers"),
+                Some(Sickness::Cpu) => return Err("it is sick: its process pauses, or is starved of CPU"),
+                Some(Sickness::Network | Sickness::NoQuorum) | None => {}
             }
         }
         if !accepts_logins() {
@@ -89,6 +102,15 @@ mod tests {
         assert!(!is_ready(Readiness { has_left: true, ..lone_member() }));
         assert!(!is_ready(Readiness { is_restoring: true, ..lone_member() }));
         assert!(lone_member().check(|| false).is_err());
+    }
+
+    #[test]
+    fn a_sick_node_is_unready_only_for_a_local_cause_and_beside_a_healthy_peer() {
+        for sickness in Sickness::ALL {
+            let node = Readiness { sickness: Some(sickness), ..lone_member() };
+            assert!(is_ready(node));
+            assert_eq!(is_ready(Readiness { has_healthy_peer: true, ..node }), !sickness.is_local());
+        }
     }
 
     #[test]

@@ -45,7 +45,7 @@ impl StopVerdict {
             let unable = seen.data_nodes().into_iter().filter(|other| *other != node && !able.contains(other));
             let unable: Vec<String> = unable.map(|node| node.to_string()).collect();
             reasons.push(format!(
-                "keys of these buckets would lose their quorum: {}; down, not connected, rebuilding or full: {}",
+                "keys of these buckets would lose their quorum: {}; down, sick, not connected, rebuilding or full: {}",
                 short.join(", "),
                 unable.join(", ")
             ));
@@ -74,7 +74,8 @@ fn serves(seen: &Observations<'_>, status: &StatusDescription, stopped: NodeId) 
     let mut running = seen.statuses.iter().filter(|other| other.node != stopped);
     let is_connected = running.all(|other| !misses(other, status.node) && !misses(status, other.node));
     let is_full = |disk: DiskUsage| disk.pressure() >= DiskPressure::Full;
-    is_connected && status.rebuild.is_none() && !status.disk.is_some_and(is_full)
+    // A quorum that needs a sick node is as slow as that node, and fails if the node's disk hangs.
+    is_connected && status.sickness.is_none() && status.rebuild.is_none() && !status.disk.is_some_and(is_full)
 }
 
 /// The members that can never be stopped safely, since the quorums of this bucket need them.

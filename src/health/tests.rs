@@ -1,6 +1,6 @@
 use super::{Cause, Health, Observations, StopVerdict, Verdict};
 use crate::bucket::Bucket;
-use crate::failure::PeerState;
+use crate::failure::{PeerState, Sickness};
 use crate::layout::{Phase, View};
 use crate::membership::MemberState;
 use crate::message::client::{
@@ -48,6 +48,21 @@ impl World {
     fn without(mut self, down: &[u64]) -> Self {
         self.statuses.retain(|own| !down.contains(&own.node.0));
         self
+    }
+
+    fn with_sick(mut self, node: usize, sickness: Sickness) -> Self {
+        self.statuses[node - 1].sickness = Some(sickness);
+        self
+    }
+
+    fn sick_nodes(&self) -> Vec<u64> {
+        let mut nodes = Vec::new();
+        for cause in self.health().causes {
+            if let Cause::Sick { node, .. } = cause {
+                nodes.push(node.0);
+            }
+        }
+        nodes
     }
 
     fn cut(&mut self, from: usize, to: u64) {
@@ -133,6 +148,7 @@ fn status(node: u64) -> StatusDescription {
         over_quota: Vec::new(),
         tls: None,
         shared_settings: Vec::new(),
+        sickness: None,
     }
 }
 
@@ -343,4 +359,47 @@ fn the_verdicts_count_quorums_by_zone() {
     let local = in_zones(["a", "a", "b"], "local");
     assert_eq!(super::needed_nodes(&local.ring, &local.bucket), [NodeId(1), NodeId(2)]);
     assert_eq!(local.without(&[1, 2]).health().verdict, Verdict::Degraded, "the zone that is left serves its clients");
+}
+
+#[test]
+fn a_sick_node_degrades_health_and_is_the_only_owner_that_is_safe_to_stop() {
+    for sickness in Sickness::ALL {
+        let world = World::of(3).with_sick(2, sickness);
+        assert_eq!(world.health().verdict, Verdict::Degraded);
+        assert_eq!(world.health().causes, [Cause::Sick { node: NodeId(2), sickness }]);
+        assert_eq!([1, 2, 3].map(|node| world.stop(node).is_safe), [false, true, false]);
+        assert!(world.stop(1).reasons[0].ends_with("node-2") && !world.stop(1).is_permanent);
+    }
+}
+
+#[test]
+fn a_node_is_not_blamed_for_its_links_to_peers_that_are_down_starting_or_sick() {
+    for sickness in [Sickness::Network, Sickness::NoQuorum] {
+        let world = || World::of(3).with_sick(1, sickness);
+        assert!(world().without(&[2, 3]).sick_nodes().is_empty());
+        assert_eq!(world().with_sick(2, Sickness::Cpu).with_sick(3, Sickness::Cpu).sick_nodes(), [2, 3]);
+        let mut restarted = world();
+        restarted.statuses[1].uptime_ms = 100;
+        restarted.statuses[2].uptime_ms = 100;
+        assert!(restarted.sick_nodes().is_empty());
+    }
+    assert_eq!(World::of(3).with_sick(1, Sickness::Disk).without(&[3]).sick_nodes(), [1]);
+}
+
+#[test]
+fn a_node_that_cannot_open_connections_is_blamed_instead_of_its_peers() {
+    for sickness in [Sickness::Network, Sickness::NoQuorum] {
+        let mut world = World::of(3).with_sick(3, sickness);
+        world.cut(3, 1);
+        world.cut(3, 2);
+        assert_eq!(world.health().causes, [Cause::Sick { node: NodeId(3), sickness }]);
+    }
+}
+
+#[test]
+fn a_decommissioned_node_without_links_is_not_sick() {
+    let mut world = World::of(3);
+    world.cluster.members.push(ClusterMember { state: MemberState::Leaving, has_data: false, ..member(4) });
+    world.statuses.push(status(4));
+    assert_eq!(world.with_sick(4, Sickness::NoQuorum).health().verdict, Verdict::Healthy);
 }

@@ -60,6 +60,7 @@ mod resized;
 mod resumed_import;
 mod salvage;
 mod secure;
+mod sick_node;
 mod start_and_stop;
 mod streams;
 mod tls_refusals;

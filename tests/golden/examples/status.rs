@@ -125,6 +125,7 @@ fn status() -> StatusDescription {
         has_bad_configuration: false,
         shared_settings: vec![("gossip.round_ms".to_owned(), "1000".to_owned())],
         awaits_seed: false,
+        sickness: None,
         over_quota: vec!["carts".to_owned()],
         tls: Some(TlsStatus { accepts_plaintext: false, has_expired: false, has_bad_files: true, lacks_host: false }),
     }

@@ -7,7 +7,7 @@ use cartwheel::counters::{
     ConsensusCounters, CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
     ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
 };
-use cartwheel::failure::PeerState;
+use cartwheel::failure::{PeerState, Sickness};
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
 use cartwheel::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
 use cartwheel::listing::CursorError;
@@ -191,6 +191,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         MemberEvent,
         MemberState,
         PeerState,
+        Sickness,
         PlanWarning,
         ErrorKind,
         SettingConflict,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::usage::BucketUsage;
 use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
-use crate::failure::PeerState;
+use crate::failure::{PeerState, Sickness};
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
 
@@ -70,6 +70,10 @@ pub struct StatusDescription {
     /// The settings that must be equal on all nodes, each with its name and value. Secrets appear only as digests.
     #[serde(default)]
     pub shared_settings: Vec<(String, String)>,
+    /// The sickness that the node has found in itself for five seconds. `network` and `no_quorum` may be the fault of
+    /// its peers. Since cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub sickness: Option<Sickness>,
 }
 
 /// The state of a node's TLS files.
