@@ -172,9 +172,10 @@ impl StatusAdmin {
         // Omit decommissioned nodes, which would show as down. Their links are kept because they may rejoin.
         let (ring, gossip) = (self.shards.ring.current(), self.members.current());
         let peers = peers.filter(|(peer, _)| !ring.has_left(**peer, gossip.list()));
+        let ranking = self.shards.monitor.ranking.current();
         let status = peers.map(|(peer, link)| {
             let up = lanes.iter().filter_map(|lane| lane.get(peer)).filter(|link| link.is_up()).count();
-            let health = self.peer_states.of(*peer);
+            let health = self.peer_states.of(*peer).with_ranking(*peer, &ranking);
             let in_flight = shards.iter().flat_map(|shard| &shard.in_flight).filter(|(to, _)| to == peer);
             PeerStatus {
                 node: *peer,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cartwheel::failure::PeerState;
-use cartwheel::health::Health;
+use cartwheel::failure::{PeerState, Sickness};
+use cartwheel::health::{Cause, Health};
 use cartwheel::message::client::{
     ClockStatus, ExtensionState, ExtensionStatus, PeerStatus, RebuildStatus, ShardStatus, StatusDescription,
 };
@@ -60,6 +60,8 @@ struct NodeStatus {
     shards: Vec<ShardStatus>,
     peers: Vec<PeerStatus>,
     extensions: Vec<ExtensionStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sickness: Option<Sickness>,
 }
 
 impl Status {
@@ -102,6 +104,7 @@ impl From<StatusDescription> for NodeStatus {
             shards: status.shards,
             peers: status.peers,
             extensions: status.extensions,
+            sickness: status.sickness,
         }
     }
 }
@@ -124,16 +127,16 @@ fn as_text(health: &Health, members: &[Member]) -> String {
         let error = member.error.as_ref();
         notes.extend(error.map(|error| format!("{}: {error}", member.node)));
     }
-    let mut lines = vec![health.to_string(), table(members)];
+    let mut lines = vec![health.to_string(), table(health, members)];
     lines.extend(notes.iter().map(|note| output::wrapped(note)));
     lines.join("\n")
 }
 
-fn table(members: &[Member]) -> String {
+fn table(health: &Health, members: &[Member]) -> String {
     let mut table = output::table(&HEADINGS);
     table.set_width(output::COLUMNS);
     for member in members {
-        table.add_row(cells(member));
+        table.add_row(cells(health, member));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 1));
@@ -141,11 +144,13 @@ fn table(members: &[Member]) -> String {
     table.trim_fmt()
 }
 
-fn cells(member: &Member) -> [String; HEADINGS.len()] {
+fn cells(health: &Health, member: &Member) -> [String; HEADINGS.len()] {
     let status = member.status.as_ref();
     let disk = status.and_then(|status| status.disk);
+    let is_sick = health.causes.iter().any(|cause| matches!(cause, Cause::Sick { node, .. } if *node == member.node));
     let state = match status {
         None => "down",
+        Some(_) if is_sick => "sick",
         Some(status) if status.rebuild.is_some_and(|own| own.missing_slices > 0) => "rebuilding",
         Some(_) => "up",
     };

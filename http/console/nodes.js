@@ -19,7 +19,7 @@ import {
 import { peak, sparkline } from "./history.js";
 
 /** Each node that matters to an operator, with all that the feeds say about it. */
-export function membersOf({ cluster, status, counters }) {
+export function membersOf({ cluster, status, counters, health }) {
   const entryOf = (entries, node) => entries?.find((entry) => entry.node === node);
   const ids = new Set([
     ...(status ?? []).map(({ node }) => node),
@@ -38,6 +38,8 @@ export function membersOf({ cluster, status, counters }) {
         membership: listed?.state ?? "Active",
         // Gossip takes many seconds to notice a failure, so it only speaks for nodes that were not asked.
         isUp: asked ? asked.reply !== null : listed.is_up,
+        // A node's own status may blame its links for peers that are down, so the verdict decides.
+        sickness: health?.causes?.find((cause) => cause.kind === "sick" && cause.node === node)?.sickness,
         error: asked?.error,
         status: asked?.reply,
         counters: entryOf(counters, node)?.reply,
@@ -45,9 +47,10 @@ export function membersOf({ cluster, status, counters }) {
     });
 }
 
-function stateBadge({ isUp, membership, status }) {
+function stateBadge({ isUp, membership, sickness, status }) {
   if (membership === "Removed") return badge("quiet", "removed");
   if (!isUp) return badge("bad", "down");
+  if (sickness) return badge("warn", `sick: ${sickness.replace("_", " ")}`);
   if (status?.rebuild?.missing_slices) return badge("warn", "rebuilding");
   return membership === "Active" ? badge("good", "up") : badge("busy", membership.toLowerCase());
 }

@@ -190,6 +190,11 @@ impl Monitor {
             if rank != Rank::Healthy {
                 ranking.ranks.insert(*node, rank);
             }
+            if let Some(since) = peer.slow_since
+                && now.since(since) >= LASTING_AFTER
+            {
+                ranking.slow_since.insert(*node, since);
+            }
             if let Some(baseline) = peer.baseline() {
                 ranking.round_trips_ms.insert(*node, millis(baseline));
             }
@@ -239,6 +244,11 @@ impl Monitor {
         let limit = self.limit(usual_jitter);
         for peer in self.peers.values_mut() {
             peer.judge(limit, self.resumed, now);
+            if peer.is_linked && peer.rank(self.node, now) != Rank::Healthy {
+                peer.slow_since.get_or_insert(now);
+            } else {
+                peer.slow_since = None;
+            }
         }
         if self.has_majority(|peer| !peer.has_bad_link(self.node, now)) {
             self.cut_off_since = None;

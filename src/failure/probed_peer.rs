@@ -54,6 +54,8 @@ pub(super) struct ProbedPeer {
     /// By how much the round trips have exceeded the baseline.
     pub(super) jitter: Peak<2000>,
     pub(super) stalls: Stalls,
+    /// Since when the peer is connected, but not healthy.
+    pub(super) slow_since: Option<Moment>,
     report: Option<(Probe, Moment)>,
 }
 

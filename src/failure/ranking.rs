@@ -6,6 +6,7 @@ use std::time::Duration;
 use cartwheel_wire::failure::Sickness;
 
 use crate::node::NodeId;
+use crate::time::Moment;
 
 /// A reply that takes this long is late: the sender of the request raises [`Concern::Late`].
 pub const LATE_AFTER: Duration = Duration::from_millis(20);
@@ -45,6 +46,8 @@ pub struct Ranking {
     pub has_healthy_peer: bool,
     /// The nodes that are not healthy, including this node.
     pub ranks: BTreeMap<NodeId, Rank>,
+    /// The connected peers that have not been healthy for five seconds, each with the time of its first bad rank.
+    pub slow_since: BTreeMap<NodeId, Moment>,
     /// Pairs of a healthy peer, and a node that is not healthy for this node but is for that peer.
     pub relays: BTreeSet<(NodeId, NodeId)>,
     /// The shortest recent round trip to each peer, in whole milliseconds.

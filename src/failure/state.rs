@@ -3,7 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::ranking::{Rank, Ranking};
 use crate::failure::PeerState;
+use crate::node::NodeId;
 use crate::time::Moment;
 
 /// The reason why a peer is up, slow or down.
@@ -27,6 +29,10 @@ pub enum Cause {
         /// The latency of the other peers.
         others: Duration,
     },
+    /// The peer reports itself as sick.
+    Sick,
+    /// Probes on the link to the peer stall.
+    SlowLink,
     /// The peer is flapping, and must stay up for a while before it counts as up.
     Unsettled {
         /// The time for which the peer has to stay up.
@@ -49,6 +55,18 @@ impl Health {
     /// The state of a peer whose link was never up.
     pub const NEVER_UP: Self =
         Self { state: PeerState::Down, cause: Cause::LinkDown, since: Moment::from_micros(0), outages: 0 };
+
+    /// The state that operators see: a peer that is up counts as slow once the ranking has avoided it for five seconds.
+    #[must_use]
+    pub fn with_ranking(self, peer: NodeId, ranking: &Ranking) -> Self {
+        match ranking.slow_since.get(&peer) {
+            Some(&since) if self.state == PeerState::Up => {
+                let cause = if ranking.rank(peer) == Rank::Sick { Cause::Sick } else { Cause::SlowLink };
+                Self { state: PeerState::Slow, cause, since, ..self }
+            }
+            _ => self,
+        }
+    }
 }
 
 impl fmt::Display for Cause {
@@ -66,6 +84,8 @@ impl fmt::Display for Cause {
                 let (own, others) = (latency.as_secs_f64() * 1e3, others.as_secs_f64() * 1e3);
                 write!(f, "its reads take {own:.1} ms, those of other peers {others:.1} ms")
             }
+            Self::Sick => f.write_str("it reports itself as sick"),
+            Self::SlowLink => f.write_str("probes on its link stall"),
             Self::Unsettled { wait } => {
                 let wait = wait.as_secs();
                 write!(f, "it is flapping, and must stay up for {wait} s")

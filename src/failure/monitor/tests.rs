@@ -134,6 +134,23 @@ fn a_slow_disk_is_avoided_at_once_reported_after_seconds_and_then_forgotten() {
 }
 
 #[test]
+fn a_peer_is_shown_as_slow_from_five_seconds_of_sickness_until_it_recovers() {
+    use crate::failure::{Cause, Health, PeerState};
+    let up = Health { state: PeerState::Up, cause: Cause::Replies, ..Health::NEVER_UP };
+    let mut cluster = Cluster::new(1);
+    cluster.disk_ms[A] = 200;
+    cluster.run(4000);
+    assert_eq!(up.with_ranking(id(A), &cluster.ranking(B)), up);
+    cluster.run(2000);
+    let shown = up.with_ranking(id(A), &cluster.ranking(B));
+    assert_eq!((shown.state, shown.cause), (PeerState::Slow, Cause::Sick));
+    assert_eq!(Health::NEVER_UP.with_ranking(id(A), &cluster.ranking(B)), Health::NEVER_UP);
+    cluster.disk_ms[A] = 1;
+    cluster.run(15_000);
+    assert_eq!(up.with_ranking(id(A), &cluster.ranking(B)), up);
+}
+
+#[test]
 fn nodes_that_are_all_slow_or_far_apart_are_healthy() {
     for link_ms in [1, 75] {
         let mut cluster = Cluster::new(link_ms);
