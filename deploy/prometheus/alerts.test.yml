@@ -59,6 +59,61 @@ tests:
         eval_time: 3m
         exp_samples: [{ labels: '{alertname="CartwheelPeerUnreachable",node="node-1"}', value: 1 }]
 
+  - name: "a disk that is sick most of the time raises one alert"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-1",cause="disk"}', values: 1 1 1 1 1 1 0 1 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-2",cause="disk"}', values: 0 0 0 0 0 0 1 1 }
+      - { series: 'cartwheel_ready{job="cartwheel",node="node-1"}', values: 0x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: [{ labels: '{alertname="CartwheelNodeSick",node="node-1"}', value: 1 }]
+
+  - name: "a member has bad links beside a healthy majority, and so has the decommissioned node-4"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-1",cause="no_quorum"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-2",cause="no_quorum"}', values: 0x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-2",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-3",cause="no_quorum"}', values: 0x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-3",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-4",cause="no_quorum"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-4",state="up"}', values: 3x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: [{ labels: '{alertname="CartwheelNodeSick",node="node-1"}', value: 1 }]
+
+  - name: "a survivor is not sick"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-1",cause="no_quorum"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="up"}', values: 2x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: []
+
+  - name: "bad links without a healthy majority are not blamed on a node"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-1",cause="network"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-1",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-2",cause="network"}', values: 0x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-2",state="up"}', values: 2x9 }
+      - { series: 'cartwheel_sick{job="cartwheel",node="node-3",cause="cpu"}', values: 1x9 }
+      - { series: 'cartwheel_peers{job="cartwheel",node="node-3",state="up"}', values: 2x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: [{ labels: '{alertname="CartwheelNodeSick",node="node-3"}', value: 1 }]
+
   - name: "not ready"
     interval: 1m
     input_series:

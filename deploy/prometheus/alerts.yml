@@ -53,11 +53,33 @@ groups:
           summary: "{{ $labels.node }} can't reach {{ $value }} of its peers."
           runbook: docs/MONITORING.md#cartwheelpeerunreachable
 
-      # A restore has its own alert, and a node with more peers than every ready node has no data.
+      - record: cartwheel:data_nodes
+        expr: cartwheel:peers == on (job) group_left () min by (job) (cartwheel:peers)
+
+      # As in `cartwheel health`, bad links are a node's own fault only if a majority is healthy without the node.
+      - record: cartwheel:sick
+        expr: |
+          cartwheel_sick{cause=~"disk|cpu"}
+            or cartwheel_sick and ignoring (cause) cartwheel:data_nodes and on (job) (
+              2 * count by (job) (sum without (cause) (cartwheel_sick) == 0 and cartwheel:data_nodes)
+                > min by (job) (cartwheel:peers) + 1
+            )
+
+      # A sickness may come and go, since requests avoid the node.
+      - alert: CartwheelNodeSick
+        expr: avg_over_time(cartwheel:sick[5m]) > 0.5
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} is sick; the cause is {{ $labels.cause }}."
+          runbook: docs/MONITORING.md#cartwheelnodesick
+
+      # A restore and a sickness have their own alerts. A node with more peers than every ready node has no data.
       - alert: CartwheelNotReady
         expr: |
           cartwheel_ready == 0
             unless cartwheel_restoring == 1
+            unless ignoring (cause) avg_over_time(cartwheel:sick[5m]) > 0.5
             unless cartwheel:peers > on (job) group_left () max by (job) (cartwheel:peers and cartwheel_ready == 1)
         for: 5m
         labels: { severity: warning }

@@ -1,5 +1,6 @@
 //! The metrics that only a node's own `/metrics` has: those of its process, store, jobs and certificates.
 
+use cartwheel::failure::Sickness;
 use cartwheel::layout::Phase;
 use cartwheel::message::client::{JobDescription, JobState, StatusDescription};
 use cartwheel::store::{CommitStats, StoreStats};
@@ -20,6 +21,8 @@ impl NodePage<'_> {
         self.counter("cpu_seconds", "User and system time of the process.", Value::Real(status.cpu_us as f64 / 1e6));
         self.gauge("resident_memory_bytes", "Resident memory of the process.", resident_bytes().unwrap_or(0.0));
         self.flag("rebuilding", "1 while the store is rebuilt from the other owners.", status.lacks_slices());
+        let causes = Sickness::ALL.map(|cause| (cause.name(), f64::from(status.sickness == Some(cause))));
+        self.gauges("sick", "1 while the node finds itself sick, by cause.", "cause", causes);
         let (offset_ms, limit_ms) = status.clock.map_or((0.0, 0.0), |clock| {
             (
                 clock.offset_ms as f64 * if clock.is_ahead || clock.offset_ms == 0 { 1.0 } else { -1.0 },
