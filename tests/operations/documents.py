@@ -9,7 +9,7 @@ OPERATIONS = "docs/OPERATIONS.md"
 SECURITY = "docs/SECURITY.md"
 MONITORING = "docs/MONITORING.md"
 DEPLOY = "deploy/README.md"
-GUIDES = [OPERATIONS, SECURITY, MONITORING, "docs/HEALTH.md", DEPLOY]
+GUIDES = [OPERATIONS, SECURITY, MONITORING, "docs/HEALTH.md", "docs/SICK_NODES.md", DEPLOY]
 
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 
