@@ -129,8 +129,9 @@ impl Forwarding {
         if !self.is_write && (has_better_owner || step.now >= self.hedge_at) {
             self.send_next(step);
         } else if self.may_move && has_better_owner {
-            self.may_be_kept = true;
+            self.repeated = true;
             if self.send_next(step) {
+                self.may_be_kept = true;
                 self.superseded = self.superseded.or(awaited);
             }
         }

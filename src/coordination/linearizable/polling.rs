@@ -354,7 +354,7 @@ impl<C> Proposer<'_, C> {
     /// Whether a healthy owner has taken over from `proposer`. If another owner still reaches the proposer, a request in
     /// flight stays: a hot key may have evicted the dedup entry that its retry would need.
     fn is_replaced(&mut self, proposer: NodeId, request: &Request<C>) -> bool {
-        if self.machine.peers.detector.ranking.is_healthy(proposer) {
+        if self.machine.has_good_link(proposer) {
             return false;
         }
         let voters = self.voters(&request.target);

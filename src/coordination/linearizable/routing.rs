@@ -66,10 +66,11 @@ impl<C> Coordinator<C> {
         None
     }
 
-    fn has_good_link(&self, peer: NodeId) -> bool {
-        self.peers.is_linked(peer)
-            && self.peers.detector.ranking.is_healthy(peer)
-            && !self.linearizable.probes.is_suspected(peer)
+    pub(super) fn has_good_link(&self, peer: NodeId) -> bool {
+        let ranking = &self.peers.detector.ranking;
+        // A sick node's own stalls make its links slow. It must still forward, or it would preempt its successor.
+        let worst = if ranking.sickness.is_some() { Rank::SlowLink } else { Rank::Healthy };
+        self.peers.is_linked(peer) && ranking.rank(peer) <= worst && !self.linearizable.probes.is_suspected(peer)
     }
 
     /// An owner that has reported a good link to `proposer`. Proposing here instead would preempt a healthy proposer.
