@@ -11,6 +11,7 @@
 //!   ├── scheduler        admits and throttles job steps       requests for steps, repeated by the jobs
 //!   ├── transfer         rebuild and rebalance                an exchange, repeated later
 //!   ├── recovery         fences and rebuilds registers        an attempt, repeated later
+//!   ├── catch-up         ends the pulls of proposers          an attempt, repeated after the next pull
 //!   ├── hint store       hinted handoff                       pulls in progress, repeated later
 //!   ├── cleanup          drains slices that are not owned     a pass, repeated later
 //!   ├── deleted buckets  discards their records               a sweep, begun again

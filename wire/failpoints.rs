@@ -298,6 +298,10 @@ planted_bugs! {
     PromiseTwice,
     /// A proposer builds on its own record of an earlier round.
     SkipThePull,
+    /// A proposer's catch-up counts an owner that has not recovered.
+    CatchUpFromAnOldCopy,
+    /// A proposer's catch-up counts an owner that has restarted between its promise and the exchange.
+    CatchUpAcrossAStart,
     /// An acceptor votes for a record of a round below its promise.
     AcceptBelowPromise,
     /// A proposer answers gets and failed conditions without a quorum.

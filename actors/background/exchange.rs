@@ -132,16 +132,50 @@ impl Exchanges<'_> {
             deferred: self.choose_slices(kind, peer, &mut exchange),
             ..ExchangeStats::default()
         };
+        self.pull_differences(kind, peer, began_in, &mut exchange, &mut found).await?;
+        found.unread = exchange.descent.unread();
+        if failpoints::is_planted(PlantedBug::MergeClockOfExchangeEnd) {
+            exchange = self.begin(peer, complete_as_of).await?;
+        }
+        let exchanged = exchange.finish();
+        self.join_clocks(&exchanged.complete, &exchanged.own_origins);
+        Ok((found, exchanged))
+    }
+
+    /// Pulls the records of `slices` that a peer has and this node lacks, as steps of the job `repair`.
+    pub(super) async fn exchange_slices(
+        self,
+        peer: NodeId,
+        slices: &BTreeSet<SliceId>,
+    ) -> Result<Exchanged, ExchangeError> {
+        let began_in = self.conditions();
+        let mut exchange = self.begin(peer, None).await?;
+        exchange.restrict_to(slices);
+        self.pull_differences(JobKind::Repair, peer, began_in, &mut exchange, &mut ExchangeStats::default()).await?;
+        let exchanged = exchange.finish();
+        self.join_clocks(&exchanged.complete, &exchanged.own_origins);
+        Ok(exchanged)
+    }
+
+    /// Descends the Merkle trees, and pulls the records that differ.
+    async fn pull_differences(
+        self,
+        kind: JobKind,
+        peer: NodeId,
+        began_in: (View, bool),
+        exchange: &mut Exchange,
+        found: &mut ExchangeStats,
+    ) -> Result<(), ExchangeError> {
         let mut load = RemoteLoad::default();
         while !exchange.descent.is_done() {
             let permit = self.0.scheduler.admit(kind).await?;
             self.check_conditions(began_in)?;
             match exchange.descent.next(permit.grant.size.into()) {
-                Found::Inner(nodes) => self.descend(peer, nodes, &mut exchange).await?,
+                Found::Inner(nodes) => self.descend(peer, nodes, exchange).await?,
                 Found::Records(nodes) => {
                     self.check_disk(nodes.iter().map(|node| node.slice))?;
                     found.nodes += nodes.len() as u64;
-                    let outcome = RecordPulls(self.0).pull_records(peer, &nodes, &exchange).await;
+                    let outcome = RecordPulls(self.0).pull_records(peer, &nodes, exchange).await;
                     let goes_on = exchange.descent.ended(&nodes, end_of(&outcome));
                     match outcome {
                         Ok(pulled) => {
@@ -156,14 +190,7 @@ impl Exchanges<'_> {
                 Found::Nothing => break,
             }
         }
-        self.check_conditions(began_in)?;
-        found.unread = exchange.descent.unread();
-        if failpoints::is_planted(PlantedBug::MergeClockOfExchangeEnd) {
-            exchange = self.begin(peer, complete_as_of).await?;
-        }
-        let exchanged = exchange.finish();
-        self.join_clocks(&exchanged.complete, &exchanged.own_origins);
-        Ok((found, exchanged))
+        self.check_conditions(began_in)
     }
 
     /// Skips the slices that belong to another job, and reports the progress of a transfer. Returns the number of

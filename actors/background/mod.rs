@@ -5,12 +5,13 @@
 //! | rebuild, rebalance | `transfer.rs`, `streams.rs`, `recovery.rs` | `src/transfer/`, `src/register/` |
 //! | hints | `hint_store.rs` | `src/hints/` |
 //! | cleanup | `cleanup.rs`, `deleted_buckets.rs` | `src/transfer/cleanup.rs` |
-//! | repair | `anti_entropy.rs` | `src/repair/` |
+//! | repair | `anti_entropy.rs`, `catch_up.rs` | `src/repair/`, `src/register/catch_up.rs` |
 //! | gc | `gc.rs`, `expiry.rs`, `trim.rs` | `src/gc/` |
 //! | scrub | `scrub.rs` | `src/repair/scrub.rs` |
 
 mod anti_entropy;
 mod bucket_sizes;
+mod catch_up;
 mod cleanup;
 mod context;
 mod deleted_buckets;
@@ -43,6 +44,7 @@ use trees::Trees;
 
 pub use anti_entropy::AntiEntropyActor;
 pub use bucket_sizes::{partition_bytes, publish_sizes};
+pub use catch_up::catch_up;
 pub use cleanup::cleanup;
 pub use context::JobActor;
 pub use context::{NodeContext, Published};

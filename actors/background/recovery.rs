@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::message::client::{RepairNow, RequestError};
-use cartwheel::message::register::{PromisesRaise, PromisesRaised};
+use cartwheel::message::register::{PromisesRaise, PromisesRaised, RecoveredPromises};
 use cartwheel::node::NodeId;
-use cartwheel::register::{Fence, FencePurpose, Fenced, Recovery, Round, Stage};
+use cartwheel::register::{CatchUp, Fence, FencePurpose, Fenced, Recovery, Round, Stage};
 use cartwheel::repair::Exchanged;
 use cartwheel::ring::Ring;
 use cartwheel::store::SliceId;
@@ -122,7 +122,7 @@ impl Fences<'_> {
         lost
     }
 
-    /// Serves a step of a fence.
+    /// Serves a step of a fence or of a catch-up.
     pub(super) async fn raise(
         self,
         PromisesRaise { stage, rounds }: PromisesRaise,
@@ -130,14 +130,27 @@ impl Fences<'_> {
         let only_asks = rounds.iter().all(|(_, round)| *round == Round(0));
         let ring = self.0.ring();
         let node = self.0.node;
+        let reports_recovery = ring.active_version() >= CatchUp::SINCE;
         let raise = move |at: AtReplica<'_>, rounds| {
-            at.machine.raise_promises((&ring, node), PromisesRaise { stage, rounds }, at.effects)
+            let rounds = at.machine.raise_promises((&ring, node), PromisesRaise { stage, rounds }, at.effects);
+            (at.machine.recovered_among(&rounds), rounds)
         };
-        let rounds = self.0.shards.at_replicas(rounds, |(slice, _)| *slice, raise).await?.concat();
+        let by_shard = self.0.shards.at_replicas(rounds, |(slice, _)| *slice, raise).await?;
+        let mut rounds = Vec::new();
+        let mut recovered = RecoveredPromises::default();
+        for (shard_recovered, shard_rounds) in by_shard {
+            rounds.extend(shard_rounds);
+            recovered.rounds.extend(shard_recovered.rounds);
+            recovered.origins.extend(shard_recovered.origins);
+        }
         if !only_asks {
             self.sync().await?;
         }
-        Ok(PromisesRaised { rounds, has_lost: self.0.rebuild.has_lost() })
+        Ok(PromisesRaised {
+            rounds,
+            has_lost: self.0.rebuild.has_lost(),
+            recovered: reports_recovery.then_some(recovered),
+        })
     }
 
     /// The store writes in order, so this syncs the submitted promises, and shows all earlier votes to an exchange.

@@ -11,8 +11,8 @@ use tokio::sync::oneshot;
 use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
-    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, cleanup, expire,
-    publish_sizes, recover, scrub, sweep_deleted_buckets, trim,
+    AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, catch_up, cleanup,
+    expire, publish_sizes, recover, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{
@@ -59,6 +59,7 @@ impl NodeParts {
         supervision.start("anti-entropy", mailboxes.anti_entropy, AntiEntropyActor::new(node(), gc.clone()));
         supervision.start("gc", mailboxes.gc, GcActor::new(node()));
         self.start_job("recovery", recover);
+        self.start_job("catch-up", catch_up);
         self.start_job("cleanup", cleanup);
         self.start_job("deleted buckets", sweep_deleted_buckets);
         self.start_job("expiry", expire);

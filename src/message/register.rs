@@ -10,6 +10,7 @@ use crate::register::{Ballot, Round, Stage, Standing};
 use crate::replica::ReplicaError;
 use crate::store::SliceId;
 use crate::time::WallTime;
+use crate::version::Origin;
 
 /// Requests to the acceptors of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,7 +101,8 @@ impl AcceptorReply {
 
 cartwheel_wire::extensible!(Refused: AcceptorBatch, AcceptorItem, AcceptorReplies);
 
-/// A step of a [`Fence`](crate::register::Fence): raises promises to at least these rounds. Round 0 only asks.
+/// A step of a [`Fence`](crate::register::Fence) or a [`CatchUp`](crate::register::CatchUp): raises promises to at
+/// least these rounds. Round 0 only asks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PromisesRaise {
     pub stage: Stage,
@@ -113,4 +115,16 @@ pub struct PromisesRaised {
     pub rounds: Vec<(SliceId, Round)>,
     /// Whether the node's store is known to have lost writes.
     pub has_lost: bool,
+    /// `None` until cluster version 2 is active.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub recovered: Option<RecoveredPromises>,
+}
+
+/// The promises that count for a [`CatchUp`](crate::register::CatchUp).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveredPromises {
+    /// The promises of the requested slices that the store has recovered.
+    pub rounds: Vec<(SliceId, Round)>,
+    /// The origin of each shard when it gave these promises, in the order of the shards.
+    pub origins: Vec<Origin>,
 }

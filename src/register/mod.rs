@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   once for a slice   proposer ── Prepare(round) ──► a quorum promises
-//!   once for a key              ── Pull(round) ─────► a quorum returns its newest record
+//!   once for a key              ── Pull(round) ─────► a quorum returns its newest record, until the proposer has caught up
 //!   each batch                  ── Accept(record) ──► a quorum syncs the record as a vote
 //!   a get              any owner ─ Read ────────────► a quorum has a vote for the same ballot
 //! ```
@@ -15,6 +15,7 @@
 
 mod ballot;
 mod batch;
+mod catch_up;
 mod dedup;
 mod fence;
 mod lease_clock;
@@ -25,6 +26,7 @@ mod voters;
 pub use ballot::{Ballot, Round, Stage};
 pub use batch::{Proposal, Proposed};
 pub(crate) use batch::{Register, apply, version_of};
+pub use catch_up::CatchUp;
 pub use fence::{Fence, FencePurpose, Fenced};
 pub use lease_clock::LeaseClock;
 pub use operation::{Change, Guard, Operation, Outcome, Verdict};

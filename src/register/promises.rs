@@ -6,7 +6,7 @@
 //!   clock/p | partition u16 | n u8  →  MessagePack [round, stage, votes from]        beside the slice clocks
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -83,6 +83,8 @@ struct Slice {
     recovery: Recovery,
     /// The last ballot of this node's own round. It is not stored, so that a restart ends the round.
     proposed: Option<Ballot>,
+    /// The round of this node in which it has caught up with the slice.
+    caught_up: Option<Round>,
 }
 
 /// The promises of one shard.
@@ -90,6 +92,8 @@ struct Slice {
 pub struct Promises {
     slices: UnorderedMap<SliceId, Slice>,
     changed: BTreeSet<SliceId>,
+    /// The slices in which this node has pulled a key since its last attempt to catch up, with the round of the pull.
+    pulled: BTreeMap<SliceId, Round>,
     /// Whether the store is empty, or known to be rolled back.
     pub(crate) is_rebuilding: bool,
 }
@@ -160,6 +164,33 @@ impl Promises {
         let before = proposed.filter(|ballot| ballot.round() == round && promise.round == round)?;
         *proposed = before.after(count);
         Some((before, (*proposed)?))
+    }
+
+    /// Whether this node has the records that a quorum had accepted before `round`, and so needs no pulls.
+    pub(crate) fn has_caught_up(&self, slice: SliceId, round: Round) -> bool {
+        self.slices.get(&slice).is_some_and(|slice| slice.caught_up == Some(round))
+    }
+
+    /// Notes a pull that a catch-up would have saved.
+    pub(crate) fn note_pull(&mut self, slice: SliceId, round: Round) {
+        self.pulled.insert(slice, round);
+    }
+
+    pub(crate) fn take_due_catch_ups(&mut self, stage: Stage) -> Vec<(SliceId, Round)> {
+        let mut due = Vec::new();
+        for (id, round) in std::mem::take(&mut self.pulled) {
+            let slice = self.slice(id);
+            let is_running = slice.promise.round == round && slice.promise.stage == stage;
+            if is_running && slice.recovery == Recovery::Done && slice.caught_up != Some(round) {
+                due.push((id, round));
+            }
+        }
+        due
+    }
+
+    /// A round that has ended meanwhile gets no further ballots, so its catch-up has no effect.
+    pub(crate) fn caught_up(&mut self, slice: SliceId, round: Round) {
+        self.slice(slice).caught_up = Some(round);
     }
 
     pub fn recovery(&self, slice: SliceId) -> &Recovery {

@@ -11,7 +11,7 @@ use super::merge::{self, Processed};
 use super::pipeline::Change;
 use super::reply::ReplicaError;
 use crate::failpoints::{self, PlantedBug};
-use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise};
+use crate::message::register::{AcceptorReply, AcceptorRequest, PromisesRaise, RecoveredPromises};
 use crate::node::NodeId;
 use crate::register::{
     self, Ballot, FencePurpose, Fenced, Promises, Proposal, Proposed, Register, Round, Stage, Standing,
@@ -81,6 +81,27 @@ impl<A: Clone> Replica<A> {
         }
         self.pipeline.queue_promises(effects);
         rounds
+    }
+
+    /// The promises among `rounds` whose slices this shard has recovered.
+    pub fn recovered_among(&self, rounds: &[(SliceId, Round)]) -> RecoveredPromises {
+        let mut rounds = rounds.to_vec();
+        if !failpoints::is_planted(PlantedBug::CatchUpFromAnOldCopy) {
+            rounds.retain(|(slice, _)| self.promises().standing(*slice) == Standing::Recovered);
+        }
+        RecoveredPromises { rounds, origins: vec![self.origin()] }
+    }
+
+    /// This node's rounds of `stage` that have pulled a key since the last call, in the slices that it has recovered.
+    pub fn take_due_catch_ups(&mut self, stage: Stage) -> Vec<(SliceId, Round)> {
+        self.pipeline.promises.take_due_catch_ups(stage)
+    }
+
+    /// Ends the pulls of these rounds, which are the result of a [`CatchUp`](crate::register::CatchUp).
+    pub fn caught_up(&mut self, rounds: &[(SliceId, Round)]) {
+        for (slice, round) in rounds {
+            self.pipeline.promises.caught_up(*slice, *round);
+        }
     }
 
     /// Notes fences of this node, unless the shard has left the origin that it had before them, and so may have lost a
@@ -230,7 +251,11 @@ impl<A: Clone> Replica<A> {
         let (before, ballot) = ballots.ok_or_else(|| AcceptorReply::Refused(self.promises().round(slice)))?;
         let base = match &proposal.pulled {
             // No other owner can have a later ballot of this node's own round.
-            None if found.ballot().round() != proposal.round && !failpoints::is_planted(PlantedBug::SkipThePull) => {
+            None if found.ballot().round() != proposal.round
+                && !self.promises().has_caught_up(slice, proposal.round)
+                && !failpoints::is_planted(PlantedBug::SkipThePull) =>
+            {
+                self.pipeline.promises.note_pull(slice, proposal.round);
                 effects.push(reply(Proposed::NeedsPull(found.ballot())));
                 return Ok(());
             }

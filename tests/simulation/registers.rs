@@ -65,6 +65,11 @@ fn interleavings_with_cancelled_layout_changes_are_linearizable() {
 }
 
 #[test]
+fn interleavings_with_proposers_that_catch_up_are_linearizable() {
+    assert_linearizable(Setting::CatchUp, |run| run.catch_ups > 0);
+}
+
+#[test]
 fn interleavings_of_five_owners_are_linearizable() {
     assert_linearizable(Setting::FiveOwners, |run| run.results > 50);
 }

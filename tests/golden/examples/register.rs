@@ -5,7 +5,7 @@ use cartwheel::layout::View;
 use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::message::register::{
     AcceptReason, AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest, PromisesRaise,
-    PromisesRaised,
+    PromisesRaised, RecoveredPromises,
 };
 use cartwheel::message::replica::Address;
 use cartwheel::node::OperationId;
@@ -44,7 +44,18 @@ pub fn examples() -> Vec<Example> {
             AcceptorReplies { items: replies().map(|reply| (operation, reply)).into() },
         ),
         request("one slice", PromisesRaise { stage: Stage(3), rounds: rounds.clone() }),
-        reply::<PromisesRaise>("one slice", PromisesRaised { rounds, has_lost: false }),
+        reply::<PromisesRaise>(
+            "one slice",
+            PromisesRaised { rounds: rounds.clone(), has_lost: false, recovered: None },
+        ),
+        reply::<PromisesRaise>(
+            "recovered",
+            PromisesRaised {
+                rounds: rounds.clone(),
+                has_lost: false,
+                recovered: Some(RecoveredPromises { rounds, origins: vec![cartwheel::version::Origin(7)] }),
+            },
+        ),
     ]
 }
 

@@ -237,6 +237,8 @@ pub const OF_SCHEDULES: &[(PlantedBug, Schedule)] = &[
     (PlantedBug::KeepOldVotes, schedules::vote_from_a_cancelled_change),
     (PlantedBug::RecoverFromAMajority, schedules::one_round_for_two_proposers),
     (PlantedBug::ForceRemoveAMajority, schedules::majority_is_force_removed),
+    (PlantedBug::CatchUpFromAnOldCopy, schedules::catch_up_from_an_old_copy),
+    (PlantedBug::CatchUpAcrossAStart, schedules::rollback_during_a_catch_up),
 ];
 
 /// A bug for each setting of the random interleavings, with the seed at which the search begins.

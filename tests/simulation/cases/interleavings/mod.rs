@@ -3,6 +3,7 @@
 //!
 //! The races that take twenty steps are too rare even here, and have [`schedules`] of their own.
 
+mod catch_up;
 mod clients;
 mod faults;
 mod layouts;
@@ -27,6 +28,8 @@ pub struct Reached {
     pub results: usize,
     /// The tombstones that owners have purged.
     pub purges: usize,
+    /// The catch-ups that have reached a quorum.
+    pub catch_ups: usize,
     /// The epoch of the last stable layout.
     pub epoch: u64,
 }
@@ -59,6 +62,7 @@ pub fn run_in(setting: Setting, seed: u64) -> Result<Reached, String> {
     let mut faults = draw_faults(&mut world.dice, &[Fault::RestoreOldCopy]);
     faults.extend_from_slice(match setting {
         Setting::Join | Setting::TombstoneGc | Setting::FiveOwners => &[],
+        Setting::CatchUp => &[Fault::Join],
         Setting::Cancel => &[Fault::Join, Fault::Join, Fault::Join, Fault::Join, Fault::Cancel],
         Setting::ForceRemoval => &[Fault::ForceRemove, Fault::Join, Fault::Join, Fault::Join, Fault::Cancel],
     });
@@ -68,9 +72,14 @@ pub fn run_in(setting: Setting, seed: u64) -> Result<Reached, String> {
     for at in (0..load.until_us).step_by(exchange_every_us) {
         world.after(at, World::exchange_at_random);
     }
+    if setting == Setting::CatchUp {
+        for at in (0..load.until_us).step_by(TICK_US as usize) {
+            world.after(at, World::begin_catch_ups);
+        }
+    }
     let results = play(&mut world, load, &faults)
         .map_err(|first| format!("seed {seed} of {setting:?} with {faults:?}: {first}"))?;
-    Ok(Reached { results, purges: world.purges, epoch: world.stable_epoch() })
+    Ok(Reached { results, purges: world.purges, catch_ups: world.catch_ups, epoch: world.stable_epoch() })
 }
 
 fn draw_load(dice: &mut Dice) -> Load {

@@ -6,10 +6,12 @@
 use std::time::Duration;
 
 use cartwheel::layout::Phase;
+use cartwheel::message::register::RecoveredPromises;
 use cartwheel_simulation::history::Does::{Add, Delete, Get};
 use cartwheel_simulation::history::Expects;
 use cartwheel_simulation::millis;
 
+use super::catch_up::Attempt;
 use super::clients::Pending;
 use super::node::MAX_WRITE_AGE;
 use super::steering::Request::{Accept, Prepare, Pull};
@@ -36,6 +38,9 @@ pub const ALL: &[Schedule] = &[
     vote_from_a_cancelled_change,
     one_round_for_two_proposers,
     majority_is_force_removed,
+    write_after_a_catch_up,
+    catch_up_from_an_old_copy,
+    rollback_during_a_catch_up,
 ];
 
 /// A alone has a write, and B alone a later one. C copies A's write, and A reads with C.
@@ -255,4 +260,61 @@ pub fn majority_is_force_removed(seed: u64) -> Result<usize, String> {
     }
     world.advance_to(Phase::Stable);
     world.read_and_check(A)
+}
+
+/// A catches up from B while C is down, and then builds on B's write although no pull gets through.
+pub fn write_after_a_catch_up(seed: u64) -> Result<usize, String> {
+    let mut world = World::steered(Setting::TombstoneGc, seed);
+    let attempt = begin_catch_up_after_a_missed_write(&mut world);
+    world.isolate(C);
+    let recovered = world.ask_for_promise(&attempt, B).expect("A reaches B");
+    world.hold(A, &[B, C], Pull);
+    end_catch_up_and_write(&mut world, attempt, &recovered);
+    world.lose_held(A, &[B, C]);
+    world.read_and_check(A)
+}
+
+/// B starts from a copy without the write that A has missed, and A then tries to catch up from B.
+pub fn catch_up_from_an_old_copy(seed: u64) -> Result<usize, String> {
+    let mut world = World::steered(Setting::TombstoneGc, seed);
+    let image = world.nodes[B].store.snapshot();
+    let attempt = begin_catch_up_after_a_missed_write(&mut world);
+    world.nodes[B].store.restore(image);
+    world.crash(B);
+    let recovered = world.ask_for_promise(&attempt, B).expect("A reaches B");
+    end_catch_up_and_write(&mut world, attempt, &recovered);
+    world.read_and_check(A)
+}
+
+/// B reports its recovery to A, and starts from a copy without the write that A has missed before their exchange.
+pub fn rollback_during_a_catch_up(seed: u64) -> Result<usize, String> {
+    let mut world = World::steered(Setting::TombstoneGc, seed);
+    let image = world.nodes[B].store.snapshot();
+    let attempt = begin_catch_up_after_a_missed_write(&mut world);
+    let recovered = world.ask_for_promise(&attempt, B).expect("A reaches B");
+    world.nodes[B].store.restore(image);
+    world.crash(B);
+    end_catch_up_and_write(&mut world, attempt, &recovered);
+    world.read_and_check(A)
+}
+
+/// B and C acknowledge a write that A misses. A then wins a round for a get, whose pulls are lost.
+fn begin_catch_up_after_a_missed_write(world: &mut World) -> Attempt {
+    world.isolate(A);
+    world.succeed(B, Add(1, None));
+    world.mend(A);
+    world.run_for(millis(10));
+    world.hold(A, &[B, C], Pull);
+    world.call(A, Get);
+    world.lose_held(A, &[B, C]);
+    assert!(world.nodes[A].record(&world.key).is_none(), "A has missed the write");
+    world.begin_catch_up(A).expect("A has tried to pull in its round")
+}
+
+fn end_catch_up_and_write(world: &mut World, mut attempt: Attempt, recovered: &RecoveredPromises) {
+    world.run_for(millis(10));
+    let pulled = world.pull(A, B).expect("A reaches B");
+    world.count_exchange(&mut attempt, B, recovered, pulled);
+    world.end_catch_up(attempt);
+    world.succeed(A, Add(4, None));
 }

@@ -41,6 +41,8 @@ pub enum Setting {
     FiveOwners,
     /// The operator force-removes the owners that the cluster lets go, and new owners replace them.
     ForceRemoval,
+    /// Proposers catch up with the slice, and then skip their pulls, before and after one layout change.
+    CatchUp,
 }
 
 pub struct World {
@@ -61,6 +63,7 @@ pub struct World {
     pub is_cut: [[bool; 5]; 5],
     pub holds: Holds,
     pub purges: usize,
+    pub catch_ups: usize,
     /// One in so many delays is long, and takes up to so many milliseconds.
     pub stalls: (u64, u64),
     /// Until when the messages from one node to another are held.
@@ -94,6 +97,7 @@ impl World {
             is_cut: Default::default(),
             holds: Holds::default(),
             purges: 0,
+            catch_ups: 0,
             stalls: (1, 1),
             held_us: Default::default(),
             breaks: (u64::MAX, 1),
@@ -104,7 +108,7 @@ impl World {
             replies: BTreeMap::new(),
             dice,
         };
-        if matches!(setting, Setting::Join | Setting::Cancel) {
+        if matches!(setting, Setting::Join | Setting::Cancel | Setting::CatchUp) {
             world.commit(new_owners);
         }
         world
