@@ -174,6 +174,9 @@ pub(crate) fn families(
             }
             _ => {}
         }
+        if *family == Family::Index {
+            tune_for_scans(&mut options, &cache);
+        }
         ColumnFamilyDescriptor::new(family.name(), options)
     };
     families.iter().map(descriptor).collect()
@@ -223,6 +226,15 @@ fn divide_memtable(options: &mut Options, bytes: usize) {
     options.set_write_buffer_size(bytes / pieces);
     options.set_min_write_buffer_number_to_merge(pieces as i32);
     options.set_max_write_buffer_number(MEMTABLES_MAX * pieces as i32);
+}
+
+/// Tunes a family that is read by ranges. Bloom filters and the hash tables of blocks serve only point lookups, and
+/// would cost time in every insert, flush and compaction.
+fn tune_for_scans(options: &mut Options, cache: &Cache) {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(cache);
+    options.set_block_based_table_factory(&table);
+    options.set_memtable_prefix_bloom_ratio(0.0);
 }
 
 /// Tunes the Merkle leaves' family. Every record write updates a leaf, but leaves are read only at startup, so inserts

@@ -21,11 +21,13 @@ const EXPIRIES: u8 = 2;
 /// Indexes the new record of a key; `None` if the record is removed. `expiry` is the first expiry of the old record.
 pub fn update(batch: &mut Batch, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
     let next = record.and_then(Record::first_expiry_of);
-    if let Some(expiry) = expiry.filter(|_| expiry != next) {
-        batch.delete(Family::Index, expiry_entry(expiry, key.as_bytes()));
-    }
-    if let Some(next) = next {
-        batch.put(Family::Index, expiry_entry(next, key.as_bytes()), Bytes::new());
+    if expiry != next {
+        if let Some(expiry) = expiry {
+            batch.delete(Family::Index, expiry_entry(expiry, key.as_bytes()));
+        }
+        if let Some(next) = next {
+            batch.put(Family::Index, expiry_entry(next, key.as_bytes()), Bytes::new());
+        }
     }
     if key.bucket().is_ordered() {
         let entry = key_entry(key.bucket(), &key.key());

@@ -37,6 +37,9 @@ impl Record {
     /// The earliest expiry of a verified record. Only a record with an expiry is decoded.
     pub fn first_expiry_of(record: &Bytes) -> Option<WallTime> {
         record.first().filter(|format| **format & EXPIRES != 0)?;
+        if let Some(expiry) = Self::register_expiry(record) {
+            return Some(expiry);
+        }
         Self::decode_unchecked(record).ok()?.live().filter_map(Version::expiry).min()
     }
 

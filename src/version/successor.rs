@@ -9,6 +9,7 @@ use super::encoding::{BODY_AT, TAG_LIVE, VERSION_FIELDS, has_feed_dot};
 use super::fields::FieldReader;
 use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, Stamp, planted};
 use crate::limits::COUNTERS_KEPT_MAX;
+use crate::time::WallTime;
 
 impl Record {
     /// Checks whether merging two records yields just the newer record, in a bucket with siblings. Returns the new dot
@@ -26,6 +27,20 @@ impl Record {
     /// The stamp of an encoded register, without decoding it; `None` for any other record.
     pub(crate) fn register_stamp(record: &[u8]) -> Option<Stamp> {
         RegisterOutline::of(record).map(|outline| outline.stamp)
+    }
+
+    /// The expiry of an encoded register's value, without decoding the register; `None` if it has no such expiry, and
+    /// for any other record.
+    pub(super) fn register_expiry(record: &[u8]) -> Option<WallTime> {
+        let mut fields = RegisterOutline::of(record)?.value?;
+        let _attributes = fields.attributes().ok()?;
+        let _value = fields.bytes().ok()?;
+        for _alias in 0..fields.list().ok()? {
+            fields.dot().ok()?;
+        }
+        let _repeated = fields.flag().ok()?;
+        let expires_ms = fields.number().ok()?;
+        (expires_ms > 0).then_some(WallTime(expires_ms))
     }
 
     /// Like [`Self::succeeds`], for two registers.
@@ -64,6 +79,8 @@ struct RegisterOutline<'record> {
     covered: Covered<'record>,
     dot: Dot,
     stamp: Stamp,
+    /// The fields after the stamp; `None` unless the only version is live.
+    value: Option<FieldReader<'record>>,
 }
 
 impl<'record> RegisterOutline<'record> {
@@ -72,12 +89,13 @@ impl<'record> RegisterOutline<'record> {
         for _single in 0..fields.list().ok()? {
             fields.dot().ok()?;
         }
-        let _versions = fields.list().ok()?;
+        let versions = fields.list().ok()?;
         let _fields = fields.list().ok()?;
-        let _tag = fields.number().ok()?;
+        let tag = fields.number().ok()?;
         let dot = fields.dot().ok()?;
         let _request = fields.request().ok()?;
-        Some(Self { covered, dot, stamp: Stamp(fields.number().ok()?) })
+        let stamp = Stamp(fields.number().ok()?);
+        Some(Self { covered, dot, stamp, value: (versions == 1 && tag == TAG_LIVE).then_some(fields) })
     }
 }
 
@@ -209,6 +227,17 @@ mod tests {
         both.merge(&other, ConflictRule::Siblings);
         assert_eq!(succeeds(&both, &one), None);
         assert_eq!(succeeds(&after(&both, 1, 2), &both), None, "it replaces two");
+    }
+
+    #[test]
+    fn the_expiry_of_a_register_is_read_without_decoding() {
+        let mut record = after(&Record::new(), 1, 1);
+        record.versions[0].extras.expires_ms = 7_000;
+        assert_eq!(Record::register_expiry(&record.encode()), None, "it is no register");
+        record.versions[0].extras.register = Some(Box::new(Bytes::from_static(&[0; 32])));
+        assert_eq!(Record::register_expiry(&record.encode()), Some(WallTime(7_000)));
+        record.versions[0].value = Value::Tombstone;
+        assert_eq!(Record::register_expiry(&record.encode()), None);
     }
 
     #[test]
