@@ -1,23 +1,26 @@
 //! The coordinators and replicas of a cluster, n=3 r=2 w=2, with stores in memory that complete at once; no codec, no
 //! sockets, no threads.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cartwheel::bucket::{Bucket, ValueType};
+use cartwheel::clock_offset::ClockOffsets;
 use cartwheel::config::ReadFanout;
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect as Wish, KeyRequest};
 use cartwheel::entropy::Entropy;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Layout, LayoutMember, Phase, View};
+use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Phase, View};
+use cartwheel::message::register::{AcceptorItem, AcceptorReply};
 use cartwheel::message::replica::{Address, ReplicaGetItem, ReplicaPutItem};
 use cartwheel::node::{NodeId, OperationId, ShardId};
+use cartwheel::register::{FencePurpose, Fenced, Round, Stage};
 use cartwheel::replica::{Action, Command, Effect, RecordReply, Replica, ReplicaReply};
 use cartwheel::ring::Ring;
 use cartwheel::store::{Committer, Completion, CompletionSink, Durability};
 use cartwheel::time::{Moment, WallTime};
-use cartwheel::version::ContextSecret;
+use cartwheel::version::{ConflictRule, ContextSecret};
 use cartwheel_memory_store::{MemoryMode, MemoryStore};
 
 use crate::{key, put};
@@ -38,6 +41,8 @@ enum Mail {
     Get(ReplicaGetItem),
     Stored(OperationId),
     Got(OperationId, RecordReply),
+    Acceptor(AcceptorItem),
+    AcceptorReply(OperationId, AcceptorReply),
 }
 
 struct Numbers(u64);
@@ -73,6 +78,7 @@ pub struct Cluster {
     nodes: Vec<Node>,
     mail: VecDeque<(NodeId, NodeId, Mail)>,
     numbers: Numbers,
+    wall: WallTime,
     answered: usize,
     /// Requests and replies between nodes.
     pub messages: u32,
@@ -82,7 +88,6 @@ impl Cluster {
     /// Nodes with the bucket `default`, and with `sets` and `counters`.
     pub fn new(nodes: u64) -> Self {
         let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
-        let member = |node| LayoutMember { node, client: String::new(), bridge: String::new() };
         let layout = Layout::first(ids.iter().copied().map(member).collect(), 8);
         let bucket = |id, name: &str, value_type| Bucket {
             id: BucketId(id),
@@ -92,10 +97,38 @@ impl Cluster {
         };
         let buckets =
             [Bucket::default_bucket(3), bucket(1, "sets", ValueType::Set), bucket(2, "counters", ValueType::Counter)];
-        let ring = Arc::new(Ring::new(Arc::new(layout), buckets));
+        Self::of(&ids, Ring::new(Arc::new(layout), buckets), WallTime(0))
+    }
+
+    /// Three recovered nodes with one partition, whose bucket `default` is linearizable. The first node is the proposer,
+    /// and has caught up.
+    pub fn linearizable() -> Self {
+        let ids = [1, 2, 3].map(NodeId);
+        let epoch = Epoch { owners: vec![ids.into()], ..Epoch::first(ids.into_iter().map(member).collect(), 0) };
+        let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
+        let stage = Stage::of(layout.view());
+        let bucket = Bucket { conflict: ConflictRule::Linearizable, ..Bucket::default_bucket(3) };
+        let mut cluster = Self::of(&ids, Ring::new(Arc::new(layout), [bucket]), WallTime(1_800_000_000_000));
+        let slice = cluster.ring.locate("default", &key(0)).expect("the bucket exists").stored.slice();
+        for Node { coordinator, replica, .. } in &mut cluster.nodes {
+            *coordinator.clocks_mut() = Arc::new(Some(ClockOffsets::new(Duration::from_millis(500))));
+            let fenced = Fenced { slice, round: Round(0), stage, peers: BTreeSet::new() };
+            replica.fenced((replica.origin(), FencePurpose::Recovery), vec![fenced], NOW, &mut Vec::new());
+        }
+        // The first write wins the round. The stores are equal, so the catch-up needs no exchange.
+        assert_eq!(cluster.run(vec![KeyRequest::Put(put(KEYS))]), 1);
+        let proposer = &mut cluster.nodes[0].replica;
+        let rounds = proposer.take_due_catch_ups(stage);
+        assert_eq!(rounds.len(), 1);
+        proposer.caught_up(&rounds);
+        cluster
+    }
+
+    fn of(ids: &[NodeId], ring: Ring, wall: WallTime) -> Self {
+        let ring = Arc::new(ring);
         let mut numbers = Numbers(0);
-        let nodes = ids.iter().map(|id| node(*id, &ids, &ring, &mut numbers)).collect();
-        Self { ring, nodes, mail: VecDeque::new(), numbers, answered: 0, messages: 0 }
+        let nodes = ids.iter().map(|id| node(*id, ids, &ring, &mut numbers)).collect();
+        Self { ring, nodes, mail: VecDeque::new(), numbers, wall, answered: 0, messages: 0 }
     }
 
     /// Runs requests, which come to the first node in one burst, to their answers.
@@ -117,7 +150,7 @@ impl Cluster {
                 is_relayed: false,
             };
             let coordinator = &mut self.nodes[at].coordinator;
-            coordinator.start(request, NOW, WallTime(0), &mut wishes);
+            coordinator.start(request, NOW, self.wall, &mut wishes);
         }
         self.wishes(at, wishes);
     }
@@ -154,8 +187,9 @@ impl Cluster {
                 Wish::Execute(command) => self.execute(at, command.from(None)),
                 Wish::Put(to, item) => self.mail.push_back((from, to, Mail::Put(item))),
                 Wish::Get(to, item) => self.mail.push_back((from, to, Mail::Get(item))),
+                Wish::Acceptor(to, item) => self.mail.push_back((from, to, Mail::Acceptor(item))),
                 Wish::Reply(_, outcome) => self.answered += usize::from(outcome.is_ok()),
-                Wish::Forward(..) | Wish::HandedOff(..) | Wish::Acceptor(..) => {}
+                Wish::Forward(..) | Wish::HandedOff(..) => {}
             }
         }
     }
@@ -177,6 +211,11 @@ impl Cluster {
                 let command = self.asked(from, operation, &address, Action::Read(summary));
                 return self.execute(at, command);
             }
+            Mail::Acceptor(AcceptorItem { operation, address, stage, request }) => {
+                let command = self.asked(from, operation, &address, Action::Acceptor(stage, request));
+                return self.execute(at, command);
+            }
+            Mail::AcceptorReply(id, reply) => coordinator.on_acceptor(from, id, reply, NOW, &mut wishes),
             Mail::Stored(id) => coordinator.on_stored(from, VIEW, id, Ok(()), NOW, &mut wishes),
             Mail::Got(id, answer) => coordinator.on_got(from, VIEW, id, answer, NOW, &mut wishes),
         }
@@ -242,10 +281,17 @@ impl Cluster {
                 (Some(to), ReplicaReply::Got(answer)) => {
                     self.mail.push_back((from, to, Mail::Got(operation, answer)));
                 }
+                (Some(to), ReplicaReply::Acceptor(reply)) => {
+                    self.mail.push_back((from, to, Mail::AcceptorReply(operation, reply)));
+                }
                 (Some(_), _) => {}
             }
         }
     }
+}
+
+fn member(node: NodeId) -> LayoutMember {
+    LayoutMember { node, client: String::new(), bridge: String::new() }
 }
 
 fn node(id: NodeId, all: &[NodeId], ring: &Arc<Ring>, numbers: &mut Numbers) -> Node {

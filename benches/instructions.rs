@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use cartwheel::coordination::KeyRequest;
-use cartwheel::message::client::{Operation, Put};
+use cartwheel::message::client::{Expiry, Operation, Put};
 use cartwheel::version::RequestId;
 use cartwheel_benches::cluster::Cluster;
 use cartwheel_benches::{BATCH, get, key, put};
@@ -35,6 +35,11 @@ fn fresh_put(number: u32, round: u32) -> KeyRequest {
     KeyRequest::Put(put(round * BURSTS * BATCH + number))
 }
 
+/// The write of a session: a blind put of a new key with an expiry.
+fn expiring_put(number: u32, round: u32) -> KeyRequest {
+    KeyRequest::Put(Put { expiry: Some(Expiry::After(3_600_000)), ..put(round * BURSTS * BATCH + number) })
+}
+
 fn put_then_get(number: u32, round: u32) -> KeyRequest {
     if round == 0 { KeyRequest::Put(put(number)) } else { KeyRequest::Get(get(number)) }
 }
@@ -52,16 +57,19 @@ fn measured(cluster: &mut Cluster, bursts: Vec<Vec<KeyRequest>>) -> usize {
 /// Prints the number of operations that were measured.
 #[expect(clippy::print_stdout, reason = "the count is the program's output")]
 fn main() -> ExitCode {
+    let operation = std::env::args().nth(1);
     // Each key gets one request in each round, and the last round is measured.
-    let (keys, rounds, request): (_, _, fn(u32, u32) -> KeyRequest) = match std::env::args().nth(1).as_deref() {
+    let (keys, rounds, request): (_, _, fn(u32, u32) -> KeyRequest) = match operation.as_deref() {
         Some("put") => (BURSTS * BATCH, 4, fresh_put),
         Some("get") => (BURSTS * BATCH, 1, put_then_get),
         Some("increment") => (BURSTS * BATCH, 1, increment),
         Some("add-at-10") => (BATCH, 10, add),
         Some("add-at-990") => (4, 5, add_to_large),
+        Some("linearizable") => (BURSTS * BATCH, 4, expiring_put),
         _ => return ExitCode::FAILURE,
     };
-    let mut cluster = Cluster::new(3);
+    let mut cluster =
+        if operation.as_deref() == Some("linearizable") { Cluster::linearizable() } else { Cluster::new(3) };
     for burst in (0..rounds).flat_map(|round| bursts(keys, |number| request(number, round))) {
         cluster.run(burst);
     }
