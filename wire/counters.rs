@@ -37,7 +37,7 @@ pub struct CoordinatorCounters {
     pub consensus: ConsensusCounters,
 }
 
-/// The slow paths of linearizable buckets. None of these counts rises in a steady cluster.
+/// The slow paths of linearizable buckets. Only `pulls` rises in a steady cluster.
 #[derive(AddAssign, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConsensusCounters {
@@ -47,6 +47,13 @@ pub struct ConsensusCounters {
     pub preemptions: u64,
     /// Records that were written again for a get or a failed condition, since they had too few votes.
     pub rewrites: u64,
+    /// Quorum reads before a write: for a lease, or because the proposer had not caught up with the slice.
+    #[serde(default, skip_serializing_if = "is_zero")] // Only in maps.
+    pub pulls: u64,
+}
+
+fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+    *count == T::default()
 }
 
 /// Single-key requests, by kind. Each item of a batch counts as one request.

@@ -22,7 +22,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 31] = [
+pub const METRICS: [Metric; 32] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
@@ -70,6 +70,12 @@ pub const METRICS: [Metric; 31] = [
         help: "Linearizable reads that had to write their record again.",
         kind: MetricType::Counter,
         samples: |node| one(node.coordinators.consensus.rewrites),
+    },
+    Metric {
+        name: "consensus_pulls",
+        help: "Quorum reads that a proposer has needed before a linearizable write.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.coordinators.consensus.pulls),
     },
     Metric {
         name: "overloads",

@@ -169,6 +169,7 @@ impl<C> Proposer<'_, C> {
             }
             Proposed::NeedsPull(local_ballot) => {
                 batch.phase = Phase::Pulling;
+                self.machine.counters.consensus.pulls += 1;
                 self.begin_request(id, poll, AcceptorRequest::Pull(batch.round, local_ballot));
             }
             Proposed::Unchanged(ballot, outcomes) => {

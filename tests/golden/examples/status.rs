@@ -189,7 +189,7 @@ fn coordinators() -> CoordinatorCounters {
     latencies.put.count(std::time::Duration::from_millis(3));
     CoordinatorCounters {
         latencies,
-        consensus: cartwheel::counters::ConsensusCounters { prepares: 3, preemptions: 2, rewrites: 1 },
+        consensus: cartwheel::counters::ConsensusCounters { prepares: 3, preemptions: 2, rewrites: 1, pulls: 0 },
         refusals: cartwheel::counters::RefusalCounters { conflict: 1, ..Default::default() },
         requests: RequestCounters {
             get: outcomes(10),
