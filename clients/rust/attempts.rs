@@ -81,6 +81,16 @@ impl Attempts {
         self.deadline().min(Instant::now() + attempt + self.time.wait)
     }
 
+    pub(crate) fn has_retries(&self) -> bool {
+        !self.pauses.are_spent()
+    }
+
+    /// Records an attempt whose reply no longer counts, because its hedge has taken its place. Uses up no retry.
+    pub(crate) fn supersede(&mut self, endpoint: Arc<str>, duration: Duration) {
+        let in_doubt = self.effect == Effect::Write;
+        self.failed.push(Attempt { endpoint, cause: AttemptError::NoReply, duration, in_doubt });
+    }
+
     pub(crate) fn failed(&self) -> &[Attempt] {
         &self.failed
     }

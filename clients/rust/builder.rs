@@ -40,6 +40,7 @@ pub struct ClientBuilder {
     attempt_timeout: Duration,
     connect_timeout: Duration,
     retries: u32,
+    hedging: bool,
     name: String,
     cluster: Option<ClusterId>,
     login: Option<Credentials>,
@@ -58,6 +59,7 @@ impl ClientBuilder {
             attempt_timeout: ATTEMPT_TIMEOUT,
             connect_timeout: CONNECT_TIMEOUT,
             retries: RETRIES,
+            hedging: true,
             name: concat!("cartwheel-client ", env!("CARGO_PKG_VERSION")).to_owned(),
             cluster: None,
             login: None,
@@ -122,6 +124,21 @@ impl ClientBuilder {
     /// Sets the maximum number of retries within the timeout of a request, 4 by default.
     pub fn retries(mut self, retries: u32) -> Self {
         self.retries = retries;
+        self
+    }
+
+    /// Turns hedged requests (Dean and Barroso, "The Tail at Scale", 2013) and pings on or off; on by default.
+    ///
+    /// A request is late after twice the recent 95th percentile, and at least 10 ms. A late get is also sent to another
+    /// node. Any late request pings its node; a silent or sick node is avoided until a later ping finds it well, and the
+    /// reads, watches and writes that wait there are hedged. Hedges and these pings add at most 4 % to the requests,
+    /// after a burst of 100. An avoided node and one other node are pinged at most once a second besides.
+    ///
+    /// A hedged write is a retry with the same request id, and needs cluster version 2. Batches of writes and writes over
+    /// 64 KiB are never hedged; increments and conditional writes only in a linearizable bucket. A hedge needs a
+    /// connection to a second endpoint and a [retry](Self::retries) left, and does not leave the [zone](Self::zone).
+    pub fn hedging(mut self, hedging: bool) -> Self {
+        self.hedging = hedging;
         self
     }
 
@@ -202,6 +219,9 @@ impl ClientBuilder {
             timeout: self.timeout,
             attempt_timeout: self.attempt_timeout.min(TIMEOUT_MAX),
             retries: self.retries,
+            hedging: self.hedging,
+            linearizable: Arc::default(),
+            counters: Arc::default(),
             handshake: Arc::new(Handshake {
                 clock: WriteClock::default(),
                 hello: hello(self.name, self.cluster),

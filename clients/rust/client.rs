@@ -21,6 +21,7 @@ use cartwheel_wire::version::RequestId;
 use crate::bucket::Bucket;
 use crate::builder::ClientBuilder;
 use crate::error::Error;
+use crate::request_counts::RequestCounts;
 use crate::settings::Settings;
 use crate::shared::Shared;
 use crate::{JobChange, JobKind, JobsDescription};
@@ -55,6 +56,11 @@ impl Client {
     pub fn cluster_id(&self) -> ClusterId {
         // A client exists only after a handshake, which has set the id.
         self.0.exchange().settings.handshake.cluster.get().copied().unwrap_or(ClusterId(0))
+    }
+
+    /// Returns the numbers of requests, hedges and pings since the client was built.
+    pub fn request_counts(&self) -> RequestCounts {
+        self.0.exchange().settings.counters.read()
     }
 
     /// Returns a bucket by name.

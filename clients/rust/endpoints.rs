@@ -35,6 +35,8 @@ pub(crate) struct Preferred<'a> {
     pub(crate) near: &'a [usize],
     /// Endpoints of the key's owners.
     pub(crate) owners: &'a [usize],
+    /// Endpoints that a ping has found silent or sick.
+    pub(crate) avoided: &'a [usize],
 }
 
 #[derive(Debug)]
@@ -70,7 +72,7 @@ impl Endpoints {
     }
 
     /// Picks the connection for a request. The criteria, in order: the endpoint is not down, the request has not tried
-    /// it (or tried it longest ago), it is in the client's zone, it is healthier, and it owns the key.
+    /// it (or tried it longest ago), it is in the client's zone, it is not avoided, it is healthier, and it owns the key.
     pub(crate) fn best(&self, failed: &[Attempt], preferred: Preferred<'_>) -> Option<Link> {
         let now = self.now();
         let State { health, open, turn, .. } = &mut *self.state();
@@ -81,7 +83,9 @@ impl Endpoints {
             let is_near = preferred.near.contains(&link.endpoint);
             let is_owner = preferred.owners.contains(&link.endpoint);
             let is_down = matches!(rank, Rank::Down(_));
-            (is_down, last_try, !is_near, rank, !is_owner)
+            let is_avoided = preferred.avoided.contains(&link.endpoint);
+            // A request gives an avoided endpoint only one chance.
+            (is_down, is_avoided && last_try.is_some(), last_try, !is_near, is_avoided, rank, !is_owner)
         };
         let usable = || open.iter().filter(|link| !link.connection.has_ended());
         let best = usable().map(rank).min()?;
@@ -93,6 +97,28 @@ impl Endpoints {
         *turn = (*turn + 1) % (count * count);
         health.sent(link.endpoint, now);
         Some(link)
+    }
+
+    /// Picks the connection for the hedge of a request that waits at `endpoint`. A hedge does not leave the client's
+    /// zone, since a local quorum would then count in another zone.
+    pub(crate) fn alternative(&self, endpoint: usize, preferred: Preferred<'_>) -> Option<Link> {
+        let (now, is_retry) = (self.now(), true);
+        let Preferred { near, owners, avoided } = preferred;
+        let state = self.state();
+        let rank = |link: &Link| state.health.rank(link.endpoint, is_retry, now);
+        let (before, after) = state.open.split_at(state.turn % state.open.len().max(1));
+        let others = after.iter().chain(before).filter(|link| {
+            link.endpoint != endpoint
+                && !link.connection.has_ended()
+                && !avoided.contains(&link.endpoint)
+                && !matches!(rank(link), Rank::Down(_))
+                && (near.contains(&link.endpoint) || !near.contains(&endpoint))
+        });
+        others.min_by_key(|link| (rank(link), !owners.contains(&link.endpoint))).cloned()
+    }
+
+    pub(crate) fn link_to(&self, endpoint: usize) -> Option<Link> {
+        self.state().open.iter().find(|link| link.endpoint == endpoint).cloned()
     }
 
     /// Records the outcome of a request that was sent at `sent`.

@@ -1,6 +1,8 @@
 //! Sends a request, and retries it until a reply or the deadline.
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,11 +15,12 @@ use tokio::time::Instant;
 
 use crate::attempt::{AttemptError, Failure};
 use crate::attempts::{Attempts, Effect, Route};
-use crate::connection::Connection;
 use crate::connection_error::BadAnswer;
 use crate::directory::Directory;
-use crate::endpoints::Preferred;
+use crate::endpoints::{Link, Preferred};
 use crate::error::Error;
+use crate::hedging::hedger::Hedger;
+use crate::hedging::safety::{class_of, has_had_no_effect};
 use crate::pool::Pool;
 use crate::settings::Settings;
 use crate::time_limit::TimeLimit;
@@ -32,8 +35,16 @@ pub(crate) struct Exchange {
     pub(crate) settings: Arc<Settings>,
     /// The owners of keys, if the client follows the layout.
     directory: Option<Arc<Directory>>,
+    hedger: Option<Arc<Hedger>>,
     /// The tasks that run the connections. They end when the last clone of this `Exchange` is dropped.
     _tasks: Arc<JoinSet<()>>,
+}
+
+/// The outcome of one attempt.
+struct Outcome {
+    endpoint: usize,
+    duration: Duration,
+    reply: Result<Frame, Failure>,
 }
 
 impl Exchange {
@@ -49,7 +60,8 @@ impl Exchange {
         let settings = Arc::new(settings);
         let pool = Pool::new(settings.clone());
         let tasks = Arc::new(pool.start());
-        Self { pool, settings, directory: None, _tasks: tasks }
+        let hedger = Hedger::start(&pool, &settings).map(Arc::new);
+        Self { pool, settings, directory: None, hedger, _tasks: tasks }
     }
 
     /// Waits until the first connection is established.
@@ -116,8 +128,12 @@ impl Exchange {
     ) -> Result<(Frame, Route), Error> {
         let directory = self.directory.as_ref();
         let near = directory.map_or(&[][..], |directory| directory.near());
-        let preferred = Preferred { near, owners };
         loop {
+            let avoided = match &self.hedger {
+                Some(hedger) => hedger.probe_avoided(near),
+                None => Vec::new(),
+            };
+            let preferred = Preferred { near, owners, avoided: &avoided };
             let (failed, deadline) = (attempts.failed(), attempts.deadline());
             let link = self.pool.connection(failed, preferred, deadline).await;
             let link = link.map_err(|last| attempts.unconnected(last))?;
@@ -127,12 +143,24 @@ impl Exchange {
             } else {
                 attempts.attempt_deadline()
             };
-            let (flags, began) = (attempts.flags(), Instant::now());
-            let reply = call(&link.connection, kind, flags, body.clone(), deadline).await;
-            let endpoints = &self.pool.endpoints;
-            endpoints.replied(link.endpoint, kind, began, &reply);
-            let endpoint = self.settings.endpoints[link.endpoint].clone();
-            let duration = began.elapsed();
+            self.settings.counters.requests.fetch_add(1, Ordering::Relaxed);
+            let began = Instant::now();
+            let mut first = pin!(self.attempt(&link, kind, attempts.flags(), &body, deadline));
+            let Outcome { endpoint, duration, reply } = match (&self.hedger, class_of(kind, body.len())) {
+                (Some(hedger), Some(class)) if attempts.has_retries() => tokio::select! {
+                    biased;
+                    outcome = first.as_mut() => outcome,
+                    other = hedger.until_due(&link, kind, &body, class, preferred) => {
+                        // Few requests are hedged, so the box keeps the futures of all others small.
+                        Box::pin(self.hedge(first.as_mut(), &other, kind, &body, attempts.attempt_deadline())).await
+                    }
+                },
+                _ => first.as_mut().await,
+            };
+            if endpoint != link.endpoint {
+                attempts.supersede(self.settings.endpoints[link.endpoint].clone(), began.elapsed());
+            }
+            let endpoint = self.settings.endpoints[endpoint].clone();
             if let (Some(directory), Ok(frame)) = (directory, &reply) {
                 directory.observe(frame.epoch());
             }
@@ -142,16 +170,44 @@ impl Exchange {
             }
         }
     }
+
+    async fn attempt(&self, link: &Link, kind: Kind, flags: Flags, body: &Bytes, deadline: Instant) -> Outcome {
+        let began = Instant::now();
+        let reply = link.connection.call(kind, flags, body.clone(), deadline).await;
+        let reply = reply.and_then(|frame| check_reply(kind, frame));
+        self.pool.endpoints.replied(link.endpoint, kind, began, &reply);
+        let duration = began.elapsed();
+        if let (Some(hedger), Some(class)) = (&self.hedger, class_of(kind, body.len())) {
+            hedger.replied(link, class, duration, &reply);
+        }
+        Outcome { endpoint: link.endpoint, duration, reply }
+    }
+
+    /// Sends a second attempt on `link` while the first attempt is in flight, and returns the outcome that counts.
+    async fn hedge(
+        &self,
+        mut first: Pin<&mut impl Future<Output = Outcome>>,
+        link: &Link,
+        kind: Kind,
+        body: &Bytes,
+        deadline: Instant,
+    ) -> Outcome {
+        if Effect::of(kind) == Effect::Write {
+            // The context in a reply to the first attempt may not cover the hedge.
+            let hedge = self.attempt(link, kind, Flags::REPEATED, body, deadline).await;
+            let is_void = hedge.reply.as_ref().is_err_and(has_had_no_effect);
+            return if is_void { first.await } else { hedge };
+        }
+        let mut hedge = pin!(self.attempt(link, kind, Flags::REQUEST, body, deadline));
+        tokio::select! {
+            biased;
+            outcome = first.as_mut() => if outcome.reply.is_ok() { outcome } else { hedge.await },
+            outcome = hedge.as_mut() => if outcome.reply.is_ok() { outcome } else { first.await },
+        }
+    }
 }
 
-async fn call(
-    connection: &Connection,
-    kind: Kind,
-    flags: Flags,
-    body: Bytes,
-    deadline: Instant,
-) -> Result<Frame, Failure> {
-    let frame = connection.call(kind, flags, body, deadline).await?;
+fn check_reply(kind: Kind, frame: Frame) -> Result<Frame, Failure> {
     let bad = |cause| Failure { cause: AttemptError::BadAnswer(cause), sent: true };
     if frame.kind != kind {
         let (asked, answered) = (kind, frame.kind);

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::error::Error;
 use crate::exchange::Exchange;
+use crate::hedging::safety::is_idempotent;
 use crate::object::{Context, Written};
 use crate::shared::Target;
 use crate::time_limit::TimeLimit;
@@ -67,6 +68,7 @@ impl KeyCall {
         operation: Operation,
         expiry: Option<Expiry>,
     ) -> Result<(Written, Option<i64>), Error> {
+        let needs_register = !is_idempotent(&operation);
         let mut put = Put {
             bucket: self.bucket.to_string(),
             key: self.key.clone(),
@@ -79,6 +81,9 @@ impl KeyCall {
         put.request = self.given.map_or(put.request, |(given, _)| write_id::of_put(given, &put));
         let owners = if self.uses_any_node { &[] } else { self.exchange.owners(&self.bucket, &self.key) };
         let (done, route) = self.exchange.write(put, owners, self.is_repeated(), self.time).await?;
+        if needs_register {
+            self.exchange.settings.linearizable.observe(&self.bucket, done.version);
+        }
         let total = done.total;
         Ok((Written::of_put(done, route.is_in_doubt()), total))
     }
@@ -90,6 +95,7 @@ impl KeyCall {
         condition: Option<Condition>,
         id: impl FnOnce(RequestId, &Delete) -> RequestId,
     ) -> Result<Written, Error> {
+        let needs_register = condition.is_some();
         let mut delete = Delete {
             bucket: self.bucket.to_string(),
             key: self.key.clone(),
@@ -102,6 +108,9 @@ impl KeyCall {
         delete.request = self.given.map_or(delete.request, |(given, _)| id(given, &delete));
         let owners = self.exchange.owners(&self.bucket, &self.key);
         let (done, route) = self.exchange.write(delete, owners, self.is_repeated(), self.time).await?;
+        if needs_register {
+            self.exchange.settings.linearizable.observe(&self.bucket, done.version);
+        }
         Ok(Written::of_delete(done, route.is_in_doubt()))
     }
 

@@ -19,6 +19,7 @@
 //!   not applied twice.
 //! - Endpoints that fail, time out or are overloaded are avoided, with exponential backoff. These endpoints, and
 //!   endpoints much slower than the rest, get only an occasional probe, unless no better endpoint is available.
+//! - Late requests are hedged, and frozen or sick nodes are avoided: [`ClientBuilder::hedging`].
 //! - A client keeps its cluster for life, and an endpoint of another cluster counts as down: [`ClientBuilder::cluster`].
 //! - If no node is reachable, requests wait two seconds for a node to restart. In a longer outage they fail
 //!   as soon as each endpoint has failed again.
@@ -84,6 +85,7 @@ mod exchange;
 mod follow;
 mod get;
 mod health;
+mod hedging;
 mod key_call;
 mod list;
 mod lock;
@@ -93,6 +95,7 @@ mod options;
 mod pool;
 mod put;
 mod replace;
+mod request_counts;
 mod restamping;
 mod scan;
 mod set;
@@ -122,6 +125,7 @@ pub use mirror::Mirror;
 pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
 pub use replace::{Expire, Replace};
+pub use request_counts::RequestCounts;
 pub use scan::{Scan, ScanPage};
 pub use set::{Add, Remove, Set};
 pub use watch::{Changes, Event, Watch};

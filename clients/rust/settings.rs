@@ -13,6 +13,8 @@ use tokio::time::timeout;
 
 use crate::connect::Connect;
 use crate::connection::Handshake;
+use crate::hedging::safety::LinearizableBuckets;
+use crate::request_counts::SentCounters;
 
 /// The settings of a client. Only the endpoints change: with the addresses of names, and with discovered members.
 #[derive(Clone)]
@@ -33,6 +35,9 @@ pub(crate) struct Settings {
     pub(crate) attempt_timeout: Duration,
     /// Maximum number of retries.
     pub(crate) retries: u32,
+    pub(crate) hedging: bool,
+    pub(crate) linearizable: Arc<LinearizableBuckets>,
+    pub(crate) counters: Arc<SentCounters>,
     pub(crate) handshake: Arc<Handshake>,
     pub(crate) connect: Arc<dyn Connect>,
     pub(crate) entropy: Arc<SharedEntropy>,

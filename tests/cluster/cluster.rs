@@ -210,7 +210,8 @@ impl Cluster {
         let endpoints = nodes.iter().map(|at| &self.nodes[*at].client_address);
         let client = Client::builder().endpoints(endpoints);
         let client = client.timeout(PATIENCE).attempt_timeout(PATIENCE);
-        client.connect_timeout(PATIENCE)
+        // Tests count the requests of nodes, and a busy machine would cause hedges.
+        client.connect_timeout(PATIENCE).hedging(false)
     }
 }
 

@@ -134,6 +134,11 @@ impl Calls {
         self.quiet_since = (!self.slots.is_empty()).then_some(now);
     }
 
+    /// How long the node has sent nothing although calls are in flight.
+    pub(super) fn quiet_for(&self, now: Instant) -> Duration {
+        now - self.quiet_since.unwrap_or(now)
+    }
+
     /// Ends the calls whose deadline has passed and sets the timer to the next deadline. If any call expired, returns
     /// how long the node has been silent.
     pub(super) fn expire(&mut self, now: Instant) -> Duration {

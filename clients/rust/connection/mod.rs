@@ -15,6 +15,7 @@ mod open;
 mod run;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::message::Kind;
@@ -31,6 +32,9 @@ pub(crate) use open::{Credentials, Handshake, Opened};
 
 /// Maximum total size of queued requests, somewhat more than the longest frame. Callers wait while the queue is full.
 const OUTBOX_LEN_MAX: usize = 12 * 1024 * 1024;
+
+/// With more unwritten bytes than this, a new request waits for the network rather than for the node.
+const BACKLOG_LEN: usize = 64 * 1024;
 
 /// A connection after its handshake.
 #[derive(Debug)]
@@ -69,6 +73,12 @@ impl Connection {
     /// Whether the connection has ended; the connection's task may not have noticed yet.
     pub(crate) fn has_ended(&self) -> bool {
         self.credits.is_closed()
+    }
+
+    /// Whether the node has sent data within the time `recent`, or large requests are still being written.
+    pub(crate) fn is_transferring(&self, recent: Duration) -> bool {
+        let has_backlog = self.outbox_bytes.available_permits() + BACKLOG_LEN < OUTBOX_LEN_MAX;
+        has_backlog || self.calls().quiet_for(Instant::now()) < recent
     }
 
     /// Checks a request against the node's maximum frame length.
@@ -164,8 +174,6 @@ impl Drop for Entry<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use cartwheel_wire::message::hello::Welcome;
     use cartwheel_wire::node::{IncarnationId, NodeId, StoreId};
     use futures::FutureExt;

@@ -72,7 +72,7 @@ async fn a_url_names_the_cluster() {
 async fn requests_report_that_a_name_has_moved_to_another_cluster() {
     let (own, stranger) = (Node::listen().await, Node::listen().await.of_another_cluster());
     let names = Names(Arc::new(Mutex::new(vec![own.endpoint()])));
-    let builder = Client::builder().endpoints(["cartwheel:7400"]).connect(names.clone());
+    let builder = Client::builder().endpoints(["cartwheel:7400"]).connect(names.clone()).hedging(false);
     let (client, session) = own.connect(builder.timeout(LONG).connect_timeout(LONG)).await;
     *names.0.lock().unwrap() = vec![stranger.endpoint()];
     let _stranger = serve(stranger);

@@ -7,6 +7,7 @@ mod clusters;
 mod deadlines;
 mod endpoints;
 mod following;
+mod hedging;
 mod mirrors;
 mod names;
 mod outages;

@@ -28,8 +28,12 @@ impl Connect for Names {
 async fn a_frozen_dns_address_blocks_no_request_and_a_new_address_is_discovered() {
     let (frozen, first, later) = (Node::listen().await, Node::listen().await, Node::listen().await);
     let names = Names(Arc::new(Mutex::new(vec![frozen.endpoint(), first.endpoint()])));
-    let builder =
-        Client::builder().endpoints(["cartwheel:7400"]).connect(names.clone()).timeout(LONG).connect_timeout(LONG);
+    let builder = Client::builder()
+        .endpoints(["cartwheel:7400"])
+        .connect(names.clone())
+        .hedging(false)
+        .timeout(LONG)
+        .connect_timeout(LONG);
     let (client, mut session) = first.connect(builder).await;
     let serve = async {
         let get = session.next().await;

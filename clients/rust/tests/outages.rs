@@ -94,7 +94,7 @@ fn requests_prefer_the_healthy_endpoint_and_fail_fast_when_all_are_down() {
     sim.host("dead", pending);
     sim.client("client", async move {
         let endpoints = ["dead", "slow", "fast"].map(|name| format!("{name}:{PORT}"));
-        let client = Client::builder().endpoints(&endpoints);
+        let client = Client::builder().endpoints(&endpoints).hedging(false);
         let client = client.connect(SimulatedConnect).entropy(Counting(0));
         let bucket = client.build().await?.bucket("default");
         read(&bucket, FIRST_READS).await?;

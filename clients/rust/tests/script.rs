@@ -60,11 +60,11 @@ impl Node {
         self.listener.local_addr().unwrap().to_string()
     }
 
-    /// A builder for a client of this node only, with long timeouts.
+    /// A builder for a client of this node only, with long timeouts, and without hedges, which no script expects.
     pub fn builder(&self) -> ClientBuilder {
         let builder = Client::builder().endpoints([self.endpoint()]);
         let builder = builder.timeout(LONG).attempt_timeout(LONG);
-        builder.connect_timeout(LONG)
+        builder.connect_timeout(LONG).hedging(false)
     }
 
     /// Accepts a connection without a handshake.

@@ -7,6 +7,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cartwheel_client::{Client, Connect, Entropy, Streams};
+use cartwheel_wire::message::Message;
+use cartwheel_wire::message::client::{Ping, Pong};
 use futures::future::BoxFuture;
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -44,7 +46,11 @@ async fn node() -> turmoil::Result {
             let mut session = Session::new(stream);
             session.welcome(&welcome()).await;
             while let Some(question) = session.next_or_end().await {
-                session.answer(&question, &found(key_of(&question))).await;
+                if question.kind == Ping::KIND {
+                    session.answer(&question, &Pong { is_sick: false }).await;
+                } else {
+                    session.answer(&question, &found(key_of(&question))).await;
+                }
             }
         });
     }
