@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket as Policy;
 use cartwheel::quorum::QuorumKind;
+use cartwheel_client::RequestCounts;
 use serde::Serialize;
 
 use super::latencies::Latencies;
@@ -44,6 +45,10 @@ pub struct Report {
     pub by_operation: BTreeMap<&'static str, OperationReport>,
     pub errors: u64,
     pub errors_by_kind: BTreeMap<String, u64>,
+    /// First attempts and retries, without hedges and pings.
+    pub requests: u64,
+    pub hedges: u64,
+    pub pings: u64,
     pub client_cpu_us_per_op: f64,
     /// CPU time of all nodes per operation; `None` if a node stopped or was restarted during the run.
     pub server_cpu_us_per_op: Option<f64>,
@@ -64,6 +69,7 @@ pub struct OperationReport {
 pub struct Measured {
     pub elapsed: Duration,
     pub nodes: usize,
+    pub sent: RequestCounts,
     pub client_cpu_us: u64,
     pub server_cpu_us: Option<u64>,
     pub file_systems: Vec<String>,
@@ -101,6 +107,9 @@ impl Report {
             by_operation: by_operation.collect(),
             errors: recorder.errors(),
             errors_by_kind: recorder.errors_by_kind().clone(),
+            requests: measured.sent.requests,
+            hedges: measured.sent.hedges,
+            pings: measured.sent.pings,
             client_cpu_us_per_op: per(measured.client_cpu_us, operations),
             server_cpu_us_per_op: measured.server_cpu_us.map(|spent| per(spent, operations)),
             durability: output::durability(policy.durability),
@@ -133,6 +142,7 @@ impl Report {
             None => "unknown: a node stopped or restarted".to_owned(),
         };
         table.add_row(["server cpu µs/op", &server]);
+        table.add_row(["requests / hedges / pings", &format!("{} / {} / {}", self.requests, self.hedges, self.pings)]);
         table.add_row(["errors", &self.errors.to_string()]);
         for (kind, count) in &self.errors_by_kind {
             table.add_row([format!("  {kind}"), count.to_string()]);
@@ -225,6 +235,7 @@ mod tests {
             nodes: 3,
             client_cpu_us: 500,
             server_cpu_us: Some(1250),
+            sent: RequestCounts { requests: 101, hedges: 1, pings: 2 },
             file_systems: vec!["ext4".to_owned()],
         };
         let policy = Policy::default_bucket(3);
@@ -242,6 +253,7 @@ mod tests {
         }
         assert_eq!((&json["zipf"], &json["bucket"]), (&0.99.into(), &"default".into()));
         let text = report.as_text();
+        assert!(text.contains("101 / 1 / 2"), "{text}");
         assert!(text.contains("server cpu µs/op"), "{text}");
         assert!(text.contains("10 keys (zipf 0.99) in the bucket default"), "{text}");
     }
@@ -254,6 +266,7 @@ mod tests {
             nodes: 3,
             client_cpu_us: 500,
             server_cpu_us: None,
+            sent: RequestCounts::default(),
             file_systems: Vec::new(),
         };
         let policy = Policy::default_bucket(3);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket as Policy;
 use cartwheel::message::client::{RequestError, StatusDescription};
-use cartwheel_client::{Bucket, Client, Context, Error};
+use cartwheel_client::{Bucket, Client, Context, Error, RequestCounts};
 use futures::future::{join, join_all, try_join_all};
 use futures::stream::{self, StreamExt, TryStreamExt};
 
@@ -53,7 +53,9 @@ async fn load_and_measure(
 ) -> Result<Report, Failure> {
     check_values(workload, policy)?;
     let nodes = Nodes::of(client, target).await?;
-    let mut workers = workers(target, workload, space).await?;
+    let connections = (0..workload.connections).map(|number| connection(target, number, workload.direct));
+    let clients = try_join_all(connections).await?;
+    let mut workers = workers(&clients, workload, space);
     if workload.loads_first() {
         let verb = workload.names.as_ref().map_or("writing", |_| "finding or writing");
         note(&format!("{verb} {} keys", workload.keys));
@@ -61,8 +63,11 @@ async fn load_and_measure(
     }
     note(&format!("{} for {:?}", workload.mix.name, workload.length));
     let (before, own_before) = (nodes.status().await, process_time::cpu_us());
+    let sent_before: Vec<RequestCounts> = clients.iter().map(Client::request_counts).collect();
     let (recorder, elapsed) = measure(workload, workers, intervals).await?;
     let own_after = process_time::cpu_us();
+    let sent = sent_since(&clients, &sent_before);
+    drop(clients);
     let after = nodes.status().await;
     Ok(Report::new(
         workload,
@@ -71,6 +76,7 @@ async fn load_and_measure(
         Measured {
             elapsed,
             nodes: nodes.count(),
+            sent,
             client_cpu_us: own_after.saturating_sub(own_before),
             server_cpu_us: after.cpu_us_since(&before),
             file_systems: after.file_systems(),
@@ -104,16 +110,26 @@ fn is_unknown(error: &Error) -> bool {
 }
 
 /// Creates the workers, with one connection per `depth` workers.
-async fn workers(target: &Target, workload: &Workload, space: &KeySpace) -> Result<Vec<Worker>, Failure> {
-    let connections = (0..workload.connections).map(|number| connection(target, number, workload.direct));
-    let clients = try_join_all(connections).await?;
+fn workers(clients: &[Client], workload: &Workload, space: &KeySpace) -> Vec<Worker> {
     let total = workload.workers();
     let workers = (0..total).zip(clients.iter().cycle());
     let workers = workers.map(|(number, client)| {
         let own = space.share(number, total);
         Worker::new(client.bucket(&workload.bucket), space.clone(), own)
     });
-    Ok(workers.collect())
+    workers.collect()
+}
+
+/// The messages that all clients have sent since each had its counts in `before`.
+fn sent_since(clients: &[Client], before: &[RequestCounts]) -> RequestCounts {
+    let mut sent = RequestCounts::default();
+    for (client, before) in clients.iter().zip(before) {
+        let after = client.request_counts();
+        sent.requests += after.requests - before.requests;
+        sent.hedges += after.hedges - before.hedges;
+        sent.pings += after.pings - before.pings;
+    }
+    sent
 }
 
 /// Picks one endpoint round-robin, and keeps the others for failover. A `direct` client connects to all nodes.
