@@ -13,10 +13,12 @@ from cartwheel_client.testing import LocalCluster
 @pytest.fixture(params=[Client, OverAsyncio], ids=["blocking", "asyncio"])
 def connect(request: pytest.FixtureRequest) -> Iterator[Connect]:
     """Makes clients, once with each transport."""
+    # A script expects no hedges or pings, which a busy machine would cause.
+    defaults = PATIENT | {"hedging": "fake" not in request.fixturenames}
     with contextlib.ExitStack() as clients:
 
         def make(endpoints: Any, **settings: Any) -> Client:
-            client: Client = request.param(endpoints, **(PATIENT | settings))
+            client: Client = request.param(endpoints, **(defaults | settings))
             return clients.enter_context(client)
 
         yield make

@@ -62,7 +62,7 @@ def test_renewals_of_both_clients_survive_a_frozen_node(fake: Fake) -> None:
 
     async def hold(blocking: Client) -> None:
         async with (
-            AsyncClient(endpoints, **PATIENT) as client,
+            AsyncClient(endpoints, hedging=False, **PATIENT) as client,
             client.bucket("b").lock("a", lease=2),
         ):
             with blocking.bucket("b").lock("b", lease=2):
@@ -70,7 +70,7 @@ def test_renewals_of_both_clients_survive_a_frozen_node(fake: Fake) -> None:
                 await asyncio.sleep(2.5)
                 nodes[0].script = [GRANT]
 
-    with Client(endpoints, **PATIENT) as client:
+    with Client(endpoints, hedging=False, **PATIENT) as client:
         asyncio.run(hold(client))
 
 

@@ -14,6 +14,7 @@ from ._core.settings import Settings, cluster_id, endpoint_list
 from ._core.url import DEFAULT, arguments
 from .options import Credentials, Duration
 from .tls import Tls
+from .values import RequestCounts
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -32,6 +33,7 @@ class BaseClient:
         attempt_timeout: Duration = 2.0,
         connect_timeout: Duration = 2.0,
         retries: int = 4,
+        hedging: bool = True,
         follow_layout: bool = False,
         zone: str | None = None,
         cluster: str | None = None,
@@ -49,6 +51,7 @@ class BaseClient:
             attempt_timeout: The time to wait for one node before trying another.
             connect_timeout: The time for opening a connection, including TLS and the login.
             retries: Attempts after the first; endpoints that accept no connection don't count.
+            hedging: Sends late requests to a second node too, and avoids frozen or sick nodes.
             follow_layout: Discovers all members, and sends requests to the owners of their keys.
             zone: With `follow_layout`, prefers the nodes of this zone.
             cluster: The cluster's id, 32 hex digits; by default that of the first node to reply.
@@ -65,6 +68,7 @@ class BaseClient:
             attempt_timeout=seconds("attempt_timeout", attempt_timeout),
             connect_timeout=seconds("connect_timeout", connect_timeout),
             retries=retries,
+            hedging=hedging,
             follow_layout=follow_layout,
             zone=zone,
             cluster=None if cluster is None else cluster_id(cluster),
@@ -87,6 +91,11 @@ class BaseClient:
     def from_env(cls, **settings: Any) -> Self:
         """Like `from_url` with `CARTWHEEL_URL`, or with `cartwheel://127.0.0.1:7400` if unset."""
         return cls.from_url(os.environ.get("CARTWHEEL_URL", DEFAULT), **settings)
+
+    def request_counts(self) -> RequestCounts:
+        """The numbers of requests, hedges and pings since the client was created."""
+        hedger = self._exchange.hedger
+        return RequestCounts(hedger.requests, hedger.hedges, hedger.pings)
 
     def _create_transport(self) -> None:
         raise NotImplementedError

@@ -156,3 +156,14 @@ class PutItem(Generic[T]):
     content_type: str | None = None
     metadata: Mapping[str, str] | None = None
     request_id: str | bytes | None = None
+
+
+@dataclass(frozen=True)
+class RequestCounts:
+    """The messages that a client has sent."""
+
+    requests: int
+    """First attempts and retries, without hedges and pings."""
+    hedges: int
+    """Attempts that were sent while another attempt of their request was in flight."""
+    pings: int

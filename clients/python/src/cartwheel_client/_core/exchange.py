@@ -20,6 +20,7 @@ from .attempts import Attempts, error_of
 from .clock import WriteClock
 from .handshake import OwnCluster
 from .health import Health
+from .hedger import Hedger
 from .names import Names
 from .settings import Settings
 from .steps import Call, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
@@ -53,6 +54,7 @@ class Exchange:
         self.cluster = OwnCluster(settings.cluster)
         self.clock = WriteClock()
         self.health = Health(settings.endpoints)
+        self.hedger = Hedger(settings, self.health)
         self.names = Names(settings, self.health)
         self.near: Collection[str] = ()
         self.epoch = 0
@@ -72,8 +74,7 @@ class Exchange:
             if call is None:
                 pause = self._pause_for_connection(attempts)
             else:
-                reply = yield call
-                assert reply is not None
+                call, reply = yield from self.hedger.send(call, attempts, self.near, request.owners)
                 if isinstance(reply, Lost):
                     pause = self._lost(call, reply, attempts)
                 else:
@@ -81,6 +82,7 @@ class Exchange:
                         return self._decode(request, call, reply)
                     except Failure as failure:
                         pause = self._refused(request, call, failure, attempts)
+                    yield from self.hedger.refused(call, attempts.failed[-1].refusal)
                     if attempts.failed[-1].error is Unauthenticated:
                         # The login of this connection is revoked; a new one may succeed.
                         yield Retire(call.endpoint)
@@ -94,7 +96,8 @@ class Exchange:
         if request.turn is not None and not tried:
             endpoint = self.health.nth(request.turn)
         else:
-            endpoint = self.health.pick(now, tried, skipped, self.near, request.owners)
+            avoided = self.hedger.policy.avoided(now)
+            endpoint = self.health.pick(now, tried, skipped, self.near, request.owners, avoided)
         if endpoint is None:
             return None
         tried.append(endpoint)

@@ -53,7 +53,7 @@ class Health(ForkAware):
     def after_fork(self) -> None:
         self._lock = threading.Lock()
 
-    def __contains__(self, name: str) -> bool:
+    def __contains__(self, name: object) -> bool:
         return name in self._endpoints
 
     def replace(self, endpoints: Sequence[str]) -> set[str]:
@@ -70,20 +70,24 @@ class Health(ForkAware):
         skipped: Collection[str] = (),
         near: Collection[str] = (),
         owners: Collection[str] = (),
+        avoided: Collection[str] = (),
     ) -> str | None:
         """The best endpoint that is not `skipped`.
 
         The criteria, in order: it is not paused, the request has not tried it (or tried it
-        longest ago), it is in the client's zone, it is due for a probe, and it owns the key.
-        A retry prefers a healthy endpoint to a probe.
+        longest ago), it is in the client's zone, it is not `avoided`, it is due for a probe, and
+        it owns the key. A retry prefers a healthy endpoint to a probe.
         """
         last_try = {name: number for number, name in enumerate(tried)}
         with self._lock:
             ranks = {
                 name: (
                     not endpoint.is_up and now < endpoint.next_try,
+                    # A request gives an avoided endpoint only one chance.
+                    name in avoided and name in last_try,
                     last_try.get(name, -1),
                     name not in near,
+                    name in avoided,
                     endpoint.is_up != bool(tried),
                     name not in owners,
                 )
@@ -94,6 +98,18 @@ class Health(ForkAware):
                 return None
             best = min(ranks.values())
             return self._take_turn([name for name in ranks if ranks[name] == best], now)
+
+    def has_several(self) -> bool:
+        return len(self._endpoints) > 1
+
+    def alternative(
+        self, skipped: Collection[str], near: Collection[str], owners: Collection[str]
+    ) -> str | None:
+        """The best endpoint for a hedge, among those that are up and not `skipped`."""
+        names = [name for name, own in self._endpoints.items() if own.is_up and name not in skipped]
+        return min(
+            names, key=lambda name: (name not in near, name not in owners, jitter()), default=None
+        )
 
     def nth(self, turn: int) -> str | None:
         """The endpoints in strict rotation, whatever their health."""

@@ -228,7 +228,12 @@ class Operations(Generic[T]):
         deadline: float,
         turn: int | None = None,
     ) -> Steps[R]:
-        request = Request(kind, lambda: messages.pack(write.fields()), decode)
+        def observe_and_decode(reply: Any) -> R:
+            version = messages.appended(int, reply, 4 if kind == messages.PUT else 3)
+            self._exchange.hedger.observe_version(self._name, version)
+            return decode(reply)
+
+        request = Request(kind, lambda: messages.pack(write.fields()), observe_and_decode)
         request.restamp, request.turn = write.restamp, turn
         return self._ask(request, write.key, deadline, write.is_repeat)
 

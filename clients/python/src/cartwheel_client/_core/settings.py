@@ -23,6 +23,7 @@ class Settings:
     zone: str | None
     cluster: bytes | None
     name: str
+    hedging: bool
 
     def __post_init__(self) -> None:
         if not self.endpoints:

@@ -1,7 +1,10 @@
 """What the core asks of a transport, and what the transport answers."""
 
+import asyncio
+import concurrent.futures
 import enum
-from collections.abc import Callable, Generator
+import math
+from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias, TypeVar
 
@@ -67,11 +70,46 @@ class Call:
     """When the wait for the reply began; the transport moves this past its handshake."""
     wait: float = 0.0
     """The seconds for which the node may hold a long poll."""
+    pending_after: float | None = None
+    """Answer with `Pending` after this many seconds, or at once if a connection must be opened."""
 
     def begin(self, now: float) -> float:
         """Starts the wait for the reply, and returns its end."""
         self.began = now
-        return min(self.deadline, now + self.wait + self.patience)
+        return self.end()
+
+    def end(self) -> float:
+        return min(self.deadline, self.began + self.wait + self.patience)
+
+
+@dataclass(frozen=True)
+class Pending:
+    """A call that goes on in the background, until its reply or its timeout."""
+
+    call: Call
+    future: "asyncio.Future[Frame | Lost] | concurrent.futures.Future[Frame | Lost]"
+
+    def abandon(self) -> None:
+        """Keeps the call from being sent, if it has not been sent yet."""
+        if not self.future.done():
+            # A thread can't be cancelled, but checks the deadline once it has connected.
+            self.call.deadline = -math.inf
+            self.future.cancel()
+
+
+@dataclass(frozen=True)
+class Start:
+    """Answer with `Pending` at once."""
+
+    call: Call
+
+
+@dataclass(frozen=True)
+class Wait:
+    """Wait until any of the calls has ended, or for at most `seconds`."""
+
+    calls: Sequence[Pending]
+    seconds: float | None = None
 
 
 @dataclass(frozen=True)
@@ -88,5 +126,6 @@ class Retire:
     endpoint: str
 
 
-Step: TypeAlias = Call | Sleep | Retire
-Steps: TypeAlias = Generator[Step, Frame | Lost | None, T]
+Step: TypeAlias = Call | Start | Wait | Sleep | Retire
+Answer: TypeAlias = Frame | Lost | Pending | None
+Steps: TypeAlias = Generator[Step, Answer, T]

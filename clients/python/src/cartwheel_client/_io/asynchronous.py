@@ -5,12 +5,26 @@ import contextlib
 import functools
 import ssl
 import time
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from .. import _fork
 from .._core import names
 from .._core.exchange import Exchange
-from .._core.steps import Call, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
+from .._core.steps import (
+    Answer,
+    Call,
+    Failure,
+    Frame,
+    Lost,
+    Pending,
+    Retire,
+    Sleep,
+    Stage,
+    Start,
+    Step,
+    Steps,
+    Wait,
+)
 from . import sockets
 from .pipeline import Pipeline
 
@@ -24,31 +38,61 @@ class _Pool:
         self._exchange = exchange
         self._open: dict[str, Pipeline] = {}
         self._opening: dict[str, asyncio.Task[Pipeline | Failure]] = {}
+        self._started: set[asyncio.Task[Frame | Lost]] = set()
         self._is_closed = False
 
-    async def call(self, call: Call) -> Frame | Lost:
+    async def perform(self, step: Step) -> Answer:
+        match step:
+            case Call():
+                return await self._call(step)
+            case Start(call):
+                return self._start(call)
+            case Wait(calls, seconds):
+                futures: list[Any] = [pending.future for pending in calls]
+                await asyncio.wait(futures, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+            case Sleep(seconds):
+                await asyncio.sleep(seconds)
+            case Retire(endpoint):
+                self._retire(endpoint)
+        return None
+
+    def _start(self, call: Call) -> Pending:
+        async def finish() -> Frame | Lost:
+            answer = await self._call(call)
+            assert not isinstance(answer, Pending)
+            return answer
+
+        call.pending_after = None
+        task = asyncio.create_task(finish())
+        self._started.add(task)
+        task.add_done_callback(self._started.discard)
+        return Pending(call, task)
+
+    async def _call(self, call: Call) -> Frame | Lost | Pending:
         if call.deadline <= time.monotonic():
             return Lost(sockets.no_time(), Stage.UNSENT)
         pipeline = self._open.get(call.endpoint)
         if pipeline is None or pipeline.ended is not None:
+            if call.pending_after is not None:
+                return self._start(call)
             opened = await self._wait_for_connection(call)
             if isinstance(opened, Failure):
                 return Lost(opened, Stage.CONNECTING)
             pipeline = opened
         return await pipeline.call(call)
 
-    def retire(self, endpoint: str) -> None:
+    def _retire(self, endpoint: str) -> None:
         if (pipeline := self._open.pop(endpoint, None)) is not None:
             pipeline.retire()
 
-    def close(self) -> list["asyncio.Task[Pipeline | Failure]"]:
+    def close(self) -> list["asyncio.Task[Any]"]:
         """Closes all connections, and returns the tasks that are still to end."""
         self._is_closed = True
         for pipeline in self._open.values():
             pipeline.close()
         for task in self._opening.values():
             task.cancel()
-        return list(self._opening.values())
+        return [*self._opening.values(), *self._started]
 
     async def _wait_for_connection(self, call: Call) -> Pipeline | Failure:
         if self._is_closed:
@@ -128,20 +172,19 @@ class Transport(_fork.ForkAware):
 
     async def run(self, steps: Steps[T]) -> T:
         pool = self._pool()
-        answer: Frame | Lost | None = None
+        answer: Answer = None
         while True:
             try:
-                step, answer = steps.send(answer), None
+                step = steps.send(answer)
             except StopIteration as end:
                 result: T = end.value
                 return result
-            match step:
-                case Call():
-                    answer = await pool.call(step)
-                case Sleep(seconds):
-                    await asyncio.sleep(seconds)
-                case Retire(endpoint):
-                    pool.retire(endpoint)
+            try:
+                answer = await pool.perform(step)
+            except BaseException:
+                # Abandons the pending calls now, and not when the traceback is collected.
+                steps.close()
+                raise
 
     async def close(self) -> None:
         _fork.check()

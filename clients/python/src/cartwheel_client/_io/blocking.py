@@ -1,17 +1,34 @@
 """The blocking transport. A call has its connection to itself, so threads never share a socket."""
 
+import concurrent.futures
 import contextlib
 import socket
 import ssl
 import threading
 import time
-from typing import TypeVar
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 from .. import _fork
 from .._core import frames, handshake, names
 from .._core.exchange import Exchange
 from .._core.settings import Settings
-from .._core.steps import Call, Drained, Failure, Frame, Lost, Retire, Sleep, Stage, Steps
+from .._core.steps import (
+    Answer,
+    Call,
+    Drained,
+    Failure,
+    Frame,
+    Lost,
+    Pending,
+    Retire,
+    Sleep,
+    Stage,
+    Start,
+    Step,
+    Steps,
+    Wait,
+)
 from ..errors import ProtocolError
 from . import sockets
 
@@ -36,6 +53,37 @@ def _open(addresses: list[tuple[str, int]], deadline: float) -> socket.socket:
     return socket.create_connection(addresses[-1], _left(deadline))
 
 
+def _lost(cause: Failure | OSError, stage: Stage) -> Lost:
+    if isinstance(cause, Failure):
+        return Lost(cause, Stage.CONNECTING if isinstance(cause, Drained) else stage)
+    if isinstance(cause, TimeoutError):
+        return Lost(sockets.no_reply() if stage is Stage.SENT else sockets.no_time(), stage)
+    return Lost(sockets.broken(cause), stage)
+
+
+def _in_background(call: Call, finish: Callable[[], Frame | Lost | Pending]) -> Pending:
+    """Finishes a call in a thread of its own, which ends with the call's timeout at the latest."""
+    future: concurrent.futures.Future[Frame | Lost] = concurrent.futures.Future()
+    future.set_running_or_notify_cancel()
+    call.pending_after = None
+
+    def run() -> None:
+        try:
+            answer = finish()
+            assert not isinstance(answer, Pending)
+        except BaseException as error:
+            future.set_exception(error)
+        else:
+            future.set_result(answer)
+
+    try:
+        threading.Thread(target=run, name="cartwheel-call", daemon=True).start()
+    except RuntimeError:
+        # The process is at its limit of threads, or the interpreter is shutting down.
+        run()
+    return Pending(call, future)
+
+
 class Connection(_fork.ForkAware):
     def __init__(self, endpoint: str, deadline: float) -> None:
         self._host, addresses = names.targets(endpoint)
@@ -58,7 +106,7 @@ class Connection(_fork.ForkAware):
         self.frame_limit = welcome.frame_limit
         return welcome
 
-    def call(self, call: Call, body: bytes, deadline: float) -> Frame | Lost:
+    def request(self, call: Call, body: bytes, deadline: float) -> Lost | None:
         self._call_id += 1
         remaining = frames.remaining_ms(_left(deadline))
         request = frames.encode(call.kind, call.flags, self._call_id, remaining, body)
@@ -67,6 +115,9 @@ class Connection(_fork.ForkAware):
         except (ConnectionError, ssl.SSLError) as cause:
             # The end of the frame was not sent, and a node starts only complete requests.
             return Lost(sockets.broken(cause), Stage.UNSENT)
+        return None
+
+    def reply(self, deadline: float) -> Frame:
         frame = self._receive(deadline)
         if frame.call_id != self._call_id:
             raise Failure(ProtocolError, f"a reply to call {frame.call_id}, which is not in flight")
@@ -109,7 +160,10 @@ class Connection(_fork.ForkAware):
 
 
 class Transport(_fork.ForkAware):
-    """Runs requests in the calling thread, over a pool of idle connections."""
+    """Runs requests in the calling thread, over a pool of idle connections.
+
+    With hedging, late calls, hedges, pings and calls on new connections get a thread each.
+    """
 
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
@@ -124,21 +178,20 @@ class Transport(_fork.ForkAware):
     def run(self, steps: Steps[T]) -> T:
         if self._is_closed:
             raise RuntimeError("the client is closed")
-        answer: Frame | Lost | None = None
+        answer: Answer = None
         while True:
             _fork.check()
             try:
-                step, answer = steps.send(answer), None
+                step = steps.send(answer)
             except StopIteration as end:
                 result: T = end.value
                 return result
-            match step:
-                case Call():
-                    answer = self._call(step)
-                case Sleep(seconds):
-                    time.sleep(seconds)
-                case Retire(endpoint):
-                    self._retire(endpoint)
+            try:
+                answer = self._perform(step)
+            except BaseException:
+                # Abandons the pending calls now, and not when the traceback is collected.
+                steps.close()
+                raise
 
     def close(self) -> None:
         _fork.check()
@@ -148,40 +201,67 @@ class Transport(_fork.ForkAware):
         for endpoint in endpoints:
             self._retire(endpoint)
 
-    def _call(self, call: Call) -> Frame | Lost:
+    def _perform(self, step: Step) -> Answer:
+        match step:
+            case Call():
+                return self._call(step)
+            case Start(call):
+                return _in_background(call, lambda: self._call(call))
+            case Wait(calls, seconds):
+                futures: list[Any] = [pending.future for pending in calls]
+                concurrent.futures.wait(futures, seconds, concurrent.futures.FIRST_COMPLETED)
+            case Sleep(seconds):
+                time.sleep(seconds)
+            case Retire(endpoint):
+                self._retire(endpoint)
+        return None
+
+    def _call(self, call: Call) -> Frame | Lost | Pending:
         if call.deadline <= time.monotonic():
             return Lost(sockets.no_time(), Stage.UNSENT)
+        idle = self._take(call.endpoint)
+        if idle is None and call.pending_after is not None:
+            # The kernel of a frozen node accepts connections, so the handshake would block.
+            return _in_background(call, lambda: self._call(call))
         try:
-            connection = self._take(call.endpoint) or self._connect(call)
+            connection = idle or self._connect(call)
         except Failure as failure:
             return Lost(failure, Stage.CONNECTING)
-        answer = None
         try:
-            answer = self._use(connection, call)
-            return answer
-        finally:
-            # After a timeout or an interrupt a reply may still come, and no other call may see it.
-            if isinstance(answer, Frame):
-                self._give_back(call.endpoint, connection)
-            else:
-                connection.close()
+            lost = self._request(connection, call)
+        except BaseException:
+            connection.close()
+            raise
+        if lost is None:
+            return self._reply(connection, call, call.end())
+        connection.close()
+        return lost
 
-    def _use(self, connection: Connection, call: Call) -> Frame | Lost:
+    def _request(self, connection: Connection, call: Call) -> Lost | None:
         body, stage = call.encode(), Stage.UNSENT
         try:
             frames.check_length(body, connection.frame_limit)
             deadline = call.begin(time.monotonic())
             _left(deadline)
             stage = Stage.SENT
-            return connection.call(call, body, deadline)
-        except Drained as failure:
-            return Lost(failure, Stage.CONNECTING)
-        except Failure as failure:
-            return Lost(failure, stage)
-        except TimeoutError:
-            return Lost(sockets.no_reply() if stage is Stage.SENT else sockets.no_time(), stage)
-        except OSError as cause:
-            return Lost(sockets.broken(cause), stage)
+            return connection.request(call, body, deadline)
+        except (Failure, OSError) as cause:
+            return _lost(cause, stage)
+
+    def _reply(self, connection: Connection, call: Call, deadline: float) -> Frame | Lost | Pending:
+        until = deadline if call.pending_after is None else call.began + call.pending_after
+        try:
+            frame = connection.reply(min(until, deadline))
+        except BaseException as cause:
+            if isinstance(cause, TimeoutError) and until < deadline:
+                return _in_background(call, lambda: self._reply(connection, call, deadline))
+            # After a timeout or an interrupt a reply may still come, and no other call may see it.
+            connection.close()
+            if isinstance(cause, Failure | OSError):
+                return _lost(cause, Stage.SENT)
+            raise
+        self._give_back(call.endpoint, connection)
+        return frame
 
     def _connect(self, call: Call) -> Connection:
         settings = self._exchange.settings

@@ -8,11 +8,11 @@ import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import cast
+from typing import Any, cast
 
 from .._core import frames, handshake
 from .._core.settings import Settings
-from .._core.steps import Call, Drained, Failure, Frame, Lost, Stage
+from .._core.steps import Call, Drained, Failure, Frame, Lost, Pending, Stage
 from .._fork import ForkAware
 from ..errors import Unreachable
 from . import sockets
@@ -26,7 +26,7 @@ class _Waiting:
     call: Call
     body: bytes
     deadline: float
-    answer: "asyncio.Future[Frame | Lost]"
+    answer: "asyncio.Future[Any]"
     timer: asyncio.TimerHandle
     is_sent: bool = False
 
@@ -57,8 +57,8 @@ class Pipeline(asyncio.Protocol, ForkAware):
         self.welcome: asyncio.Future[handshake.Welcome | Failure] = self._loop.create_future()
         ForkAware.__init__(self)
 
-    def call(self, call: Call) -> "asyncio.Future[Frame | Lost]":
-        answer: asyncio.Future[Frame | Lost] = self._loop.create_future()
+    def call(self, call: Call) -> "asyncio.Future[Frame | Lost | Pending]":
+        answer: asyncio.Future[Frame | Lost | Pending] = self._loop.create_future()
         body = call.encode()
         try:
             frames.check_length(body, self._frame_limit)
@@ -67,7 +67,10 @@ class Pipeline(asyncio.Protocol, ForkAware):
             return answer
         self._call_id += 1
         deadline = call.begin(time.monotonic())
-        timer = self._loop.call_later(deadline - call.began, self._expire, self._call_id)
+        if call.pending_after is not None and call.began + call.pending_after < deadline:
+            timer = self._loop.call_later(call.pending_after, self._answer_pending, self._call_id)
+        else:
+            timer = self._loop.call_later(deadline - call.began, self._expire, self._call_id)
         self._waiting[self._call_id] = _Waiting(call, body, deadline, answer, timer)
         self._queue.append(self._call_id)
         self._quiet_since = min(self._quiet_since, call.began + call.wait)
@@ -183,6 +186,15 @@ class Pipeline(asyncio.Protocol, ForkAware):
             self._flush_soon()
         if self._is_retired and not self._waiting:
             self.close()
+
+    def _answer_pending(self, call_id: int) -> None:
+        """Wakes the caller of a late call. A call that is not late thus needs only one timer."""
+        waiting = self._waiting[call_id]
+        left = waiting.deadline - time.monotonic()
+        waiting.timer = self._loop.call_later(left, self._expire, call_id)
+        if not waiting.answer.done():
+            caller, waiting.answer = waiting.answer, self._loop.create_future()
+            caller.set_result(Pending(waiting.call, waiting.answer))
 
     def _expire(self, call_id: int) -> None:
         if self._waiting[call_id].is_sent:
