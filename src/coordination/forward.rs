@@ -3,7 +3,6 @@
 use super::peers::NoCredit;
 use super::request::{EncodedRequest, KeyRequest};
 use super::step::{Effect, Step};
-use crate::bucket::Bucket;
 use crate::failure::PeerState;
 use crate::message::client::{ClientReply, Operation, RequestError};
 use crate::message::replica::ForwardItem;
@@ -22,8 +21,9 @@ pub(super) struct Forwarding {
     tried: Places,
     /// The owners that have the request and have not replied.
     in_flight: Places,
-    /// The owners whose replies no longer count, since the write has moved to another owner.
+    /// The sick owner from which the write has moved. Its reply counts only if the other owners refuse the write.
     superseded: Places,
+    superseded_reply: Option<Box<Result<ClientReply, RequestError>>>,
     /// Whether the request is a write that may move away from a sick owner.
     may_move: bool,
     /// The time at which a slow read is also sent to another owner (hedged).
@@ -46,7 +46,8 @@ impl Forwarding {
             tried: Places::default(),
             in_flight: Places::default(),
             superseded: Places::default(),
-            may_move: may_move(key_request, &step.common.target.bucket),
+            superseded_reply: None,
+            may_move: may_move(key_request),
             hedge_at: step.now,
             credits_spent: false,
             refusal: None,
@@ -79,6 +80,7 @@ impl Forwarding {
         let len = self.request.body.len();
         step.peers.give_forward(from, len, step.now);
         if step.common.replica_set.place(from).is_some_and(|place| self.superseded.contains(place)) {
+            self.superseded_reply = Some(Box::new(outcome));
             return;
         }
         match outcome {
@@ -131,8 +133,8 @@ impl Forwarding {
         } else if self.may_move && has_better_owner {
             self.repeated = true;
             if self.send_next(step) {
-                self.may_be_kept = true;
-                self.superseded = self.superseded.or(awaited);
+                self.may_move = false;
+                self.superseded = awaited;
             }
         }
     }
@@ -145,9 +147,19 @@ impl Forwarding {
 
     /// Passes an owner's refusal to the client. A refusal that means "nothing was written" is not passed on if an
     /// earlier owner may have stored the write: the client's error must be true of all attempts of the write.
-    fn refuse<C>(&self, error: RequestError, step: &mut Step<'_, C>) {
+    fn refuse<C>(&mut self, error: RequestError, step: &mut Step<'_, C>) {
         if self.may_be_kept && !error.leaves_the_outcome_open() {
             return step.unreachable(self.tally());
+        }
+        if !error.leaves_the_outcome_open() && !self.superseded.is_empty() {
+            // The move has had no effect, so the first attempt is again the only one.
+            self.superseded = Places::default();
+            if let Some(reply) = self.superseded_reply.take() {
+                return step.reply(*reply);
+            }
+            if self.is_in_flight() {
+                return;
+            }
         }
         step.reply(Err(error));
     }
@@ -246,13 +258,13 @@ impl Forwarding {
 
 /// Whether two owners may coordinate a write at the same time. Increments could both count, only the first owner decides
 /// a condition, and a late attempt that is stamped on arrival would replace newer writes.
-fn may_move(request: &KeyRequest, bucket: &Bucket) -> bool {
+fn may_move(request: &KeyRequest) -> bool {
     let is_idempotent = match request {
         KeyRequest::Get(_) => false,
         KeyRequest::Put(put) => matches!(put.operation, Operation::Store(_) | Operation::Add(_)),
         KeyRequest::Delete(_) => true,
     };
-    is_idempotent && request.condition().is_none() && request.issued().is_some() && !bucket.stamp_on_arrival
+    is_idempotent && request.condition().is_none() && request.issued().is_some()
 }
 
 /// The error for a request that could not be forwarded to any owner.

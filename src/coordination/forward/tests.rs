@@ -7,12 +7,14 @@ use super::*;
 use crate::bucket::Bucket;
 use crate::config::ReadFanout;
 use crate::coordination::{ClientRequest, Coordinator, CoordinatorOptions, KeyRequest};
+use crate::failure::Rank;
 use crate::layout::{Layout, LayoutMember};
 use crate::message::client::{Get, Operation, Put, QuorumOptions};
 use crate::node::{OperationId, ShardId};
 use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::{ContextSecret, RequestId};
+use crate::version::{Issued, Stamp};
 
 const NOW: Moment = Moment::from_micros(0);
 
@@ -134,5 +136,31 @@ fn a_forwarded_write_returns_the_refusal_of_the_only_owner_asked() {
     match effects.pop() {
         Some(Effect::Reply((), Err(error))) => assert_eq!(error, refusal),
         other => panic!("no answer: {other:?}"),
+    }
+}
+
+#[test]
+fn a_write_moves_away_from_a_sick_owner_whose_reply_counts_only_if_the_next_owner_refuses() {
+    let done = |by: &'static str| Ok(ClientReply::Encoded(Bytes::from(by)));
+    for (second_reply, wanted) in [(done("second"), "second"), (Err(RequestError::overloaded()), "first")] {
+        let mut coordinator = coordinator();
+        let mut effects = Vec::new();
+        let mut put = put();
+        put.key_request.issue(Issued { stamp: Stamp::ZERO, is_final: false }, None);
+        coordinator.start(put, NOW, WallTime(0), &mut effects);
+        let (first, id) = asked(&mut effects);
+        Arc::make_mut(coordinator.ranking_mut()).ranks.insert(first, Rank::Sick);
+        let later = NOW.after(Duration::from_millis(60));
+        coordinator.sweep(later, &mut effects);
+        assert!(matches!(&effects[..], [Effect::Forward(_, item)] if item.repeated), "{effects:?}");
+        let (second, _) = asked(&mut effects);
+        coordinator.on_forwarded(first, id, done("first"), later, &mut effects);
+        assert!(effects.is_empty(), "{effects:?}");
+        coordinator.on_forwarded(second, id, second_reply, later, &mut effects);
+        assert!(
+            matches!(&effects[..], [Effect::Reply((), Ok(ClientReply::Encoded(by)))] if by == wanted),
+            "{effects:?}"
+        );
+        assert_eq!(coordinator.operations(), 0);
     }
 }

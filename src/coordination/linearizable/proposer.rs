@@ -405,8 +405,8 @@ impl<C> Proposer<'_, C> {
         let reply = match outcome {
             Ok(outcome) => request.reply_to(outcome, &self.machine.secret),
             // The write's timestamp is too old for deduplication. But this is the first attempt, and a client that
-            // still waits for this reply has sent no retry, so nothing has been applied. `WrongStamp` tells the client
-            // to resend with a new timestamp.
+            // still waits for this reply has sent no retry with an effect, so nothing has been applied. `WrongStamp` tells
+            // the client to resend with a new timestamp.
             Err(RequestError::RetryTooLate) if !request.operation.is_repeat => {
                 let time_ms = self.cluster_time().0;
                 let age_ms = time_ms.saturating_sub(request.operation.stamp.time().0).max(1);
