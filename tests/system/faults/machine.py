@@ -19,7 +19,13 @@ class Machine:
         self.set()
         return [f"LD_PRELOAD={self.library}", f"SYSTEM_TEST_MACHINE={self.file}"]
 
-    def set(self, clock_offset_s: int = 0, fails_syncs: bool = False) -> None:
+    def set(
+        self, clock_offset_s: int = 0, fails_syncs: bool = False, sync_delay_ms: int = 0, read_delay_ms: int = 0
+    ) -> None:
         # In place, since the node has mapped the file.
         with self.file.open("r+b") as file:
-            file.write(struct.pack("qq", clock_offset_s, fails_syncs))
+            file.write(struct.pack("5q", clock_offset_s, fails_syncs, sync_delay_ms, read_delay_ms, 0))
+
+    def delayed_calls(self) -> int:
+        """The syncs and reads that were delayed since the last `set`."""
+        return struct.unpack("5q", self.file.read_bytes())[-1]
