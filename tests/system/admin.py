@@ -1,6 +1,7 @@
 """What an operator does and waits for, through whichever node replies."""
 
 import random
+import time
 
 from nodes import Nodes
 from validation.violations import PATIENCE, ensure, until
@@ -65,3 +66,23 @@ def wait_for_rebuilds(cluster: Nodes, limit: float = 120) -> None:
             ensure(not cluster.request(node, "Status")["rebuild"], f"node {node} rebuilds")
 
     until(attempt, limit)
+
+
+def wait_for_newest_version(cluster: Nodes, limit: float = 60) -> None:
+    """Waits until the program's newest cluster version is active on all nodes."""
+
+    def attempt() -> None:
+        for node in cluster.running():
+            known = cluster.request(node, "Cluster")
+            newest = max(member["versions"]["max"] for member in known["members"] if member["versions"])
+            ensure(known["version"] == newest, f"node {node} is at cluster version {known['version']} of {newest}")
+
+    until(attempt, limit)
+
+
+def wait_for_recovery(cluster: Nodes, limit: float = 60) -> None:
+    """Waits for the steps of the registers' recovery, which no message reports: a fence, and then the exchanges."""
+    wait_for_rebuilds(cluster, limit)
+    # A node tries to set its fences at least once a second.
+    time.sleep(1.5)
+    cluster.repair(limit)

@@ -10,6 +10,7 @@ from cartwheel_client import Client
 from cartwheel_client._core import messages
 from cartwheel_client._core.exchange import Request
 from driver.cluster import Build, Cluster
+from driver.etcd import EtcdCluster
 
 import network
 from faults.machine import Machine
@@ -69,6 +70,16 @@ class Nodes(Cluster):
             return client._transport.run(
                 exchange.ask(request, exchange.attempts(request.kind, exchange.deadline(None)))
             )
+
+
+class EtcdNodes(EtcdCluster):
+    """Members of etcd in the namespaces and at the ports of nodes, so that the same faults apply."""
+
+    address, peer_address = Nodes.address, Nodes.bridge
+
+    def wrapper(self, node: int) -> list[str]:
+        network.connect(node)
+        return ["ip", "netns", "exec", f"node{node}"]
 
 
 @contextmanager
