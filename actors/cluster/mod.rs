@@ -21,7 +21,7 @@ pub use gossip::{GossipActor, GossipParts};
 pub use layout_sync::KnownBuckets;
 pub use layout_sync::{AskForBuckets, LayoutSource, LayoutSyncActor, SyncBuckets};
 pub use members::Members;
-pub use monitor::{MonitorActor, MonitorHandle, MonitorParts};
+pub use monitor::{MonitorActor, MonitorHandle, MonitorParts, RanksChanged};
 pub use phases::Phases;
 pub use proposer::{Proposer, VOTE_TIMEOUT};
 pub use refused_store::{StoreRefusal, reason_of_refusal};

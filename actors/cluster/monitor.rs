@@ -8,7 +8,9 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, SpawnHandle, Supervised, WrapFuture};
+use actix::{
+    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Recipient, SpawnHandle, Supervised, WrapFuture,
+};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::failure::{Concern, Delays, LATE_AFTER, Monitor, Ranking};
 use cartwheel::limits::REQUEST_TIMEOUT_MAX;
@@ -23,7 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::bridge::{Call, Peers, Router};
 use crate::runtime::{Clock, ShardDelays, Snapshot};
 
-const BUSY_TICK: Duration = Duration::from_millis(10);
+const BUSY_TICK: Duration = Duration::from_millis(5);
 const IDLE_TICK: Duration = Duration::from_millis(100);
 
 /// A request that still waits raises its concern again after this time, before the probes of the peer end.
@@ -82,6 +84,7 @@ impl MonitorHandle {
 #[derive(Clone)]
 pub struct MonitorParts {
     pub handle: MonitorHandle,
+    pub coordinators: Vec<Recipient<RanksChanged>>,
     pub peers: Peers,
     pub ring: Snapshot<Ring>,
     pub clock: Arc<dyn Clock>,
@@ -182,7 +185,8 @@ impl MonitorActor {
         if ranking == *published {
             return;
         }
-        if ranking.ranks != published.ranks {
+        let have_ranks_changed = ranking.ranks != published.ranks;
+        if have_ranks_changed {
             tracing::debug!(ranks = ?ranking.ranks, sickness = ?ranking.sickness, "the ranking of peers has changed");
         }
         if ranking.lasting_sickness != published.lasting_sickness {
@@ -192,6 +196,12 @@ impl MonitorActor {
             }
         }
         self.parts.handle.ranking.replace(ranking);
+        if have_ranks_changed {
+            for coordinator in &self.parts.coordinators {
+                // If the mailbox is full, the coordinator's next sweep reads the ranking.
+                let _ = coordinator.try_send(RanksChanged);
+            }
+        }
     }
 }
 
@@ -208,6 +218,11 @@ impl Supervised for MonitorActor {
         *self = Self::new(self.parts.clone());
     }
 }
+
+/// The rank of a node has changed, so late requests may have a better route.
+#[derive(actix::Message)]
+#[rtype(result = "()")]
+pub struct RanksChanged;
 
 #[derive(actix::Message)]
 #[rtype(result = "()")]

@@ -83,6 +83,7 @@ impl NodeParts {
 
     fn start_monitor(&self, mailbox: Mailbox<MonitorActor>) {
         let parts = MonitorParts {
+            coordinators: self.services.shards.coordinators.iter().map(|actor| actor.clone().recipient()).collect(),
             handle: self.services.shards.monitor.clone(),
             peers: self.peers.clone(),
             ring: self.ring.clone(),

@@ -30,7 +30,7 @@ use super::peer_batches::PeerBatches;
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::{PeerStates, ReplicaState, ShardStats};
 use crate::bridge::{PeerEvent, ShardLinks};
-use crate::cluster::{ClusterClock, MonitorHandle};
+use crate::cluster::{ClusterClock, MonitorHandle, RanksChanged};
 use crate::failpoints::{Step, step};
 use crate::frames::{ForwardedReplies, ReplyTo, values_len};
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
@@ -520,6 +520,14 @@ impl Handler<ReplicaRestarted> for CoordinatorActor {
         let now = self.parts.clock.now();
         self.machine.on_replica_restarted(now, &mut self.effects);
         self.carry_out(context);
+    }
+}
+
+impl Handler<RanksChanged> for CoordinatorActor {
+    type Result = ();
+
+    fn handle(&mut self, _: RanksChanged, context: &mut Self::Context) {
+        self.sweep(context);
     }
 }
 

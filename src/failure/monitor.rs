@@ -5,7 +5,7 @@
 //! probes. Every judgement is relative to the other nodes, so a cluster that is overloaded as a whole has no sick node.
 //! Probes are sent on demand: a cluster whose replies come in time sends none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cartwheel_wire::failure::Sickness;
@@ -104,11 +104,8 @@ impl Monitor {
 
     /// Takes the probe of a peer, which gets [`Self::report`] as its reply.
     pub fn on_probe(&mut self, report: Probe, now: Moment) {
-        for doubted in &report.doubts {
-            self.watch(*doubted, Concern::Late, now);
-        }
-        for avoided in &report.avoids {
-            self.watch(*avoided, Concern::Relay, now);
+        for accused in report.doubts.iter().chain(&report.avoids) {
+            self.watch(*accused, Concern::Late, now);
         }
         if let Some(peer) = self.peers.get_mut(&report.node) {
             peer.set_report(report, now);
@@ -155,7 +152,7 @@ impl Monitor {
 
     /// Whether a judgement is near, so that ticks should be a few milliseconds apart. Otherwise 100 ms are enough.
     pub fn is_busy(&self, now: Moment) -> bool {
-        self.doubts_itself(now) || self.peers.values().any(|peer| peer.is_probing && peer.lateness != Lateness::Stalled)
+        self.doubts_itself(now) || self.peers.values().any(|peer| peer.needs_tick(now))
     }
 
     pub fn report(&self, now: Moment) -> Probe {
@@ -236,14 +233,28 @@ impl Monitor {
     }
 
     fn judge_links(&mut self, now: Moment) {
-        let measured = self.peers.values().filter(|peer| peer.has_just_replied(now));
-        let mut jitters = Vec::from_iter(measured.map(|peer| peer.jitter.get(now)));
+        let mut jitters = Vec::new();
+        let mut accused = BTreeSet::new();
+        for (node, peer) in &self.peers {
+            if peer.has_just_replied(now) {
+                jitters.push((peer.jitter.get(now), *node));
+            }
+            if let Some((report, _)) = peer.report(now)
+                && report.sickness.is_none()
+            {
+                accused.extend(report.avoids.iter().copied());
+            }
+        }
         jitters.sort_unstable();
-        // The lower median, so that one slow link of two is an outlier.
-        let usual_jitter = jitters.get(jitters.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-        let limit = self.limit(usual_jitter);
+        for (node, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.is_probing) {
+            // The median of the other links: a slow link must not raise its own limit.
+            let others = Vec::from_iter(jitters.iter().filter(|(_, other)| other != node));
+            let usual = others.get(others.len() / 2).map_or(Duration::ZERO, |(jitter, _)| *jitter);
+            let limit = self.tolerance.max(OUTLIER_FACTOR * usual);
+            // As in Lifeguard, another node's suspicion shortens the timeout.
+            peer.judge(if accused.contains(node) { limit / 2 } else { limit }, self.resumed, now);
+        }
         for peer in self.peers.values_mut() {
-            peer.judge(limit, self.resumed, now);
             if peer.is_linked && peer.rank(self.node, now) != Rank::Healthy {
                 peer.slow_since.get_or_insert(now);
             } else {
@@ -267,7 +278,9 @@ impl Monitor {
             if peer.rank(self.node, now) != Rank::Healthy {
                 peer.watch(Concern::Relay, now);
                 concern = concern.max(Some(Concern::Relay));
-            } else if peer.lateness == Lateness::Doubtful {
+            }
+            // The witnesses must hear of a stall at once, and say whether they still reach the peer.
+            if peer.has_just_stalled(now) {
                 concern = Some(Concern::Late);
             }
         }
@@ -286,7 +299,7 @@ impl Monitor {
         self.disk.get(now).max(self.lag.get(now)) >= self.tolerance / 2
     }
 
-    /// The delay from which a node or a link is an outlier beside others with the delay `usual`.
+    /// The delay from which a node is an outlier beside others with the delay `usual`.
     fn limit(&self, usual: Duration) -> Duration {
         self.tolerance.max(OUTLIER_FACTOR * usual)
     }

@@ -99,6 +99,20 @@ impl ProbedPeer {
         }
     }
 
+    /// Whether the probe in flight is doubtful, or its stall is still news.
+    pub(super) fn has_just_stalled(&self, now: Moment) -> bool {
+        self.lateness != Lateness::InTime && self.is_fresh(self.probed, now)
+    }
+
+    /// Whether a probe must soon be sent or judged.
+    pub(super) fn needs_tick(&self, now: Moment) -> bool {
+        if self.is_probing {
+            self.lateness != Lateness::Stalled || self.has_just_stalled(now)
+        } else {
+            self.is_urgent && self.is_linked && now < self.watched_until
+        }
+    }
+
     pub(super) fn end_probe(&mut self, now: Moment) {
         if self.lateness == Lateness::Stalled {
             self.stalls.count(now);
