@@ -14,7 +14,6 @@ use actix::{
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::failure::{Concern, Delays, LATE_AFTER, Monitor, Ranking};
 use cartwheel::limits::REQUEST_TIMEOUT_MAX;
-use cartwheel::message::Message;
 use cartwheel::message::client::{Ping, Pong, RequestError};
 use cartwheel::message::probe::Probe;
 use cartwheel::node::NodeId;
@@ -127,8 +126,7 @@ impl MonitorActor {
 
     /// Whether the active cluster version has probes.
     fn is_active(&self) -> bool {
-        let active = self.parts.ring.read().active_version();
-        Probe::KIND.entry().is_some_and(|entry| entry.since <= active)
+        self.parts.ring.read().active_version() >= Ranking::SINCE
             && !failpoints::is_planted(PlantedBug::RankAllPeersAlike)
     }
 

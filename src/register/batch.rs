@@ -28,6 +28,8 @@ pub struct Proposal {
     pub skew_ms: u64,
     /// The age from which an attempt is refused, and so needs no dedup entry.
     pub attempt_age_ms: u64,
+    /// The time for which a busy key keeps up to 64 dedup entries, for writes that move or are hedged.
+    pub dedup_window_ms: u64,
     /// The lack of space for which the operations that need space are refused.
     pub shortage: Option<Shortage>,
 }
@@ -209,7 +211,8 @@ pub(crate) fn apply(
     if register.round.is_some_and(|round| round != proposal.round) {
         register.entries.expect_repeats(proposal.time);
     }
-    register.entries.evict(entries, proposal.time, WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms)));
+    let oldest = WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms));
+    register.entries.evict(entries, proposal.time, oldest, proposal.dedup_window_ms);
     outcomes
 }
 
@@ -247,6 +250,7 @@ mod tests {
             lease_start: WallTime(START_MS + now_ms),
             skew_ms: 1_000,
             attempt_age_ms: 60_000,
+            dedup_window_ms: 0,
             shortage: None,
         }
     }
@@ -305,6 +309,22 @@ mod tests {
             assert_eq!(run(&mut register, 1, 6_000, increment(0, is_repeat)), Err(RequestError::RetryTooLate));
         }
         assert_eq!(run(&mut register, 1, 6_000, increment(5_019, true)), Ok(Verdict::Changed(21)));
+    }
+
+    #[test]
+    fn a_busy_key_keeps_the_entries_of_its_window_and_more_in_a_new_round() {
+        let repeat_after = |writes: u64, dedup_window_ms, stored_round| {
+            let mut register = Register::default();
+            for at_ms in 0..=20 + writes {
+                register.round = Some(Round(if at_ms == 20 { stored_round } else { 2 }));
+                let proposal = Proposal { dedup_window_ms, ..proposal(2, at_ms, increment(at_ms, false)) };
+                run_proposal(&mut register, &proposal).unwrap();
+            }
+            run(&mut register, 2, 21 + writes, increment(20, true)).ok()
+        };
+        let found = Some(Verdict::Changed(21));
+        assert_eq!([repeat_after(60, 0, 2), repeat_after(60, 300, 2), repeat_after(70, 300, 2)], [None, found, None]);
+        assert_eq!(repeat_after(500, 0, 1), found);
     }
 
     #[test]

@@ -18,6 +18,9 @@ const ENTRIES_MIN: usize = 8;
 /// 33 kB, which a hot key reaches only around a failover.
 const ENTRIES_MAX: usize = 1024;
 
+/// The most entries that are kept because they are recent: 2 kB.
+const RECENT_ENTRIES_MAX: usize = 64;
+
 /// A hot key keeps the entries of this many batches, since their replies may all be in flight when the proposer fails.
 const BATCHES_KEPT: usize = 4;
 
@@ -112,7 +115,9 @@ impl DedupEntries {
     /// repeats of its predecessor's writes arrive.
     pub(super) fn expect_repeats(&mut self, now: WallTime) {
         if now.0.abs_diff(self.evicted.time().0) < FAILOVER_MS {
-            self.repeated = self.repeated.max(self.evicted);
+            // A later stamp would refuse first attempts that are still on their way, or whose clock is behind.
+            let latest = Stamp::next(WallTime(now.0.saturating_sub(FAILOVER_MS / 3)), Stamp::ZERO);
+            self.repeated = self.repeated.max(self.evicted.min(latest));
         }
     }
 
@@ -144,13 +149,16 @@ impl DedupEntries {
         self.entries.push(entry);
     }
 
-    /// Evicts entries after a batch that has found `before` entries. No attempt stamped before `oldest` is accepted.
-    pub(super) fn evict(&mut self, before: usize, now: WallTime, oldest: WallTime) {
+    /// Evicts entries after a batch that has found `before` entries. No attempt stamped before `oldest` is accepted, and the
+    /// entries of the last `window_ms` stay if there is room.
+    pub(super) fn evict(&mut self, before: usize, now: WallTime, oldest: WallTime, window_ms: u64) {
+        let stamp = |entry: &[u8; ENTRY_LEN]| Stamp((&entry[8..]).get_u64());
+        let last = &self.entries[self.len().saturating_sub(RECENT_ENTRIES_MAX)..];
+        let recent = last.iter().skip_while(|entry| now.0.abs_diff(stamp(entry).time().0) >= window_ms).count();
         let is_failing_over = now.0.abs_diff(self.repeated.time().0) < FAILOVER_MS;
         // The list shrinks slowly, since large and small batches alternate.
-        let wanted = (BATCHES_KEPT * (self.len() - before)).max(before * 7 / 8);
+        let wanted = (BATCHES_KEPT * (self.len() - before)).max(before * 7 / 8).max(recent);
         let kept = if is_failing_over { ENTRIES_MAX } else { wanted.clamp(ENTRIES_MIN, ENTRIES_MAX) };
-        let stamp = |entry: &[u8; ENTRY_LEN]| Stamp((&entry[8..]).get_u64());
         let aged = self.entries[..before].iter().take_while(|entry| stamp(entry).time() < oldest).count();
         for entry in self.entries.drain(..self.entries.len().saturating_sub(kept).max(aged)) {
             self.evicted = self.evicted.max(stamp(&entry));

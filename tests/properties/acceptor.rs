@@ -41,6 +41,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         lease_start: WallTime(1),
         skew_ms: 0,
         attempt_age_ms: 1,
+        dedup_window_ms: 0,
         shortage: None,
     };
     let ReplicaReply::Proposed(proposed) = world.execute(&key(), Action::Propose(STAGE, Box::new(proposal))).remove(0)

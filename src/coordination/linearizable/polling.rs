@@ -12,7 +12,6 @@
 use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
 use super::request::Request;
-use super::routing::Route;
 use super::state::{Phase, Purpose, Task};
 use crate::coordination::peers::NoCredit;
 use crate::coordination::step::Effect;
@@ -352,14 +351,13 @@ impl<C> Proposer<'_, C> {
         }
     }
 
-    /// Whether a healthy owner has taken over from `proposer`. If another owner still reaches the proposer, a request in
-    /// flight stays: a hot key may have evicted the dedup entry that its retry would need.
+    /// Whether a healthy owner has taken over from `proposer`, or can relay to it.
     fn is_replaced(&mut self, proposer: NodeId, request: &Request<C>) -> bool {
         if self.machine.has_good_link(proposer) {
             return false;
         }
         let voters = self.voters(&request.target);
-        matches!(self.machine.healthy_route(request, &voters, self.now), Some(Route::Propose | Route::Forward(_)))
+        self.machine.healthy_route(request, &voters, self.now).is_some()
     }
 
     /// Sends a probe if one is due. A probe takes no flow-control credit, since a peer has at most one in flight.

@@ -29,6 +29,7 @@ use super::request::Request;
 use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::Ranking;
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
 use crate::register::{LeaseClock, Outcome, Proposal, Register, Round, Voters};
@@ -41,6 +42,9 @@ use crate::version::Record;
 
 /// The most operations of a batch. A register has room for the dedup entries of four such batches.
 const BATCH_MAX: usize = 256;
+
+/// A write that meets a stall is repeated within this time, once nodes rank their peers.
+const DEDUP_WINDOW_MS: u64 = 300;
 
 /// The mean wait between two Prepares of a slice. The wait doubles while proposers keep preempting each other.
 const PREPARE_BACKOFF: Duration = Duration::from_millis(20);
@@ -220,6 +224,7 @@ impl<C> Proposer<'_, C> {
             // The clocks of two nodes may each be off by `offset_max`, in opposite directions.
             skew_ms: 2 * self.offset_max().as_millis() as u64,
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
+            dedup_window_ms: if self.machine.ring.active_version() >= Ranking::SINCE { DEDUP_WINDOW_MS } else { 0 },
             shortage: self.shortage(&target, &voters),
         };
         let action = Action::Propose(voters.stage, Box::new(proposal));
