@@ -9,6 +9,7 @@ use crate::message::replica::ForwardItem;
 use crate::node::NodeId;
 use crate::quorum::{Places, Tally};
 use crate::time::Moment;
+use crate::version::ConflictRule;
 
 #[derive(Debug)]
 pub(super) struct Forwarding {
@@ -47,7 +48,7 @@ impl Forwarding {
             in_flight: Places::default(),
             superseded: Places::default(),
             superseded_reply: None,
-            may_move: may_move(key_request),
+            may_move: may_move(key_request, step.common.target.bucket.conflict),
             hedge_at: step.now,
             credits_spent: false,
             refusal: None,
@@ -247,7 +248,13 @@ impl Forwarding {
         };
         step.effects.push(Effect::Forward(owner, item));
         self.in_flight.insert(place);
-        self.hedge_at = step.now.after(step.options.forward_hedge_after());
+        let ranking = &step.peers.detector.ranking;
+        let mut wait = step.options.forward_hedge_after();
+        if ranking.is_monitored(owner) {
+            // An owner that ranks its peers has hedged its own read by then.
+            wait = wait.min(step.options.hedge_max + 2 * ranking.round_trip(owner));
+        }
+        self.hedge_at = step.now.after(wait);
         true
     }
 
@@ -258,7 +265,11 @@ impl Forwarding {
 
 /// Whether two owners may coordinate a write at the same time. Increments could both count, only the first owner decides
 /// a condition, and a late attempt that is stamped on arrival would replace newer writes.
-fn may_move(request: &KeyRequest) -> bool {
+fn may_move(request: &KeyRequest, conflict: ConflictRule) -> bool {
+    // A retry is not stamped again if it loses to an earlier write from a fast clock (decision 72).
+    if conflict == ConflictRule::Lww {
+        return false;
+    }
     let is_idempotent = match request {
         KeyRequest::Get(_) => false,
         KeyRequest::Put(put) => matches!(put.operation, Operation::Store(_) | Operation::Add(_)),

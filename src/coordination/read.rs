@@ -131,7 +131,8 @@ impl Read {
         if let Some(repair) = &mut self.repair {
             return repair.hedge(&mut self.merge, step);
         }
-        if self.hedged || step.now < self.hedge_at {
+        let is_due = step.now >= self.hedge_at || step.healthy(step.common.gets) != step.common.gets;
+        if self.hedged || !is_due {
             return;
         }
         self.hedged = true;
