@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::block::Arrival;
+use super::retention::skip_logs_ms;
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{RequestError, Watch};
@@ -31,9 +32,6 @@ const ENTRY_BYTES: usize = 80;
 
 /// The fewest bytes of entries that a page requests from a member.
 const READ_BYTES_MIN: u32 = 4096;
-
-/// The longest time for which a watch leaves out the log of a sick member.
-const SKIP_LOGS_MS_MAX: u64 = 60_000;
 
 /// How far the start of a watch may lie in the future before a node distrusts that time.
 const START_AHEAD_SECONDS_MAX: u64 = 60;
@@ -219,7 +217,7 @@ impl Cursor {
     /// member, because the watch would later read that member's logs from their start.
     pub fn may_skip_logs(&self, scope: &Scope, now: u32, grace: u32) -> bool {
         let age_ms = u64::from(now.saturating_sub(self.horizon).saturating_sub(grace)) * 1000;
-        self.unread.is_none() && age_ms < SKIP_LOGS_MS_MAX.min(scope.bucket.feed_retention_ms / 4)
+        self.unread.is_none() && age_ms < skip_logs_ms(scope.bucket.feed_retention_ms)
     }
 
     /// The request to each member for the ends of the logs in which this cursor has witnesses.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::block::{self, BlockKey};
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::Ranking;
 use crate::ring::Ring;
 use crate::store::{Batch, Family, Range, RangeRead, StoredKey, successor};
 use crate::time::WallTime;
@@ -24,6 +25,11 @@ const PROBE_BLOCKS: usize = 2;
 
 /// The most blocks in one read while a bucket has a backlog to trim.
 const BACKLOG_BLOCKS: usize = 4096;
+
+/// The longest time for which a watch leaves out the log of a sick member. Blocks are kept this much longer.
+pub(super) fn skip_logs_ms(retention_ms: u64) -> u64 {
+    (retention_ms / 4).min(60_000)
+}
 
 /// The milliseconds for which tombstone GC must still keep a record. `None` if the record is not a tombstone in a
 /// bucket with a feed, or has outlived the feed's retention.
@@ -81,6 +87,9 @@ impl Trim {
         };
         let bucket_end = BlockKey { bucket, log_number: u32::MAX, last: u64::MAX }.to_bytes();
         let retention_ms = match ring.bucket_of(bucket) {
+            Some(bucket) if ring.active_version() >= Ranking::SINCE => {
+                bucket.feed_retention_ms + skip_logs_ms(bucket.feed_retention_ms)
+            }
             Some(bucket) => bucket.feed_retention_ms,
             None if ring.is_deleted(bucket) => 0,
             // The node may not have heard of the bucket yet, so keep its entries.

@@ -200,6 +200,11 @@ impl Request<'_> {
         self.watches.node.config.max_write_age_ms.div_ceil(1000)
     }
 
+    fn members_for(&self, cursor: &Cursor, scope: &Scope) -> Members {
+        let now = self.watches.node.cluster_clock.feed_time().seconds;
+        if cursor.may_skip_logs(scope, now, self.grace()) { Members::Healthy } else { Members::All }
+    }
+
     /// The excerpts of the members that are up: from the cached tails if possible, and otherwise from the members.
     /// Also returns which members were included, which is `All` unless a member was skipped.
     async fn excerpts<'a>(
@@ -255,7 +260,8 @@ impl Request<'_> {
     /// Checks that no reported change was rolled back, and gives the cursor new witnesses. Call this after the gets of
     /// a page, since a get may return a newer state than the excerpts have logged.
     async fn prove(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(), RequestError> {
-        let (mut ends, included) = self.excerpts(waiter, cursor, cursor.wanted_proof(), Members::Healthy).await?;
+        let members = self.members_for(cursor, &waiter.scope);
+        let (mut ends, included) = self.excerpts(waiter, cursor, cursor.wanted_proof(), members).await?;
         if included == Members::Healthy && (ends.check().is_err() || ends.prove(cursor).is_err()) {
             (ends, _) = self.excerpts(waiter, cursor, cursor.wanted_proof(), Members::All).await?;
         }
@@ -273,8 +279,7 @@ impl Request<'_> {
         let limit = if self.watch.limit == 0 { LIST_LIMIT_MAX } else { self.watch.limit.min(LIST_LIMIT_MAX) } as usize;
         let may_wait = self.watch.wait_ms > 0;
         let scope = &waiter.scope;
-        let may_skip = cursor.may_skip_logs(scope, node.cluster_clock.feed_time().seconds, self.grace());
-        let members = if may_skip { Members::Healthy } else { Members::All };
+        let members = self.members_for(cursor, scope);
         let (mut excerpts, mut included) = self.excerpts(waiter, cursor, cursor.wanted(scope, limit), members).await?;
         loop {
             if included == Members::Healthy && excerpts.check().is_err() {
