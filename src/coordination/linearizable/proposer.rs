@@ -29,7 +29,7 @@ use super::request::Request;
 use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
-use crate::failure::Ranking;
+use crate::failure::{Rank, Ranking, Sickness};
 use crate::message::client::{ExplainStep, RequestError};
 use crate::message::register::AcceptorRequest;
 use crate::register::{LeaseClock, Outcome, Proposal, Register, Round, Voters};
@@ -162,6 +162,13 @@ impl<C> Proposer<'_, C> {
         let now = self.now;
         let own_round = self.round(target);
         if own_round.is_preparing || now < own_round.not_before {
+            return;
+        }
+        // Over stalled links, a Prepare would arrive late, and preempt the owner that has taken over.
+        let ranking = &self.machine.peers.detector.ranking;
+        if ranking.sickness == Some(Sickness::Network)
+            && !voters.is_quorum(voters.places(|owner| ranking.rank(owner) != Rank::Silent))
+        {
             return;
         }
         let Some(time) = self.round_time(voters) else {

@@ -4,8 +4,8 @@
 //! Paxos is safe whichever owner proposes. The routing only keeps owners from preempting each other.
 //!
 //! The *voters* are the key's owners, and a *place* is an index in the preference list. An owner is *suspected* while
-//! it leaves a ping unanswered. A request can't loop: it is relayed at most once, and after any other step down the
-//! preference list, it never moves up again.
+//! it leaves a ping unanswered. To prevent loops, a request is relayed at most once, and after any other step down the
+//! preference list, it moves up again only to the successor of a sick sender.
 
 use super::request::Request;
 use crate::coordination::machine::Coordinator;
@@ -147,16 +147,19 @@ impl<C> Coordinator<C> {
         if place >= local_place || request.is_relayed {
             return false;
         }
-        // The sender is itself earlier in the list, and has failed to propose. The request must only move down the
-        // list.
-        if proposer_place(voters, sender).is_some_and(|sender_place| sender_place < local_place) {
-            return true;
-        }
-        // The sender may have skipped the owner only because the link between those two is bad. Allow the owner if it
-        // is healthy for this node, or has just replied to this node.
         let owner = voters.node(place);
         let ranking = &self.peers.detector.ranking;
         let is_healthy = ranking.is_monitored(owner) && ranking.is_healthy(owner);
+        // The sender is itself earlier in the list, and has failed to propose. The request must only move down the
+        // list, unless a sick sender has skipped its own successor, whom this node would preempt.
+        if let Some(sender_place) = proposer_place(voters, sender)
+            && sender_place < local_place
+        {
+            let is_successor_of_sick_sender = is_healthy && sender_place < place && !ranking.is_healthy(sender);
+            return !is_successor_of_sick_sender;
+        }
+        // The sender may have skipped the owner only because the link between those two is bad. Allow the owner if it
+        // is healthy for this node, or has just replied to this node.
         !is_healthy && !self.linearizable.probes.has_just_replied(owner, now)
     }
 }
