@@ -84,9 +84,10 @@ fn injected_panics_do_not_count_against_the_restart_limit_of_an_extension() {
     let report = Simulation::from_seed(2)
         .extension(fragile(), "")
         .configure(|config| config.supervision.extension_restarts_max = 0)
-        .faults(Mix::empty().panics(true).until(secs(40)))
+        .faults(Mix::empty().panics(true).until(secs(160)))
+        .at_most(secs(200))
         .client("alice", |cluster| async move {
-            cluster.until(secs(41)).await;
+            cluster.until(secs(161)).await;
             let mut restarts = 0;
             for node in 1..=3 {
                 let client = cluster.client_of([node], 4).await;
