@@ -84,8 +84,8 @@ impl fmt::Display for Cause {
                 let (own, others) = (latency.as_secs_f64() * 1e3, others.as_secs_f64() * 1e3);
                 write!(f, "its reads take {own:.1} ms, those of other peers {others:.1} ms")
             }
-            Self::Sick => f.write_str("it reports itself as sick"),
-            Self::SlowLink => f.write_str("probes on its link stall"),
+            Self::Sick => f.write_str("it has reported stalls, and is held down"),
+            Self::SlowLink => f.write_str("probes between the two nodes have stalled"),
             Self::Unsettled { wait } => {
                 let wait = wait.as_secs();
                 write!(f, "it is flapping, and must stay up for {wait} s")
