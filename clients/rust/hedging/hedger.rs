@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::policy::{Class, Policy, SILENCE_MIN, Verdict};
+use super::policy::{Class, Policy, SILENCE_MIN, STALL, Verdict};
 use super::safety::may_hedge;
 use crate::attempt::{AttemptError, Failure};
 use crate::endpoints::{Link, Preferred};
@@ -97,7 +97,13 @@ impl Hedger {
         preferred: Preferred<'_>,
     ) -> Link {
         let began = Instant::now();
-        self.ticker.next().await;
+        let late_after = lock(&self.policy).late_after(class);
+        if matches!(class, Class::Get | Class::Write) && late_after > STALL {
+            // Under overload, each tick would wake thousands of requests that are not late.
+            sleep(late_after).await;
+        } else {
+            self.ticker.next().await;
+        }
         loop {
             let age = began.elapsed();
             let is_suspect = {

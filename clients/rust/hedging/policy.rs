@@ -8,7 +8,7 @@ use cartwheel_wire::time::Moment;
 const LATE_MIN: Duration = Duration::from_millis(10);
 
 /// The shortest delay that a node counts as a stall. No write is hedged sooner.
-const STALL: Duration = Duration::from_millis(50);
+pub(super) const STALL: Duration = Duration::from_millis(50);
 
 /// The shortest time by which a pong must trail the pong of another endpoint for its endpoint to count as silent.
 pub(super) const SILENCE_MIN: Duration = Duration::from_millis(30);
@@ -111,9 +111,13 @@ impl Policy {
     }
 
     pub(super) fn is_late(&self, class: Class, age: Duration) -> bool {
+        age >= self.late_after(class)
+    }
+
+    pub(super) fn late_after(&self, class: Class) -> Duration {
         match self.latencies[class as usize].p95 {
-            Some(p95) => age >= LATE_MIN.max(p95 * 2),
-            None => age >= STALL,
+            Some(p95) => LATE_MIN.max(p95 * 2),
+            None => STALL,
         }
     }
 
