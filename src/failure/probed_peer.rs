@@ -22,6 +22,10 @@ const UNKNOWN_BASELINE: Duration = Duration::from_millis(500);
 /// A longer round trip becomes the baseline after two such periods, as it must after a change of the route.
 const BASELINE_PERIOD: Duration = Duration::from_secs(300);
 
+/// A longer round trip becomes the baseline at once after this many probes in a row that were late, but did not stall
+/// because the other links were as slow.
+const REBASE_AFTER_PROBES: u32 = 8;
+
 /// A report or a reply counts for this long, plus two round trips.
 const FRESH_FOR: Duration = Duration::from_millis(500);
 
@@ -51,6 +55,8 @@ pub(super) struct ProbedPeer {
     /// The shortest round trips of the current and the previous period.
     baselines: Option<(Duration, Duration)>,
     period_began: Moment,
+    /// The probes in a row that were late without a stall.
+    late_probes: u32,
     /// By how much the round trips have exceeded the baseline.
     pub(super) jitter: Peak<2000>,
     pub(super) stalls: Stalls,
@@ -116,6 +122,7 @@ impl ProbedPeer {
     pub(super) fn end_probe(&mut self, now: Moment) {
         if self.lateness == Lateness::Stalled {
             self.stalls.count(now);
+            self.late_probes = 0;
         }
         self.is_probing = false;
         self.lateness = Lateness::InTime;
@@ -129,6 +136,12 @@ impl ProbedPeer {
             self.period_began = now;
             previous = current;
             current = round_trip;
+        }
+        let is_late = round_trip > current.min(previous) + 2 * LATE_AFTER;
+        self.late_probes = if is_late { self.late_probes + 1 } else { 0 };
+        if self.late_probes >= REBASE_AFTER_PROBES {
+            self.late_probes = 0;
+            (current, previous) = (round_trip, round_trip);
         }
         current = current.min(round_trip);
         self.baselines = Some((current, previous));

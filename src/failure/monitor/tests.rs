@@ -202,3 +202,19 @@ fn the_third_node_relays_around_a_cut_link() {
     assert_eq!(cluster.ranking(B).rank(id(A)), Rank::Silent);
     assert!(cluster.ranking(B).can_relay(id(C), id(A)));
 }
+
+#[test]
+fn a_longer_round_trip_becomes_the_baseline_only_if_all_links_have_it() {
+    let mut cluster = Cluster::new(1);
+    cluster.has_late_requests = true;
+    cluster.link_ms = [[75, 75, 75], [75, 1, 1], [75, 1, 1]];
+    cluster.run(20_000);
+    assert_eq!(cluster.sicknesses(), [Some(Sickness::Network), None, None]);
+    cluster.link_ms = [[75; 3]; 3];
+    cluster.run(20_000);
+    cluster.link_ms[A][B] = 60_000;
+    cluster.link_ms[B][A] = 60_000;
+    cluster.run(5000);
+    assert_eq!(cluster.sicknesses(), [None; 3]);
+    assert!(cluster.ranking(B).can_relay(id(C), id(A)));
+}
