@@ -18,6 +18,7 @@ use super::block::Arrival;
 use super::retention::skip_logs_ms;
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::Ranking;
 use crate::message::client::{RequestError, Watch};
 use crate::message::feed::{FeedId, LogEnd, Wanted};
 use crate::message::{Message, decode, encode};
@@ -69,6 +70,30 @@ pub struct Cursor {
     /// The copy ensures that a cursor is checked only once for each raise. Otherwise a `kept_from` in the future, set
     /// by fast clocks, would make even new cursors stale.
     kept_from: u32,
+    /// For a watch with `from_now` that began without some member: the time in seconds since 1970 before which that
+    /// member's entries predate the watch. Needs cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only as the last field.
+    pub(super) ignores_before: Option<u32>,
+}
+
+/// When a step of a watch treats a member that is up as if it were down, provided that the other members are enough.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Skip {
+    Never,
+    /// For the start and the pages of an initial scan. The watch must later read a skipped member's logs from their
+    /// start, which costs more than a wait for one stall.
+    IfLastinglySick,
+    IfUnhealthy,
+}
+
+impl Skip {
+    pub fn applies_to(self, member: NodeId, ranking: &Ranking) -> bool {
+        match self {
+            Self::Never => false,
+            Self::IfLastinglySick => ranking.slow_since.contains_key(&member),
+            Self::IfUnhealthy => !ranking.is_healthy(member),
+        }
+    }
 }
 
 /// The end of a member's log at the time of a reply. A log that later ends before its witness was rolled back.
@@ -113,6 +138,7 @@ impl Cursor {
             logs: BTreeMap::new(),
             witnesses: BTreeMap::new(),
             kept_from: scope.ring.layout().state().epoch.metadata.feed(scope.bucket.id).kept_from,
+            ignores_before: None,
         }
     }
 
@@ -165,6 +191,9 @@ impl Cursor {
         if cursor.horizon > now {
             cursor.horizon = 0;
         }
+        if cursor.ignores_before > Some(now) {
+            cursor.ignores_before = None;
+        }
         Ok(cursor)
     }
 
@@ -210,14 +239,22 @@ impl Cursor {
         Wanted::Entries { after: self.positions(), bytes, wait_ms: 0 }
     }
 
-    /// Whether the next page may leave out the log of a member that is up. `now` is in seconds since 1970, and `grace`
-    /// is the margin of the horizon in seconds.
-    ///
-    /// Such a member keeps trimming its log, so all logs must have been read recently. An initial scan leaves out no
-    /// member, because the watch would later read that member's logs from their start.
-    pub fn may_skip_logs(&self, scope: &Scope, now: u32, grace: u32) -> bool {
+    /// When the next page leaves out a member's log. `now` is in seconds since 1970, and `grace` is the margin of the
+    /// horizon in seconds.
+    pub fn skip(&self, member: NodeId, scope: &Scope, now: u32, grace: u32) -> Skip {
+        let has_position = match self.witnesses.get(&member) {
+            Some(witness) => self.logs.keys().any(|log| log.store() == witness.log.store()),
+            None => false,
+        };
+        if !has_position {
+            return Skip::IfUnhealthy;
+        }
+        if self.is_reading_all() {
+            return Skip::IfLastinglySick;
+        }
+        // A member that is up keeps trimming its log, and the cursor would become stale.
         let age_ms = u64::from(now.saturating_sub(self.horizon).saturating_sub(grace)) * 1000;
-        self.unread.is_none() && age_ms < skip_logs_ms(scope.bucket.feed_retention_ms)
+        if age_ms < skip_logs_ms(scope.bucket.feed_retention_ms) { Skip::IfUnhealthy } else { Skip::Never }
     }
 
     /// The request to each member for the ends of the logs in which this cursor has witnesses.
@@ -316,20 +353,26 @@ mod tests {
             logs: logs.collect(),
             witnesses: (0..30).map(|node| (NodeId(node), Witness { log: LogId(u64::MAX), last: 1 << 40 })).collect(),
             kept_from: time,
+            ignores_before: Some(time),
         };
         let len = cursor.seal(&ContextSecret::new([7; 16])).len();
         assert!(len < 1500, "{len}");
     }
 
     #[test]
-    fn a_log_is_skipped_only_shortly_after_all_logs_were_read_and_never_in_an_initial_scan() {
+    fn a_log_in_which_the_cursor_has_a_position_is_skipped_only_shortly_after_all_logs_were_read() {
         // The retention is 60 s.
         let scope = Scope::example(3);
         let mut cursor = Cursor::new(&scope, 1, 1000);
+        let (read, unread) = (NodeId(1), NodeId(2));
         cursor.horizon = 900;
-        cursor.unread = None;
-        assert_eq!([1000, 1014, 1015].map(|now| cursor.may_skip_logs(&scope, now, 100)), [true, true, false]);
+        cursor.advance(&LogEnd { id: LogId(7), complete: 256, last: 256 }, 256, 1000);
+        cursor.witnesses.insert(read, Witness { log: LogId(7), last: 256 });
+        assert_eq!(cursor.skip(read, &scope, 1014, 100), Skip::IfUnhealthy);
+        assert_eq!(cursor.skip(read, &scope, 1015, 100), Skip::Never);
+        assert_eq!(cursor.skip(unread, &scope, 1015, 100), Skip::IfUnhealthy);
         cursor.unread = Some(Bytes::new());
-        assert!(!cursor.may_skip_logs(&scope, 1000, 100));
+        assert_eq!(cursor.skip(read, &scope, 1000, 100), Skip::IfLastinglySick);
+        assert_eq!(cursor.skip(unread, &scope, 1000, 100), Skip::IfUnhealthy);
     }
 }

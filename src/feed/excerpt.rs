@@ -37,7 +37,9 @@ impl Excerpt {
                 continue;
             }
             let decoded = block::read(log_index, last, block, |entry| {
-                if entry.at > last_read && scope.contains(&entry.key) {
+                // A time of zero is unknown.
+                let predates_watch = entry.time != 0 && Some(entry.time) < cursor.ignores_before;
+                if entry.at > last_read && !predates_watch && scope.contains(&entry.key) {
                     entries.push(entry);
                 }
             });

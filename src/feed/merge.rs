@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use super::block::Entry;
 use super::cursor::Cursor;
 use super::excerpt::Excerpt;
+use crate::failure::Ranking;
 use crate::node::NodeId;
 
 pub(super) struct Merge<'a> {
@@ -24,6 +25,8 @@ pub(super) struct LogReader<'a> {
     pub(super) excerpt: &'a Excerpt,
     /// The index of the first unread entry.
     pub(super) next: usize,
+    /// Whether other logs wait for this member's original entries.
+    is_awaited: bool,
 }
 
 impl<'a> LogReader<'a> {
@@ -33,8 +36,11 @@ impl<'a> LogReader<'a> {
 }
 
 impl<'a> Merge<'a> {
-    pub(super) fn new(excerpts: &'a BTreeMap<NodeId, Excerpt>) -> Self {
-        let logs = excerpts.iter().map(|(&member, excerpt)| LogReader { member, excerpt, next: 0 }).collect();
+    pub(super) fn new(excerpts: &'a BTreeMap<NodeId, Excerpt>, ranking: &Ranking) -> Self {
+        let mut logs = Vec::new();
+        for (&member, excerpt) in excerpts {
+            logs.push(LogReader { member, excerpt, next: 0, is_awaited: ranking.is_healthy(member) });
+        }
         Self { logs, last_turn: 0 }
     }
 
@@ -73,14 +79,14 @@ impl<'a> Merge<'a> {
 
     /// The index of the log that `log` waits for: the next entry of `log` is a copy, and that log has the original.
     /// `None` if there is nothing to wait for: the change is already reported, the entry refers to no original, or no
-    /// replying member is expected to send the original.
+    /// healthy member is expected to send the original.
     fn awaited_log(&self, log: usize, cursor: &Cursor) -> Option<usize> {
         let entry = self.logs[log].unread().first()?;
         if cursor.covers(entry.arrival) {
             return None;
         }
         let dot = entry.arrival.dot()?;
-        self.logs.iter().position(|other| other.excerpt.will_report(dot))
+        self.logs.iter().position(|other| other.is_awaited && other.excerpt.will_report(dot))
     }
 
     /// Detects a deadlock: follows the wait-for graph from the log with the index `log`, and returns the index of a log

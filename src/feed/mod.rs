@@ -34,7 +34,7 @@ mod tail;
 mod tail_cache;
 mod writer;
 
-pub use cursor::Cursor;
+pub use cursor::{Cursor, Skip};
 pub use excerpt::Excerpt;
 pub use inheritance::InheritedEnds;
 pub use log::{ChangeLog, SharedLog};

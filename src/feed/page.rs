@@ -6,6 +6,7 @@
 //! logged changes were reported.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -15,6 +16,7 @@ use super::excerpt::Excerpt;
 use super::merge::{LogReader, Merge};
 use super::scope::Scope;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::Ranking;
 use crate::layout::Phase;
 use crate::message::client::{Event, EventKind, Got, RequestError};
 use crate::node::NodeId;
@@ -25,6 +27,8 @@ use crate::version::{Context, LogId};
 pub struct Excerpts<'a> {
     pub scope: &'a Scope,
     pub by_member: BTreeMap<NodeId, Excerpt>,
+    /// No log waits for the original entries of a member that is not healthy.
+    pub ranking: Arc<Ranking>,
     /// The verified time in seconds since 1970.
     pub now: u32,
     /// The seconds by which a cursor's horizon (see `cursor.rs`) stays behind the time up to which the logs were read.
@@ -161,6 +165,11 @@ impl Excerpts<'_> {
         // if the replies reflect all data of the cluster. A horizon of zero skips nothing.
         cursor.has_all_unlogged = self.are_complete();
         cursor.horizon = if self.are_complete() { self.now.saturating_sub(self.grace) } else { 0 };
+        if !reads_all && !self.are_complete() && self.scope.ring.active_version() >= Ranking::SINCE {
+            // A missing member's logs will be read from their start, but the reader wants no earlier change.
+            cursor.horizon = self.now.saturating_sub(self.grace);
+            cursor.ignores_before = Some(cursor.horizon);
+        }
         self.prune(cursor);
     }
 
@@ -232,7 +241,7 @@ impl Excerpts<'_> {
         // If a replica's entry is reported before its original arrives, the change is reported twice. Allow that only
         // if the caller can't wait and no reply is truncated: the rest of a truncated reply may hold the original.
         let allows_duplicates = no_reply_is_truncated && !may_wait;
-        let mut merge = Merge::new(&self.by_member);
+        let mut merge = Merge::new(&self.by_member, &self.ranking);
         let mut is_full = false;
         while let Some(log) = merge.next_log(&page.cursor, allows_duplicates) {
             let entry = &log.unread()[0];

@@ -19,6 +19,12 @@ impl Excerpts<'_> {
     /// Whether the members' replies for a page already confirm every witness of the cursor. If so, a page without
     /// events needs no second round of requests for [`Self::prove`].
     pub fn show_witnesses(&self, cursor: &Cursor) -> bool {
+        // Only its witness tells `Cursor::skip` which logs are a member's.
+        for (node, excerpt) in &self.by_member {
+            if !excerpt.reply.logs.is_empty() && !cursor.witnesses.contains_key(node) {
+                return false;
+            }
+        }
         cursor.witnesses.iter().all(|(node, witness)| {
             let Some(excerpt) = self.by_member.get(node) else {
                 return false;
@@ -150,7 +156,7 @@ mod tests {
         };
         let by_member =
             up.iter().map(|node| (NodeId(*node), Excerpt { reply: reply.clone(), entries: Vec::new() })).collect();
-        question(Excerpts { scope: &scope, by_member, now: 20, grace: 0 }, cursor)
+        question(Excerpts { scope: &scope, by_member, ranking: Default::default(), now: 20, grace: 0 }, cursor)
     }
 
     fn proof(witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {

@@ -33,3 +33,8 @@ fn one_sick_node_of_five_delays_no_request_at_the_others() {
 fn distant_zones_increment_one_register_across_a_cut_link() {
     assert_clean(gray_failures::cut_link_between_zones);
 }
+
+#[test]
+fn a_watch_begins_without_a_sick_node_and_later_reports_none_of_its_old_changes() {
+    assert_clean(gray_failures::watches_begin_beside_a_sick_node);
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::counters::OutcomeCounters;
-use cartwheel::feed::{Cursor, Excerpt, Excerpts, Scope};
+use cartwheel::feed::{Cursor, Excerpt, Excerpts, Scope, Skip};
 use cartwheel::limits::{LIST_LIMIT_MAX, WATCH_LEN, WATCH_READS_MAX};
 use cartwheel::message::client::{Event, EventKind, RequestError, Watch, Watched};
 use cartwheel::message::feed::{Changes, ChangesRead, Wanted};
@@ -44,14 +44,6 @@ struct Request<'a> {
     watch: &'a Watch,
     account: Arc<Account>,
     deadline: Instant,
-}
-
-/// The members whose logs a step of a watch reads.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Members {
-    /// A member that the ranking does not count as healthy is left out, as if it were down.
-    Healthy,
-    All,
 }
 
 /// The outcome of reading one member's log.
@@ -118,10 +110,7 @@ impl Request<'_> {
             previous = Some(Arc::clone(&waiter));
             cursor.check(&waiter.scope)?;
             let before = cursor.clone();
-            let ranking = node.shards.monitor.ranking.current();
-            let (events, mut awaited) = self.page(&waiter, &mut cursor).await?;
-            // If the page has read the log of a sick member, the next page would need that log too.
-            awaited.retain(|member| ranking.is_healthy(*member));
+            let (events, awaited) = self.page(&waiter, &mut cursor).await?;
             let is_caught_up = cursor.is_caught_up;
             let watched = |events| Watched { events, cursor: cursor.seal(secret), is_caught_up };
             let reply_by = if is_caught_up { heartbeat } else { last_page };
@@ -159,8 +148,11 @@ impl Request<'_> {
         if self.watch.cursor.is_empty() {
             let _page = self.admit().await?;
             let waiter = self.watches.tails.follow(scope, None);
-            // The logs of a skipped member would later be read from their start.
-            let (excerpts, _) = self.excerpts(&waiter, &cursor, Wanted::Ends, Members::All).await?;
+            let skip = if self.watch.from_now { Skip::IfUnhealthy } else { Skip::IfLastinglySick };
+            let (mut excerpts, has_skipped) = self.excerpts(&waiter, &cursor, Wanted::Ends, &|_| skip).await?;
+            if has_skipped && excerpts.check().is_err() {
+                (excerpts, _) = self.excerpts(&waiter, &cursor, Wanted::Ends, &|_| Skip::Never).await?;
+            }
             excerpts.check()?;
             excerpts.begin(&mut cursor, !self.watch.from_now);
             excerpts.witness(&mut cursor);
@@ -200,49 +192,45 @@ impl Request<'_> {
         self.watches.node.config.max_write_age_ms.div_ceil(1000)
     }
 
-    fn members_for(&self, cursor: &Cursor, scope: &Scope) -> Members {
-        let now = self.watches.node.cluster_clock.feed_time().seconds;
-        if cursor.may_skip_logs(scope, now, self.grace()) { Members::Healthy } else { Members::All }
-    }
-
     /// The excerpts of the members that are up: from the cached tails if possible, and otherwise from the members.
-    /// Also returns which members were included, which is `All` unless a member was skipped.
+    /// Also returns whether a member was skipped.
     async fn excerpts<'a>(
         &self,
         waiter: &'a Waiter,
         cursor: &Cursor,
         wanted: Wanted,
-        members: Members,
-    ) -> Result<(Excerpts<'a>, Members), RequestError> {
+        skip: &(dyn Fn(NodeId) -> Skip + Sync),
+    ) -> Result<(Excerpts<'a>, bool), RequestError> {
         let scope = &waiter.scope;
         let may_lag = self.watch.wait_ms > 0 && matches!(wanted, Wanted::Entries { .. });
         let cached = self.watches.tails.excerpts(waiter, if may_lag { Some(cursor) } else { None });
         let read = &ChangesRead { feed: scope.feed, wanted };
-        let fetches =
-            cached.into_iter().map(async |(member, cached)| (member, self.fetch(member, cached, read, members).await));
+        let fetches = cached
+            .into_iter()
+            .map(async |(member, cached)| (member, self.fetch(member, cached, read, skip(member)).await));
         let mut by_member = BTreeMap::new();
-        let mut included = Members::All;
+        let mut has_skipped = false;
         for (member, fetched) in join_all(fetches).await {
             let excerpt = match fetched {
                 Fetched::Cached(excerpt) => excerpt,
                 Fetched::Reply(reply) => Excerpt::of(reply, scope, cursor)?,
                 Fetched::Failed => continue,
                 Fetched::Skipped => {
-                    included = Members::Healthy;
+                    has_skipped = true;
                     continue;
                 }
             };
             by_member.insert(member, excerpt);
         }
-        Ok((Excerpts { scope, by_member, now: self.now()?, grace: self.grace() }, included))
+        let ranking = self.watches.node.shards.monitor.ranking.current();
+        Ok((Excerpts { scope, by_member, ranking, now: self.now()?, grace: self.grace() }, has_skipped))
     }
 
-    async fn fetch(&self, member: NodeId, cached: Option<Excerpt>, read: &ChangesRead, members: Members) -> Fetched {
+    async fn fetch(&self, member: NodeId, cached: Option<Excerpt>, read: &ChangesRead, skip: Skip) -> Fetched {
         let node = &self.watches.node;
         let monitor = &node.shards.monitor;
-        let may_skip = members == Members::Healthy;
-        // A cached tail is skipped too: the other logs would wait for its original entries.
-        if may_skip && !monitor.ranking.read().is_healthy(member) {
+        // A cached tail is skipped too: the get of a write that only this member has would wait for the member.
+        if skip.applies_to(member, &monitor.ranking.read()) {
             return Fetched::Skipped;
         }
         if let Some(excerpt) = cached {
@@ -253,17 +241,17 @@ impl Request<'_> {
         tokio::select! {
             biased;
             reply = call => reply.map_or(Fetched::Failed, Fetched::Reply),
-            () = monitor.any_unhealthy(&awaited), if may_skip => Fetched::Skipped,
+            () = monitor.any_unhealthy(&awaited), if skip == Skip::IfUnhealthy => Fetched::Skipped,
         }
     }
 
     /// Checks that no reported change was rolled back, and gives the cursor new witnesses. Call this after the gets of
     /// a page, since a get may return a newer state than the excerpts have logged.
     async fn prove(&self, waiter: &Waiter, cursor: &mut Cursor) -> Result<(), RequestError> {
-        let members = self.members_for(cursor, &waiter.scope);
-        let (mut ends, included) = self.excerpts(waiter, cursor, cursor.wanted_proof(), members).await?;
-        if included == Members::Healthy && (ends.check().is_err() || ends.prove(cursor).is_err()) {
-            (ends, _) = self.excerpts(waiter, cursor, cursor.wanted_proof(), Members::All).await?;
+        let (mut ends, has_skipped) =
+            self.excerpts(waiter, cursor, cursor.wanted_proof(), &|_| Skip::IfUnhealthy).await?;
+        if has_skipped && (ends.check().is_err() || ends.prove(cursor).is_err()) {
+            (ends, _) = self.excerpts(waiter, cursor, cursor.wanted_proof(), &|_| Skip::Never).await?;
         }
         ends.check()?;
         ends.prove(cursor)?;
@@ -279,11 +267,13 @@ impl Request<'_> {
         let limit = if self.watch.limit == 0 { LIST_LIMIT_MAX } else { self.watch.limit.min(LIST_LIMIT_MAX) } as usize;
         let may_wait = self.watch.wait_ms > 0;
         let scope = &waiter.scope;
-        let members = self.members_for(cursor, scope);
-        let (mut excerpts, mut included) = self.excerpts(waiter, cursor, cursor.wanted(scope, limit), members).await?;
+        let (now, grace) = (node.cluster_clock.feed_time().seconds, self.grace());
+        let skip = |member| cursor.skip(member, scope, now, grace);
+        let (mut excerpts, mut has_skipped) = self.excerpts(waiter, cursor, cursor.wanted(scope, limit), &skip).await?;
         loop {
-            if included == Members::Healthy && excerpts.check().is_err() {
-                (excerpts, included) = self.excerpts(waiter, cursor, cursor.wanted(scope, limit), Members::All).await?;
+            if has_skipped && excerpts.check().is_err() {
+                (excerpts, has_skipped) =
+                    self.excerpts(waiter, cursor, cursor.wanted(scope, limit), &|_| Skip::Never).await?;
             }
             excerpts.check()?;
             let mut page = excerpts.page(cursor, limit, may_wait);

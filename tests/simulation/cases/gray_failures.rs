@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel_client::{BucketPolicy, Client, ConflictRule, Error};
+use cartwheel_client::{BucketPolicy, Client, ConflictRule, Error, Watch};
 use cartwheel_simulation::{
     ClientResult, Cluster, Fault, GrayFault, Simulation, check_tail_latency, links, millis, secs,
 };
@@ -32,6 +32,60 @@ pub fn cut_link_between_zones(seed: u64) -> Simulation {
         .step(millis(5))
         .at(secs(0), Fault::FixLatency(links(&[1, 2], &[2, 3]), ROUND_TRIP / 2))
         .client("alice", increment_across_a_cut)
+}
+
+/// Watches begin while the links of node 3 have been slow for some seconds.
+pub fn watches_begin_beside_a_sick_node(seed: u64) -> Simulation {
+    let simulation = simulation(seed, "watches begin beside a sick node").configure(|config| {
+        config.ring.partitions = 8;
+        config.repair.max_write_age_ms = 6000;
+    });
+    simulation.client("alice", begin_watches)
+}
+
+async fn begin_watches(cluster: Cluster) -> ClientResult {
+    upgrade(&cluster).await;
+    let client = cluster.client_of([1], 0).await.unrecorded().clone();
+    let policy = BucketPolicy { name: "news".into(), feed_retention_ms: 600_000, ..BucketPolicy::default_bucket(3) };
+    client.create_bucket(policy).await?;
+    let news = client.bucket("news");
+    cluster.client_of([3], 4).await.unrecorded().bucket("news").put("old", "value").await?;
+    let slow_links = links(&[3], &[1, 2]);
+    cluster.inject(cluster.now(), Fault::SlowLinks(slow_links.clone(), millis(600)));
+    // Late replies make node 1 probe node 3.
+    for _ in 0..100 {
+        news.replace("busy", "value").await?;
+        cluster.sleep(millis(100)).await;
+    }
+    let mut from_now = news.watch().prefix("o").from_now().heartbeat(Duration::ZERO);
+    let mut all = news.watch().prefix("o").heartbeat(Duration::ZERO);
+    for (watch, expected) in [(&mut from_now, &[][..]), (&mut all, &["old"])] {
+        let start = cluster.now();
+        let keys = keys_until_caught_up(watch).await?;
+        let latency = cluster.now() - start;
+        if keys != expected || latency > millis(200) {
+            cluster.fail(format!("a new watch has reported {keys:?} after {latency:?}"));
+        }
+    }
+    cluster.inject(cluster.now(), Fault::SpeedUpLinks(slow_links, millis(600)));
+    cluster.sleep(secs(15)).await;
+    cluster.client_of([3], 4).await.unrecorded().bucket("news").put("other", "value").w(3).await?;
+    let keys = keys_until_caught_up(&mut from_now).await?;
+    if keys != ["other"] {
+        cluster.fail(format!("the watch from now has reported {keys:?} after node 3 has recovered"));
+    }
+    Ok(())
+}
+
+async fn keys_until_caught_up(watch: &mut Watch) -> Result<Vec<String>, Error> {
+    let mut keys = Vec::new();
+    loop {
+        let changes = watch.next().await?;
+        keys.extend(changes.events.iter().map(|event| event.key.escape_ascii().to_string()));
+        if changes.is_caught_up {
+            return Ok(keys);
+        }
+    }
 }
 
 fn simulation(seed: u64, name: &str) -> Simulation {
