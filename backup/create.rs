@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::message::client::{BackupEnd, ExportedMetadata, MetadataExport};
+use cartwheel::message::client::{BackupEnd, ExportedMetadata, MetadataExport, SliceLeaves};
 use cartwheel::node::NodeId;
-use cartwheel::store::SliceId;
 use futures::future::join_all;
 use futures::stream::{self, FusedStream};
 use futures::{FutureExt, StreamExt};
@@ -134,17 +133,17 @@ async fn follow_deletions(nodes: &Nodes, repository: &Repository, manifest: &mut
             None => repository.note(&format!("warning: {name} was deleted during the backup, and is left out")),
         }
     }
-    manifest.slices.retain(|slice| manifest.buckets.iter().any(|bucket| bucket.n == slice.n));
+    manifest.slices.retain(|slice| manifest.buckets.iter().any(|bucket| bucket.keyspace() == slice.keyspace));
     Ok(())
 }
 
 fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
     let down: Vec<_> = nodes.down.keys().copied().collect();
-    for slice @ SliceId { partition, n } in nodes.slices(buckets) {
-        let mut buckets = buckets.iter().filter(|bucket| bucket.n == n);
+    for slice in nodes.slices(buckets) {
+        let mut buckets = buckets.iter().filter(|bucket| bucket.keyspace() == slice.keyspace);
         if let Some(w) = buckets.find_map(|bucket| exposed_quorum(bucket, nodes.owners(slice), &down)) {
-            let (partition, down) = (partition.0, nodes.down_as_text());
-            return Err(BackupError::TooFewOwners { partition, n, w, down });
+            let SliceLeaves { partition, n, .. } = nodes.leaves(slice);
+            return Err(BackupError::TooFewOwners { partition, n, w, down: nodes.down_as_text() });
         }
     }
     Ok(())
@@ -169,7 +168,7 @@ async fn base(
             Ok(mut base) if base.cluster == cluster => {
                 // Until a node has discarded the records of a deleted bucket, the leaves with these records look unchanged.
                 base.buckets.retain(|old| buckets.iter().all(|bucket| bucket.id != old.id));
-                base.slices.retain(|slice| base.buckets.iter().all(|deleted| deleted.n != slice.n));
+                base.slices.retain(|slice| base.buckets.iter().all(|deleted| deleted.keyspace() != slice.keyspace));
                 return Ok(base.slices);
             }
             Ok(Manifest { cluster, .. }) => {
@@ -202,7 +201,7 @@ async fn read_slices(
         files,
         reads: RefCell::default(),
     };
-    // A forced layout change can lose a bucket, and with it all slices of its n.
+    // A forced layout change can lose a bucket, and with it all slices of its keyspace.
     manifest.slices.retain(|index| slices.binary_search(&index.slice()).is_ok());
     let mut bases: BTreeMap<_, _> = manifest.slices.iter().map(|index| (index.slice(), index.clone())).collect();
     let read = |slice| reader.read(bases.remove(&slice).unwrap_or_else(|| SliceIndex::empty(slice)));

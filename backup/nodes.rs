@@ -7,7 +7,7 @@ use cartwheel::bucket::Bucket;
 use cartwheel::key::PartitionId;
 use cartwheel::layout::Phase;
 use cartwheel::message::client::StatusDescription;
-use cartwheel::message::client::{ExportedMetadata, MetadataExport, RingDescription};
+use cartwheel::message::client::{ExportedMetadata, MetadataExport, RingDescription, SliceLeaves};
 use cartwheel::node::NodeId;
 use cartwheel::store::SliceId;
 use cartwheel_client::Client;
@@ -78,14 +78,23 @@ impl Nodes {
 
     /// Every slice that can have records of these buckets.
     pub fn slices(&self, buckets: &[Bucket]) -> Vec<SliceId> {
-        let ns: BTreeSet<u8> = buckets.iter().map(|bucket| bucket.n).collect();
+        let keyspaces = BTreeSet::from_iter(buckets.iter().map(Bucket::keyspace));
         let partitions = (0..=u16::MAX).take(self.ring.owners.len()).map(PartitionId);
-        partitions.flat_map(|partition| ns.iter().map(move |&n| SliceId { partition, n })).collect()
+        partitions
+            .flat_map(|partition| keyspaces.iter().map(move |&keyspace| SliceId { partition, keyspace }))
+            .collect()
     }
 
     pub fn owners(&self, slice: SliceId) -> &[NodeId] {
-        let list = self.ring.owners.get(usize::from(slice.partition.0));
-        list.map_or(&[], |list| &list[..list.len().min(slice.n.into())])
+        self.ring.owners_of(slice.partition.0.into(), slice.keyspace)
+    }
+
+    /// The request for the leaves of a slice, whose fields name the slice in other requests too.
+    pub fn leaves(&self, slice: SliceId) -> SliceLeaves {
+        let (_, n) = self.ring.preference_lists(slice.keyspace);
+        // A node of version 1 would refuse the field.
+        let keyspace = if self.ring.keyspaces.is_empty() { None } else { Some(slice.keyspace) };
+        SliceLeaves { partition: slice.partition.0, n, keyspace }
     }
 
     /// The owners of a slice that are up, in order of preference.

@@ -184,12 +184,12 @@ impl Repository {
     pub(crate) async fn write_segment(
         &self,
         id: &str,
-        SliceId { partition, n }: SliceId,
+        SliceId { partition, keyspace }: SliceId,
         current: Leaves,
         records: Bytes,
     ) -> Result<Segment, BackupError> {
         let checksum = checksum(&records);
-        let file = format!("segments/{id}/{}-{n}-{checksum}.segment", partition.0);
+        let file = format!("segments/{id}/{}-{keyspace}-{checksum}.segment", partition.0);
         let written = self.written.borrow().get(&file).copied();
         let bytes = match written {
             Some(bytes) => bytes,

@@ -9,8 +9,7 @@ use tokio::time::Instant;
 
 use cartwheel::bucket::Bucket;
 use cartwheel::merkle::Sum;
-use cartwheel::message::client::{MetadataExport, RestoreBegin, RestoreEnd, SliceLeaves};
-use cartwheel::store::SliceId;
+use cartwheel::message::client::{MetadataExport, RestoreBegin, RestoreEnd};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::sleep;
 
@@ -65,8 +64,12 @@ pub async fn restore(
     users.iter().for_each(|user| repository.note(&announcement(user)));
     let (mut manifest, gaps) = intact_part(repository, manifest, options.rate, options.is_partial).await?;
     manifest.users = users;
-    let nodes = checked_nodes(target, &manifest, options).await?;
+    let mut nodes = checked_nodes(target, &manifest, options).await?;
     begin(target, &nodes, &manifest).await?;
+    // The buckets have brought their keyspaces. Only the nodes that `begin` has waited for are sure to know them.
+    if let Some(client) = nodes.up.values().next() {
+        nodes.ring.keyspaces = client.ring().await?.keyspaces;
+    }
     let written = write_segments(&nodes, repository, &manifest, options.rate).await;
     if target.client.cluster().await?.view.epoch != nodes.ring.epoch {
         return Err(BackupError::LayoutChanged);
@@ -122,9 +125,9 @@ async fn checked_nodes(
 async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
     let slices = nodes.slices(buckets).into_iter();
     let replicas = slices.flat_map(|slice| nodes.owners_up(slice).map(move |owner| (slice, owner)));
-    let checks = replicas.map(|(SliceId { partition, n }, (node, client))| async move {
-        let partition = partition.0;
-        let sums = client.ask(&SliceLeaves { partition, n }).await?.sums;
+    let checks = replicas.map(|(slice, (node, client))| async move {
+        let partition = slice.partition.0;
+        let sums = client.ask(&nodes.leaves(slice)).await?.sums;
         if sums == vec![Some(Sum::EMPTY); sums.len()] { Ok(()) } else { Err(BackupError::NotEmpty { node, partition }) }
     });
     stream::iter(checks).buffer_unordered(CHECKS_AT_ONCE).try_collect().await

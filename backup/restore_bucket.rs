@@ -44,10 +44,19 @@ pub async fn restore_bucket(
     let original = bucket_in(manifest, name)?;
     let client = (target.builder)().timeout(WRITE_TIMEOUT).retries(RETRIES).build().await?;
     // Another bucket may be that Redis database by now, and its clients must not see a half-restored bucket.
-    let policy = Bucket { name: new_name.to_owned(), redis_database: None, ..original.clone() };
+    let mut policy = Bucket { name: new_name.to_owned(), redis_database: None, ..original.clone() };
+    // In another cluster, the keyspace of that number may have fewer replicas.
+    if let Some(keyspace) = policy.keyspace
+        && target.client.ring().await?.preference_lists(keyspace).1 < policy.n
+    {
+        policy.keyspace = None;
+    }
     // The first check refuses before the long verification, and the second gives a current answer.
     check_target(target.client, &policy).await?;
-    let of_bucket = Manifest { buckets: vec![original.clone()], ..manifest.without(|index, _| index.n != original.n) };
+    let of_bucket = Manifest {
+        buckets: vec![original.clone()],
+        ..manifest.without(|index, _| index.keyspace != original.keyspace())
+    };
     let (manifest, gaps) = intact_part(repository, &of_bucket, options.rate, options.is_partial).await?;
     let is_new = !check_target(target.client, &policy).await?;
     if is_new {
@@ -119,7 +128,7 @@ pub async fn values_of(
     now: WallTime,
 ) -> Result<Vec<(Bytes, Vec<ItemValue>)>, BackupError> {
     let bucket = bucket_in(manifest, name)?;
-    let segments = stream::iter(manifest.segments().filter(|(index, _)| index.n == bucket.n));
+    let segments = stream::iter(manifest.segments().filter(|(index, _)| index.keyspace == bucket.keyspace()));
     segments.then(|segment| read(repository, manifest, bucket, segment, now)).try_concat().await
 }
 

@@ -1,6 +1,7 @@
 //! The part of a manifest for one slice, and the choice of the leaves that an incremental backup reads.
 
 use cartwheel::key::PartitionId;
+use cartwheel::keyspace::Keyspace;
 use cartwheel::merkle::{LEAVES, Sum};
 use cartwheel::store::SliceId;
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,9 @@ const GAP_LEN: u64 = 64 * 1024;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceIndex {
     pub partition: u16,
-    pub n: u8,
+    /// Version 1 knows a keyspace only by its n.
+    #[serde(rename = "n")]
+    pub keyspace: Keyspace,
     /// The sums of the records that the backup has read, tombstones included.
     pub sums: LeafSums,
     pub segments: Vec<Segment>,
@@ -44,14 +47,14 @@ impl SliceIndex {
     pub fn empty(slice: SliceId) -> Self {
         Self {
             partition: slice.partition.0,
-            n: slice.n,
+            keyspace: slice.keyspace,
             sums: LeafSums(vec![Sum::EMPTY; LEAVES.into()]),
             segments: Vec::new(),
         }
     }
 
     pub fn slice(&self) -> SliceId {
-        SliceId { partition: PartitionId(self.partition), n: self.n }
+        SliceId { partition: PartitionId(self.partition), keyspace: self.keyspace }
     }
 
     /// The bytes of the segment files.
@@ -105,7 +108,7 @@ mod tests {
             current: leaves.collect(),
         };
         let segments = segments.into_iter().map(segment).collect();
-        SliceIndex { segments, ..SliceIndex::empty(SliceId { partition: PartitionId(0), n: 3 }) }
+        SliceIndex { segments, ..SliceIndex::empty(SliceId { partition: PartitionId(0), keyspace: Keyspace(3) }) }
     }
 
     fn changed(leaves: Range<u16>) -> Vec<Option<u64>> {

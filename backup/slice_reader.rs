@@ -77,13 +77,12 @@ impl SliceReader<'_> {
             self.reads.borrow_mut().entry(node).or_default().0 += 1;
         }
         causes.extend((!self.nodes.down.is_empty()).then(|| self.nodes.down_as_text()));
-        let SliceIndex { partition, n, .. } = base;
+        let SliceLeaves { partition, n, .. } = self.nodes.leaves(base.slice());
         Err(BackupError::Unreadable { partition, n, causes: causes.join("; ") })
     }
 
     async fn read_from(&self, client: &Client, mut index: SliceIndex) -> Result<Reading, ReadError> {
-        let (partition, n) = (index.partition, index.n);
-        let sums = client.ask(&SliceLeaves { partition, n }).await.map_err(of_owner)?.sums;
+        let sums = client.ask(&self.nodes.leaves(index.slice())).await.map_err(of_owner)?.sums;
         let intact = |segment: &Segment| self.files.get(&segment.file) == Some(&segment.bytes);
         let stale = index.stale(&sums, intact);
         let runs = stale.runs(index.gap_max());
@@ -112,7 +111,8 @@ impl SliceReader<'_> {
         let (slice, bits) = (reading.index.slice(), self.nodes.partition_bits());
         let mut read = SliceRead {
             partition: slice.partition.0,
-            n: slice.n,
+            n: self.nodes.leaves(slice).n,
+            keyspace: self.nodes.leaves(slice).keyspace,
             leaves: (run.start, run.end),
             after: Bytes::new(),
             bytes_max: RANGE_BYTES_MAX as u32,

@@ -79,9 +79,9 @@ impl SliceWriter<'_> {
     /// Checks that every owner of a slice has exactly the records of the backup.
     pub async fn compare(&self, slice: SliceId) -> Result<(), BackupError> {
         let expected = self.expected.borrow_mut().remove(&slice).unwrap_or_else(|| vec![Sum::default(); LEAVES.into()]);
-        let (partition, n, began) = (slice.partition.0, slice.n, Instant::now());
+        let (partition, began) = (slice.partition.0, Instant::now());
         loop {
-            let replies = self.ask_owners(slice, &SliceLeaves { partition, n }).await?;
+            let replies = self.ask_owners(slice, &self.nodes.leaves(slice)).await?;
             // A node that has crashed computes its sums again.
             if replies.iter().any(|reply| reply.sums.contains(&None)) && began.elapsed() < RETRY_TIMEOUT {
                 tokio::time::sleep(RETRY_PAUSE).await;
@@ -110,8 +110,8 @@ impl SliceWriter<'_> {
     async fn write_packed(&self, slice: SliceId, records: Bytes) -> Result<Totals, BackupError> {
         let bytes = records.len() as u64;
         self.meter.pace(records.len()).await;
-        let (partition, n) = (slice.partition.0, slice.n);
-        let replies = self.ask_owners(slice, &SliceWrite { partition, n, records }).await?;
+        let SliceLeaves { partition, n, keyspace } = self.nodes.leaves(slice);
+        let replies = self.ask_owners(slice, &SliceWrite { partition, n, keyspace, records }).await?;
         // An owner also skips the records that anti-entropy has just brought from a faster owner.
         let first = replies.into_iter().max_by_key(|own| own.stored).unwrap_or_default();
         Ok(Totals { bytes, records: first.stored.into(), skipped_records: first.skipped.into(), ..Totals::default() })

@@ -73,7 +73,7 @@ async fn gaps(repository: &Repository, manifest: &Manifest, rate: Option<NonZero
                 buckets: manifest
                     .buckets
                     .iter()
-                    .filter(|bucket| bucket.n == index.n)
+                    .filter(|bucket| bucket.keyspace() == index.keyspace)
                     .map(|bucket| bucket.name.clone())
                     .collect(),
                 bytes: segment.bytes,

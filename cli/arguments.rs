@@ -50,7 +50,8 @@ impl Arguments {
 }
 
 /// The options of `bucket create` that `bucket update` lacks.
-const FIXED_OPTIONS: [&str; 7] = ["-n", "--n", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
+const FIXED_OPTIONS: [&str; 8] =
+    ["-n", "--n", "--keyspace", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
 
 /// Replaces the "unexpected argument" of a fixed setting in `bucket update`, which would suggest a typo.
 fn explain_fixed_option(error: clap::Error) -> clap::Error {
@@ -58,6 +59,12 @@ fn explain_fixed_option(error: clap::Error) -> clap::Error {
     let option = context(ContextKind::InvalidArg);
     if !context(ContextKind::Usage).contains(" bucket update ") || !FIXED_OPTIONS.contains(&option.as_str()) {
         return error;
+    }
+    if matches!(option.as_str(), "-n" | "--n") {
+        let message = format!(
+            "{option} follows the replication of the bucket's keyspace\n  Change it with `cartwheel cluster set replication`.\n"
+        );
+        return clap::Error::raw(ErrorKind::UnknownArgument, message);
     }
     let message = format!(
         "{option} is fixed when a bucket is created\n  Create another bucket with `cartwheel bucket create`, and move the \

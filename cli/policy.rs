@@ -14,9 +14,10 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 20] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 21] {
     [
         ("n", policy.n.to_string()),
+        ("keyspace", policy.keyspace.map_or("n".to_owned(), |keyspace| keyspace.to_string())),
         ("r", policy.r.to_string()),
         ("w", policy.w.to_string()),
         ("pr", policy.pr.to_string()),

@@ -51,6 +51,8 @@ pub enum Feature {
     Inspection,
     /// Joins, decommissions, replacements, and changes of capacity and zone.
     LayoutChanges,
+    /// With `LayoutChanges`: changes of a keyspace's replication, in all or by zone.
+    Replication,
     /// `cluster cancel`.
     Cancel,
     /// Four or five founding members instead of three, so that there are fallbacks.
@@ -124,7 +126,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 11] = [
+const LATER_CHANCES: [(Feature, u64); 12] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -136,6 +138,7 @@ const LATER_CHANCES: [(Feature, u64); 11] = [
     (Verdicts, 35),
     (Floods, 12),
     (TailLatency, 15),
+    (Replication, 60),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];
@@ -270,7 +273,9 @@ impl Features {
         }
         if self.has(SnapshotBeforeGrowth) {
             self.0.insert(Registers);
-            self.0.retain(|feature| !matches!(feature, LayoutChanges | Cancel | Fault(FaultKind::RollBackAll)));
+            self.0.retain(|feature| {
+                !matches!(feature, LayoutChanges | Replication | Cancel | Fault(FaultKind::RollBackAll))
+            });
         }
     }
 
@@ -289,7 +294,10 @@ impl Features {
             (Redis, Registers),
             (Idle, Feeds),
             (Cancel, LayoutChanges),
+            (Replication, LayoutChanges),
             (Zones, LayoutChanges),
+            (Fault(FaultKind::DistantZones), Zones),
+            (Fault(FaultKind::ZoneOutage), Zones),
             (Generations, TombstoneGc),
         ] {
             if !self.has(needed) {

@@ -35,4 +35,4 @@ pub mod usage;
 pub mod util;
 pub mod version;
 
-pub use cartwheel_wire::{counters, entropy, failpoints, fixed_settings, key, limits, node, time};
+pub use cartwheel_wire::{counters, entropy, failpoints, fixed_settings, key, keyspace, limits, node, time};

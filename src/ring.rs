@@ -10,7 +10,9 @@ use bytes::Bytes;
 use crate::auth::Users;
 use crate::background::JobSettings;
 use crate::bucket::Bucket;
+use crate::failpoints::{self, PlantedBug};
 use crate::key::{BucketId, KeyHash, PartitionId, shard_of};
+use crate::keyspace::Keyspace;
 use crate::layout::{Layout, Phase, Placement, SharedLayout};
 use crate::message::client::{QuorumOptions, RequestError};
 use crate::node::{NodeId, ShardId};
@@ -23,6 +25,9 @@ use crate::time::Moment;
 pub struct Ring {
     pub(crate) layout: SharedLayout,
     buckets: BTreeMap<String, Arc<Bucket>>,
+    /// The policies as they were set, of the buckets whose keyspace has another n in either epoch. The policies in
+    /// `buckets` have the n of the epoch that serves reads.
+    set_policies: BTreeMap<BucketId, Bucket>,
     names: BTreeMap<BucketId, String>,
     /// When this node learned of each bucket that may have replaced a deleted or truncated bucket of the same name.
     emptied: BTreeMap<BucketId, Moment>,
@@ -41,6 +46,8 @@ pub struct Target {
     pub placement: Placement,
     /// The key's owners by zone, if the request's consistency level counts by zone.
     pub zones: Zones,
+    /// The request's quorum among the owners of the epoch that reads don't use, if that epoch has another n.
+    pub joint_quorum: Option<Quorum>,
 }
 
 impl Ring {
@@ -49,6 +56,7 @@ impl Ring {
         let mut ring = Self {
             layout,
             buckets: BTreeMap::new(),
+            set_policies: BTreeMap::new(),
             names: BTreeMap::new(),
             emptied: BTreeMap::new(),
             feeds: Arc::default(),
@@ -65,7 +73,7 @@ impl Ring {
         let deleted = &layout.state().epoch.metadata.deleted;
         let is_kept =
             |own: &&Arc<Bucket>| before.iter().all(|bucket| bucket.id != own.id) && !deleted.contains(&own.id);
-        let kept: Vec<_> = self.buckets().filter(is_kept).map(|bucket| Bucket::clone(bucket)).collect();
+        let kept: Vec<_> = self.buckets().filter(is_kept).map(|bucket| self.set_policy(bucket).clone()).collect();
         let buckets = layout.state().epoch.metadata.buckets.clone();
         let mut ring = Self::new(Arc::new(layout), kept.into_iter().chain(buckets));
         let emptied = self.emptied.iter().filter(|(id, _)| ring.names.contains_key(id));
@@ -99,7 +107,15 @@ impl Ring {
         &self.databases
     }
 
-    pub fn insert(&mut self, bucket: Bucket) {
+    /// Adds a bucket, which takes the replication factor of its keyspace.
+    pub fn insert(&mut self, mut bucket: Bucket) {
+        let (n, joint_n) = self.layout.read_and_joint_n(bucket.keyspace());
+        if (n, joint_n) == (bucket.n, bucket.n) {
+            self.set_policies.remove(&bucket.id);
+        } else {
+            self.set_policies.insert(bucket.id, bucket.clone());
+            bucket = bucket.with_n(n);
+        }
         let mut feeds: Vec<_> = self.feeds.iter().copied().filter(|id| *id != bucket.id).collect();
         feeds.extend(bucket.has_feed().then_some(bucket.id));
         feeds.sort();
@@ -110,6 +126,31 @@ impl Ring {
             self.databases.insert(number, Arc::clone(&bucket));
         }
         self.buckets.insert(bucket.name.clone(), bucket);
+    }
+
+    /// The policy of a bucket as it was set, whatever replicas its keyspace has now.
+    pub(crate) fn set_policy<'a>(&'a self, bucket: &'a Bucket) -> &'a Bucket {
+        self.set_policies.get(&bucket.id).unwrap_or(bucket)
+    }
+
+    /// The policy of a bucket in an epoch in which its keyspace has `n` replicas.
+    pub fn policy_with_n(&self, bucket: &Bucket, n: u8) -> Bucket {
+        self.set_policy(bucket).with_n(n)
+    }
+
+    /// The quorum of a request among the owners of the epoch that reads don't use; `None` unless n changes.
+    #[inline]
+    pub fn joint_quorum(&self, target: &Target, options: &QuorumOptions) -> Option<Quorum> {
+        let owners = target.placement.joint().len();
+        if owners == 0 || failpoints::is_planted(PlantedBug::KeepQuorumAcrossReplicationChange) {
+            return None;
+        }
+        let (n, joint_n) = self.layout.read_and_joint_n(target.bucket.keyspace());
+        if n == joint_n {
+            return None;
+        }
+        // A request that asks for more replicas than that epoch has keeps its own quorum, which is capped.
+        self.policy_with_n(&target.bucket, joint_n).quorum(options, owners).ok()
     }
 
     pub fn layout(&self) -> &SharedLayout {
@@ -128,6 +169,10 @@ impl Ring {
     /// Every bucket by name.
     pub fn buckets(&self) -> impl Iterator<Item = &Arc<Bucket>> {
         self.buckets.values()
+    }
+
+    pub fn buckets_in(&self, keyspace: Keyspace) -> impl Iterator<Item = &Arc<Bucket>> {
+        self.buckets().filter(move |bucket| bucket.keyspace() == keyspace)
     }
 
     pub fn bucket(&self, name: &str) -> Result<&Arc<Bucket>, RequestError> {
@@ -178,17 +223,22 @@ impl Ring {
 
     /// Every slice that can have records, in order.
     pub fn slices(&self) -> impl Iterator<Item = SliceId> {
-        let ns: BTreeSet<u8> = self.buckets.values().map(|bucket| bucket.n).collect();
-        let partitions = (0..=u16::MAX).take(self.layout.preference_lists().len());
+        let keyspaces = self.keyspaces();
+        let partitions = (0..=u16::MAX).take(self.layout.partitions());
         partitions.flat_map(move |partition| {
             let partition = PartitionId(partition);
-            ns.clone().into_iter().map(move |n| SliceId { partition, n })
+            keyspaces.clone().into_iter().map(move |keyspace| SliceId { partition, keyspace })
         })
+    }
+
+    /// The keyspaces that have buckets.
+    pub fn keyspaces(&self) -> BTreeSet<Keyspace> {
+        self.buckets().map(|bucket| bucket.keyspace()).collect()
     }
 
     /// The owners and fallbacks of a slice.
     pub fn placement(&self, slice: SliceId) -> Placement {
-        self.layout.placement(slice.partition, slice.n)
+        self.layout.placement(slice.partition, slice.keyspace)
     }
 
     /// Whether a node is a new owner of a slice whose old owners still reply to reads.
@@ -209,19 +259,20 @@ impl Ring {
         placement.owners().iter().filter(|owner| **owner != node).copied().collect()
     }
 
-    /// The fewest owners of a slice that acknowledge a write, whatever consistency level the request asks for.
-    pub fn least_w(&self, slice: SliceId, owners: &[NodeId]) -> usize {
-        self.least(slice, owners, |bucket| bucket.w)
+    /// The fewest of these owners of a slice that acknowledge a write, in the epoch in which its keyspace has `n`
+    /// replicas.
+    pub fn least_w(&self, slice: SliceId, owners: &[NodeId], n: u8) -> usize {
+        self.least(slice, owners, n, |bucket| bucket.w)
     }
 
-    /// The fewest owners of a slice that reply to a read, whatever consistency level the request asks for.
-    pub(crate) fn least_r(&self, slice: SliceId, owners: &[NodeId]) -> usize {
-        self.least(slice, owners, |bucket| bucket.r)
+    /// Like [`Self::least_w`], for the replies to a read.
+    pub(crate) fn least_r(&self, slice: SliceId, owners: &[NodeId], n: u8) -> usize {
+        self.least(slice, owners, n, |bucket| bucket.r)
     }
 
-    fn least(&self, slice: SliceId, owners: &[NodeId], of: impl Fn(&Bucket) -> QuorumKind) -> usize {
-        let buckets = self.buckets().filter(|bucket| bucket.n == slice.n);
-        let least = buckets.map(|bucket| self.layout.least(of(bucket), owners)).min();
+    fn least(&self, slice: SliceId, owners: &[NodeId], n: u8, of: impl Fn(&Bucket) -> QuorumKind) -> usize {
+        let level = |bucket: &Bucket| if bucket.n == n { of(bucket) } else { of(&self.policy_with_n(bucket, n)) };
+        let least = self.buckets_in(slice.keyspace).map(|bucket| self.layout.least(level(bucket), owners)).min();
         usize::from(least.unwrap_or(1).max(1))
     }
 
@@ -229,13 +280,14 @@ impl Ring {
     pub fn target(&self, bucket: &Arc<Bucket>, key: &Bytes) -> Target {
         let hash = KeyHash::of(bucket.id, key);
         let partition = hash.partition(self.layout.partition_bits());
-        let slice = SliceId { partition, n: bucket.n };
+        let slice = SliceId { partition, keyspace: bucket.keyspace() };
         Target {
             bucket: Arc::clone(bucket),
             key: key.clone(),
             stored: StoredKey::new(slice, hash, bucket.id, key),
-            placement: self.layout.placement(partition, bucket.n),
+            placement: self.layout.placement(partition, slice.keyspace),
             zones: Zones::default(),
+            joint_quorum: None,
         }
     }
 }

@@ -39,7 +39,7 @@ impl StagedFile {
         compression: &mut TableCompression,
     ) -> io::Result<Self> {
         let slice = table.records.first().map(|(key, _)| key.slice());
-        let (partition, n) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.n));
+        let (partition, n) = slice.map_or((0, 0), |slice| (slice.partition.0, slice.keyspace.0));
         let [path, marker] = [STAGED, MARKER].map(|prefix| directory.join(format!("{prefix}{partition}-{number}")));
         let blobs = || table.records.iter().filter(|(_, record)| is_blob(record));
         // A few large records are not worth a file of their own.

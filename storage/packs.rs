@@ -21,7 +21,7 @@ use rocksdb::{MergeOperands, Options};
 /// The column family stored in packs: every record write changes a Merkle leaf, but leaves are read only at startup.
 pub(crate) const PACKED: Family = Family::Trees;
 
-/// The key bits that select a pack: 64 partitions' leaves, 2 MB per replication factor. A merge holds a few copies.
+/// The key bits that select a pack: 64 partitions' leaves, 2 MB per keyspace. A merge holds a few copies.
 const PACK_MASK: u16 = 0xFFC0;
 
 /// The bytes that encode the key length and the value length of a small entry.

@@ -32,19 +32,19 @@ impl TableLimits {
 
 // Skips the compression of staged tables while it saves nothing, as for encrypted or compressed values (decision 60).
 //
-// Keys are spread by their hash, so all slices with the same replication factor hold the same mix of values.
+// Keys are spread by their hash, so all slices of a keyspace hold the same mix of values.
 
 /// The tables that are written uncompressed after an incompressible table, before the next attempt.
 const SKIPPED_TABLES: u8 = 15;
 
 #[derive(Default)]
 pub(crate) struct TableCompression {
-    /// The tables still to skip, by replication factor.
+    /// The tables still to skip, by keyspace.
     skips: BTreeMap<u8, u8>,
 }
 
 impl TableCompression {
-    /// The compression of the next table of a slice with the replication factor `n`.
+    /// The compression of the next table of a slice of the keyspace with the number `n`.
     pub(crate) fn of(&self, n: u8) -> DBCompressionType {
         match self.skips.get(&n) {
             Some(1..) => DBCompressionType::None,

@@ -3,12 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::key::BucketId;
+use crate::keyspace::Keyspace;
 use crate::limits;
 use crate::message::client::{QuorumOptions, RequestError};
 use crate::quorum::{Quorum, QuorumKind, majority};
 use crate::version::ConflictRule;
 
-/// The policy of one bucket. Its n, conflict rule, durability, type and order never change.
+/// The policy of one bucket. Its keyspace, conflict rule, durability, type and order never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Bucket {
@@ -17,7 +18,7 @@ pub struct Bucket {
     /// The name by which clients address the bucket.
     pub name: String,
     /// The replication factor: the number of owners of each record. In a cluster with fewer members, every member owns
-    /// every record, and quorums are capped at the number of members.
+    /// every record, and quorums are capped at the number of members. A bucket follows the replication of its keyspace.
     pub n: u8,
     /// The consistency level of reads: how many owners must reply.
     pub r: QuorumKind,
@@ -65,6 +66,10 @@ pub struct Bucket {
     /// last-writer-wins bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub redis_database: Option<u8>,
+    /// The keyspace, if its number is not n. In a new bucket, 0 asks for a keyspace that no other bucket has. Needs
+    /// cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub keyspace: Option<Keyspace>,
 }
 
 /// What the keys of a bucket hold.
@@ -119,6 +124,7 @@ impl Bucket {
             id: BucketId(0),
             name: "default".to_owned(),
             n,
+            keyspace: None,
             r: majority(n).into(),
             w: majority(n).into(),
             pr: 0,
@@ -141,10 +147,59 @@ impl Bucket {
         }
     }
 
-    /// Whether two buckets are equal except for their ids.
-    pub fn is_policy_of(&self, other: &Self) -> bool {
-        let id = self.id;
-        self.clone().resolved() == Self { id, ..other.clone() }.resolved()
+    /// The keyspace whose replication the bucket follows.
+    #[inline]
+    pub fn keyspace(&self) -> Keyspace {
+        self.keyspace.unwrap_or(Keyspace(self.n))
+    }
+
+    /// The policy in the same keyspace with `n` replicas. A level that is a majority of the replicas stays a majority,
+    /// and a level that is all replicas stays all: a bucket stores `quorum` and `all` as numbers.
+    #[must_use]
+    pub fn with_n(&self, n: u8) -> Self {
+        let scaled = |count: u8| {
+            if count == majority(self.n) {
+                majority(n)
+            } else if count < majority(self.n) {
+                count.min(majority(n))
+            } else if count == self.n {
+                n
+            } else {
+                count.min(n)
+            }
+        };
+        let scaled_level = |level| match level {
+            QuorumKind::Count(count) => QuorumKind::Count(scaled(count)),
+            named => named,
+        };
+        Self {
+            n,
+            keyspace: self.keyspace().unless_named_by(n),
+            r: scaled_level(self.r),
+            w: scaled_level(self.w),
+            pr: scaled(self.pr),
+            pw: scaled(self.pw),
+            dw: scaled(self.dw),
+            ..self.clone()
+        }
+    }
+
+    /// Whether r + w > n. True if either level counts by zone, which makes a guarantee of its own.
+    pub fn quorums_overlap(&self) -> bool {
+        let Self { n, r, w, pr, pw, dw, .. } = *self;
+        let readers = r.resolved(n).count().max(pr);
+        let writers = w.resolved(n).count().max(pw).max(dw);
+        r.is_by_zone() || w.is_by_zone() || readers.saturating_add(writers) > n
+    }
+
+    /// Whether the creation of `wanted` would give this bucket, except for its id. An application that creates its
+    /// buckets at each start therefore goes on after a change of replication.
+    pub fn is_policy_of(&self, wanted: &Self) -> bool {
+        let mut wanted = Self { id: self.id, ..wanted.clone() }.resolved();
+        if wanted.keyspace() == Keyspace::OWN && Keyspace::unshared(wanted.n).any(|own| own == self.keyspace()) {
+            wanted.keyspace = Some(self.keyspace());
+        }
+        self.clone().resolved() == wanted.with_n(self.n)
     }
 
     /// Checks a policy against the limits and the number of members. A small cluster is assumed to grow.
@@ -154,6 +209,12 @@ impl Bucket {
         if self.n == 0 || self.n > most {
             let n = self.n;
             return Err(BucketError::N { n, most });
+        }
+        if let Some(keyspace) = self.keyspace
+            && keyspace != Keyspace::OWN
+            && !keyspace.is_valid()
+        {
+            return Err(BucketError::Keyspace(keyspace));
         }
         self.check_quorum()?;
         self.check_feed()?;
@@ -303,6 +364,8 @@ pub enum BucketError {
         /// The largest valid value.
         most: u8,
     },
+    #[error("no keyspace has the number {0}: name the keyspace of another bucket, or ask for a keyspace of its own")]
+    Keyspace(Keyspace),
     /// A consistency level is over n, or is zero where zero is invalid.
     #[error("{name} = {wanted} does not fit n = {n}")]
     Quorum { name: &'static str, wanted: u8, n: u8 },

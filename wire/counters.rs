@@ -35,6 +35,9 @@ pub struct CoordinatorCounters {
     pub latencies: RequestLatencies,
     pub refusals: RefusalCounters,
     pub consensus: ConsensusCounters,
+    /// The bytes that compression has saved on the links to other zones.
+    #[serde(default, skip_serializing_if = "is_zero")] // Only in maps.
+    pub compression_saved_bytes: u64,
 }
 
 /// The slow paths of linearizable buckets. Only `pulls` rises in a steady cluster.

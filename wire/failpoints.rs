@@ -161,6 +161,12 @@ planted_bugs! {
     TrustRestoredStore,
     /// Reads switch to the new owners of a slice before its transfer is complete.
     ReadBeforeTransfer,
+    /// When n falls, the owners that stay copy nothing from the other old owners.
+    ShrinkWithoutATransfer,
+    /// The first owner of the ring proposes, however remote its zone is.
+    ProposeInRingOrder,
+    /// While n changes, the owners of both epochs count by the quorum of the epoch that serves reads.
+    KeepQuorumAcrossReplicationChange,
     /// A node deletes records held for former owners, without first copying the records to the current owners.
     CleanUpWithoutHandoff,
     /// During a rebalance, a write skips the quorum of the old owners although the old owners still serve reads.

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::keyspace::KeyspaceReplication;
 use crate::node::NodeId;
 
 // The view of a layout: its epoch, and the phase of its layout change (REPLICATION.md, "Layout epochs").
@@ -148,6 +149,9 @@ pub struct EpochRecord {
     /// The number of partition replicas that got a new owner.
     pub moved: u32,
     pub events: Vec<MemberEvent>,
+    /// The keyspaces whose replication the commit has changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub replication: Vec<KeyspaceReplication>,
 }
 
 /// The effect of a commit on a member.

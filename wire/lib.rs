@@ -12,6 +12,7 @@ pub mod failpoints;
 pub mod failure;
 pub mod fixed_settings;
 pub mod key;
+pub mod keyspace;
 pub mod layout;
 pub mod limits;
 pub mod listing;

@@ -245,8 +245,14 @@ pub const LIST_PAGE_TIME: Duration = Duration::from_millis(500);
 /// milliseconds, even a mebibyte from a slow disk. A frozen owner delays each page by this time only once.
 pub const LIST_HEDGE: Duration = Duration::from_millis(100);
 
-/// The most partitions that one page of a listing reads at once.
-pub const LIST_PARTITIONS_MAX: usize = 8;
+/// The most partitions that one page of a listing reads at once, with one request to each owner.
+pub const LIST_PARTITIONS_MAX: usize = 4096;
+
+/// The same at cluster version 1, where each partition takes a request.
+pub const LIST_REQUESTS_MAX: usize = 8;
+
+/// An owner begins no further partition of one request after this time, so that its reply comes before the hedge.
+pub const LIST_OWNER_TIME: Duration = Duration::from_millis(50);
 
 /// The most elements of one request on a set. A record keeps as many dedup ids of retried adds.
 pub const ELEMENTS_MAX: usize = RETRIED_DEDUP_IDS_MAX;

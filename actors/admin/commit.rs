@@ -52,7 +52,7 @@ impl LayoutAdmin {
         let LayoutCommit { without: lost, force } = commit;
         let (ring, next) = if lost.is_empty() { self.plan().await? } else { self.plan_without(&lost).await? };
         if !force && lost.is_empty() {
-            self.check_ready(&mut ring.describe_plan(&next)).await?;
+            self.check_plan(&mut ring.describe_plan(&next)).await?;
         }
         self.authorize(&ring)?;
         let moved = ring.describe_plan(&next).moved;

@@ -5,11 +5,11 @@ use std::sync::{Arc, Weak};
 
 use actix::Addr;
 use cartwheel::auth::{Authority, Principal};
-use cartwheel::cluster::Reports;
+use cartwheel::cluster::{Reports, check_quorum_warnings};
 use cartwheel::layout::Epoch;
 use cartwheel::membership::{Gossip, Member, MemberState, PHI_DOWN, Presence, check_command, check_replaced};
 use cartwheel::message::client::{
-    Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan, LayoutStage, MemberChange,
+    BucketSizes, Cluster, ClusterDescription, ClusterMember, LayoutCommit, LayoutHistory, LayoutPlan, MemberChange,
     PlannedLayout, RequestError, StagedChange,
 };
 use cartwheel::message::layout::{LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, ReadinessQuery};
@@ -68,10 +68,6 @@ impl LayoutAdmin {
         let admin = self.clone();
         router.route_command(move |commit: LayoutCommit, envelope| admin.on_behalf_of(&envelope).commit(commit));
         let admin = self.clone();
-        router.route_command(move |LayoutStage { change }, envelope| {
-            admin.on_behalf_of(&envelope).stage_or_remove(change, envelope.wait)
-        });
-        let admin = self.clone();
         router.route_within(move |command: LayoutRemove, wait| admin.clone().remove(command, wait));
         let ring = self.ring.clone();
         router.route(move |_: LayoutHistory| {
@@ -129,10 +125,33 @@ impl LayoutAdmin {
         let (ring, next) = self.plan().await?;
         let mut plan = ring.describe_plan(&next);
         if !force {
-            self.check_ready(&mut plan).await?;
+            self.check_plan(&mut plan).await?;
         }
+        self.add_bytes(&mut plan).await;
         plan.partition_bytes = partition_bytes(&self.shards, &self.reader).await;
         Ok(plan)
+    }
+
+    /// Refuses a plan that needs `force`, and adds the disk usage of its nodes.
+    pub(super) async fn check_plan(&self, plan: &mut PlannedLayout) -> Result<(), RequestError> {
+        // Readiness comes first: an operator who forces the quorums then knows that nothing else is overridden.
+        self.check_ready(plan).await?;
+        check_quorum_warnings(&plan.warnings)
+    }
+
+    /// Adds the bytes that each change of replication moves, if the sizes of the buckets are known.
+    async fn add_bytes(&self, plan: &mut PlannedLayout) {
+        if plan.replication.is_empty() {
+            return;
+        }
+        let Ok(sizes) = self.peers.call(self.node, BucketSizes {}).await else {
+            return;
+        };
+        for change in &mut plan.replication {
+            let moving = sizes.iter().filter(|size| change.buckets.iter().any(|bucket| bucket.name == size.name));
+            let copy: u128 = moving.map(|size| u128::from(size.bytes)).sum();
+            change.bytes = u64::try_from(copy * u128::from(change.moved) / u128::from(plan.partitions.max(1))).ok();
+        }
     }
 
     pub(super) async fn presence(&self, node: NodeId) -> Presence {
@@ -203,6 +222,7 @@ impl LayoutAdmin {
             paused_jobs: ring.job_settings().paused().collect(),
             restoring: ring.restoring().cloned(),
             version: ring.active_version(),
+            keyspaces: ring.describe_keyspaces(),
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
             draining: ring.decommissioned(gossip.list()).map(|own| own.node).collect(),

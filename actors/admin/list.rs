@@ -1,14 +1,19 @@
 //! Key listing: reads this node's keys, and assembles pages for clients.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::key::{BucketId, PartitionId};
+use cartwheel::keyspace::Keyspace;
+use cartwheel::limits::{LIST_LIMIT_MAX, LIST_OWNER_TIME};
 use cartwheel::listing::{IndexWalk, Listing, ListingStep, NotListed, OwnerScan, ScanPage};
 use cartwheel::message::client::{List, Listed, RequestError, Scan, Scanned};
-use cartwheel::message::replica::{ReplicaList, ReplicaListed, ReplicaScan, ReplicaScanned};
+use cartwheel::message::replica::{
+    ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead, ReplicaScan, ReplicaScanned,
+};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::{RangeRead, SliceId};
@@ -57,7 +62,12 @@ impl ListAdmin {
         });
         self.scan_routes(router);
 
-        router.route(move |list: ReplicaList| self.clone().keys_here(list));
+        let own = self.clone();
+        router.route(move |lists: ReplicaLists| own.clone().keys_of_partitions(lists));
+        router.route(move |list: ReplicaList| {
+            let own = self.clone();
+            async move { own.keys_here(list).await }
+        });
     }
 
     async fn page(&self, list: List, wait: Duration) -> Result<Listed, RequestError> {
@@ -66,18 +76,33 @@ impl ListAdmin {
         list_page(ring, peers, &self.shards.monitor, clock, self.secret.clone(), list, wait).await
     }
 
-    async fn keys_here(self, list: ReplicaList) -> Result<ReplicaListed, RequestError> {
+    async fn keys_of_partitions(self, ReplicaLists { lists }: ReplicaLists) -> Result<ReplicaListsRead, RequestError> {
+        let until = self.clock.now().after(LIST_OWNER_TIME);
+        let mut wanted = lists.first().map_or(0, |list| list.limit.min(LIST_LIMIT_MAX) as usize);
+        let mut outcomes = Vec::new();
+        for list in lists {
+            let outcome = self.keys_here(list).await;
+            wanted = wanted.saturating_sub(outcome.as_ref().map_or(0, |listed| listed.keys.len()));
+            outcomes.push(outcome);
+            if wanted == 0 || self.clock.now() >= until {
+                break;
+            }
+        }
+        Ok(ReplicaListsRead { outcomes })
+    }
+
+    async fn keys_here(&self, list: ReplicaList) -> Result<ReplicaListed, RequestError> {
         let ring = self.ring.current();
-        let n = self.n_of(&ring, list.bucket)?;
+        let keyspace = self.keyspace_of(&ring, list.bucket)?;
         let partition = PartitionId(list.partition);
-        let slice = SliceId { partition, n };
+        let slice = SliceId { partition, keyspace };
         let is_owner = ring.placement(slice).owners().contains(&self.node);
         // A rebuilding node may own the slice in a layout that the node does not know yet.
         if self.rebuild.lacks(slice) || self.rebuild.is_rebuilding() && !is_owner {
             let cause = "its store is being rebuilt".to_owned();
             return Err(RequestError::NotServing { node: self.node, cause });
         }
-        let owner_scan = OwnerScan::new(list, n);
+        let owner_scan = OwnerScan::new(list, keyspace);
         let range = owner_scan.range(&self.shards.read_buckets(slice).await, ring.layout().partition_bits());
         let is_empty = range.from >= range.until;
         let all =
@@ -88,9 +113,9 @@ impl ListAdmin {
         Ok(owner_scan.answer(self.ring.read().layout().view(), all, now))
     }
 
-    /// The replication factor of a bucket that a peer names.
-    pub(super) fn n_of(&self, ring: &Ring, bucket: BucketId) -> Result<u8, RequestError> {
-        ring.bucket_of(bucket).map(|bucket| bucket.n).ok_or_else(|| {
+    /// The keyspace of a bucket that a peer names.
+    pub(super) fn keyspace_of(&self, ring: &Ring, bucket: BucketId) -> Result<Keyspace, RequestError> {
+        ring.bucket_of(bucket).map(|bucket| bucket.keyspace()).ok_or_else(|| {
             // The sender knows the bucket, but the request does not name the sender, so ask all peers.
             self.peers.nodes().for_each(|peer| post_to(&self.layout_sync, SyncBuckets(peer)));
             RequestError::UnknownBucket { name: format!("id {}", bucket.0) }
@@ -109,48 +134,63 @@ pub async fn list_page(
     wait: Duration,
 ) -> Result<Listed, RequestError> {
     list.cursor = secret.open_cursor(&list.cursor)?;
-    let mut listing = Listing::begin(ring, &list, clock.now(), wait)?;
+    let has_batches = ring.active_version() >= ReplicaLists::SINCE;
+    let mut listing = Listing::begin(ring, peers.own(), &list, clock.now(), wait)?;
     let mut in_flight = FuturesUnordered::new();
+    let mut batches = BTreeMap::<NodeId, Vec<ReplicaList>>::new();
+    listing.avoid_unhealthy(&monitor.ranking.current());
     loop {
-        listing.avoid_unhealthy(&monitor.ranking.current());
         match listing.step(clock.now()) {
             ListingStep::Done(listed) => {
                 return Ok(Listed { next: secret.seal_cursor(&listed.next), ..listed });
             }
             ListingStep::Failed(error) => return Err(error),
-            ListingStep::Ask(owner, list) => in_flight.push(ask(&peers, owner, list, wait)),
+            ListingStep::Ask(owner, list) if has_batches => batches.entry(owner).or_default().push(list),
+            ListingStep::Ask(owner, list) => in_flight.push(ask(&peers, owner, vec![list], wait)),
             ListingStep::Wait(until) => {
+                for (owner, lists) in std::mem::take(&mut batches) {
+                    in_flight.push(ask(&peers, owner, lists, wait));
+                }
                 let wait = until.since(clock.now());
                 let awaited = listing.awaited();
                 let answered = tokio::select! {
                     biased;
-                    answered = tokio::time::timeout(wait, in_flight.next()) => answered,
-                    () = monitor.any_unhealthy(&awaited) => continue,
+                    answered = tokio::time::timeout(wait, in_flight.next()) => answered.ok().flatten(),
+                    () = monitor.any_unhealthy(&awaited) => None,
                 };
-                if let Ok(Some((owner, list, reply))) = answered {
+                for (owner, list, reply) in answered.unwrap_or_default() {
                     listing.answered(owner, &list, reply);
                 }
+                listing.avoid_unhealthy(&monitor.ranking.current());
             }
         }
     }
 }
 
+/// Sends an owner its lists in one request, and returns the outcome of each list.
 async fn ask(
     peers: &Peers,
     owner: NodeId,
-    list: ReplicaList,
+    lists: Vec<ReplicaList>,
     wait: Duration,
-) -> (NodeId, ReplicaList, Result<ReplicaListed, NotListed>) {
-    let reply = peers.call_within(owner, list.clone(), wait).await;
-    let reply = reply.map_err(|error| {
-        tracing::debug!(%owner, %error, "list request failed");
-        match error {
-            CallError::CreditsSpent { .. } => NotListed::Busy,
-            _ => NotListed::Failed,
+) -> Vec<(NodeId, ReplicaList, Result<ReplicaListed, NotListed>)> {
+    let read = match &lists[..] {
+        [list] => peers.call_within(owner, list.clone(), wait).await.map(|listed| vec![Ok(listed)]),
+        _ => peers.call_within(owner, ReplicaLists { lists: lists.clone() }, wait).await.map(|read| read.outcomes),
+    };
+    let (outcomes, of_the_rest) = match read {
+        Ok(outcomes) if !outcomes.is_empty() => (outcomes, NotListed::Deferred),
+        Ok(outcomes) => (outcomes, NotListed::Failed),
+        Err(CallError::CreditsSpent { .. }) => (Vec::new(), NotListed::Busy),
+        Err(error) => {
+            tracing::debug!(%owner, %error, "list request failed");
+            (Vec::new(), NotListed::Failed)
         }
-    });
-    (owner, list, reply)
+    };
+    let mut outcomes = outcomes.into_iter().map(|outcome| outcome.map_err(|_| NotListed::Failed));
+    lists.into_iter().map(|list| (owner, list, outcomes.next().unwrap_or(Err(of_the_rest)))).collect()
 }
+
 impl ListAdmin {
     pub(super) fn scan_routes(&self, router: &mut Router) {
         let own = self.clone();
@@ -169,7 +209,7 @@ impl ListAdmin {
 
     async fn scan_page(&self, mut scan: Scan, wait: Duration) -> Result<Scanned, RequestError> {
         scan.cursor = self.secret.open_cursor(&scan.cursor)?;
-        let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, scan)?;
+        let mut page = ScanPage::begin(self.buckets.ring_of(&scan.bucket).await?, self.node, scan)?;
         // End before the client's timeout, so that the page can name its incomplete partitions.
         let ask = |node| {
             let reply = self.peers.call_within(node, page.request.clone(), wait - wait / 10);
@@ -195,11 +235,13 @@ impl ListAdmin {
 
     async fn scan_here(self, scan: ReplicaScan) -> Result<ReplicaScanned, RequestError> {
         let (ring, now) = (self.ring.current(), self.cluster_clock.verified().unwrap_or(WallTime::UNKNOWN));
-        let n = self.n_of(&ring, scan.bucket)?;
-        let owns = |partition| ring.placement(SliceId { partition, n }).owners().contains(&self.node);
+        let keyspace = self.keyspace_of(&ring, scan.bucket)?;
+        let owns = |partition| ring.placement(SliceId { partition, keyspace }).owners().contains(&self.node);
         // A rebuilding node may own a slice in a layout that the node does not know yet.
         let lacks = |slice: &SliceId| {
-            self.rebuild.is_rebuilding() && slice.n == n && (self.rebuild.lacks(*slice) || !owns(slice.partition))
+            self.rebuild.is_rebuilding()
+                && slice.keyspace == keyspace
+                && (self.rebuild.lacks(*slice) || !owns(slice.partition))
         };
         let lacking = ring.slices().filter(lacks).map(|slice| slice.partition.0).collect();
         let mut walk = IndexWalk::new(scan);

@@ -9,11 +9,11 @@ use cartwheel::cluster::CommandId;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
 use cartwheel::message::client::BucketEdit;
-use cartwheel::message::client::LayoutCancel;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketList, Jobs, JobsChange, JobsDescription, RequestError,
 };
 use cartwheel::message::client::{ClusterDescription, ClusterUpgrade, Status};
+use cartwheel::message::client::{LayoutCancel, LayoutStage, StagedChange};
 use cartwheel::message::layout::LayoutPush;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -57,6 +57,10 @@ impl MetadataAdmin {
         let own = self.clone();
         router.route_command(move |LayoutCancel { request }, envelope| {
             own.on_behalf_of(&envelope).cancel(own.command_id(request, envelope.is_repeated), envelope.wait)
+        });
+        let own = self.clone();
+        router.route_command(move |LayoutStage { change }, envelope| {
+            own.on_behalf_of(&envelope).stage(change, envelope.wait)
         });
         let own = self.clone();
         router.route_command(move |change: JobsChange, envelope| {
@@ -154,6 +158,23 @@ impl MetadataAdmin {
             return Err(deleted_since());
         }
         Ok(list(&ring))
+    }
+
+    /// Stages a change of replication in the layout, and any other change in the member list.
+    async fn stage(self, change: StagedChange, wait: Duration) -> Result<ClusterDescription, RequestError> {
+        if let StagedChange::Replication { bucket, replication } = &change {
+            self.refresh("changes of replication").await?;
+            self.revise(wait, |ring| ring.with_staged_replication(bucket, replication)).await?;
+            return Ok(self.layouts.describe());
+        }
+        let clears = change == StagedChange::Clear;
+        let described = self.layouts.clone().stage_or_remove(change, wait).await?;
+        // Only a staged replication needs a majority to be dropped.
+        if clears && self.layouts.ring.read().without_staged_replication().is_some() {
+            self.revise(wait, |ring| Ok(ring.without_staged_replication())).await?;
+            return Ok(self.layouts.describe());
+        }
+        Ok(described)
     }
 
     async fn change_jobs(

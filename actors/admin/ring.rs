@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use cartwheel::config::{self, Config, FoundingMember};
 use cartwheel::key::KeyHash;
+use cartwheel::keyspace::Replication;
 use cartwheel::layout::{Layout, LayoutMember};
 use cartwheel::message::client::{
-    Founding, FoundingDescription, Locate, Located, MemberDescription, RequestError, Ring as RingRequest,
-    RingDescription,
+    Founding, FoundingDescription, KeyspaceDescription, KeyspaceOwners, Locate, Located, MemberDescription,
+    RequestError, Ring as RingRequest, RingDescription,
 };
 use cartwheel::ring::Ring;
 
@@ -44,7 +45,21 @@ fn describe(ring: &Ring, addresses: &Addresses) -> RingDescription {
         partitions: 1 << layout.partition_bits(),
         members: members.collect(),
         owners: owners.collect(),
+        keyspaces: describe_keyspaces(ring),
     }
+}
+
+fn describe_keyspaces(ring: &Ring) -> Vec<KeyspaceOwners> {
+    let mut keyspaces = Vec::new();
+    for KeyspaceDescription { keyspace, replication, .. } in ring.describe_keyspaces() {
+        let (lists, n) = ring.layout().preference_lists_of(keyspace);
+        let owners = match replication {
+            Replication::Total(_) => Vec::new(),
+            Replication::ByZone(_) => lists.iter().map(|list| list.to_vec()).collect(),
+        };
+        keyspaces.push(KeyspaceOwners { keyspace, n, owners });
+    }
+    keyspaces
 }
 
 fn describe_member(layout: &Layout, member: &LayoutMember, addresses: &Addresses) -> MemberDescription {

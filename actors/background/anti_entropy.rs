@@ -10,6 +10,7 @@ use cartwheel::layout::View;
 use cartwheel::message::client::{JobKind, Repair, RepairDescription, RepairNow, RequestError};
 use cartwheel::node::NodeId;
 use cartwheel::repair::{ExchangeStats, Exchanged, Proofs, RepairSchedule};
+use cartwheel::store::SliceId;
 use cartwheel::time::Moment;
 use cartwheel::transfer::SliceState;
 
@@ -128,7 +129,10 @@ impl AntiEntropyActor {
         let (rebuild, now) = (&self.node.rebuild, self.node.now());
         let missing = rebuild.is_rebuilding().then(|| rebuild.count(SliceState::Missing) as u64);
         let (ring, node) = (self.node.ring(), self.node.node);
-        let proof = |slice| self.proofs.of(slice, &ring.other_owners(slice, node), now);
+        let proof = |slice: SliceId| {
+            let (n, _) = ring.layout().read_and_joint_n(slice.keyspace);
+            self.proofs.of(slice, n, &ring.other_owners(slice, node), now)
+        };
         let slices = ring.slices_of(node, node).into_iter().map(proof).collect();
         let described = RepairDescription {
             is_paused: self.node.is_paused(JobKind::Repair),

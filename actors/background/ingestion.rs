@@ -53,8 +53,9 @@ impl Ingestion<'_> {
         }
         let read = self.0.shards.read_slices(&[slice]).await?.into_iter().flat_map(|read| read.slices).next();
         let (clock, ring) = (read.map(|(.., clock)| clock).unwrap_or_default(), self.0.ring());
-        let table =
-            records.finish(&clock, |key| ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.n == slice.n));
+        let table = records.finish(&clock, |key| {
+            ring.bucket_of(key.bucket()).is_some_and(|bucket| bucket.keyspace() == slice.keyspace)
+        });
         let stored = u32::try_from(table.records.len()).unwrap_or(u32::MAX);
         if stored > 0 {
             hold.execute(BulkStep::Ingest(Arc::new(self.stage(table).await?))).await?;

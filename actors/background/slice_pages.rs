@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cartwheel::background::ClientLoad;
 use cartwheel::key::PartitionId;
+use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::Placement;
 use cartwheel::merkle::{LEAVES, TreeNode};
 use cartwheel::message::Message;
@@ -29,10 +30,11 @@ struct SlicePages<'a>(&'a NodeContext);
 
 impl SlicePages<'_> {
     async fn slice_page(self, request: SliceRead) -> Result<SlicePage, RequestError> {
-        self.complete_slice(request.partition, request.n)?;
+        let slice = self.slice(request.partition, request.n, request.keyspace)?;
+        self.check_complete(slice)?;
         let read = self.0.reader.read(Page::range(&request, self.0.partition_bits())).await?;
         // Cleanup may have dropped the slice before the read.
-        self.complete_slice(request.partition, request.n)?;
+        self.check_complete(slice)?;
         let last = read.entries.last().filter(|_| !read.whole);
         let ClientLoad { answered, slow } = self.0.shards.client_load();
         Ok(SlicePage {
@@ -42,30 +44,33 @@ impl SlicePages<'_> {
         })
     }
 
-    async fn slice_sums(self, SliceLeaves { partition, n }: SliceLeaves) -> Result<SliceSums, RequestError> {
-        let slice = self.complete_slice(partition, n)?;
+    async fn slice_sums(self, request: SliceLeaves) -> Result<SliceSums, RequestError> {
+        let slice = self.slice(request.partition, request.n, request.keyspace)?;
+        self.check_complete(slice)?;
         let leaves: Vec<_> = (0..LEAVES).map(|leaf| TreeNode::leaf(slice, leaf)).collect();
         let sums = self.0.shards.read_sums(&leaves).await?;
-        self.complete_slice(partition, n)?;
+        self.check_complete(slice)?;
         Ok(SliceSums { sums })
     }
 
-    async fn slice_write(self, SliceWrite { partition, n, records }: SliceWrite) -> Result<SliceWritten, RequestError> {
+    async fn slice_write(self, request: SliceWrite) -> Result<SliceWritten, RequestError> {
         if self.0.ring().restoring().is_none() {
             let cause = "it takes raw records only during a restore".to_owned();
             return Err(RequestError::NotServing { node: self.0.node, cause });
         }
-        let slice = self.own_slice(partition, n, Placement::owners)?;
+        let slice = self.slice(request.partition, request.n, request.keyspace)?;
+        self.check_owned(slice, Placement::owners)?;
         let disk = self.0.store.upgrade().and_then(|store| store.disk_usage());
         if let Some(disk) = DiskUsage::reaches(disk, DiskPressure::Low) {
             return Err(RequestError::disk_full(self.0.node, disk));
         }
-        let records = Page::unpack(&records, slice, self.0.partition_bits());
+        let records = Page::unpack(&request.records, slice, self.0.partition_bits());
         let records =
             records.map_err(|error| RequestError::Malformed { kind: SliceWrite::KIND.0, cause: error.to_string() })?;
         let ring = self.0.ring();
-        if let Some((key, _)) =
-            records.iter().find(|(key, _)| ring.bucket_of(key.bucket()).is_none_or(|bucket| bucket.n != n))
+        if let Some((key, _)) = records
+            .iter()
+            .find(|(key, _)| ring.bucket_of(key.bucket()).is_none_or(|bucket| bucket.keyspace() != slice.keyspace))
         {
             return Err(RequestError::UnknownBucket { name: format!("id {}", key.bucket().0) });
         }
@@ -77,25 +82,34 @@ impl SlicePages<'_> {
         Ok(SliceWritten { stored, skipped: all - stored })
     }
 
-    /// The slice, if this node serves its reads and has every write that it has acknowledged.
-    fn complete_slice(self, partition: u16, n: u8) -> Result<SliceId, RequestError> {
-        let slice = self.own_slice(partition, n, Placement::readers)?;
+    /// The slice that a request names. A sender of version 1 names it by n, and would miss the buckets that have this n
+    /// in another keyspace.
+    fn slice(self, partition: u16, n: u8, keyspace: Option<Keyspace>) -> Result<SliceId, RequestError> {
+        if keyspace.is_none() && self.0.ring().buckets().any(|bucket| bucket.n == n && bucket.keyspace.is_some()) {
+            let cause =
+                format!("n = {n} does not name a keyspace in this cluster: use a program of version 1.1 or later");
+            return Err(RequestError::NotServing { node: self.0.node, cause });
+        }
+        Ok(SliceId { partition: PartitionId(partition), keyspace: keyspace.unwrap_or(Keyspace(n)) })
+    }
+
+    /// Checks that this node serves the reads of a slice, and has every write that it has acknowledged.
+    fn check_complete(self, slice: SliceId) -> Result<(), RequestError> {
+        self.check_owned(slice, Placement::readers)?;
         if self.0.rebuild.lacks(slice) {
             return Err(RequestError::NotServing { node: self.0.node, cause: "its store is being rebuilt".to_owned() });
         }
-        Ok(slice)
+        Ok(())
     }
 
-    fn own_slice(self, partition: u16, n: u8, among: fn(&Placement) -> &[NodeId]) -> Result<SliceId, RequestError> {
-        let (ring, slice) = (self.0.ring(), SliceId { partition: PartitionId(partition), n });
-        let exists = usize::from(partition) < ring.layout().preference_lists().len()
-            && ring.buckets().any(|bucket| bucket.n == n);
+    fn check_owned(self, slice: SliceId, among: fn(&Placement) -> &[NodeId]) -> Result<(), RequestError> {
+        let ring = self.0.ring();
+        let SliceId { partition: PartitionId(partition), keyspace } = slice;
+        let exists = usize::from(partition) < ring.layout().partitions() && ring.buckets_in(keyspace).next().is_some();
         if !exists || !among(&ring.placement(slice)).contains(&self.0.node) {
-            return Err(RequestError::NotServing {
-                node: self.0.node,
-                cause: format!("it does not own partition {partition} with n = {n}"),
-            });
+            let cause = format!("it does not own partition {partition} of the keyspace {keyspace}");
+            return Err(RequestError::NotServing { node: self.0.node, cause });
         }
-        Ok(slice)
+        Ok(())
     }
 }

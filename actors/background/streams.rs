@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::background::{Delivered, Grant, RemoteLoad, StepReport};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::View;
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::LEAVES;
@@ -154,9 +155,11 @@ impl Transfer<'_> {
     async fn read_page(&self, source: NodeId, slice: SliceId, position: &mut Position) -> Result<(), ExchangeError> {
         let permit = self.node.scheduler.admit(self.kind).await?;
         self.check(slice)?;
+        let ring = self.node.ring();
         let read = SliceRead {
             partition: slice.partition.0,
-            n: slice.n,
+            n: ring.layout().read_and_joint_n(slice.keyspace).0,
+            keyspace: if ring.active_version() >= Keyspace::SINCE { Some(slice.keyspace) } else { None },
             leaves: (0, LEAVES),
             after: position.after.clone(),
             bytes_max: page_bytes(permit.grant) as u32,

@@ -91,8 +91,8 @@ impl TransferActor {
         let node = Arc::clone(&self.node);
         let ring = node.ring();
         // A fence preempts the proposers, so none is set for a source that is down.
-        let is_due =
-            ring.layout().view().phase >= Phase::Copying && node.peers.link(source).is_some_and(|link| link.is_up());
+        let is_up = source == node.node || node.peers.link(source).is_some_and(|link| link.is_up());
+        let is_due = ring.layout().view().phase >= Phase::Copying && is_up;
         let unfenced = if is_due { self.rebalance.unfenced(&ring, node.node, source) } else { Vec::new() };
         let exchange = async move {
             // The exchange does not count for a slice whose fence has failed.
@@ -100,7 +100,7 @@ impl TransferActor {
             (fences, Exchanges(&node).run_exchange(kind, source, None).await)
         };
         context.spawn(exchange.into_actor(self).map(move |(fences, outcome), actor, context| {
-            actor.rebalance.fenced(fences);
+            actor.rebalance.fenced(actor.node.node, fences);
             match outcome {
                 Ok((_, exchanged)) => actor.exchanged(kind, source, &exchanged, context),
                 Err(error) => actor.failed(kind, source, &error),
@@ -112,6 +112,12 @@ impl TransferActor {
 
     fn exchanged(&mut self, kind: JobKind, source: NodeId, exchanged: &Exchanged, context: &mut Context<Self>) {
         let (view, rebuild) = (self.node.ring().layout().view(), &self.node.rebuild);
+        if kind == JobKind::Rebalance && source == self.node.node {
+            if view == exchanged.view && !rebuild.is_rebuilding() {
+                self.rebalance.count_own_records(&self.node.ring(), source);
+            }
+            return;
+        }
         let mut counted = exchanged.clone();
         for slice in self.rebalance.unfenced(&self.node.ring(), self.node.node, source) {
             counted.readable.remove(&slice);

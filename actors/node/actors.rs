@@ -116,6 +116,7 @@ impl NodeParts {
             store: Arc::downgrade(&self.options.runtime.store),
             ring_actor: self.buckets.ring_actor.clone(),
             peers: self.peers.clone(),
+            ranking: self.services.shards.monitor.ranking.clone(),
             clock: Arc::clone(&self.options.runtime.clock),
             entropy: self.options.runtime.entropy.fork(),
             round: millis(self.options.config.gossip.round_ms),

@@ -16,7 +16,7 @@ use cartwheel::key::KeyHash;
 use cartwheel::layout::View;
 use cartwheel::listing::{cursor_at, hash_after};
 use cartwheel::message::client::{ALL_BUCKETS, BucketCreate, ClientReply, Grant, List, Login, RequestError, Role};
-use cartwheel::message::{Kind, Message, decode, encode, encode_as};
+use cartwheel::message::{Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReplicaStore, StoreStats};
@@ -301,7 +301,7 @@ impl Gateway {
         M: Message<Reply: 'static> + 'static,
     {
         self.authorize(caller, M::KIND, None).map_err(CallError::Refused)?;
-        if let Some(command) = audited(M::KIND, &encode(&message)) {
+        if let Some(command) = audited(M::KIND, &encode_as(M::KIND, &message)) {
             caller.audit(&command, &format!("sent to {node}"));
         }
         self.services.peers.call_within(node, message, wait).await

@@ -100,7 +100,7 @@ impl ShardDispatcher {
         }
         let ring = self.ring.read();
         let partition = KeyHash::of(bucket.id, key).partition(ring.layout().partition_bits());
-        let is_owner = ring.layout().placement(partition, bucket.n).readers().contains(&self.node);
+        let is_owner = ring.layout().placement(partition, bucket.keyspace()).readers().contains(&self.node);
         if is_owner { ExpectedLen::Small } else { ExpectedLen::Unknown }
     }
 

@@ -2,6 +2,7 @@
 
 use bytesize::ByteSize;
 use cartwheel::bucket::{Bucket as Policy, BucketDurability, ValueType};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
 use cartwheel::quorum::QuorumKind;
@@ -47,10 +48,15 @@ enum Action {
 struct Create {
     /// Name: up to 64 letters, digits, `-`, `_` or `.`
     name: String,
-    /// Replication factor: owners of each key, at most 3 or the number of members, whichever is more; can't be changed
-    /// later
+    /// Replication factor: owners of each key, at most 3 or the number of members, whichever is more [default: 3]
+    ///
+    /// Buckets with the same n share a keyspace. If `cluster set replication` has changed that keyspace, the new bucket
+    /// gets its replicas too.
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(1, i64::from(N_MAX)))]
     n: Option<u8>,
+    /// The number of the keyspace whose replicas the bucket gets, or `own` for a keyspace that no other bucket has
+    #[arg(long, value_name = "KEYSPACE", value_parser = keyspace)]
+    keyspace: Option<Keyspace>,
     /// Read consistency level: replicas that must reply, as a number, one, quorum, all, local or each [default: quorum]
     #[arg(short, long, value_name = "OWNERS")]
     r: Option<QuorumKind>,
@@ -184,7 +190,14 @@ impl Action {
     async fn perform(self, client: &Client) -> Result<Vec<Row>, Failure> {
         let policy = match self {
             Self::Create(create) => {
+                let asked_n = create.n;
                 let created = create_bucket(client, create.policy()).await?;
+                if asked_n.is_some_and(|n| n != created.n) {
+                    let (keyspace, n) = (created.keyspace(), created.n);
+                    output::note(&output::wrapped(&format!(
+                        "warning: the keyspace {keyspace} has {n} replicas, and so has this bucket. For exactly --n replicas, create a bucket with `--keyspace own`."
+                    )));
+                }
                 warn_of_needed_nodes(client, &created).await;
                 created
             }
@@ -229,6 +242,7 @@ impl Create {
         };
         Policy {
             name: self.name,
+            keyspace: self.keyspace,
             r: self.r.unwrap_or(default.r),
             w: self.w.unwrap_or(default.w),
             pr: self.pr,
@@ -251,6 +265,14 @@ impl Create {
             ..default
         }
         .resolved()
+    }
+}
+
+fn keyspace(word: &str) -> Result<Keyspace, &'static str> {
+    match word.parse().map(Keyspace) {
+        Ok(keyspace) if keyspace.is_valid() => Ok(keyspace),
+        _ if word == "own" => Ok(Keyspace::OWN),
+        _ => Err("it must be `own`, or the number of another bucket's keyspace"),
     }
 }
 

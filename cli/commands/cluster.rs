@@ -10,8 +10,9 @@ mod reidentify;
 use std::fmt::Display;
 use std::num::ParseIntError;
 
+use cartwheel::keyspace::Replication;
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::{ClusterDescription, ClusterMember, MemberChange, StagedChange};
+use cartwheel::message::client::{ClusterDescription, ClusterMember, KeyspaceDescription, MemberChange, StagedChange};
 use cartwheel::node::NodeId;
 use cartwheel_client::{Client, Error};
 use clap::{Args, Subcommand};
@@ -70,7 +71,7 @@ enum Action {
     ///
     /// The old member transfers its data, and must be up. No other data moves if both have the same capacity and zone.
     Replace(Replace),
-    /// Change a node's capacity or zone with the next commit, overriding its configuration
+    /// Change a node's capacity or zone, or the replication of buckets, with the next commit
     #[command(subcommand)]
     Set(Setting),
     /// Drop all staged changes, except force-removals
@@ -112,7 +113,8 @@ struct Remove {
 
 #[derive(Debug, Args)]
 struct Force {
-    /// Assign partitions even to nodes that are down, unreachable for peers, or short of disk space
+    /// Assign partitions even to nodes that are down, unreachable for peers, or short of disk space, and accept
+    /// a replication that weakens the quorums of a bucket
     #[arg(long)]
     force: bool,
 }
@@ -165,6 +167,16 @@ enum Setting {
         /// The zone, such as rack-2
         zone: String,
     },
+    /// Set the replicas of a bucket, and of all other buckets in its keyspace; a majority of the members must be up
+    ///
+    /// Buckets that were created with the same n share a keyspace, and `plan` names them. An r or w that is a majority
+    /// of the replicas stays a majority, and one that is all replicas stays all.
+    Replication {
+        /// Any bucket of the keyspace, such as default
+        bucket: String,
+        /// The replicas in all, such as 5, or in each zone, such as dc1=3,dc2=3
+        replicas: Replication,
+    },
 }
 
 impl From<Setting> for StagedChange {
@@ -172,6 +184,7 @@ impl From<Setting> for StagedChange {
         match setting {
             Setting::Capacity { node, capacity } => Self::Capacity { node, capacity },
             Setting::Zone { node, zone } => Self::Zone { node, zone },
+            Setting::Replication { bucket, replicas } => Self::Replication { bucket, replication: replicas },
         }
     }
 }
@@ -330,6 +343,9 @@ fn cluster_as_text(cluster: &ClusterDescription) -> String {
     }
     let is_newer = |member: &ClusterMember| member.versions.is_some_and(|versions| versions.max > cluster.version);
     let mut text = format!("{}\n{table}", progress(cluster));
+    for KeyspaceDescription { keyspace, replication, staged } in &cluster.keyspaces {
+        text += &format!("\nreplicas of keyspace {keyspace}: {}", with_staged(replication, staged.as_ref()));
+    }
     if cluster.members.iter().any(is_newer) {
         text += &format!(
             "\nVersion {} is active. Once all nodes are upgraded, run `cartwheel cluster upgrade`.",

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::{PeerRepair, RepairDescription, SliceProof};
 use cartwheel::node::NodeId;
 use clap::{Args, ValueEnum};
@@ -30,8 +31,7 @@ pub struct Repair {
     change: Change,
     /// Report on and wait for this bucket only. Nodes always repair all buckets together
     bucket: Option<String>,
-    /// Show, per slice, as of when its owners are proven equal. A slice is the keys of a partition with the same
-    /// replication factor (n)
+    /// Show, per slice, as of when its owners are proven equal. A slice is the keys of a partition in one keyspace
     #[arg(long)]
     slices: bool,
     /// Wait until all owners are proven equal as of the start of this command. Blockers are printed on standard error
@@ -63,8 +63,8 @@ impl Repair {
     }
 
     async fn ask(&self, target: &Target) -> Result<Report, Failure> {
-        let (n, began) = (self.n(target).await?, Instant::now());
-        let mut report = Report::ask(target, self.change, n).await?;
+        let (keyspace, began) = (self.keyspace(target).await?, Instant::now());
+        let mut report = Report::ask(target, self.change, keyspace).await?;
         let (mut waited, mut told) = (Duration::ZERO, BTreeSet::new());
         while self.wait && !report.is_equal_within(waited) {
             if report.is_paused() {
@@ -75,32 +75,32 @@ impl Repair {
             tokio::time::sleep(POLL).await;
             // Measure before the request, so that the ages in the replies refer to a later time than `waited`.
             waited = began.elapsed();
-            report = connection::patiently(async || Report::ask(target, Change::Status, n).await).await?;
+            report = connection::patiently(async || Report::ask(target, Change::Status, keyspace).await).await?;
         }
         Ok(report)
     }
 
-    /// The replication factor of the bucket, if one is named.
-    async fn n(&self, target: &Target) -> Result<Option<u8>, Failure> {
+    /// The keyspace of the bucket, if one is named.
+    async fn keyspace(&self, target: &Target) -> Result<Option<Keyspace>, Failure> {
         let Some(name) = &self.bucket else {
             return Ok(None);
         };
         let buckets = target.connect().await?.buckets().await?;
         let bucket = buckets.iter().find(|bucket| bucket.name == *name);
         let unknown = || UsageError::NoBucket { name: name.clone() };
-        Ok(Some(bucket.ok_or_else(unknown)?.n))
+        Ok(Some(bucket.ok_or_else(unknown)?.keyspace()))
     }
 }
 
 impl Report {
-    async fn ask(target: &Target, change: Change, n: Option<u8>) -> Result<Self, Failure> {
+    async fn ask(target: &Target, change: Change, keyspace: Option<Keyspace>) -> Result<Self, Failure> {
         let request = async |client: cartwheel_client::Client| match change {
             Change::Status => client.repair().await,
             Change::Now => client.repair_now().await,
         };
         let members = members::ask_each(target, request).await?;
         let proofs = members.iter().flat_map(|member| &member.reply).flat_map(|repair| &repair.slices).copied();
-        let proofs = proofs.filter(|proof| n.is_none_or(|n| proof.n == n));
+        let proofs = proofs.filter(|proof| keyspace.is_none_or(|keyspace| proof.keyspace() == keyspace));
         let all_replied = members.iter().all(|member| member.reply.is_some());
         let equality = Equality::new(proofs, all_replied);
         Ok(Self { members, equality })
@@ -205,6 +205,7 @@ pub struct Equality {
 #[derive(Serialize)]
 struct Slice {
     partition: u16,
+    keyspace: Keyspace,
     n: u8,
     equal_ms: Option<u64>,
 }
@@ -214,7 +215,7 @@ impl Equality {
     pub fn new(proofs: impl Iterator<Item = SliceProof>, all_replied: bool) -> Self {
         let mut by_slice = BTreeMap::<_, Vec<_>>::new();
         for proof in proofs {
-            by_slice.entry((proof.partition, proof.n)).or_default().push(proof);
+            by_slice.entry((proof.partition, proof.keyspace())).or_default().push(proof);
         }
         let slices: Vec<_> = by_slice.into_iter().map(Slice::new).collect();
         let equal_ms = oldest(slices.iter().map(|slice| slice.equal_ms)).filter(|_| all_replied && !slices.is_empty());
@@ -233,19 +234,20 @@ impl Equality {
 
     /// Formats a table with one line for each slice.
     pub fn table(&self) -> String {
-        let mut table = output::table(&["partition", "n", "proven equal as of"]);
-        for Slice { partition, n, equal_ms } in &self.slices {
-            table.add_row([partition.to_string(), n.to_string(), ago(*equal_ms)]);
+        let mut table = output::table(&["partition", "keyspace", "n", "proven equal as of"]);
+        for Slice { partition, keyspace, n, equal_ms } in &self.slices {
+            table.add_row([partition.to_string(), keyspace.to_string(), n.to_string(), ago(*equal_ms)]);
         }
         table.to_string()
     }
 }
 
 impl Slice {
-    fn new(((partition, n), proofs): ((u16, u8), Vec<SliceProof>)) -> Self {
+    fn new(((partition, keyspace), proofs): ((u16, Keyspace), Vec<SliceProof>)) -> Self {
         let are_all = proofs.iter().all(|proof| usize::from(proof.owners) == proofs.len());
         let equal_ms = oldest(proofs.iter().map(|proof| proof.complete_ms)).filter(|_| are_all);
-        Self { partition, n, equal_ms }
+        let n = proofs.iter().map(|proof| proof.n).max().unwrap_or(0);
+        Self { partition, keyspace, n, equal_ms }
     }
 }
 
@@ -311,7 +313,7 @@ mod tests {
     }
 
     fn equal_ms(ages: &[Option<u64>], all_replied: bool) -> Option<u64> {
-        let proof = |&complete_ms| SliceProof { partition: 0, n: 2, owners: 2, complete_ms };
+        let proof = |&complete_ms| SliceProof { partition: 0, n: 2, keyspace: None, owners: 2, complete_ms };
         Equality::new(ages.iter().map(proof), all_replied).equal_ms
     }
 

@@ -1,8 +1,9 @@
 //! `cartwheel ring [BUCKET KEY]`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
+use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::{Located, RingDescription};
 use cartwheel::node::NodeId;
 use clap::Args;
@@ -50,8 +51,8 @@ impl Ring {
                     let client = target.connect().await?;
                     Ok((client.ring().await?, client.buckets().await?))
                 })?;
-                let n = buckets.iter().map(|bucket| bucket.n).max().unwrap_or(1);
-                Ok(output::show(format, &ring, |ring| ring_as_text(ring, n))?)
+                let keyspaces = BTreeSet::from_iter(buckets.iter().map(|bucket| bucket.keyspace()));
+                Ok(output::show(format, &ring, |ring| ring_as_text(ring, &keyspaces))?)
             }
         }
     }
@@ -82,8 +83,16 @@ fn place_as_text(place: &Place) -> String {
     format!("hash {}, partition {}\n{table}", place.hash, place.partition)
 }
 
-fn ring_as_text(ring: &RingDescription, n: u8) -> String {
-    let shares = Shares::of(&ring.owners, n);
+fn ring_as_text(ring: &RingDescription, keyspaces: &BTreeSet<Keyspace>) -> String {
+    let mut owners = vec![Vec::new(); ring.owners.len()];
+    for (partition, owners) in owners.iter_mut().enumerate() {
+        for owner in keyspaces.iter().flat_map(|keyspace| ring.owners_of(partition, *keyspace)) {
+            if !owners.contains(owner) {
+                owners.push(*owner);
+            }
+        }
+    }
+    let shares = Shares::of(&owners);
     let mut table = output::table(&["node", "clients", "nodes", "partitions", "first owner of"]);
     for member in &ring.members {
         table.add_row([
@@ -104,11 +113,11 @@ struct Shares {
 }
 
 impl Shares {
-    /// The first n nodes of a preference list are owners, and the other nodes are fallbacks.
-    fn of(owners: &[Vec<NodeId>], n: u8) -> Self {
+    /// `owners` has the owners of each partition in any keyspace.
+    fn of(owners: &[Vec<NodeId>]) -> Self {
         let mut shares = Self { owned: BTreeMap::new(), first: BTreeMap::new() };
         for list in owners {
-            for node in list.iter().take(n.into()) {
+            for node in list {
                 *shares.owned.entry(*node).or_default() += 1;
             }
             if let Some(node) = list.first() {
@@ -134,7 +143,7 @@ mod tests {
     #[test]
     fn shares_count_each_partition_for_each_of_its_owners() {
         let [a, b, c] = [1, 2, 3].map(NodeId);
-        let shares = Shares::of(&[vec![a, b, c], vec![b, a, c], vec![a, c, b]], 2);
+        let shares = Shares::of(&[vec![a, b], vec![b, a], vec![a, c]]);
         assert_eq!([a, b, c].map(|node| shares.owned(node)), [3, 2, 1]);
         assert_eq!([a, b, c].map(|node| shares.first(node)), [2, 1, 0]);
     }

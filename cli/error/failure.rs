@@ -158,7 +158,8 @@ impl Failure {
             Self::Serve(error) => error.advice().map(str::to_owned),
             Self::Configuration(error) => error.advice().map(str::to_owned),
             Self::BucketDiffers { .. } => Some(
-                "`cartwheel bucket update` changes quorums, limits and the time to live. The replication factor (n), \
+                "`cartwheel bucket update` changes quorums, limits and the time to live, and `cartwheel cluster set \
+                 replication` changes the replicas. The keyspace, \
                  conflict rule, durability, type and order are fixed when a bucket is created: create a bucket with \
                  another name, and move the keys with `cartwheel export` and `cartwheel import`."
                     .to_owned(),

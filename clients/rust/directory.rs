@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cartwheel_wire::bucket::Bucket;
 use cartwheel_wire::key::{BucketId, KeyHash};
+use cartwheel_wire::keyspace::Keyspace;
 use cartwheel_wire::message::client::RingDescription;
 use cartwheel_wire::node::NodeId;
 use tokio::sync::Notify;
@@ -16,9 +17,10 @@ pub(crate) struct Directory {
     /// Notified when a reply carries a newer layout epoch than this routing table.
     outdated: Notify,
     partition_bits: u8,
-    /// The preference list of each partition, as endpoint indexes.
-    nodes: Vec<Vec<usize>>,
-    buckets: BTreeMap<String, (BucketId, usize)>,
+    /// The owners of each partition by keyspace, as endpoint indexes.
+    owners: BTreeMap<Keyspace, Vec<Vec<usize>>>,
+    /// Each bucket's id and keyspace, and how many of a key's owners coordinate its requests.
+    buckets: BTreeMap<String, (BucketId, Keyspace, usize)>,
     /// The endpoints in the client's own zone.
     near: Vec<usize>,
 }
@@ -39,17 +41,23 @@ impl Directory {
         let near = near.filter_map(|member| endpoints.get(&member.node).copied());
         // A node without an address gets an index that no connection has.
         let number = |node: &NodeId| endpoints.get(node).copied().unwrap_or(usize::MAX);
-        let nodes = ring.owners.iter();
-        let buckets = buckets.into_iter();
-        // The other owners of a register forward its writes to the first.
-        let coordinators = |bucket: &Bucket| if bucket.is_linearizable() { 1 } else { usize::from(bucket.n) };
+        let mut owners = BTreeMap::new();
+        let mut routes = BTreeMap::new();
+        for bucket in buckets {
+            let keyspace = bucket.keyspace();
+            let of_partition = |partition| Vec::from_iter(ring.owners_of(partition, keyspace).iter().map(number));
+            owners.entry(keyspace).or_insert_with(|| (0..ring.owners.len()).map(of_partition).collect());
+            // The other owners of a register forward its writes to the first.
+            let coordinators = if bucket.is_linearizable() { 1 } else { usize::MAX };
+            routes.insert(bucket.name, (bucket.id, keyspace, coordinators));
+        }
         Self {
             epoch: ring.epoch,
             outdated: Notify::new(),
             near: near.collect(),
             partition_bits: u8::try_from(ring.partitions.trailing_zeros()).unwrap_or_default(),
-            nodes: nodes.map(|nodes| nodes.iter().map(number).collect()).collect(),
-            buckets: buckets.map(|bucket| (bucket.name.clone(), (bucket.id, coordinators(&bucket)))).collect(),
+            owners,
+            buckets: routes,
         }
     }
 
@@ -72,11 +80,11 @@ impl Directory {
 
     /// The endpoints of a key's owners; none for an unknown bucket.
     pub(crate) fn owners(&self, bucket: &str, key: &[u8]) -> &[usize] {
-        let Some((id, n)) = self.buckets.get(bucket) else {
+        let Some((id, keyspace, n)) = self.buckets.get(bucket) else {
             return &[];
         };
         let partition = KeyHash::of(*id, key).partition(self.partition_bits);
-        let nodes = self.nodes.get(usize::from(partition.0));
+        let nodes = self.owners.get(keyspace).and_then(|owners| owners.get(usize::from(partition.0)));
         nodes.map_or(&[], |nodes| &nodes[..nodes.len().min(*n)])
     }
 }
@@ -100,6 +108,7 @@ mod tests {
             partitions: 2,
             members: (1..=4).map(member).collect(),
             owners: vec![[4, 1, 2, 3].map(NodeId).to_vec(); 2],
+            keyspaces: Vec::new(),
         };
         let endpoints = ["node-1:7400", "node-2:7400", "other:1", "node-4:7400"];
         let endpoints = endpoints.map(Arc::from);

@@ -10,8 +10,11 @@ const PHASES = ["announced", "writing both", "copying", "reading new", "closing"
 
 /** The owners of each partition, and the members with their shares. The rest of a preference list are fallbacks. */
 function ownership(state) {
-  const n = Math.min(Math.max(1, ...state.buckets.map(({ bucket }) => bucket.n)), state.ring.members.length);
-  const owners = state.ring.owners.map((list) => list.slice(0, n));
+  // The ring shows the keyspace with the most replicas.
+  const keyspaces = state.ring.keyspaces ?? state.buckets.map(({ bucket }) => ({ n: bucket.n, owners: [] }));
+  const widest = keyspaces.reduce((widest, other) => (other.n > widest.n ? other : widest), { n: 1, owners: [] });
+  const n = Math.min(widest.n, state.ring.members.length);
+  const owners = (widest.owners.length > 0 ? widest.owners : state.ring.owners).map((list) => list.slice(0, n));
   const down = membersOf(state)
     .filter(({ isUp }) => !isUp)
     .map(({ node }) => node);

@@ -2,6 +2,7 @@
 
 use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::key::BucketId;
+use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketDescription, BucketEdit, BucketSize, BucketSizes, BucketUpdate};
@@ -51,11 +52,15 @@ async fn sizes(call: Call<'_>) -> Result<Response, Problem> {
     call.ok(&call.ask(&BucketSizes {}).await?)
 }
 
-/// The fields of [`NewBucket`] that [`BucketUpdate`] lacks.
-const FIXED_FIELDS: [&str; 6] = ["name", "n", "conflict", "durability", "ordered", "value_type"];
+/// The fields of [`NewBucket`] that never change.
+const FIXED_FIELDS: [&str; 6] = ["name", "keyspace", "conflict", "durability", "ordered", "value_type"];
 
 async fn update(mut call: Call<'_>) -> Result<Response, Problem> {
     let body: serde_json::Value = call.json().await?;
+    if body.get("n").is_some() {
+        let cause = "`n` follows the replication of the bucket's keyspace: stage a change of replication in the layout";
+        return Err(Problem::bad_request(cause.to_owned()));
+    }
     for field in FIXED_FIELDS {
         if body.get(field).is_some() {
             return Err(Problem::bad_request(format!(
@@ -84,6 +89,7 @@ async fn send(call: &Call<'_>, id: Option<BucketId>, change: BucketEdit) -> Resu
 pub struct NewBucket {
     name: String,
     n: Option<u8>,
+    keyspace: Option<Keyspace>,
     r: Option<QuorumKind>,
     w: Option<QuorumKind>,
     pr: Option<u8>,
@@ -111,6 +117,7 @@ impl NewBucket {
         let value_type = self.value_type.unwrap_or(default.value_type);
         Bucket {
             name: self.name,
+            keyspace: self.keyspace,
             r: self.r.unwrap_or(default.r),
             w: self.w.unwrap_or(default.w),
             pr: self.pr.unwrap_or(default.pr),

@@ -8,6 +8,7 @@ pub(super) const SELDOM: &[&str] = &[
     "a store with a closed generation",
     "a store whose peers knew that it was rolled back",
     "an old snapshot that was restored",
+    "a commit of replicas by zone",
     "a register that an old copy has written",
     "an old copy of a single node that was refused",
 ];
@@ -114,6 +115,9 @@ pub(super) const SOMETIMES: &[&str] = &[
     "command: leave",
     "command: replace",
     "command: capacity",
+    "command: replication",
+    "a commit of fewer replicas",
+    "a commit of more replicas",
     "command: commit",
     "command: clear",
     "command: cancel",

@@ -56,7 +56,7 @@ pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
     features.need_keys();
     let longer = long_run(features).unwrap_or_default();
     let simulation = cluster(seed, features).named("mix").at_most(secs(300) + longer);
-    let mix = faults(seed, features, simulation.all_nodes());
+    let mix = faults(seed, features, simulation.all_nodes()).zones(simulation.zones);
     let (until, founding) = (mix.ends(), simulation.nodes);
     let mut simulation = simulation.faults(mix);
     let typed = TypedLoad::draw(seed, features, until);

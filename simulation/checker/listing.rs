@@ -95,8 +95,7 @@ fn check_bucket(history: &History, bucket: &Bucket, all: &[Write], pages: &[Show
 fn stored(history: &History, bucket: &Bucket, key: &str) -> StoredKey {
     let hash = KeyHash::of(bucket.id, key.as_bytes());
     let partition = hash.partition(history.partition_bits);
-    let n = bucket.n;
-    StoredKey::new(SliceId { partition, n }, hash, bucket.id, key.as_bytes())
+    StoredKey::new(SliceId { partition, keyspace: bucket.keyspace() }, hash, bucket.id, key.as_bytes())
 }
 
 fn listable<'a>(history: &'a History, bucket: &Bucket, key: &BucketKey, writes: &[&'a Write]) -> Option<Listable<'a>> {

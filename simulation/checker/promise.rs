@@ -20,6 +20,9 @@ use crate::history::{BucketKey, DroppedIds, History, LostFact, UnsyncedLoss};
 /// What is promised of one key.
 pub(super) struct Promise<'a> {
     policy: &'a Bucket,
+    /// The policy with each replication factor that the bucket may have had.
+    policies: Vec<Bucket>,
+    least_w: u8,
     /// Whether fallbacks count for its quorums: then two of them need not meet.
     has_fallbacks: bool,
     /// Whether a read writes back what owners lack.
@@ -35,6 +38,8 @@ impl<'a> Promise<'a> {
         let unsynced_losses = history.unsynced_losses.iter();
         Some(Self {
             policy,
+            policies: history.policies_of(policy),
+            least_w: history.least_w(policy),
             has_fallbacks: history.has_fallbacks(policy),
             repairs_reads: !history.without_read_repair,
             dropped_ids: history.dropped_ids.get(key),
@@ -47,7 +52,9 @@ impl<'a> Promise<'a> {
     /// forget.
     pub(super) fn shows_stay(&self) -> bool {
         let meet = match self.policy.r {
-            QuorumKind::Count(r) => 2 * r > self.policy.n && !self.has_fallbacks,
+            QuorumKind::Count(_) => {
+                self.policies.iter().all(|policy| 2 * policy.r.count() > policy.n) && !self.has_fallbacks
+            }
             QuorumKind::Quorum | QuorumKind::All => !self.has_fallbacks,
             QuorumKind::Each => true,
             QuorumKind::Local => false,
@@ -68,17 +75,17 @@ impl<'a> Promise<'a> {
 
     /// The owners that answer a read and have what was acknowledged before.
     fn meet(&self) -> u8 {
-        let Bucket { n, r, w, .. } = self.policy;
-        match (r, w) {
+        let meet = |Bucket { n, r, w, .. }: &Bucket| match (r, w) {
             (QuorumKind::Local, QuorumKind::Local | QuorumKind::Each) => 1,
             (QuorumKind::Each, QuorumKind::Local) => 1,
             (r, w) => (r.least(*n) + w.least(*n)).saturating_sub(*n),
-        }
+        };
+        self.policies.iter().map(meet).min().unwrap_or(0)
     }
 
     /// The least number of owners that have what was acknowledged.
     fn w(&self) -> usize {
-        usize::from(self.policy.w.least(self.policy.n))
+        usize::from(self.least_w)
     }
 
     /// Whether an acknowledgement promises that it is synced.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel::keyspace::Replication;
 use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{MemberChange, RingDescription, StagedChange};
@@ -60,9 +61,40 @@ pub(super) async fn change_layout(cluster: &Cluster, client: &Client, dice: &mut
     commit_or_clear(cluster, client, dice).await
 }
 
+/// Stages and commits two to five replicas for one keyspace, and returns `None` if that has failed.
+///
+/// A write then still needs two owners, since the faults destroy one. No bucket loses the overlap of its quorums, which a
+/// forced commit would allow.
+pub(super) async fn change_replication(cluster: &Cluster, client: &Client, dice: &mut Dice) -> Option<()> {
+    let mut buckets = client.buckets().await.ok()?;
+    // A bucket with n = 2, r = 1 and w = 2 would keep these numbers.
+    buckets.retain(|bucket| bucket.keyspace().initial_n() >= 3);
+    let bucket = dice.pick(&buckets);
+    let zones = cluster.history.borrow().zones;
+    let mut replication = Replication::Total(dice.between(2, 6) as u8);
+    if zones > 1 && !dice.one_in(3) {
+        let replicas = (0..zones).map(|zone| (format!("zone-{zone}"), dice.below(3) as u8));
+        replication = Replication::ByZone(replicas.filter(|(_, replicas)| *replicas > 0).collect());
+    }
+    if !(2..=cluster.nodes().clamp(3, 5)).contains(&replication.n().into()) {
+        return None;
+    }
+    cluster.history.borrow_mut().staged_ns.entry(bucket.keyspace()).or_default().insert(replication.n());
+    let change = StagedChange::Replication { bucket: bucket.name.clone(), replication };
+    cluster.command("command: replication", &format!("{change:?}"), client.stage_layout(change.clone()).await)?;
+    commit_or_clear(cluster, client, dice).await
+}
+
 async fn commit_or_clear(cluster: &Cluster, client: &Client, dice: &mut Dice) -> Option<()> {
     let committed = if dice.one_in(4) { client.commit_layout().await } else { client.force_layout().await };
     let committed = cluster.command("command: commit", "", committed);
+    for change in committed.iter().flat_map(|plan| &plan.replication) {
+        cluster.happened(match change.to {
+            Replication::ByZone(_) => "a commit of replicas by zone",
+            Replication::Total(n) if n < change.from.n() => "a commit of fewer replicas",
+            Replication::Total(_) => "a commit of more replicas",
+        });
+    }
     if committed.is_none() && dice.one_in(3) {
         cluster.command("command: clear", "", client.stage_layout(StagedChange::Clear).await);
     }

@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use cartwheel::limits::{KEY_LEN_CEILING, VALUE_LEN_MAX};
 use cartwheel::message::client::{BucketUpdate, DatabaseEdit, Grant, JobChange, JobKind, RequestError, Role, UserEdit};
+use cartwheel_client::QuorumKind::{All, Quorum};
 use cartwheel_client::{Client, Error};
 
 use super::cluster::Cluster;
@@ -37,11 +38,12 @@ impl MetadataCommands<'_> {
     /// Read and write quorums always overlap, before, during and after an update.
     pub(super) async fn update_bucket(&self, dice: &mut Dice) {
         let (bucket, value_len_max) = (*dice.pick(&self.load.buckets), 1_000 + self.number());
-        let (r, w) = *dice.pick(&[(2, 2), (2, 2), (2, 2), (2, 2), (2, 3), (3, 2)]);
+        let majorities = (Quorum, Quorum);
+        let (r, w) = *dice.pick(&[majorities, majorities, majorities, majorities, (Quorum, All), (All, Quorum)]);
         let limits = [(0, 0), (0, 10), (0, 0), (20, 0)].get(self.number() as usize % 5).copied();
         let update = BucketUpdate {
-            r: Some(r.into()),
-            w: Some(w.into()),
+            r: Some(r),
+            w: Some(w),
             pr: Some(dice.below(2) as u8),
             pw: Some(dice.below(2) as u8),
             dw: Some(dice.below(2) as u8),

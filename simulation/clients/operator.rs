@@ -10,7 +10,7 @@ use futures::future::{OptionFuture, join, join_all};
 
 use super::backups::back_up;
 use super::cluster::{ClientResult, Cluster};
-use super::layout_commands::change_layout;
+use super::layout_commands::{change_layout, change_replication};
 use super::metadata_commands::MetadataCommands;
 use super::recovery::recover;
 use super::tail_latency::check_tail_latency;
@@ -21,7 +21,7 @@ use crate::feature::{Feature, Features};
 use crate::time::{millis, secs};
 
 /// The features that are commands, each with the longest time between two of an operator's commands.
-const COMMANDS: [(Feature, Duration); 10] = [
+const COMMANDS: [(Feature, Duration); 11] = [
     (Feature::BucketUpdates, millis(600)),
     (Feature::Truncations, secs(6)),
     (Feature::BucketDeletions, secs(8)),
@@ -29,6 +29,7 @@ const COMMANDS: [(Feature, Duration); 10] = [
     (Feature::JobSettings, secs(2)),
     (Feature::Inspection, secs(2)),
     (Feature::LayoutChanges, secs(2)),
+    (Feature::Replication, secs(3)),
     (Feature::Cancel, secs(6)),
     (Feature::Upgrade, secs(4)),
     (Feature::Redis, secs(6)),
@@ -173,8 +174,12 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
         Feature::Redis => commands.renumber_database(features, dice).await,
         Feature::Upgrade => _ = commands.upgrade().await,
         _ => {
+            let committed = match feature {
+                Feature::Replication => change_replication(cluster, client, dice).await,
+                _ => change_layout(cluster, client, dice).await,
+            };
             // A change can be cancelled only for some rounds of gossip.
-            if change_layout(cluster, client, dice).await.is_some() && features.has(Feature::Cancel) && dice.one_in(2) {
+            if committed.is_some() && features.has(Feature::Cancel) && dice.one_in(2) {
                 cluster.sleep(millis(dice.below(400))).await;
                 cancel().await;
             }
@@ -185,8 +190,8 @@ async fn send(feature: Feature, features: &Features, commands: &MetadataCommands
 /// These requests may fail during faults. A run fails if one makes an actor panic, or leaves something behind.
 async fn inspect(cluster: &Cluster, client: &Client) {
     let (bucket, (partition, n)) = (client.bucket("default"), (0, 3));
-    let read = SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1_000 };
-    let leaves = SliceLeaves { partition, n };
+    let read = SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1_000, keyspace: None };
+    let leaves = SliceLeaves { partition, n, keyspace: None };
     let _ = futures::join!(client.hints(), client.repair(), client.repair_now(), client.jobs(), client.users());
     let _ =
         futures::join!(client.ask(&Survey {}), client.plan_layout(), client.layout_history(), client.bucket_sizes());

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cartwheel::health::{Cause, Health, Observations, Verdict};
+use cartwheel::keyspace::Replication;
 use cartwheel::layout::Phase;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{ClusterDescription, JobChange, MemberChange, StagedChange};
@@ -98,7 +99,13 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
         let changed = client.change_member(MemberChange { node, state }).await;
         cluster.command("command: recovery of members", &format!("{node} {state:?}"), changed)
     };
-    let commit = async || _ = cluster.command("command: commit", "", client.commit_layout().await);
+    let commit = async || {
+        let mut committed = client.commit_layout().await;
+        if committed.as_ref().is_err_and(|error| error.to_string().contains("third site")) {
+            committed = client.force_layout().await;
+        }
+        cluster.command("command: commit", "", committed);
+    };
     for kind in &seen.cluster.paused_jobs {
         commands.change_job(*kind, JobChange::Resume).await;
     }
@@ -114,6 +121,7 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
         {
             change(spare.node, MemberState::Active).await;
         }
+        reset_replication(cluster, client, &seen.cluster).await;
     }
     if let Some(lost) = lost.filter(is_listed) {
         remove(cluster, client, lost).await;
@@ -129,6 +137,21 @@ async fn follow_advice(commands: &MetadataCommands<'_>, seen: &Survey, newcomer:
         cluster.command("command: clear", "", client.stage_layout(StagedChange::Clear).await);
         if change(node, MemberState::Active).await.is_some() {
             commit().await;
+        }
+    }
+}
+
+/// Stages the first replication of each keyspace: a changed one may need the lost member, or its zone.
+async fn reset_replication(cluster: &Cluster, client: &Client, described: &ClusterDescription) {
+    for described in &described.keyspaces {
+        let replication = Replication::Total(described.keyspace.initial_n());
+        if *described.staged.as_ref().unwrap_or(&described.replication) == replication {
+            continue;
+        }
+        let buckets = client.buckets().await.unwrap_or_default();
+        if let Some(bucket) = buckets.into_iter().find(|bucket| bucket.keyspace() == described.keyspace) {
+            let staged = client.stage_layout(StagedChange::Replication { bucket: bucket.name, replication }).await;
+            cluster.command("command: recovery of members", "the first replication", staged);
         }
     }
 }

@@ -7,6 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::Ping;
 use cartwheel_client::{BucketPolicy, Client, ConflictRule, Error};
 use futures::future::{join, join_all};
@@ -82,7 +83,9 @@ pub async fn check_tail_latency(cluster: &Cluster, fault: GrayFault, rest: Durat
 
 /// Tries for some seconds, since a node may just have started.
 async fn create_bucket(cluster: &Cluster, client: &Client, name: &str, conflict: ConflictRule) -> Result<(), Error> {
-    let policy = BucketPolicy { name: name.to_owned(), conflict, ..BucketPolicy::default_bucket(3) };
+    // Operators may have changed the replication of the shared keyspace.
+    let keyspace = Some(Keyspace::OWN);
+    let policy = BucketPolicy { name: name.to_owned(), keyspace, conflict, ..BucketPolicy::default_bucket(3) };
     let until = cluster.now() + secs(10);
     while let Err(error) = client.create_bucket(policy.clone()).await {
         if cluster.now() >= until {

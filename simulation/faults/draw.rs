@@ -80,6 +80,8 @@ impl Drawing<'_> {
             FaultKind::Suspend => self.suspend(at),
             FaultKind::PausedVm => self.paused_vm(at),
             FaultKind::Gray => self.gray(at),
+            FaultKind::DistantZones => self.distant_zones(at),
+            FaultKind::ZoneOutage => self.zone_outage(at),
             FaultKind::ClockSkew => self.skew_clock(at),
             FaultKind::StartDuplicate => vec![(at, Fault::StartDuplicate(self.node()))],
             FaultKind::Stop => vec![(at, Fault::Stop(self.node()))],
@@ -194,6 +196,33 @@ impl Drawing<'_> {
         let end = at + Duration::from_secs(1) + self.length();
         let fault = *self.dice.pick(&GrayFault::ALL);
         fault.episode(node, &peers, at..end, self.dice)
+    }
+
+    fn zone(&self, zone: u64) -> Vec<u64> {
+        (1..=self.nodes).filter(|node| (node - 1) % self.mix.zones == zone).collect()
+    }
+
+    fn distant_zones(&mut self, at: Duration) -> Vec<Planned> {
+        let mut faults = Vec::new();
+        for zone in 0..self.mix.zones {
+            for other in 0..zone {
+                let pairs = links(&self.zone(zone), &self.zone(other));
+                let one_way = Duration::from_millis(*self.dice.pick(&[5, 15, 75]));
+                faults.push((at, Fault::FixLatency(pairs.clone(), one_way)));
+                faults.push((self.mix.ends().max(at), Fault::FixLatency(pairs, Duration::from_millis(1))));
+            }
+        }
+        faults
+    }
+
+    fn zone_outage(&mut self, at: Duration) -> Vec<Planned> {
+        let zone = (self.node() - 1) % self.mix.zones;
+        let inside = self.zone(zone);
+        if self.dice.one_in(2) {
+            return self.crash(inside, at);
+        }
+        let outside = Vec::from_iter((1..=self.nodes).filter(|node| !inside.contains(node)));
+        self.apart(at, links(&inside, &outside))
     }
 
     /// The links of a node to all others.

@@ -84,6 +84,10 @@ pub enum FaultKind {
     PausedVm,
     /// One node has a [`GrayFault`](super::GrayFault) for a few seconds.
     Gray,
+    /// Once in a run, each pair of zones gets a round trip of 10 to 150 ms, which lasts as long as the faults.
+    DistantZones,
+    /// All nodes of one zone lose power, or are cut off from the other zones.
+    ZoneOutage,
 }
 
 impl FaultKind {
@@ -97,6 +101,8 @@ impl FaultKind {
         (Self::Stranger, 25),
         (Self::PausedVm, 25),
         (Self::Gray, 50),
+        (Self::DistantZones, 50),
+        (Self::ZoneOutage, 70),
     ];
 
     /// The kinds that a seed draws together.
@@ -153,6 +159,7 @@ impl FaultKind {
                 | Self::FullDisks
                 | Self::Stranger
                 | Self::PausedVm
+                | Self::DistantZones
         )
     }
 }

@@ -26,6 +26,7 @@ pub struct Mix {
     until: Duration,
     pub(super) pause_max: Duration,
     pub(super) only_clock_of: Option<u64>,
+    pub(super) zones: u64,
 }
 
 impl Mix {
@@ -37,6 +38,7 @@ impl Mix {
             until: UNTIL,
             pause_max: Duration::from_millis(1_500),
             only_clock_of: None,
+            zones: 1,
         }
     }
 
@@ -112,6 +114,12 @@ impl Mix {
     /// The longest time from one fault to the next: 1.5 s unless told otherwise, and at least 0.2 s.
     pub fn pause_max(mut self, pause_max: Duration) -> Self {
         self.pause_max = pause_max.max(Duration::from_millis(200));
+        self
+    }
+
+    /// The number of zones over which the nodes are spread by turns, for the faults of whole zones.
+    pub fn zones(mut self, zones: u64) -> Self {
+        self.zones = zones.max(1);
         self
     }
 

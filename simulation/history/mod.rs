@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::Metadata;
 use cartwheel::version::{self, ConflictRule, Dot, Stamp};
 
@@ -72,6 +73,8 @@ pub struct History {
     pub commands: Vec<Command>,
     /// The metadata of the newest layout on any disk, each time that layout has changed.
     pub metadata: Vec<(Duration, Metadata)>,
+    /// The replication factors that operators have tried to stage, by keyspace.
+    pub(crate) staged_ns: BTreeMap<Keyspace, BTreeSet<u8>>,
     /// Whether an operator has asked for a cancellation, which may have got only some votes.
     pub(crate) may_have_cancelled: bool,
     /// The messages that clients have sent, and the fields of their writes: false for a field that was always empty.
@@ -182,7 +185,25 @@ impl History {
 
     /// Whether fallbacks count for the quorums of a bucket.
     pub fn has_fallbacks(&self, bucket: &Bucket) -> bool {
-        !self.strict && !bucket.is_strict() && self.nodes > u64::from(bucket.n)
+        !self.strict && !bucket.is_strict() && self.nodes > u64::from(self.least_n(bucket))
+    }
+
+    /// The policy of a bucket with each replication factor that the bucket may have had so far.
+    pub(crate) fn policies_of(&self, bucket: &Bucket) -> Vec<Bucket> {
+        let Some(staged) = self.staged_ns.get(&bucket.keyspace()) else {
+            return vec![bucket.clone()];
+        };
+        staged.iter().copied().chain([bucket.keyspace().initial_n()]).map(|n| bucket.with_n(n)).collect()
+    }
+
+    /// The fewest replicas that a bucket may have had so far.
+    pub(crate) fn least_n(&self, bucket: &Bucket) -> u8 {
+        self.policies_of(bucket).iter().map(|policy| policy.n).fold(bucket.n, u8::min)
+    }
+
+    /// The fewest owners that have acknowledged a write to a bucket.
+    pub(crate) fn least_w(&self, bucket: &Bucket) -> u8 {
+        self.policies_of(bucket).iter().map(|policy| policy.w.least(policy.n)).fold(bucket.n, u8::min)
     }
 
     /// What becomes of concurrent values of a key.

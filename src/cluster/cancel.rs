@@ -9,7 +9,7 @@
 //! vote is decided, the old owners have every acknowledged write, and serve all reads. The cancelling epoch is the
 //! next layout after a metadata revision like any other, so it has every revision that was ever chosen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -174,6 +174,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         epoch: number,
         moved: 0,
         events: vec![MemberEvent::Cancelled { epoch: open.number }],
+        replication: Vec::new(),
         ..commit
     }));
     history.drain(..history.len().saturating_sub(EPOCHS_KEPT_MAX));
@@ -185,6 +186,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         history,
         growths: open.growths_ended_as(GrowthOutcome::Cancelled),
         metadata: open.metadata.clone(),
+        staged_replication: BTreeMap::new(),
         ..former.clone()
     }
 }

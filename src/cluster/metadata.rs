@@ -86,6 +86,9 @@ impl Ring {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
         self.check_database(&bucket)?;
+        let keyspace = self.keyspace_for(&bucket)?;
+        bucket.keyspace = keyspace.unless_named_by(bucket.n);
+        self.check_overlap(&bucket)?;
         bucket.id = self.fresh_id(bucket.ordered, entropy);
         let next = epoch.revised(|metadata| {
             metadata.renumber(None, bucket.redis_database);
@@ -129,11 +132,12 @@ impl Ring {
                 Err(RequestError::UnknownBucket { name: name.chars().take(BUCKET_NAME_LEN_MAX).collect() })
             };
         };
+        // New levels count the replicas that the bucket has now. Any other edit keeps the levels as they were set.
+        let sets_levels = matches!(&change, BucketEdit::Update(update) if update.sets_levels());
+        let bucket = if sets_levels { bucket } else { self.set_policy(bucket) };
         let next = match change {
             BucketEdit::Update(update) => Some(update.applied_to(bucket)),
-            BucketEdit::Truncate => {
-                Some(Bucket { id: self.fresh_id(bucket.ordered, entropy), ..Bucket::clone(bucket) })
-            }
+            BucketEdit::Truncate => Some(Bucket { id: self.fresh_id(bucket.ordered, entropy), ..bucket.clone() }),
             BucketEdit::Delete if name == "default" => {
                 return Err(bad("every cluster has the bucket `default`: truncate it instead".to_owned()));
             }
@@ -152,11 +156,14 @@ impl Ring {
                     bucket.key_len_max
                 )));
             }
-            if *next == **bucket {
+            if next == bucket {
                 return Ok(None);
             }
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
             self.check_database(next)?;
+            if sets_levels {
+                self.check_overlap(next)?;
+            }
         }
         Ok(Some(epoch.revised(|metadata| {
             metadata.renumber(bucket.redis_database, next.as_ref().and_then(|next| next.redis_database));

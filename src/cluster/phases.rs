@@ -81,12 +81,20 @@ pub struct Move {
     pub slice: SliceId,
     pub from: Vec<NodeId>,
     pub to: Vec<NodeId>,
+    /// The replication factor in the previous epoch.
+    pub from_n: u8,
+    /// The replication factor in the newest epoch.
+    pub to_n: u8,
+    /// Whether the slice gets fewer owners, or loses an owner to a change of replication, which may shrink one zone. A
+    /// write may then be on a quorum of the old owners, and yet on too few of those that stay.
+    pub shrinks: bool,
 }
 
 impl Move {
-    /// The nodes that gain the slice.
+    /// The nodes that must copy the slice from its old owners: those that gain the slice, or all new owners if it shrinks.
     pub fn gaining(&self) -> impl Iterator<Item = NodeId> {
-        self.to.iter().filter(|node| !self.from.contains(node)).copied()
+        let shrinks = self.shrinks && !failpoints::is_planted(PlantedBug::ShrinkWithoutATransfer);
+        self.to.iter().filter(move |node| shrinks || !self.from.contains(node)).copied()
     }
 }
 
@@ -95,9 +103,12 @@ impl Ring {
     pub fn moves(&self) -> impl Iterator<Item = Move> {
         let slices = self.slices();
         slices.filter_map(|slice| {
-            let (from, to) = self.layout.old_and_new(slice.partition, slice.n)?;
+            let (from, to) = self.layout.old_and_new(slice.partition, slice.keyspace)?;
             let (from, to) = (from.to_vec(), to.to_vec());
-            let moved = Move { slice, from, to };
+            let (from_n, to_n) = self.layout.old_and_new_n(slice.keyspace);
+            let loses_an_owner = from.iter().any(|owner| !to.contains(owner));
+            let shrinks = to.len() < from.len() || loses_an_owner && self.layout.changes_replication(slice.keyspace);
+            let moved = Move { slice, from, to, from_n, to_n, shrinks };
             let is_same = moved.to.len() == moved.from.len() && moved.gaining().next().is_none();
             (!is_same).then_some(moved)
         })
@@ -192,7 +203,7 @@ impl Ring {
     fn missing_quorum(&self, moved: &Move, reports: &Reports) -> Vec<NodeId> {
         let is_missing = |node: &NodeId| reports.lost.contains(node) || reports.away.contains(node);
         let missing: Vec<NodeId> = moved.to.iter().copied().filter(is_missing).collect();
-        let (n, w) = (moved.to.len(), self.least_w(moved.slice, &moved.to));
+        let (n, w) = (moved.to.len(), self.least_w(moved.slice, &moved.to, moved.to_n));
         let has_all = missing.len() < w || moved.gaining().any(|node| !is_missing(&node));
         let has_quorum = n - missing.len() >= w.min(n) && has_all;
         // Cancelling would not help if all gaining nodes are up, or if all old owners are force-removed.
@@ -209,7 +220,7 @@ impl Ring {
         self.moves().flat_map(move |moved| {
             let mut owners = moved.from;
             owners.retain(|node| !self.layout.lost().contains(node));
-            let r = self.least_r(moved.slice, &owners);
+            let r = self.least_r(moved.slice, &owners, moved.from_n);
             owners.retain(|node| !reports.has_reached(*node, view));
             if owners.len() >= r { owners } else { Vec::new() }
         })
@@ -246,6 +257,8 @@ mod tests {
             candidates: Vec::new(),
             history: Vec::new(),
             growths: Vec::new(),
+            keyspaces: Default::default(),
+            staged_replication: Default::default(),
         };
         let former = Some(former);
         let state = LayoutState { epoch, phase, former };
@@ -332,7 +345,7 @@ mod tests {
         let next = ring.next_phase(&reports(phase, &[1, 2], 2));
         assert_eq!(next, Some(Phase::Stable));
         let slice = ring.slices().next().unwrap();
-        assert_eq!(ring.least_w(slice, &[1, 2, 3].map(NodeId)), 2);
+        assert_eq!(ring.least_w(slice, &[1, 2, 3].map(NodeId), 3), 2);
     }
 
     #[test]

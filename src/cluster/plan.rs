@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::TooFewMembers;
+use crate::keyspace::Replication;
 use crate::layout::claim::{Candidate, ClaimError, ClaimRequest, claim};
 use crate::layout::{Epoch, LayoutMember, Lineage, Phase, View};
+use crate::limits::N_DEFAULT;
 use crate::membership::{Member as ListedMember, MemberList};
 use crate::message::client::{MemberShare, PlanWarning, PlannedLayout, RequestError};
 use crate::node::NodeId;
@@ -31,13 +34,8 @@ pub enum PlanError {
     #[error(transparent)]
     Claim(#[from] ClaimError),
     /// A bucket would lose replicas.
-    #[error("only {members} would be left, and a bucket with n = {n} would lose replicas: decommission fewer nodes")]
-    TooFewMembers {
-        /// The members after the change.
-        members: usize,
-        /// The largest replication factor (n) of all buckets.
-        n: u8,
-    },
+    #[error(transparent)]
+    TooFewMembers(#[from] TooFewMembers),
 }
 
 impl From<PlanError> for RequestError {
@@ -51,8 +49,7 @@ impl Ring {
     /// The next epoch, with the active members of the list.
     pub fn plan(&self, list: &MemberList) -> Result<Epoch, PlanError> {
         self.check_stable()?;
-        let n = self.largest_n();
-        self.check_members(self.active(list).count()).map_err(|members| PlanError::TooFewMembers { members, n })?;
+        self.check_members(&Vec::from_iter(self.active(list).map(|(_, candidate)| candidate)))?;
         let epoch = &self.layout.state().epoch;
         let next = self.successor(list, epoch.lineage.clone())?;
         let has_same_owners = has_same_owners(epoch, &next) && self.has_zones_of(&next);
@@ -81,16 +78,36 @@ impl Ring {
         let epoch = &self.layout.state().epoch;
         let (members, candidates): (Vec<_>, Vec<_>) = self.active(list).unzip();
         let number = epoch.next_number(&lineage);
+        let successors = self.successors(list);
+        // A forced commit checks no replication, and so leaves the staged ones to the next commit.
+        let (applied, still_staged) = if lineage == epoch.lineage {
+            (epoch.staged_replication.clone(), BTreeMap::new())
+        } else {
+            (BTreeMap::new(), epoch.staged_replication.clone())
+        };
+        let keyspaces = self.claim_keyspaces(&applied, &candidates, &successors)?;
+        // The shared preference lists serve every keyspace without a replication by zone, and new buckets.
+        let mut depth = 0;
+        for keyspace in self.keyspaces() {
+            depth = depth.max(match keyspaces.get(&keyspace) {
+                None => keyspace.initial_n(),
+                Some(layout) if layout.owners.is_empty() => layout.replication.n().max(N_DEFAULT),
+                Some(_) => N_DEFAULT,
+            });
+        }
+        let renamed = |owners: &Vec<NodeId>| owners.iter().map(|node| *successors.get(node).unwrap_or(node)).collect();
         Ok(Epoch {
             number,
             after: epoch.revision(),
             lineage,
             owners: claim(&ClaimRequest {
                 partitions: epoch.owners.len(),
-                depth: usize::from(self.largest_n()).min(members.len()),
+                depth: usize::from(depth.max(1)).min(members.len()),
                 candidates: &candidates,
-                current: &self.with_successors(list),
+                current: &Vec::from_iter(epoch.owners.iter().map(renamed)),
             })?,
+            keyspaces,
+            staged_replication: still_staged,
             decommissioned: self.next_decommissioned(&members, list, number),
             members,
             candidates,
@@ -117,27 +134,14 @@ impl Ring {
         }
     }
 
-    /// The current owners, with each replaced node renamed to its successor, which thereby inherits the partitions.
-    fn with_successors(&self, list: &MemberList) -> Vec<Vec<NodeId>> {
+    /// The successor of each replaced node, which inherits that node's partitions.
+    fn successors(&self, list: &MemberList) -> BTreeMap<NodeId, NodeId> {
         let epoch = &self.layout.state().epoch;
         let is_member = |node| epoch.members.iter().any(|member| member.node == node);
         let is_active = |node| list.active().any(|member| member.node == node);
         let new = list.active().filter(|new| !is_member(new.node));
         let successors = new.filter_map(|new| Some((new.command.settings.replaces?, new.node)));
-        let successors: BTreeMap<NodeId, NodeId> = successors.filter(|(old, _)| !is_active(*old)).collect();
-        let renamed = |node: &NodeId| *successors.get(node).unwrap_or(node);
-        let owners = epoch.owners.iter();
-        owners.map(|owners| owners.iter().map(renamed).collect()).collect()
-    }
-
-    /// Checks that a change lowers no bucket's number of owners. A bucket that has fewer than n owners may stay so.
-    pub(super) fn check_members(&self, members: usize) -> Result<(), usize> {
-        let needed = usize::from(self.largest_n()).min(self.layout.members().len());
-        if members < needed { Err(members) } else { Ok(()) }
-    }
-
-    pub(super) fn largest_n(&self) -> u8 {
-        self.buckets().map(|bucket| bucket.n).max().unwrap_or(1)
+        successors.filter(|(old, _)| !is_active(*old)).collect()
     }
 
     /// Whether every member has the same zone in `next`. Zones matter because quorums may count by zone.
@@ -170,26 +174,39 @@ impl Ring {
     }
 
     fn describe_change(&self, former: &Epoch, next: &Epoch) -> PlannedLayout {
-        // The preference lists of the first epoch are longer than the largest n.
-        let owning = |owners: &Vec<NodeId>| usize::from(self.largest_n()).min(owners.len());
-        let depth = next.owners.first().map_or(0, owning);
-        let old = former.owners.iter().map(|owners| &owners[..owning(owners)]);
+        let keyspaces = self.keyspaces();
+        let replication = self.replication_changes(former, next);
+        let gone = next.lost_since(former);
         let mut shares: BTreeMap<NodeId, MemberShare> = BTreeMap::new();
-        let least_n = self.buckets().map(|bucket| bucket.n).min();
-        let least_n = usize::from(least_n.unwrap_or(1));
-        let (mut lost, gone) = (0, next.lost_since(former));
-        for (old, new) in old.zip(&next.owners) {
-            lost += u32::from(old.iter().take(least_n).all(|node| gone.contains(node)));
-            for node in old {
+        let (mut lost, mut depth) = (0, 0);
+        for partition in 0..next.owners.len() {
+            let (mut old, mut new, mut gaining) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+            let mut is_lost = false;
+            for keyspace in &keyspaces {
+                let from = former.claimed_owners(partition, *keyspace);
+                let to = next.claimed_owners(partition, *keyspace);
+                old.extend(from.iter().copied());
+                new.extend(to.iter().copied());
+                if replication.iter().any(|change| change.keyspace == *keyspace) {
+                    gaining.extend(to.iter().copied().filter(|node| !from.contains(node)));
+                }
+                is_lost |= from.iter().all(|node| gone.contains(node));
+                depth = depth.max(to.len());
+            }
+            lost += u32::from(is_lost);
+            for node in &old {
                 share(&mut shares, *node).before += 1;
             }
             for node in new {
-                share(&mut shares, *node).after += 1;
-                share(&mut shares, *node).gained += u32::from(!old.contains(node));
+                share(&mut shares, node).after += 1;
+                share(&mut shares, node).gained += u32::from(!old.contains(&node) || gaining.contains(&node));
             }
         }
         let shares: Vec<_> = shares.into_values().collect();
-        let mut warnings = warnings(&next.candidates, &shares, depth);
+        // An operator who gives the replicas of each zone has chosen the zones and their shares.
+        let is_by_zone = next.keyspaces.values().any(|layout| matches!(layout.replication, Replication::ByZone(_)));
+        let mut warnings = if is_by_zone { Vec::new() } else { warnings(&next.candidates, &shares, depth) };
+        warnings.extend(self.quorum_warnings(former, next));
         let buckets = self.buckets_without_majority(|node| gone.contains(&node));
         if !buckets.is_empty() {
             warnings.push(PlanWarning::LostMajority { buckets });
@@ -202,6 +219,7 @@ impl Ring {
             lost,
             partition_bytes: None,
             warnings,
+            replication,
             shares,
         }
     }
@@ -210,10 +228,10 @@ impl Ring {
 /// Whether the owners stay the same. The preference lists of the first epoch are longer than the largest n.
 fn has_same_owners(current: &Epoch, next: &Epoch) -> bool {
     let mut owners = current.owners.iter().zip(&next.owners);
-    owners.all(|(current, next)| current.starts_with(next))
+    owners.all(|(current, next)| current.starts_with(next)) && current.keyspaces == next.keyspaces
 }
 
-fn candidate(member: &ListedMember) -> Candidate {
+pub(super) fn candidate(member: &ListedMember) -> Candidate {
     Candidate { node: member.node, capacity: member.capacity(), zone: member.zone().to_owned() }
 }
 
@@ -277,8 +295,8 @@ mod tests {
         use MemberState::{Active, Leaving};
         let plan = |states: &[MemberState]| ring().plan(&list(states));
         assert_eq!(plan(&[Active; 4]), Err(PlanError::Same { epoch: 1 }));
-        let (members, n) = (2, 3);
-        assert_eq!(plan(&[Leaving, Leaving, Active, Active]), Err(PlanError::TooFewMembers { members, n }));
+        let refused = plan(&[Leaving, Leaving, Active, Active]);
+        assert!(matches!(refused, Err(PlanError::TooFewMembers(TooFewMembers { members: 2, replicas: 3, .. }))));
         let next = plan(&[Leaving, Active, Active, Active]).unwrap();
         let owners = [2, 3, 4].map(NodeId);
         assert_eq!((next.number, next.members.len()), (2, 3));
@@ -310,7 +328,7 @@ mod tests {
     fn a_rebalance_moves_as_many_replicas_as_its_plan_predicted() {
         use MemberState::{Active, Leaving};
         let mut ring = ring();
-        // Another n has slices of its own, which move with the same partitions.
+        // Another keyspace has slices of its own, which move with the same partitions.
         ring.insert(Bucket { id: crate::key::BucketId(7), name: "carts".to_owned(), ..Bucket::default_bucket(2) });
         let next = ring.plan(&list(&[Leaving, Active, Active, Active])).unwrap();
         let planned = ring.describe_plan(&next).moved;
@@ -344,9 +362,8 @@ mod tests {
         use MemberState::{Active, Leaving};
         let plan = |states: &[MemberState]| ring_of(2).plan(&list(states));
         assert_eq!(plan(&[Active; 2]), Err(PlanError::Same { epoch: 1 }));
-        let (members, n) = (1, 3);
-        let few = PlanError::TooFewMembers { members, n };
-        assert_eq!(plan(&[Leaving, Active]), Err(few));
+        let refused = plan(&[Leaving, Active]);
+        assert!(matches!(refused, Err(PlanError::TooFewMembers(TooFewMembers { members: 1, replicas: 3, .. }))));
     }
 
     /// The warnings for three nodes, each of which owns all of 100 partitions.

@@ -51,7 +51,7 @@ pub fn reidentify(
         layout.former.iter_mut().chain([&mut layout.epoch]).for_each(|epoch| readdress_epoch(epoch, config));
         put(LayoutState::KEY, layout.to_bytes());
         // Copies from slightly different moments prove each other's rollback, and their only owners would be refused.
-        if layout.epoch.metadata.has_unreplicated_registers()
+        if layout.has_unreplicated_registers()
             && let Some(stored) = read(StoreState::KEY)?
         {
             put(StoreState::KEY, StoreState::parse(&stored)?.without_peers().to_bytes());

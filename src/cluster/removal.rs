@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Progress, Reports};
+use super::plan::candidate;
+use super::{Progress, Reports, TooFewMembers};
 use crate::failpoints::{self, PlantedBug};
 use crate::membership::MemberList;
 use crate::node::NodeId;
@@ -24,14 +25,8 @@ pub(super) enum DataLoss<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RemovalError {
     /// Without the node, a bucket's n would exceed the number of members, so no next layout could be planned.
-    #[error("without {node} there are {members} active members, and a bucket has n = {n}: let a new node join first")]
-    Needed {
-        node: NodeId,
-        /// The active members without the node.
-        members: usize,
-        /// The largest replication factor (n) of all buckets.
-        n: u8,
-    },
+    #[error("without {node}, {shortage}")]
+    Needed { node: NodeId, shortage: TooFewMembers },
     /// The node is the last owner of some keys: any other owners are force-removed already.
     #[error(
         "{node} has the last copy of {lost} of {partitions} partitions in buckets with n = {n}: bring it back, or accept the loss with `cartwheel cluster remove {node} --accept-data-loss`"
@@ -69,9 +64,8 @@ impl Ring {
         node: NodeId,
         loss: DataLoss<'_>,
     ) -> Result<(), RemovalError> {
-        let active = list.active().filter(|member| member.node != node);
-        let n = self.largest_n();
-        self.check_members(active.count()).map_err(|members| RemovalError::Needed { node, members, n })?;
+        let active = Vec::from_iter(list.active().filter(|member| member.node != node).map(candidate));
+        self.check_members(&active).map_err(|shortage| RemovalError::Needed { node, shortage })?;
         let DataLoss::Refused { rebuilding } = loss else {
             return Ok(());
         };
@@ -88,7 +82,7 @@ impl Ring {
     }
 
     fn check_copies(&self, list: &MemberList, node: NodeId) -> Result<(), RemovalError> {
-        let partitions = self.layout.preference_lists().len();
+        let partitions = self.layout.partitions();
         let last = self.last_copies(list, node, &[]).pop_last();
         last.map_or(Ok(()), |(n, lost)| Err(RemovalError::LastCopy { node, lost, partitions, n }))
     }
@@ -98,7 +92,7 @@ impl Ring {
         if list.get(node).is_none_or(|member| member.published.is_none()) {
             return Ok(());
         }
-        let partitions = self.layout.preference_lists().len();
+        let partitions = self.layout.partitions();
         let last = self.last_copies(list, node, rebuilding);
         last.into_values().max().map_or(Ok(()), |lost| Err(RemovalError::Rebuilding { node, lost, partitions }))
     }
@@ -106,12 +100,17 @@ impl Ring {
     /// By n, the slices whose last replica is on `node`. New owners don't count until their transfers are complete.
     fn last_copies(&self, list: &MemberList, node: NodeId, rebuilding: &[NodeId]) -> BTreeMap<u8, usize> {
         let has_copy = |owner: &&NodeId| !list.is_lost(**owner) && !rebuilding.contains(owner);
-        let mut last = BTreeMap::new();
+        let mut by_keyspace = BTreeMap::<_, usize>::new();
         for slice in self.slices() {
-            let owners = self.layout.readers_and_lost(slice.partition, slice.n);
+            let owners = self.layout.readers_and_lost(slice.partition, slice.keyspace);
             if owners.iter().filter(has_copy).eq([&node]) {
-                *last.entry(slice.n).or_default() += 1;
+                *by_keyspace.entry(slice.keyspace).or_default() += 1;
             }
+        }
+        let mut last = BTreeMap::new();
+        for (keyspace, slices) in by_keyspace {
+            let most: &mut usize = last.entry(self.layout.read_and_joint_n(keyspace).0).or_default();
+            *most = slices.max(*most);
         }
         last
     }
@@ -179,7 +178,10 @@ mod tests {
         assert_eq!(check(&[Active; 4]), Ok(()));
         assert_eq!(check(&[Leaving, Active, Active, Active]), Ok(()));
         let (node, members, n) = (FIRST, 2, 3);
-        let needed = RemovalError::Needed { node, members, n };
+        let needed = RemovalError::Needed {
+            node,
+            shortage: TooFewMembers { zone: String::new(), members, bucket: "default".to_owned(), replicas: n },
+        };
         assert_eq!(check(&[Active, Leaving, Active, Active]), Err(needed));
     }
 

@@ -1,8 +1,11 @@
 //! The cluster metadata in a backup, and the metadata revisions that begin and end a restore (decision 80).
 
+use std::collections::BTreeMap;
+
 use crate::bucket::{Bucket, is_plain_name};
 use crate::gc::closable_before;
-use crate::layout::{Epoch, Metadata};
+use crate::keyspace::{Keyspace, Replication};
+use crate::layout::{Epoch, KeyspaceLayout, Metadata};
 use crate::limits::{BUCKETS_MAX, N_MAX};
 use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin};
 use crate::ring::Ring;
@@ -60,10 +63,13 @@ impl Ring {
             }
             _ => {}
         }
+        let keyspaces = self.restored_keyspaces(begin)?;
         let mut ring = self.clone();
         for bucket in &begin.buckets {
             // Every cluster has the bucket `default`, which the original may have updated or truncated.
-            if let Some(own) = ring.bucket(&bucket.name).ok().filter(|own| own.name == "default" && ***own != *bucket) {
+            if let Some(own) =
+                ring.bucket(&bucket.name).ok().filter(|own| own.name == "default" && ***own != bucket.with_n(own.n))
+            {
                 bucket.check(N_MAX.into()).map_err(|error| RequestError::BadBucket { cause: error.to_string() })?;
                 if let Some(other) =
                     begin.buckets.iter().find(|other| other.id == bucket.id && other.name != bucket.name)
@@ -83,7 +89,26 @@ impl Ring {
         }
         next.users.import(&begin.users, next.revision.saturating_add(1))?;
 
-        Ok((next != epoch.metadata).then(|| epoch.revised(|metadata| *metadata = next)))
+        if next == epoch.metadata && keyspaces == epoch.keyspaces {
+            return Ok(None);
+        }
+        Ok(Some(Epoch { keyspaces, ..epoch.revised(|metadata| *metadata = next) }))
+    }
+
+    /// The changed keyspaces after a restore. A keyspace gets the n that it had in the backup, unless an operator has
+    /// changed it in this cluster. The cluster has no records yet, so that needs no rebalance.
+    fn restored_keyspaces(&self, begin: &RestoreBegin) -> Result<BTreeMap<Keyspace, KeyspaceLayout>, RequestError> {
+        let mut keyspaces = self.layout.state().epoch.keyspaces.clone();
+        for bucket in &begin.buckets {
+            if bucket.keyspace.is_some() {
+                self.require_version(Keyspace::SINCE, "the keyspace of a bucket")?;
+            }
+            if bucket.keyspace().initial_n() != bucket.n {
+                let layout = KeyspaceLayout { replication: Replication::Total(bucket.n), owners: Vec::new() };
+                keyspaces.entry(bucket.keyspace()).or_insert(layout);
+            }
+        }
+        Ok(keyspaces)
     }
 
     /// The layout after the restore of this backup; `None` if that restore is not in progress.
@@ -99,7 +124,7 @@ impl Ring {
     fn lacks(&self, bucket: &Bucket) -> Result<bool, RequestError> {
         if let Some(known) = self.bucket(&bucket.name).ok().or(self.bucket_of(bucket.id)) {
             let name = known.name.clone();
-            let is_same = **known == *bucket;
+            let is_same = **known == bucket.with_n(known.n);
             return is_same.then_some(false).ok_or(RequestError::BucketExists { name });
         }
         let bad = |cause| RequestError::BadBucket { cause };

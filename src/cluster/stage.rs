@@ -75,6 +75,8 @@ impl Ring {
                 self.check_removal(list, *node, DataLoss::Accepted)?;
                 Ok(vec![removed])
             }
+            // The layout holds this change: see `with_staged_replication`.
+            StagedChange::Replication { .. } => Ok(Vec::new()),
             StagedChange::Clear => Ok(self.cleared(list)),
         }
     }

@@ -136,6 +136,7 @@ impl<C> Coordinator<C> {
         // For a forwarded request, the local zone is that of the node that the client contacted.
         let node = request.forwarded_by.unwrap_or(self.node);
         target.zones = self.zones(&target, &quorum, node);
+        target.joint_quorum = self.ring.joint_quorum(&target, &options(key_request));
         let time = Option::as_ref(&self.clocks).and_then(|clocks| clocks.verified_time(now, wall));
         let time = time.unwrap_or(WallTime::UNKNOWN);
         let mut work = self.work(request, &target, (wall, time))?;

@@ -59,6 +59,7 @@ impl<C> Coordinator<C> {
         if joint.is_empty() || matches!(work, Work::Read(_)) {
             return Ok(needs_silent);
         }
+        let quorum = target.joint_quorum.as_ref().unwrap_or(quorum);
         needs_silent |= self.check_owners(&nodes_in(joint, target), target, work, quorum)?;
         Ok(self.check_zones(joint, target, work, quorum)? || needs_silent)
     }

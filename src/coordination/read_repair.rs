@@ -6,7 +6,7 @@
 use super::read_merge::{ReadMerge, Verdict};
 use super::step::Step;
 use crate::message::client::ExplainStep;
-use crate::quorum::{Places, Progress, Tally, Tracker, majority};
+use crate::quorum::{Places, Progress, Tally, Tracker};
 
 #[derive(Debug)]
 pub(super) struct ReadRepair {
@@ -26,12 +26,9 @@ impl ReadRepair {
 
     /// Sends the merged record to the stale owners, and to more replicas if W needs more acknowledgements.
     pub(super) fn start<C>(verdict: Verdict, merge: &mut ReadMerge, step: &mut Step<'_, C>) -> Self {
-        let (replica_set, quorum) = (&step.common.replica_set, step.common.quorum);
-        let quorum = match verdict {
-            Verdict::Agreed => quorum.writing_to_at_most(majority(step.common.target.bucket.n)),
-            Verdict::Differ => quorum,
-        };
-        let mut repair = Self { tracker: replica_set.track_repair(&quorum), tried: Places::default() };
+        let replica_set = &step.common.replica_set;
+        let tracker = replica_set.track_repair(step.common.quorum, verdict, step.common.target.bucket.n);
+        let mut repair = Self { tracker, tried: Places::default() };
         let replied = replica_set.in_use();
         let holders = replied.iter().filter(|place| merge.holds_merged(*place));
         holders.for_each(|place| replica_set.acknowledge(place, &mut repair.tracker));

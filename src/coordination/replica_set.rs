@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use super::read_merge::Verdict;
 use crate::failpoints::{self, PlantedBug};
 use crate::layout::PreferenceList;
 use crate::node::NodeId;
-use crate::quorum::{PLACES_MAX, Places, Quorum, QuorumKind, Tracker, Zones};
+use crate::quorum::{PLACES_MAX, Places, Quorum, QuorumKind, Tracker, Zones, majority};
 use crate::ring::Target;
 
 /// The nodes of an operation, fixed when the operation starts, so that a layout change does not affect how replies
@@ -19,6 +20,8 @@ pub(super) struct ReplicaSet {
     readers: Places,
     /// The owners in the other epoch; empty unless the slice is being transferred.
     joint: Places,
+    /// The quorum among the owners in the other epoch, if that epoch has another n.
+    joint_quorum: Option<Quorum>,
     /// The owners grouped by zone, as far as the request's quorum needs zones.
     zones: Zones,
     /// The fallbacks in use, as pairs of the fallback's place and the owner's place.
@@ -33,6 +36,7 @@ impl ReplicaSet {
             owners: first(target.owners()),
             readers: first(target.readers()),
             joint: target.placement.joint(),
+            joint_quorum: target.joint_quorum,
             zones: target.zones.clone(),
             fallbacks: Vec::new(),
         }
@@ -70,19 +74,31 @@ impl ReplicaSet {
 
     /// A tracker that counts the acknowledgements of a write.
     pub(super) fn track_write(&self, quorum: &Quorum) -> Tracker {
-        self.track_puts(quorum.w, quorum.write_quorum(), quorum.pw)
+        self.track_puts(quorum, self.joint_quorum.as_ref(), |quorum| (quorum.w, quorum.write_quorum(), quorum.pw))
     }
 
-    /// A tracker that counts the replicas which hold a read's merged record.
-    pub(super) fn track_repair(&self, quorum: &Quorum) -> Tracker {
-        let kind = quorum.of_repairs();
-        match kind {
-            QuorumKind::Count(w) => self.track_puts(kind, w.max(quorum.pw), quorum.pw),
-            _by_zone => self.track_puts(kind, 0, 0),
+    /// A tracker that counts the replicas which hold a read's merged record. If the replies have agreed, a majority of
+    /// each epoch's owners is enough; `n` is that of the epoch that serves reads.
+    pub(super) fn track_repair(&self, mut quorum: Quorum, verdict: Verdict, n: u8) -> Tracker {
+        let mut joint_quorum = self.joint_quorum;
+        if verdict == Verdict::Agreed {
+            quorum = quorum.writing_to_at_most(majority(n));
+            joint_quorum = joint_quorum.map(|joint| joint.writing_to_at_most(majority(self.joint.len())));
         }
+        self.track_puts(&quorum, joint_quorum.as_ref(), |quorum| match quorum.of_repairs() {
+            QuorumKind::Count(w) => (QuorumKind::Count(w), w.max(quorum.pw), quorum.pw),
+            by_zone => (by_zone, 0, 0),
+        })
     }
 
-    fn track_puts(&self, kind: QuorumKind, required: u8, by_owners: u8) -> Tracker {
+    /// `needs` gives the level of a quorum, its number of acknowledgements, and how many of them must come from owners.
+    fn track_puts(
+        &self,
+        quorum: &Quorum,
+        joint_quorum: Option<&Quorum>,
+        needs: impl Fn(&Quorum) -> (QuorumKind, u8, u8),
+    ) -> Tracker {
+        let (kind, required, by_owners) = needs(quorum);
         if self.are_joint() && failpoints::is_planted(PlantedBug::SkipOldOwnerQuorum) {
             return Tracker::new(self.joint, required);
         }
@@ -92,6 +108,7 @@ impl ReplicaSet {
         if !self.are_joint() {
             return tracker;
         }
+        let (kind, required, by_owners) = needs(joint_quorum.unwrap_or(quorum));
         let tracker = tracker.joined_by(self.joint, required).of_owners(by_owners);
         tracker.with_majorities(self.zones.majorities(kind, self.joint))
     }

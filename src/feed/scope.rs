@@ -1,7 +1,7 @@
 //! The scope of a watch: a bucket's feed, and the key, prefix or share of partitions that is watched.
 //!
 //! *Shares* split a feed among several consumers: the share `(index, count)` has the partitions whose number modulo
-//! `count` is `index`. A *slice* is the part of a partition whose buckets have the same replication factor.
+//! `count` is `index`. A *slice* is the part of a partition that is in one keyspace.
 //!
 //! The *initial scan* reports the existing keys to a new watch, one *page* (reply) at a time. It goes in the order of
 //! the *stored keys*, the keys of the storage engine, which begin with the slice.
@@ -102,10 +102,10 @@ impl Scope {
             let partition = self.partition_of(&self.keys.prefix);
             partition..=partition
         } else {
-            0..=(self.ring.layout().preference_lists().len() - 1) as u16
+            0..=(self.ring.layout().partitions() - 1) as u16
         };
         let partitions = candidates.filter(|partition| self.is_in_share(*partition));
-        partitions.map(|partition| SliceId { partition: PartitionId(partition), n: self.bucket.n })
+        partitions.map(|partition| SliceId { partition: PartitionId(partition), keyspace: self.bucket.keyspace() })
     }
 
     /// Plans the next page of the initial scan: which partitions and keys to request from the members. The page begins

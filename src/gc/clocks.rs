@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::{SliceClock, SliceClocks};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::{PartitionId, shard_of};
+use crate::keyspace::Keyspace;
 use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::ShardId;
 use crate::store::{Batch, Family, SliceId};
@@ -266,7 +267,7 @@ impl ClockKey {
     pub fn to_bytes(self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(LEN_MAX);
         match self {
-            Self::Slice(SliceId { partition, n }) => {
+            Self::Slice(SliceId { partition, keyspace: Keyspace(n) }) => {
                 bytes.put_slice(SLICE);
                 bytes.put_u16(partition.0);
                 bytes.put_u8(n);
@@ -285,7 +286,7 @@ impl ClockKey {
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         if let Some([high, low, n]) = bytes.strip_prefix(SLICE) {
             let partition = PartitionId(u16::from_be_bytes([*high, *low]));
-            return Some(Self::Slice(SliceId { partition, n: *n }));
+            return Some(Self::Slice(SliceId { partition, keyspace: Keyspace(*n) }));
         }
         let (shard, rest) = bytes.strip_prefix(OWN)?.split_first_chunk()?;
         let (shards, origin) = rest.split_first_chunk()?;

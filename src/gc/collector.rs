@@ -92,7 +92,8 @@ impl Collector {
         let awaited = std::mem::take(&mut self.awaited);
         let closed = self.closing.round_ended(&watermark, &awaited);
         let current = own_origins.iter().map(|origin| origin.tag().drawn_in()).max();
-        let next_generation = current.and_then(|current| next_if_full(current, &watermark, self.generation_origins));
+        let next_generation =
+            current.and_then(|current| next_if_full(current, &watermark, self.generation_origins, ring.layout()));
         Some(GcRound { watermark, closed, own_origins, oldest_open, next_generation })
     }
 }

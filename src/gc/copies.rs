@@ -203,7 +203,7 @@ impl CopyCheck {
         if self.decides_alone(store, layout) {
             return self.refuse(Proof::Age);
         }
-        if store.is_complete && layout.epoch.metadata.has_unreplicated_registers() {
+        if store.is_complete && layout.has_unreplicated_registers() {
             return self.refuse(Proof::OnlyOwner);
         }
         if let Start::Unverified(stored) = self.start

@@ -7,6 +7,7 @@
 //! ```
 
 use super::SliceClocks;
+use crate::layout::Layout;
 use crate::version::Generation;
 
 /// The origins for each owner of a slice that fill a generation: at most as many rolling restarts.
@@ -24,10 +25,15 @@ pub fn closable_before(in_use: Generation) -> Generation {
 }
 
 /// The next generation, if a clock has more than `origins_per_owner` origins of `current` for each owner of its slice.
-pub(super) fn next_if_full(current: Generation, clocks: &SliceClocks, origins_per_owner: u16) -> Option<Generation> {
+pub(super) fn next_if_full(
+    current: Generation,
+    clocks: &SliceClocks,
+    origins_per_owner: u16,
+    layout: &Layout,
+) -> Option<Generation> {
     let is_full = clocks.iter().any(|(slice, clock)| {
         let origins = clock.dots().filter(|dot| dot.origin.tag().drawn_in() == current);
-        origins.count() > usize::from(origins_per_owner) * usize::from(slice.n)
+        origins.count() > usize::from(origins_per_owner) * usize::from(layout.state().epoch.n(slice.keyspace))
     });
     (is_full && current < Generation::LAST).then(|| Generation(current.0 + 1))
 }
@@ -37,6 +43,7 @@ mod tests {
     use super::*;
     use crate::gc::SliceClock;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
     use crate::version::{Dot, GenerationTag, Origin};
 
@@ -45,8 +52,8 @@ mod tests {
         for nonce in 0..origins {
             clock.cover(Dot { origin: Origin::new(nonce, GenerationTag(tag)), counter: 1 });
         }
-        let clocks = SliceClocks::from([(SliceId { partition: PartitionId(0), n: 3 }, clock.into())]);
-        next_if_full(Generation(current), &clocks, 2).map(|next| next.0)
+        let clocks = SliceClocks::from([(SliceId { partition: PartitionId(0), keyspace: Keyspace(3) }, clock.into())]);
+        next_if_full(Generation(current), &clocks, 2, &Layout::first(Vec::new(), 0)).map(|next| next.0)
     }
 
     #[test]

@@ -112,9 +112,10 @@ impl OriginClosing {
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::version::GenerationTag;
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), keyspace: Keyspace(3) };
 
     fn origin(nonce: u64) -> Origin {
         Origin::new(nonce, Generation(0))

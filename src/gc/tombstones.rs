@@ -193,10 +193,11 @@ mod tests {
     use super::super::SliceClock;
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::message::client::TombstoneWait;
     use crate::version::{Dot, History, Origin};
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), keyspace: Keyspace(3) };
 
     const LIFE: Duration = Duration::from_secs(60);
 

@@ -41,9 +41,10 @@ pub fn common_clock(slice: SliceId, owners: &[NodeId], reported: &BTreeMap<NodeI
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::version::{Dot, Origin};
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), keyspace: Keyspace(3) };
 
     fn clocks(counters: &[(u64, u64)]) -> SliceClocks {
         let mut clock = SliceClock::default();

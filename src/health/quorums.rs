@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
+use crate::keyspace::Keyspace;
 use crate::layout::Zoning;
 use crate::message::Access;
 use crate::message::client::{QuorumOptions, RingDescription};
@@ -26,8 +27,8 @@ pub(super) struct Quorums<'a> {
     zoning: Zoning,
     /// One member of each zone that has a member up.
     coordinators: Vec<NodeId>,
-    /// The results so far, by replication factor and quorum: a thousand buckets have few policies.
-    known: Vec<((u8, Quorum), Vec<usize>)>,
+    /// The results so far, by keyspace and quorum: a thousand buckets have few policies.
+    known: Vec<((Keyspace, Quorum), Vec<usize>)>,
 }
 
 impl<'a> Quorums<'a> {
@@ -44,15 +45,18 @@ impl<'a> Quorums<'a> {
     /// The partitions in which a get or a put of the bucket fails, for the clients of some zone.
     pub(super) fn failing_partitions(&mut self, bucket: &Bucket) -> Vec<usize> {
         // Only an override can be refused.
-        let Ok(quorum) = bucket.quorum(&QuorumOptions::default(), bucket.n) else {
+        let keyspace = bucket.keyspace();
+        let (lists, n) = self.ring.preference_lists(keyspace);
+        // The ring is that of the newest epoch, whose n a bucket has only once the new owners serve reads.
+        let Ok(quorum) = bucket.with_n(n).quorum(&QuorumOptions::default(), n) else {
             return Vec::new();
         };
-        if let Some((_, failing)) = self.known.iter().find(|(policy, _)| *policy == (bucket.n, quorum)) {
+        if let Some((_, failing)) = self.known.iter().find(|(policy, _)| *policy == (keyspace, quorum)) {
             return failing.clone();
         }
         let mut failing = Vec::new();
-        for (partition, list) in self.ring.owners.iter().enumerate() {
-            let nodes @ (owners, _) = list.split_at(list.len().min(bucket.n.into()));
+        for (partition, list) in lists.iter().enumerate() {
+            let nodes @ (owners, _) = list.split_at(list.len().min(n.into()));
             let is_served = |coordinator: &NodeId| {
                 let zones = self.zoning.zones(owners, *coordinator);
                 self.is_met(&quorum, Access::Read, nodes, &zones) && self.is_met(&quorum, Access::Write, nodes, &zones)
@@ -61,7 +65,7 @@ impl<'a> Quorums<'a> {
                 failing.push(partition);
             }
         }
-        self.known.push(((bucket.n, quorum), failing.clone()));
+        self.known.push(((keyspace, quorum), failing.clone()));
         failing
     }
 

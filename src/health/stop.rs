@@ -100,8 +100,7 @@ fn buckets_without_quorum<'a>(
     let mut quorums = Quorums::new(ring, serving);
     let mut names = Vec::new();
     for bucket in buckets {
-        let is_owned =
-            |partition: usize| ring.owners[partition].iter().take(bucket.n.into()).any(|node| *node == stopped);
+        let is_owned = |partition: usize| ring.owners_of(partition, bucket.keyspace()).contains(&stopped);
         if quorums.failing_partitions(bucket).into_iter().any(is_owned) {
             names.push(bucket.name.as_str());
         }
@@ -109,9 +108,12 @@ fn buckets_without_quorum<'a>(
     names
 }
 
-/// The owners of each partition of a node, for the largest replication factor.
+/// The owners of each slice of a node.
 fn owned_by<'a>(seen: &Observations<'a>, node: NodeId) -> impl Iterator<Item = &'a [NodeId]> {
-    let n = seen.buckets.iter().map(|bucket| usize::from(bucket.n)).max().unwrap_or(0);
-    let owners = seen.ring.owners.iter().map(move |list| &list[..list.len().min(n)]);
-    owners.filter(move |owners| owners.contains(&node))
+    let ring = seen.ring;
+    let keyspaces = BTreeSet::from_iter(seen.buckets.iter().map(Bucket::keyspace));
+    let slices = keyspaces
+        .into_iter()
+        .flat_map(move |keyspace| (0..ring.owners.len()).map(move |partition| ring.owners_of(partition, keyspace)));
+    slices.filter(move |owners| owners.contains(&node))
 }

@@ -149,6 +149,7 @@ mod tests {
     use super::*;
     use crate::hints::OwnerHints;
     use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::node::NodeId;
     use crate::store::{DirtySlice, HintKey, SliceId, StoredKey, hint_value};
     use crate::time::WallTime;
@@ -156,7 +157,7 @@ mod tests {
     const OWNER: NodeId = NodeId(3);
 
     fn counts(hints: u64) -> HintCounts {
-        let slice = SliceId { partition: PartitionId(0), n: 3 };
+        let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
         let mut counts = HintCounts::default();
         for hash in 0..hints {
             let key = StoredKey::new(slice, KeyHash(hash), BucketId(0), b"");
@@ -208,7 +209,7 @@ mod tests {
         assert_eq!(own.eta_ms, Some(0), "it was delivered just now");
     }
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(7), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(7), keyspace: Keyspace(3) };
 
     fn hint(owner: u64, hash: u64, time: u64) -> (Bytes, Bytes) {
         let (owner, key) = (NodeId(owner), StoredKey::new(SLICE, KeyHash(hash), BucketId(0), b"cart"));

@@ -8,7 +8,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::claim::Candidate;
 use super::paxos::Value;
-use super::{EpochRecord, Growth, Lineage, Metadata, PreferenceList};
+use super::{EpochRecord, Growth, KeyspaceLayout, Lineage, Metadata, PreferenceList};
+use crate::keyspace::{Keyspace, Replication};
 use crate::limits::EPOCHS_PER_LINEAGE;
 use crate::node::NodeId;
 
@@ -52,6 +53,12 @@ pub struct Epoch {
     pub growths: Vec<Growth>,
     /// The cluster's buckets and settings.
     pub metadata: Metadata,
+    /// The keyspaces whose replication is not the one that they began with.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")] // Only in maps.
+    pub keyspaces: BTreeMap<Keyspace, KeyspaceLayout>,
+    /// The replications that operators have staged for the next epoch.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")] // Only in maps.
+    pub staged_replication: BTreeMap<Keyspace, Replication>,
 }
 
 /// The position of a layout within its lineage. Each layout is chosen by its own Paxos instance, and advances either
@@ -82,6 +89,8 @@ impl Epoch {
             metadata: Metadata::default(),
             lineage: Lineage::default(),
             owners: owners.collect(),
+            keyspaces: BTreeMap::new(),
+            staged_replication: BTreeMap::new(),
             decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
@@ -125,8 +134,8 @@ impl Epoch {
     }
 
     /// Each partition's owners, followed by all other members as its fallbacks.
-    pub(super) fn preference_lists(&self) -> Vec<PreferenceList> {
-        let (lists, zones) = ((0..).zip(&self.owners), self.zones());
+    pub(super) fn with_fallbacks(&self, owners: &[Vec<NodeId>]) -> Vec<PreferenceList> {
+        let (lists, zones) = ((0..).zip(owners), self.zones());
         let list = |(partition, owners): (u64, &Vec<NodeId>)| {
             let mut list = owners.clone();
             list.extend(self.fallbacks(partition, owners));

@@ -1,7 +1,10 @@
 //! The recent layout changes, which every epoch carries.
 
+use std::collections::BTreeSet;
+
 use super::Epoch;
 use super::claim::Candidate;
+use crate::keyspace::KeyspaceReplication;
 use crate::layout::{EpochRecord, MemberEvent};
 use crate::limits::EPOCHS_KEPT_MAX;
 use crate::node::NodeId;
@@ -23,6 +26,7 @@ impl Epoch {
             through,
             moved,
             events: self.events_since(former),
+            replication: self.replication_since(former),
         });
         let dropped = history.len().saturating_sub(EPOCHS_KEPT_MAX);
         history.drain(..dropped);
@@ -43,7 +47,7 @@ impl Epoch {
 
     /// Whether two epochs have the same members and owners. Their histories may differ.
     pub fn is_like(&self, other: &Self) -> bool {
-        self.members == other.members && self.owners == other.owners
+        self.members == other.members && self.owners == other.owners && self.keyspaces == other.keyspaces
     }
 
     /// The capacity and the zone by which a member got its partitions. In the first epoch all members have the same
@@ -67,6 +71,17 @@ impl Epoch {
                 },
             );
         joined.chain(left).chain(self.settings_since(former)).collect()
+    }
+
+    fn replication_since(&self, former: &Self) -> Vec<KeyspaceReplication> {
+        let mut changes = Vec::new();
+        for keyspace in BTreeSet::from_iter(self.keyspaces.keys().chain(former.keyspaces.keys()).copied()) {
+            let replication = self.replication(keyspace);
+            if replication != former.replication(keyspace) {
+                changes.push(KeyspaceReplication { keyspace, replication });
+            }
+        }
+        changes
     }
 
     fn settings_since(&self, former: &Self) -> Vec<MemberEvent> {

@@ -57,13 +57,6 @@ impl Metadata {
     }
 }
 
-impl Metadata {
-    /// Whether a linearizable bucket has n = 1, so that one store chooses its values.
-    pub fn has_unreplicated_registers(&self) -> bool {
-        self.buckets.iter().any(|bucket| bucket.is_linearizable() && bucket.n == 1)
-    }
-}
-
 impl Default for Metadata {
     fn default() -> Self {
         Self {

@@ -7,6 +7,7 @@ pub mod claim;
 mod epoch;
 pub(crate) mod growth;
 mod history;
+mod keyspaces;
 mod lineage;
 pub mod paxos;
 mod placement;
@@ -21,6 +22,7 @@ pub(crate) use zoning::Zoning;
 
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
+use crate::keyspace::Keyspace;
 use crate::message::{DecodeError, decode_stored, encode_stored};
 use crate::node::NodeId;
 use crate::quorum::{Places, Zones};
@@ -28,12 +30,11 @@ use crate::quorum::{Places, Zones};
 pub use cartwheel_wire::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, Phase, UnknownPhase, View};
 pub use epoch::{Epoch, FormerMember, LayoutMember, Revision};
 pub use growth::Descent;
+pub use keyspaces::KeyspaceLayout;
+use keyspaces::PreferenceLists;
 pub use lineage::Lineage;
 pub use metadata::{FeedState, Metadata};
-pub use placement::Placement;
-
-/// The nodes of a partition in order of preference. The first n nodes own the partition's keys.
-pub type PreferenceList = Arc<[NodeId]>;
+pub use placement::{Placement, PreferenceList};
 
 /// A layout as nodes store and exchange it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +61,12 @@ impl LayoutState {
 
     pub fn view(&self) -> View {
         View { epoch: self.epoch.number, phase: self.phase }
+    }
+
+    /// Whether a linearizable bucket has n = 1 in either epoch, so that one store chooses its values.
+    pub fn has_unreplicated_registers(&self) -> bool {
+        let mut epochs = self.former.iter().chain([&self.epoch]);
+        epochs.any(|epoch| epoch.has_unreplicated_registers(&self.epoch.metadata.buckets))
     }
 
     /// Whether a node may switch to `next`, which must descend from this layout and must not force-remove the node.
@@ -111,9 +118,9 @@ pub struct Layout {
     state: LayoutState,
     /// The members of the newest epoch, and of the previous epoch during a layout change.
     members: Vec<LayoutMember>,
-    lists: Vec<PreferenceList>,
-    /// The preference lists of the previous epoch; empty once the phase is stable.
-    former: Vec<PreferenceList>,
+    lists: PreferenceLists,
+    /// The preference lists of the previous epoch, until the phase is stable.
+    former: Option<PreferenceLists>,
     /// The force-removed members of the previous epoch.
     lost: BTreeSet<NodeId>,
     zoning: Zoning,
@@ -136,8 +143,8 @@ impl Layout {
         members.dedup_by_key(|member| member.node);
         Self {
             members,
-            lists: state.epoch.preference_lists(),
-            former: former.map(Epoch::preference_lists).unwrap_or_default(),
+            lists: PreferenceLists::new(&state.epoch),
+            former: former.map(PreferenceLists::new),
             lost,
             zoning: Zoning::new(former.into_iter().chain([&state.epoch]).flat_map(|epoch| &epoch.candidates)),
             state,
@@ -161,7 +168,7 @@ impl Layout {
     /// The base-2 logarithm of the number of partitions.
     pub fn partition_bits(&self) -> u8 {
         // At most 16, as partitions have ids of 16 bits.
-        u8::try_from(self.lists.len().trailing_zeros()).unwrap_or(0)
+        u8::try_from(self.partitions().trailing_zeros()).unwrap_or(0)
     }
 
     /// The members of the newest and the previous epoch, sorted by id, except force-removed members.
@@ -173,21 +180,52 @@ impl Layout {
         self.members.iter().find(|member| member.node == node)
     }
 
-    /// The preference list of a partition in the newest epoch, which contains every member.
-    pub fn preference_list(&self, partition: PartitionId) -> &PreferenceList {
-        &self.lists[usize::from(partition.0) % self.lists.len()]
+    /// The number of partitions.
+    pub fn partitions(&self) -> usize {
+        self.lists.shared.len()
     }
 
-    /// The preference list of every partition in the newest epoch.
+    /// The preference list of a slice in the newest epoch, and the most owners at its front.
+    pub fn preference_list(&self, partition: PartitionId, keyspace: Keyspace) -> (&PreferenceList, u8) {
+        self.lists.of(partition, keyspace)
+    }
+
+    /// The preference list of every partition in the newest epoch, for the keyspaces without a replication by zone.
     pub fn preference_lists(&self) -> &[PreferenceList] {
-        &self.lists
+        &self.lists.shared
     }
 
-    /// The first n owners of a partition in both epochs, during a layout change.
-    pub fn old_and_new(&self, partition: PartitionId, n: u8) -> Option<(&[NodeId], &[NodeId])> {
-        let old = self.former.get(usize::from(partition.0))?;
-        let new = self.preference_list(partition);
-        Some((first_of(old, n), first_of(new, n)))
+    /// The preference list of every partition of a keyspace in the newest epoch, and the most owners in each list.
+    pub fn preference_lists_of(&self, keyspace: Keyspace) -> (&[PreferenceList], u8) {
+        self.lists.of_keyspace(keyspace)
+    }
+
+    /// The owners of a slice in the newest epoch.
+    pub fn new_owners(&self, partition: PartitionId, keyspace: Keyspace) -> &[NodeId] {
+        self.lists.owners(partition, keyspace)
+    }
+
+    /// The owners of a slice in both epochs, during a layout change.
+    pub fn old_and_new(&self, partition: PartitionId, keyspace: Keyspace) -> Option<(&[NodeId], &[NodeId])> {
+        Some((self.former.as_ref()?.owners(partition, keyspace), self.new_owners(partition, keyspace)))
+    }
+
+    /// The replication factor of a keyspace in the previous and in the newest epoch; equal without a layout change.
+    pub fn old_and_new_n(&self, keyspace: Keyspace) -> (u8, u8) {
+        let LayoutState { epoch, former, .. } = &self.state;
+        (former.as_ref().unwrap_or(epoch).n(keyspace), epoch.n(keyspace))
+    }
+
+    /// Whether the open layout change gives a keyspace another replication.
+    pub fn changes_replication(&self, keyspace: Keyspace) -> bool {
+        let LayoutState { epoch, former, .. } = &self.state;
+        former.as_ref().is_some_and(|former| former.replication(keyspace) != epoch.replication(keyspace))
+    }
+
+    /// The replication factor of a keyspace in the epoch that serves reads, and in the other epoch.
+    pub fn read_and_joint_n(&self, keyspace: Keyspace) -> (u8, u8) {
+        let (old, new) = self.old_and_new_n(keyspace);
+        if self.state.phase < Phase::ReadingNew { (old, new) } else { (new, old) }
     }
 
     /// The places of these owners, grouped by zone, with the zone of `node` first.
@@ -207,10 +245,10 @@ impl Layout {
         member.map_or("", |member| &member.zone)
     }
 
-    /// The owners and fallbacks of a partition, for buckets with the replication factor `n`.
-    pub fn placement(&self, partition: PartitionId, n: u8) -> Placement {
-        let new = (self.preference_list(partition), n);
-        let Some(OldOwners { nodes, left, lost }) = self.old_owners(partition, n) else {
+    /// The owners and fallbacks of a slice.
+    pub fn placement(&self, partition: PartitionId, keyspace: Keyspace) -> Placement {
+        let new = self.preference_list(partition, keyspace);
+        let Some(OldOwners { nodes, left, lost }) = self.old_owners(partition, keyspace) else {
             return Placement::settled(new);
         };
         let old = (&nodes, left);
@@ -228,8 +266,8 @@ impl Layout {
     ///
     /// A read quorum of the remaining owners finds each write that any of them has. Both r and w are capped at the
     /// number of remaining owners, so with r + w > n a read quorum still overlaps a write quorum (decision 50).
-    fn old_owners(&self, partition: PartitionId, n: u8) -> Option<OldOwners> {
-        let old = self.former.get(usize::from(partition.0))?;
+    fn old_owners(&self, partition: PartitionId, keyspace: Keyspace) -> Option<OldOwners> {
+        let (old, n) = self.former.as_ref()?.of(partition, keyspace);
         if self.lost.is_empty() || failpoints::is_planted(PlantedBug::CountForceRemovedOwners) {
             let (nodes, left, lost) = (PreferenceList::clone(old), n, 0);
             return Some(OldOwners { nodes, left, lost });
@@ -243,12 +281,14 @@ impl Layout {
 
     /// The owners that a read is sent to, plus the force-removed owners that a read would otherwise be sent to. A write
     /// from before the removal may be on any w of these nodes.
-    pub fn readers_and_lost(&self, partition: PartitionId, n: u8) -> &[NodeId] {
-        let first = |list| first_of(list, n);
-        let old = self.former.get(usize::from(partition.0)).map(first).filter(|_| self.state.phase < Phase::ReadingNew);
-        let is_left = |old: &&[NodeId]| old.iter().any(|node| !self.lost.contains(node));
-        let new = first(self.preference_list(partition));
-        old.filter(is_left).unwrap_or(new)
+    pub fn readers_and_lost(&self, partition: PartitionId, keyspace: Keyspace) -> &[NodeId] {
+        if let Some((old, _)) = self.old_and_new(partition, keyspace)
+            && self.state.phase < Phase::ReadingNew
+            && old.iter().any(|node| !self.lost.contains(node))
+        {
+            return old;
+        }
+        self.new_owners(partition, keyspace)
     }
 
     /// The force-removed members of the previous epoch, which the layout change does not wait for.

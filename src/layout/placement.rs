@@ -1,8 +1,12 @@
 //! The nodes of one slice.
 
-use super::PreferenceList;
+use std::sync::Arc;
+
 use crate::node::NodeId;
 use crate::quorum::Places;
+
+/// The nodes of a partition in order of preference. The first n nodes own the partition's keys.
+pub type PreferenceList = Arc<[NodeId]>;
 
 /// The nodes of a slice: the owners that reads ask, then the owners in the other epoch of a layout change, then the
 /// fallbacks.

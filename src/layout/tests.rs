@@ -76,7 +76,7 @@ fn reads_move_to_the_new_owners_while_writes_go_to_all() {
         (Phase::Closing, new, &both[..]),
         (Phase::Stable, new, &new[..]),
     ] {
-        let placement = change(phase).placement(PartitionId(0), 3);
+        let placement = change(phase).placement(PartitionId(0), Keyspace(3));
         let sorted = |nodes: &[NodeId]| {
             let mut nodes: Vec<_> = nodes.iter().map(|node| node.0).collect();
             nodes.sort();
@@ -97,7 +97,7 @@ fn a_layout_has_the_members_of_both_epochs_during_a_rebalance() {
 
 #[test]
 fn force_removed_owners_are_left_out_of_reads_and_writes() {
-    let placement = |phase| change_with(phase, Vec::new()).placement(PartitionId(0), 3);
+    let placement = |phase| change_with(phase, Vec::new()).placement(PartitionId(0), Keyspace(3));
     for (phase, readers, owners) in [
         (Phase::Announced, &[2, 3][..], &[2, 3, 4][..]),
         (Phase::Copying, &[2, 3], &[2, 3, 4]),
@@ -114,6 +114,6 @@ fn force_removed_owners_are_left_out_of_reads_and_writes() {
 
 #[test]
 fn new_owners_take_over_at_once_if_all_old_owners_are_force_removed() {
-    let placement = change_with(Phase::Announced, Vec::new()).placement(PartitionId(0), 1);
+    let placement = change_with(Phase::Announced, Vec::new()).placement(PartitionId(0), Keyspace(1));
     assert_eq!(placement.owners(), [NodeId(4)]);
 }

@@ -85,6 +85,15 @@ fn sorted(numbers: &Numbers, owners: &[NodeId]) -> BTreeMap<usize, Places> {
 }
 
 impl Layout {
+    /// Whether the members are in several zones.
+    pub fn has_zones(&self) -> bool {
+        !self.zoning.zones.is_empty()
+    }
+
+    pub fn are_in_different_zones(&self, one: NodeId, other: NodeId) -> bool {
+        self.zoning.zones.get(&one) != self.zoning.zones.get(&other)
+    }
+
     /// The fewest of these owners that can satisfy a consistency level.
     pub fn least(&self, quorum: QuorumKind, owners: &[NodeId]) -> u8 {
         match quorum {
@@ -96,7 +105,8 @@ impl Layout {
     /// The owners of a slice by zone, as `node` sees them, followed by the force-removed owners that reads would
     /// otherwise ask.
     pub fn zones_and_lost(&self, slice: SliceId, owners: &[NodeId], node: NodeId) -> Zones {
-        let lost = self.readers_and_lost(slice.partition, slice.n).iter().filter(|node| self.lost.contains(node));
+        let lost =
+            self.readers_and_lost(slice.partition, slice.keyspace).iter().filter(|node| self.lost.contains(node));
         let all: Vec<NodeId> = owners.iter().chain(lost).copied().collect();
         let first = |nodes: &[NodeId]| Places::first(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
         Zones { lost: first(&all).without(first(owners)), ..self.zones(&all, node) }

@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::CursorError;
 use crate::bucket::Bucket;
 use crate::key::{BucketId, KeyHash, PartitionId};
+use crate::keyspace::Keyspace;
 use crate::store::{SliceId, StoredKey};
 
 /// The bytes of the bucket id and the partition at the start of a cursor.
@@ -38,7 +39,7 @@ pub fn position_of(cursor: &Bytes) -> Result<Bytes, CursorError> {
 
 /// The cursor before the keys with this hash.
 pub fn cursor_at(bucket: &Bucket, hash: KeyHash, partition_bits: u8) -> Bytes {
-    let slice = SliceId { partition: hash.partition(partition_bits), n: bucket.n };
+    let slice = SliceId { partition: hash.partition(partition_bits), keyspace: bucket.keyspace() };
     Cursor {
         bucket: bucket.id,
         partition: slice.partition.0,
@@ -63,7 +64,12 @@ impl Cursor {
     }
 
     /// Decodes and checks a cursor for this bucket; an empty cursor means the start of the bucket.
-    pub(super) fn parse(bytes: &Bytes, bucket: BucketId, n: u8, partitions: u32) -> Result<Self, CursorError> {
+    pub(super) fn parse(
+        bytes: &Bytes,
+        bucket: BucketId,
+        keyspace: Keyspace,
+        partitions: u32,
+    ) -> Result<Self, CursorError> {
         if bytes.is_empty() {
             return Ok(Self::start(bucket));
         }
@@ -75,7 +81,7 @@ impl Cursor {
         if u32::from(partition) >= partitions {
             return Err(CursorError::NoPartition { partition, partitions });
         }
-        if cursor.after.is_empty() || cursor.is_within(n) { Ok(cursor) } else { Err(CursorError::Damaged) }
+        if cursor.after.is_empty() || cursor.is_within(keyspace) { Ok(cursor) } else { Err(CursorError::Damaged) }
     }
 
     fn decode(bytes: &Bytes) -> Result<Self, CursorError> {
@@ -93,9 +99,9 @@ impl Cursor {
     }
 
     /// Whether the cursor's stored key lies in the cursor's slice. The key may belong to another bucket.
-    fn is_within(&self, n: u8) -> bool {
+    fn is_within(&self, keyspace: Keyspace) -> bool {
         let partition = PartitionId(self.partition);
-        StoredKey::parse(self.after.clone()).is_ok_and(|key| key.slice() == SliceId { partition, n })
+        StoredKey::parse(self.after.clone()).is_ok_and(|key| key.slice() == SliceId { partition, keyspace })
     }
 
     pub(super) fn encode(&self) -> Bytes {
@@ -145,12 +151,12 @@ mod tests {
     const PARTITIONS: u32 = 4;
 
     fn parse(bytes: &Bytes) -> Result<Cursor, CursorError> {
-        Cursor::parse(bytes, BUCKET, 3, PARTITIONS)
+        Cursor::parse(bytes, BUCKET, Keyspace(3), PARTITIONS)
     }
 
     fn key(partition: u16, n: u8) -> Bytes {
         let partition = PartitionId(partition);
-        let slice = SliceId { partition, n };
+        let slice = SliceId { partition, keyspace: Keyspace(n) };
         let stored = StoredKey::new(slice, KeyHash(7), BUCKET, b"key");
         stored.as_bytes().clone()
     }
@@ -178,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_cursor_does_not_leak_a_key_of_another_bucket() {
-        let slice = SliceId { partition: PartitionId(2), n: 3 };
+        let slice = SliceId { partition: PartitionId(2), keyspace: Keyspace(3) };
         let [short, long, next] = [(7, &b"a"[..]), (7, b"a longer key"), (8, b"a")]
             .map(|(hash, key)| StoredKey::new(slice, KeyHash(hash), BucketId(9), key).as_bytes().clone());
         let encoded = cursor(2, long.clone()).encode();

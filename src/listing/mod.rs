@@ -13,6 +13,7 @@ mod cursor;
 mod index_walk;
 mod leaves;
 mod owner_scan;
+mod quorum;
 mod scan;
 mod walk;
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::leaves::runs_of;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
+use crate::keyspace::Keyspace;
 use crate::layout::View;
 use crate::limits::{LIST_LIMIT_MAX, RANGE_BYTES_MAX};
 use crate::message::client::RequestError;
@@ -17,18 +18,18 @@ use crate::version::Record;
 #[derive(Clone, Debug)]
 pub struct OwnerScan {
     list: ReplicaList,
-    n: u8,
+    keyspace: Keyspace,
 }
 
 impl OwnerScan {
-    /// The request for keys of a bucket with n owners.
-    pub fn new(list: ReplicaList, n: u8) -> Self {
-        Self { list, n }
+    /// The request for keys of a bucket in this keyspace.
+    pub fn new(list: ReplicaList, keyspace: Keyspace) -> Self {
+        Self { list, keyspace }
     }
 
     /// The key range to read. `buckets` has the bucket bits of each Merkle leaf of the slice.
     pub fn range(&self, buckets: &[u32], partition_bits: u8) -> Range {
-        let slice = SliceId { partition: PartitionId(self.list.partition), n: self.n };
+        let slice = SliceId { partition: PartitionId(self.list.partition), keyspace: self.keyspace };
         let (first, until) = StoredKey::range_of(slice);
         // A cursor comes from a client, so clamp the range to the slice.
         let from = first.max(match &self.list.after {
@@ -84,12 +85,12 @@ mod tests {
 
     fn owner_scan(after: Bytes, limit: u32) -> OwnerScan {
         let list = ReplicaList { bucket: BucketId(5), partition: 2, after, limit };
-        OwnerScan::new(list, 3)
+        OwnerScan::new(list, Keyspace(3))
     }
 
     fn key(bucket: u32, hash: u64) -> Bytes {
         let partition = PartitionId(2);
-        let slice = SliceId { partition, n: 3 };
+        let slice = SliceId { partition, keyspace: Keyspace(3) };
         let stored = StoredKey::new(slice, KeyHash(hash), BucketId(bucket), b"key");
         stored.as_bytes().clone()
     }
@@ -102,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_range_begins_behind_the_cursor_and_stays_within_the_slice() {
-        let (first, until) = StoredKey::range_of(SliceId { partition: PartitionId(2), n: 3 });
+        let (first, until) = StoredKey::range_of(SliceId { partition: PartitionId(2), keyspace: Keyspace(3) });
         assert!(owner_scan(Bytes::new(), 1).range(&[u32::MAX; 1024], 2).from.starts_with(&first));
         let behind = owner_scan(key(5, 1 << 63 | 7), 1).range(&[u32::MAX; 1024], 2);
         assert!(key(5, 1 << 63 | 7) < behind.from && behind.from < key(5, 1 << 63 | 8));

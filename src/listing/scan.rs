@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::CursorError;
 use super::index_walk::after_prefix;
+use super::quorum::ListingQuorum;
 use crate::bucket::Bucket;
 use crate::key::BucketId;
 use crate::limits::{KEY_LEN_CEILING, LIST_LIMIT_MAX};
@@ -27,13 +28,15 @@ const REVERSE: u8 = b'r';
 pub struct ScanPage {
     ring: Arc<Ring>,
     bucket: Arc<Bucket>,
+    /// The node that assembles the page.
+    node: NodeId,
     /// The request for each node.
     pub request: ReplicaScan,
     replies: Vec<(NodeId, ReplicaScanned)>,
 }
 
 impl ScanPage {
-    pub fn begin(ring: Arc<Ring>, scan: Scan) -> Result<Self, RequestError> {
+    pub fn begin(ring: Arc<Ring>, node: NodeId, scan: Scan) -> Result<Self, RequestError> {
         ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&scan.bucket)?);
         if !bucket.ordered {
@@ -61,7 +64,7 @@ impl ScanPage {
         if !scan.cursor.is_empty() {
             request.narrow(bound_of(&scan.cursor, &request)?);
         }
-        Ok(Self { ring, bucket, request, replies: Vec::new() })
+        Ok(Self { ring, bucket, node, request, replies: Vec::new() })
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {
@@ -78,17 +81,13 @@ impl ScanPage {
     /// The partitions for which fewer than r owners have replied.
     pub fn incomplete(&self) -> Vec<u16> {
         let lacks_replies = |slice: &SliceId| {
-            let placement = self.ring.placement(*slice);
-            let r =
-                usize::from(self.bucket.r.without_zones(placement.readers_and_lost())).min(placement.readers().len());
-            let counts = |(node, reply): &&(NodeId, ReplicaScanned)| {
-                placement.readers().contains(node) && !reply.lacking.contains(&slice.partition.0)
-            };
-            self.replies.iter().filter(counts).count() < r
+            let counted = self.replies.iter().filter(|(_, reply)| !reply.lacking.contains(&slice.partition.0));
+            let quorum = ListingQuorum::new(self.ring.layout(), &self.bucket, slice.partition, self.node);
+            !quorum.is_met_by(counted.map(|(node, _)| *node))
         };
         self.ring
             .slices()
-            .filter(|slice| slice.n == self.bucket.n)
+            .filter(|slice| slice.keyspace == self.bucket.keyspace())
             .filter(lacks_replies)
             .map(|slice| slice.partition.0)
             .collect()

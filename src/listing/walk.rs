@@ -7,13 +7,16 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::cursor::Cursor;
+use super::quorum::ListingQuorum;
 use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::Ranking;
 use crate::key::PartitionId;
-use crate::limits::{LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, RETRY_AFTER_MS};
+use crate::limits::{
+    LIST_HEDGE, LIST_LIMIT_MAX, LIST_PAGE_TIME, LIST_PARTITIONS_MAX, LIST_REQUESTS_MAX, RETRY_AFTER_MS,
+};
 use crate::message::client::{List, Listed, RequestError};
-use crate::message::replica::{ReplicaList, ReplicaListed};
+use crate::message::replica::{ReplicaList, ReplicaListed, ReplicaLists};
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::store::StoredKey;
@@ -24,10 +27,16 @@ use crate::time::Moment;
 pub struct Listing {
     ring: Arc<Ring>,
     bucket: Arc<Bucket>,
+    /// The node that assembles the page.
+    node: NodeId,
     limit: usize,
     cursor: Cursor,
     /// The reads of the range at the cursor, and of the next partitions.
     reads: VecDeque<RangeQuorum>,
+    /// The requests that [`Self::step`] has yet to return.
+    asks: VecDeque<(NodeId, ReplicaList)>,
+    /// The round trip to each peer, by which a hedge waits longer.
+    round_trips_ms: BTreeMap<NodeId, u32>,
     /// Slow owners. The listing asks a slow owner last, and does not rely on the owner until it replies.
     slow: BTreeSet<NodeId>,
     /// The partitions that this page has read with one request, and their keys.
@@ -61,21 +70,32 @@ pub enum NotListed {
     Busy,
     /// The owner is down, or has failed.
     Failed,
+    /// The owner had read enough for one page before it got to this partition.
+    Deferred,
 }
 
 impl Listing {
     /// Starts a page at the position where the previous page ended. `wait` is the client's timeout.
-    pub fn begin(ring: Arc<Ring>, list: &List, now: Moment, wait: Duration) -> Result<Self, RequestError> {
+    pub fn begin(
+        ring: Arc<Ring>,
+        node: NodeId,
+        list: &List,
+        now: Moment,
+        wait: Duration,
+    ) -> Result<Self, RequestError> {
         ring.check_not_restoring()?;
         let bucket = Arc::clone(ring.bucket(&list.bucket)?);
         let partitions = 1_u32 << ring.layout().partition_bits();
-        let cursor = Cursor::parse(&list.cursor, bucket.id, bucket.n, partitions)?;
+        let cursor = Cursor::parse(&list.cursor, bucket.id, bucket.keyspace(), partitions)?;
         Ok(Self {
             ring,
             bucket,
+            node,
             limit: list.limit.clamp(1, LIST_LIMIT_MAX) as usize
                 + usize::from(failpoints::is_planted(PlantedBug::OverfillAPage)),
             reads: VecDeque::new(),
+            asks: VecDeque::new(),
+            round_trips_ms: BTreeMap::new(),
             cursor,
             slow: BTreeSet::new(),
             sample: (0, 0),
@@ -89,9 +109,10 @@ impl Listing {
         })
     }
 
-    /// Counts the nodes that are not healthy as slow, without waiting for a hedge. Call this before each step.
+    /// Counts the nodes that are not healthy as slow, without waiting for a hedge. Call this after each wait.
     pub fn avoid_unhealthy(&mut self, ranking: &Ranking) {
         self.slow.extend(ranking.ranks.keys());
+        self.round_trips_ms.clone_from(&ranking.round_trips_ms);
     }
 
     /// The owners on whose replies the current range relies.
@@ -104,15 +125,19 @@ impl Listing {
 
     pub fn step(&mut self, now: Moment) -> ListingStep {
         while !self.done {
+            if let Some((owner, list)) = self.asks.pop_front() {
+                return ListingStep::Ask(owner, list);
+            }
             self.read_ahead();
             // A page that has already read a range ends at the page's time limit. The next page reads the current range
             // again, with a full timeout.
             let deadline = if self.has_progress { self.page_end } else { self.deadline };
             let read = &self.reads[0];
-            let (is_complete, busy) = (read.missing() == 0, read.busy);
+            let (is_complete, busy) = (read.is_complete(), read.busy);
             if !is_complete && now < deadline {
-                if let Some(ask) = self.ask(now) {
-                    return ask;
+                self.ask(now);
+                if !self.asks.is_empty() {
+                    continue;
                 }
                 if let Some(until) = self.reads[0].wait_until(deadline) {
                     return ListingStep::Wait(until);
@@ -134,23 +159,43 @@ impl Listing {
         if answer.is_ok() {
             self.slow.remove(&owner);
         }
-        let is_asked = |read: &&mut RangeQuorum| (read.partition, &read.after) == (request.partition, &request.after);
-        let Some(read) = self.reads.iter_mut().find(is_asked) else {
+        // The reads are those of consecutive partitions.
+        let Some(index) = self.reads.front().and_then(|first| request.partition.checked_sub(first.partition)) else {
+            return;
+        };
+        let Some(read) = self.reads.get_mut(index.into()).filter(|read| read.after == request.after) else {
             return;
         };
         read.in_flight.retain(|other| *other != owner);
+        if answer == Err(NotListed::Deferred) {
+            read.deferred.push(owner);
+        }
         read.busy |= answer == Err(NotListed::Busy);
         // A former owner may lack keys that were written after the layout change.
         let answer = answer.ok().filter(|answer| self.ring.layout().view().counts_for_reads(answer.view));
         // A reply that does not advance the cursor would cause the same request to repeat forever.
-        read.answers.extend(answer.filter(|answer| answer.through.is_empty() || answer.through > request.after));
+        if let Some(answer) = answer
+            && (answer.through.is_empty() || answer.through > request.after)
+        {
+            read.answers.insert(owner, answer);
+        }
     }
 
     /// Begins to read as many partitions as the page is likely to need. Keys are placed by hash, so all partitions have
     /// about as many.
     fn read_ahead(&mut self) {
         let (sampled, keys) = self.sample;
-        let needed = (self.wanted() * sampled).div_ceil(keys.max(1)).clamp(1, LIST_PARTITIONS_MAX);
+        let needed = if self.ring.active_version() < ReplicaLists::SINCE {
+            (self.wanted() * sampled).div_ceil(keys.max(1)).clamp(1, LIST_REQUESTS_MAX)
+        } else if sampled == 0 {
+            1
+        } else {
+            // The sample may be two standard deviations too high, and a further round trip costs more than a few keys.
+            match keys.saturating_sub(2 * keys.isqrt()) {
+                0 => LIST_PARTITIONS_MAX,
+                fewest => (self.wanted() * sampled).div_ceil(fewest).clamp(1, LIST_PARTITIONS_MAX),
+            }
+        };
         if self.reads.front().is_none_or(|read| read.partition != self.cursor.partition) {
             self.reads.push_front(self.read_of(self.cursor.partition, self.cursor.after.clone()));
         }
@@ -162,26 +207,29 @@ impl Listing {
     }
 
     fn read_of(&self, partition: u16, after: Bytes) -> RangeQuorum {
-        let placement = self.ring.layout().placement(PartitionId(partition), self.bucket.n);
-        let r = usize::from(self.bucket.r.without_zones(placement.readers_and_lost()));
-        let r = if failpoints::is_planted(PlantedBug::ListOneOwner) { 1 } else { r.min(placement.readers().len()) };
-        RangeQuorum { partition, after, r, unasked: placement.readers().to_vec(), ..RangeQuorum::default() }
+        let quorum = ListingQuorum::new(self.ring.layout(), &self.bucket, PartitionId(partition), self.node);
+        RangeQuorum { partition, after, unasked: quorum.owners.clone(), quorum, ..RangeQuorum::default() }
     }
 
-    /// The next request of the first range that needs one.
-    fn ask(&mut self, now: Moment) -> Option<ListingStep> {
+    /// Queues the requests that the ranges need.
+    fn ask(&mut self, now: Moment) {
         // Only the first range hedges: the others wait behind it on the same owners.
         if now >= self.reads[0].hedge_at {
             self.slow.extend(&self.reads[0].in_flight);
         }
+        // The page may be full before it gets to a deferred range.
+        let resumes = !self.reads[0].deferred.is_empty();
         let (bucket, limit) = (self.bucket.id, u32::try_from(self.wanted()).unwrap_or(LIST_LIMIT_MAX));
-        self.reads.iter_mut().find_map(|read| {
-            let owner = read.next_owner(&self.slow, now)?;
-            Some(ListingStep::Ask(
-                owner,
-                ReplicaList { bucket, partition: read.partition, after: read.after.clone(), limit },
-            ))
-        })
+        for read in &mut self.reads {
+            if resumes {
+                read.unasked.splice(0..0, read.deferred.drain(..));
+            }
+            while let Some(owner) = read.next_owner(&self.slow) {
+                read.hedge_at = hedge_time(&read.in_flight, &self.round_trips_ms, now);
+                let list = ReplicaList { bucket, partition: read.partition, after: read.after.clone(), limit };
+                self.asks.push_back((owner, list));
+            }
+        }
     }
 
     fn wanted(&self) -> usize {
@@ -211,13 +259,13 @@ impl Listing {
     /// Merges the replies of r owners, or of all owners that could reply.
     fn join(&mut self, now: Moment) {
         let read = self.reads.pop_front().unwrap_or_default();
-        let few = read.missing() > 0;
+        let few = !read.is_complete();
         let (partition, incomplete) = (self.cursor.partition, &mut self.listed.incomplete);
         if few && incomplete.last() != Some(&partition) {
             let behind = u16::from(failpoints::is_planted(PlantedBug::MisreportIncomplete));
             incomplete.push(partition.saturating_add(behind));
         }
-        let (keys, mut through) = joined(read.answers, self.wanted());
+        let (keys, mut through) = joined(read.answers.into_values().collect(), self.wanted());
         if !few && read.after.is_empty() && through.is_empty() {
             self.sample = (self.sample.0 + 1, self.sample.1 + keys.len());
         }
@@ -226,7 +274,7 @@ impl Listing {
             through.clear();
         }
         if let Some(next) = self.reads.front_mut() {
-            next.hedge_at = now.after(LIST_HEDGE);
+            next.hedge_at = hedge_time(&next.in_flight, &self.round_trips_ms, now);
         }
         self.has_progress = true;
         let partitions = 1_u32 << self.ring.layout().partition_bits();
@@ -239,6 +287,12 @@ impl Listing {
         }
         self.done = !more || enough;
     }
+}
+
+/// The time after which these owners count as slow, if the wait for them begins `now`.
+fn hedge_time(owners: &[NodeId], round_trips_ms: &BTreeMap<NodeId, u32>, now: Moment) -> Moment {
+    let longest_ms = owners.iter().filter_map(|owner| round_trips_ms.get(owner)).max().copied().unwrap_or(0);
+    now.after(LIST_HEDGE + Duration::from_millis(longest_ms.into()))
 }
 
 /// Returns the live keys of all replies up to the position that every reply has reached, and that position. An empty
@@ -270,31 +324,33 @@ fn joined(answers: Vec<ReplicaListed>, wanted: usize) -> (Vec<Bytes>, Bytes) {
 struct RangeQuorum {
     partition: u16,
     after: Bytes,
-    r: usize,
+    quorum: ListingQuorum,
     unasked: Vec<NodeId>,
     /// Owners that were asked and have not replied.
     in_flight: Vec<NodeId>,
+    /// Owners that must be asked again once the page gets to this range.
+    deferred: Vec<NodeId>,
     /// The time after which the owners that have not replied count as slow.
     hedge_at: Moment,
-    answers: Vec<ReplicaListed>,
+    answers: BTreeMap<NodeId, ReplicaListed>,
     /// Whether an owner refused a request as overloaded.
     busy: bool,
 }
 
 impl RangeQuorum {
-    fn missing(&self) -> usize {
-        self.r.saturating_sub(self.answers.len())
+    fn is_complete(&self) -> bool {
+        self.quorum.is_met_by(self.answers.keys().copied())
     }
 
     /// The next owner to ask, if the requests in flight are too few to supply the missing replies.
-    fn next_owner(&mut self, slow: &BTreeSet<NodeId>, now: Moment) -> Option<NodeId> {
-        if self.in_flight.iter().filter(|owner| !slow.contains(owner)).count() >= self.missing() {
+    fn next_owner(&mut self, slow: &BTreeSet<NodeId>) -> Option<NodeId> {
+        let expected = self.in_flight.iter().filter(|owner| !slow.contains(owner)).chain(&self.deferred);
+        if self.quorum.is_met_by(self.answers.keys().chain(expected).copied()) {
             return None;
         }
         let at = (0..self.unasked.len()).min_by_key(|at| slow.contains(&self.unasked[*at]))?;
         let owner = self.unasked.remove(at);
         self.in_flight.push(owner);
-        self.hedge_at = now.after(LIST_HEDGE);
         Some(owner)
     }
 

@@ -10,6 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::Forest;
 use super::node::LEAVES;
 use crate::key::{PartitionId, shard_of};
+use crate::keyspace::Keyspace;
 use crate::limits::LEAF_LOAD_BYTES_MAX;
 use crate::node::ShardId;
 use crate::store::{Family, Range, RangeRead, SliceId, StoreError, successor};
@@ -37,7 +38,7 @@ impl LeafKey {
 
     pub(super) fn write(self, bytes: &mut BytesMut) {
         bytes.put_u16(self.slice.partition.0);
-        bytes.put_u8(self.slice.n);
+        bytes.put_u8(self.slice.keyspace.0);
         bytes.put_u8(TAG);
         bytes.put_u16(self.leaf);
     }
@@ -49,7 +50,7 @@ impl LeafKey {
         };
         let partition = PartitionId(u16::from_be_bytes([*high, *low]));
         let leaf = u16::from_be_bytes(leaf.try_into().ok()?);
-        let slice = SliceId { partition, n: *n };
+        let slice = SliceId { partition, keyspace: Keyspace(*n) };
         (leaf < LEAVES).then_some(Self { slice, leaf })
     }
 
@@ -125,7 +126,7 @@ mod tests {
     #[test]
     fn a_merkle_leaf_key_round_trips() {
         let (partition, leaf) = (PartitionId(u16::MAX), LEAVES - 1);
-        let slice = SliceId { partition, n: 7 };
+        let slice = SliceId { partition, keyspace: Keyspace(7) };
         let key = LeafKey { slice, leaf };
         assert_eq!(LeafKey::parse(&key.to_bytes()), Some(key));
         assert!(key.to_bytes() < LeafKey::end());

@@ -111,6 +111,7 @@ pub fn leaf_of(hash: KeyHash, partition_bits: u8) -> u16 {
 mod tests {
     use super::*;
     use crate::key::{BucketId, PartitionId};
+    use crate::keyspace::Keyspace;
 
     fn nodes(slice: SliceId) -> Vec<TreeNode> {
         let mut nodes = vec![TreeNode::root(slice)];
@@ -125,7 +126,7 @@ mod tests {
     #[test]
     fn descending_a_merkle_tree_reaches_every_leaf_in_order() {
         let partition = PartitionId(3);
-        let slice = SliceId { partition, n: 2 };
+        let slice = SliceId { partition, keyspace: Keyspace(2) };
         let nodes = nodes(slice);
         assert!(nodes.iter().all(|node| node.is_valid()));
         let leaves: Vec<u16> = nodes.iter().filter(|node| node.is_leaf()).map(|leaf| leaf.index).collect();
@@ -140,7 +141,7 @@ mod tests {
             for hash in [0, 1, u64::MAX / 3, u64::MAX / 2 + 1, u64::MAX] {
                 let hash = KeyHash(hash);
                 let partition = hash.partition(bits);
-                let slice = SliceId { partition, n: 3 };
+                let slice = SliceId { partition, keyspace: Keyspace(3) };
                 let key = StoredKey::new(slice, hash, BucketId(0), b"");
                 let leaf = leaf_of(hash, bits);
                 for node in nodes(slice) {

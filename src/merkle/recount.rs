@@ -109,10 +109,11 @@ fn count(forest: &mut Forest, key: &StoredKey, record: &Bytes) {
 mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash};
+    use crate::keyspace::Keyspace;
     use crate::merkle::node::LEAVES;
     use crate::store::StoreOperation;
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
 
     /// The numbers of known and unknown leaves that a recount writes.
     fn written(records: Vec<Result<Bytes, StoreError>>) -> Result<(usize, usize), StoreError> {

@@ -193,6 +193,23 @@ pub struct ReplicaListed {
     pub through: Bytes,
 }
 
+/// Reads the keys of a bucket in several partitions, in order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaLists {
+    pub lists: Vec<ReplicaList>,
+}
+
+impl ReplicaLists {
+    /// The cluster version from which a listing sends this message.
+    pub const SINCE: u16 = 2;
+}
+
+/// The outcomes of the first lists, and of one at least. The replica stops once it has read enough for one page.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaListsRead {
+    pub outcomes: Vec<Result<ReplicaListed, RequestError>>,
+}
+
 /// Hinted handoff: requests the next records that an owner has missed. The receiver delivers the records in
 /// [`ReplicaPut`]s before replying.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

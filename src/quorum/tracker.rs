@@ -74,11 +74,11 @@ impl Tracker {
         }
     }
 
-    /// Requires `by_owners` acknowledgements from owners rather than fallbacks, in each owner set.
+    /// Requires `by_owners` acknowledgements from owners rather than fallbacks, in the owner set that was added last.
     #[must_use]
     pub fn of_owners(mut self, by_owners: u8) -> Self {
-        let sets = std::iter::once(&mut self.owners).chain(&mut self.joint);
-        sets.for_each(|owners| owners.by_owners = by_owners.min(owners.places.len()));
+        let owners = self.joint.as_mut().unwrap_or(&mut self.owners);
+        owners.by_owners = by_owners.min(owners.places.len());
         self
     }
 

@@ -63,6 +63,10 @@ impl Fence {
                     (voters.all(), voters.required)
                 }
                 FencePurpose::Recovery => (voters.all(), u8::MAX),
+                // In a slice that shrinks, the node may be one of the old owners, whose promises count.
+                FencePurpose::Transfer if voters.proposers.iter().any(|place| voters.node(place) == node) => {
+                    (voters.proposers, voters.required.saturating_sub(1))
+                }
                 FencePurpose::Transfer => (voters.proposers, voters.required),
             };
             let owners = owners.iter().map(|place| voters.node(place));
@@ -113,13 +117,14 @@ impl Fence {
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::layout::LayoutMember;
 
     /// The round of a fence by `node` among the owners 1 to 5, of which those that are up have their own id as promise.
     fn round(node: u64, purpose: FencePurpose, up: &[u64], removed: u64) -> Option<u64> {
         let members =
             (1..=5).map(|node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() });
-        let slice = SliceId { partition: PartitionId(0), n: 5 };
+        let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(5) };
         let mut fence = Fence::new((NodeId(node), purpose), &Layout::first(members.collect(), 0), [slice], |owner| {
             owner.0 == removed
         });

@@ -15,6 +15,7 @@ use super::ballot::{Ballot, Round, Stage};
 use super::fence::{FencePurpose, Fenced};
 use crate::failpoints::{self, PlantedBug};
 use crate::key::PartitionId;
+use crate::keyspace::Keyspace;
 use crate::message::{DecodeError, Kind, decode, encode};
 use crate::node::NodeId;
 use crate::store::{Batch, Family, SliceId, StoredKey};
@@ -105,7 +106,7 @@ impl Promises {
         for (key, value) in entries {
             if let Some(&[high, low, n]) = key.strip_prefix(KEY) {
                 let partition = PartitionId(u16::from_be_bytes([high, low]));
-                promises.slice(SliceId { partition, n }).promise = decode(Kind(0), value)?;
+                promises.slice(SliceId { partition, keyspace: Keyspace(n) }).promise = decode(Kind(0), value)?;
             }
         }
         Ok(promises)
@@ -114,7 +115,7 @@ impl Promises {
     /// Adds the changed promises to a batch.
     pub(crate) fn write(&mut self, batch: &mut Batch) {
         while let Some(slice) = self.changed.pop_first() {
-            let key = [KEY, &slice.partition.0.to_be_bytes(), &[slice.n]].concat();
+            let key = [KEY, &slice.partition.0.to_be_bytes(), &[slice.keyspace.0]].concat();
             batch.put(Family::Meta, key.into(), encode(&self.promise(slice)));
         }
     }

@@ -26,13 +26,19 @@ pub struct Voters {
 impl Voters {
     pub fn of(layout: &Layout, slice: SliceId) -> Self {
         let stage = Stage::of(layout.view());
-        let change = layout.old_and_new(slice.partition, slice.n);
+        let change = layout.old_and_new(slice.partition, slice.keyspace);
         let is_joint = layout.view().phase != Phase::Announced;
         let is_left = |node: &NodeId| !layout.lost().contains(node);
         let Some((old, new)) = change.filter(|(old, _)| !is_joint || old.iter().any(is_left)) else {
-            let nodes = layout.preference_list(slice.partition).clone();
-            let proposers = first(nodes.len().min(slice.n.into()));
-            return Self { stage, nodes, proposers, required: majority(proposers), joint: Places::default() };
+            let (nodes, owners) = layout.preference_list(slice.partition, slice.keyspace);
+            let proposers = first(nodes.len().min(owners.into()));
+            return Self {
+                stage,
+                nodes: nodes.clone(),
+                proposers,
+                required: majority(proposers),
+                joint: Places::default(),
+            };
         };
         let mut nodes: Vec<_> = old.iter().copied().filter(is_left).collect();
         let proposers = first(nodes.len());
@@ -45,6 +51,25 @@ impl Voters {
             (0..nodes.len()).filter(|place| new.contains(&nodes[*place])).for_each(|place| joint.insert(place));
         }
         Self { stage, nodes: nodes.into(), proposers, required, joint }
+    }
+
+    /// The owners that may propose, in order.
+    pub fn proposer_nodes(&self) -> &[NodeId] {
+        &self.nodes[..usize::from(self.proposers.len())]
+    }
+
+    /// The same voters, with these proposers after the other proposers. The quorums stay the same.
+    #[must_use]
+    pub fn with_last(self, last: &[NodeId]) -> Self {
+        let mut nodes = Vec::from_iter(self.all().iter().map(|place| self.nodes[place]));
+        nodes[..usize::from(self.proposers.len())].sort_by_key(|node| last.contains(node));
+        let mut joint = Places::default();
+        for (place, node) in nodes.iter().enumerate() {
+            if self.place(*node).is_some_and(|former| self.joint.contains(former)) {
+                joint.insert(place);
+            }
+        }
+        Self { nodes: nodes.into(), joint, ..self }
     }
 
     pub fn all(&self) -> Places {
@@ -85,26 +110,27 @@ fn majority(owners: Places) -> u8 {
 impl Ring {
     /// The slices that can hold registers, and in which a node is an acceptor.
     pub fn register_slices(&self, node: NodeId) -> Vec<SliceId> {
-        let ns: BTreeSet<_> = self.buckets().filter(|bucket| bucket.is_linearizable()).map(|bucket| bucket.n).collect();
-        if ns.is_empty() {
+        let keyspaces: BTreeSet<_> =
+            self.buckets().filter(|bucket| bucket.is_linearizable()).map(|bucket| bucket.keyspace()).collect();
+        if keyspaces.is_empty() {
             return Vec::new();
         }
         let votes = |slice| Voters::of(self.layout(), slice).place(node).is_some();
-        self.slices().filter(|slice| ns.contains(&slice.n) && votes(*slice)).collect()
+        self.slices().filter(|slice| keyspaces.contains(&slice.keyspace) && votes(*slice)).collect()
     }
 
     /// Whether the owners that pass `is_lost` may have all copies of an acknowledged write to a register of the slice.
     pub fn loses_majority(&self, slice: SliceId, is_lost: impl Fn(NodeId) -> bool) -> bool {
-        let owners = self.layout().readers_and_lost(slice.partition, slice.n);
+        let owners = self.layout().readers_and_lost(slice.partition, slice.keyspace);
         2 * owners.iter().filter(|owner| is_lost(**owner)).count() > owners.len()
     }
 
     /// The linearizable buckets in which some slice [loses its majority](Self::loses_majority).
     pub fn buckets_without_majority(&self, is_lost: impl Fn(NodeId) -> bool) -> Vec<String> {
-        let ns: BTreeSet<_> =
-            self.slices().filter(|slice| self.loses_majority(*slice, &is_lost)).map(|slice| slice.n).collect();
+        let keyspaces: BTreeSet<_> =
+            self.slices().filter(|slice| self.loses_majority(*slice, &is_lost)).map(|slice| slice.keyspace).collect();
         self.buckets()
-            .filter(|bucket| bucket.is_linearizable() && ns.contains(&bucket.n))
+            .filter(|bucket| bucket.is_linearizable() && keyspaces.contains(&bucket.keyspace()))
             .map(|bucket| bucket.name.clone())
             .collect()
     }
@@ -112,7 +138,7 @@ impl Ring {
     /// Whether a node owns a slice in an epoch of its layout, whatever the phase: its peers may be in a later phase.
     pub fn is_acceptor(&self, slice: SliceId, node: NodeId) -> bool {
         let layout = self.layout();
-        layout.preference_list(slice.partition).iter().take(slice.n.into()).any(|owner| *owner == node)
-            || layout.old_and_new(slice.partition, slice.n).is_some_and(|(old, _)| old.contains(&node))
+        layout.new_owners(slice.partition, slice.keyspace).contains(&node)
+            || layout.old_and_new(slice.partition, slice.keyspace).is_some_and(|(old, _)| old.contains(&node))
     }
 }

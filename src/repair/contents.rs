@@ -206,12 +206,13 @@ impl PullRounds {
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
 
     #[test]
     fn only_unresolved_leaves_are_pulled_again_and_in_more_detail() {
         let (partition, n) = (PartitionId(3), 3);
-        let leaf = |index| TreeNode::leaf(SliceId { partition, n }, index);
+        let leaf = |index| TreeNode::leaf(SliceId { partition, keyspace: Keyspace(n) }, index);
         let open = |unclear: &[u16], held_back: &[u16]| Doubtful {
             obsolete: Vec::new(),
             unclear: unclear.iter().copied().map(leaf).collect(),

@@ -244,11 +244,12 @@ fn gathered(mut nodes: Vec<TreeNode>, width_max: usize, long: &BTreeSet<SliceId>
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
 
     fn root(partition: u16) -> TreeNode {
         let partition = PartitionId(partition);
-        TreeNode::root(SliceId { partition, n: 3 })
+        TreeNode::root(SliceId { partition, keyspace: Keyspace(3) })
     }
 
     /// The leaves found where these differ, and the number of sums that were compared.

@@ -218,6 +218,7 @@ fn lacks(has: u32, of: u32) -> bool {
 mod tests {
     use super::*;
     use crate::key::{KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::merkle::Fingerprint;
     use crate::repair::Found;
     use crate::version::Digest;
@@ -234,7 +235,7 @@ mod tests {
 
     #[test]
     fn anti_entropy_defers_a_slice_that_is_still_being_transferred_to_the_peer() {
-        let slice = |partition| SliceId { partition: PartitionId(partition), n: 3 };
+        let slice = |partition| SliceId { partition: PartitionId(partition), keyspace: Keyspace(3) };
         let with = |(partition, records)| {
             let mut sum = Sum::default();
             (0..records).for_each(|key| sum.add(Fingerprint::of(KeyHash(key), Digest([0; 16]))));

@@ -23,13 +23,14 @@ impl Proofs {
         self.0.extend(slices.map(|slice| ((*slice, peer), began)));
     }
 
-    /// The proof of convergence for a slice whose other owners are `others`.
-    pub fn of(&self, slice: SliceId, others: &[NodeId], now: Moment) -> SliceProof {
+    /// The proof of convergence for a slice with the replication factor `n`, whose other owners are `others`.
+    pub fn of(&self, slice: SliceId, n: u8, others: &[NodeId], now: Moment) -> SliceProof {
         let earlier = |earliest: Moment, peer: &NodeId| Some(earliest.min(*self.0.get(&(slice, *peer))?));
         let earliest = others.iter().try_fold(now, earlier);
         SliceProof {
             partition: slice.partition.0,
-            n: slice.n,
+            n,
+            keyspace: slice.keyspace.unless_named_by(n),
             owners: u8::try_from(others.len() + 1).unwrap_or(u8::MAX),
             complete_ms: earliest.map(|began| now.since(began).as_millis() as u64),
         }
@@ -43,12 +44,13 @@ mod tests {
     use super::*;
     use crate::gc::SliceClocks;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
 
     #[test]
     fn convergence_of_a_slice_dates_from_the_least_recently_repaired_peer() {
         let at = |seconds| Moment::default().after(Duration::from_secs(seconds));
-        let slice = SliceId { partition: PartitionId(1), n: 3 };
-        let age = |proofs: &Proofs| proofs.of(slice, &[NodeId(2), NodeId(3)], at(10)).complete_ms;
+        let slice = SliceId { partition: PartitionId(1), keyspace: Keyspace(3) };
+        let age = |proofs: &Proofs| proofs.of(slice, 3, &[NodeId(2), NodeId(3)], at(10)).complete_ms;
         let clocks = SliceClocks::from([(slice, Default::default())]);
         let partial = Exchanged { clocks: clocks.clone(), ..Exchanged::default() };
         let complete = Exchanged { complete: clocks, ..partial.clone() };

@@ -209,6 +209,7 @@ impl KnownRecords {
 
 #[cfg(test)]
 mod tests {
+    use crate::keyspace::Keyspace;
     use crate::version::Extras;
     use std::collections::BTreeMap;
 
@@ -253,7 +254,7 @@ mod tests {
             let key = number.to_be_bytes();
             let hash = KeyHash::of(BucketId(1), &key);
             let partition = hash.partition(BITS);
-            let slice = SliceId { partition, n: 3 };
+            let slice = SliceId { partition, keyspace: Keyspace(3) };
             StoredKey::new(slice, hash, BucketId(1), &key)
         };
         (0..500).map(|number| (stored(number).as_bytes().clone(), record(number))).collect()

@@ -136,12 +136,13 @@ mod tests {
     use super::*;
     use crate::gc::SliceClock;
     use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
     use crate::version::{Dot, Origin};
 
     fn key(partition: u16, key: &[u8]) -> StoredKey {
         let partition = PartitionId(partition);
-        let slice = SliceId { partition, n: 3 };
+        let slice = SliceId { partition, keyspace: Keyspace(3) };
         StoredKey::new(slice, KeyHash(0), BucketId(0), key)
     }
 

@@ -235,10 +235,11 @@ mod tests {
 
     use super::*;
     use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
 
     fn key(at: u64) -> StoredKey {
-        let slice = SliceId { partition: PartitionId(0), n: 3 };
+        let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
         StoredKey::new(slice, KeyHash(at), BucketId(0), b"")
     }
 

@@ -55,12 +55,13 @@ impl FinishedRequests {
 mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
     use crate::version::Origin;
 
     #[test]
     fn the_retry_dedup_cache_evicts_the_oldest_request_first() {
-        let slice = SliceId { partition: PartitionId(0), n: 3 };
+        let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
         let key = StoredKey::new(slice, KeyHash(0), BucketId(0), b"cart");
         let mut finished = FinishedRequests::seeded(7);
         let write = |counter| {

@@ -140,13 +140,14 @@ impl Sparing {
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
     use crate::node::ShardId;
     use crate::store::Batch;
     use crate::time::WallTime;
     use crate::version::Extras;
     use crate::version::{Context, GenerationTag, Origin, RequestId, Stamp, Value, Version};
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
 
     fn dot(counter: u64) -> Dot {
         let origin = Origin(1);

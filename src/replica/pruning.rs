@@ -87,6 +87,7 @@ impl Pruning {
 mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
     use crate::version::Extras;
     use crate::version::{ConflictRule, RequestId, Stamp, Value, Version};
@@ -95,7 +96,7 @@ mod tests {
 
     fn key() -> StoredKey {
         let partition = PartitionId(0);
-        StoredKey::new(SliceId { partition, n: 3 }, KeyHash(0), BucketId(0), b"key")
+        StoredKey::new(SliceId { partition, keyspace: Keyspace(3) }, KeyHash(0), BucketId(0), b"key")
     }
 
     fn dot(origin: u64) -> Dot {
@@ -176,7 +177,7 @@ mod tests {
         let (mut pruning, before) = (Pruning::default(), written());
         let mut touch = |number: usize, floor: u64| {
             let partition = PartitionId(0);
-            let slice = SliceId { partition, n: 3 };
+            let slice = SliceId { partition, keyspace: Keyspace(3) };
             let key = StoredKey::new(slice, KeyHash(number as u64), BucketId(0), b"");
             let at_floor = |_, dot: Dot| dot.origin.0 <= floor;
             let mut after = write(&before, 99);

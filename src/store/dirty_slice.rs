@@ -11,6 +11,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::SliceId;
 use crate::key::PartitionId;
+use crate::keyspace::Keyspace;
 use crate::node::NodeId;
 
 /// The first byte of every dirty slice key.
@@ -31,7 +32,7 @@ impl DirtySlice {
         bytes.put_u8(TAG);
         bytes.put_u64(self.owner.0);
         bytes.put_u16(self.slice.partition.0);
-        bytes.put_u8(self.slice.n);
+        bytes.put_u8(self.slice.keyspace.0);
         bytes.freeze()
     }
 
@@ -39,7 +40,7 @@ impl DirtySlice {
     pub fn range_of(owner: NodeId) -> (Bytes, Bytes) {
         let first = |partition, n| {
             let partition = PartitionId(partition);
-            let slice = SliceId { partition, n };
+            let slice = SliceId { partition, keyspace: Keyspace(n) };
             Self { owner, slice }.to_bytes()
         };
         let last = first(u16::MAX, u8::MAX);
@@ -53,7 +54,7 @@ impl DirtySlice {
         }
         let owner = NodeId(bytes.get_u64());
         let (partition, n) = (PartitionId(bytes.get_u16()), bytes.get_u8());
-        let slice = SliceId { partition, n };
+        let slice = SliceId { partition, keyspace: Keyspace(n) };
         Some(Self { owner, slice })
     }
 }
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn a_dirty_slice_key_round_trips_and_does_not_parse_as_a_hint() {
         let (owner, partition) = (NodeId(u64::MAX), PartitionId(513));
-        let slice = SliceId { partition, n: 3 };
+        let slice = SliceId { partition, keyspace: Keyspace(3) };
         let mark = DirtySlice { owner, slice };
         assert_eq!(DirtySlice::parse(&mark.to_bytes()), Some(mark));
         assert!(HintKey::parse(&mark.to_bytes()).is_err());

@@ -75,13 +75,14 @@ fn first(owner: NodeId) -> [u8; PREFIX_LEN] {
 mod tests {
     use super::*;
     use crate::key::{BucketId, KeyHash, PartitionId};
+    use crate::keyspace::Keyspace;
     use crate::store::SliceId;
 
     fn hint(owner: u64) -> HintKey {
         let (partition, n) = (PartitionId(u16::MAX), u8::MAX);
         HintKey {
             owner: NodeId(owner),
-            key: StoredKey::new(SliceId { partition, n }, KeyHash(1), BucketId(2), b"cart"),
+            key: StoredKey::new(SliceId { partition, keyspace: Keyspace(n) }, KeyHash(1), BucketId(2), b"cart"),
         }
     }
 

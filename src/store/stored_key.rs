@@ -1,26 +1,28 @@
 //! The key of a record on disk.
 //!
 //! ```text
-//!   partition u16 | n u8 | key hash u64 | bucket u32 | key …      all big-endian
+//!   partition u16 | keyspace u8 | key hash u64 | bucket u32 | key …      all big-endian
 //! ```
 //!
-//! With this field order, each slice (partition, n) and each Merkle leaf (a range of hashes) is one contiguous key
+//! With this field order, each slice (partition, keyspace) and each Merkle leaf (a range of hashes) is one contiguous key
 //! range.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use crate::key::{BucketId, KeyHash, PartitionId};
+use crate::keyspace::Keyspace;
 
 /// The bytes before the key itself.
 const PREFIX_LEN: usize = 15;
 
-/// The keys of one partition whose buckets have the same replication factor (n).
+/// The keys of one partition in one keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SliceId {
     pub partition: PartitionId,
-    /// The number of owners of the keys.
-    pub n: u8,
+    /// Version 1 knows a keyspace only by its n.
+    #[serde(rename = "n")]
+    pub keyspace: Keyspace,
 }
 
 /// A record's key on disk, in its stored form; cheap to clone.
@@ -31,7 +33,7 @@ impl StoredKey {
     pub fn new(slice: SliceId, hash: KeyHash, bucket: BucketId, key: &[u8]) -> Self {
         let mut bytes = BytesMut::with_capacity(PREFIX_LEN + key.len());
         bytes.put_u16(slice.partition.0);
-        bytes.put_u8(slice.n);
+        bytes.put_u8(slice.keyspace.0);
         bytes.put_u64(hash.0);
         bytes.put_u32(bucket.0);
         bytes.put_slice(key);
@@ -47,7 +49,7 @@ impl StoredKey {
     }
 
     pub fn slice(&self) -> SliceId {
-        SliceId { partition: PartitionId(u16::from_be_bytes(self.field(0))), n: self.0[2] }
+        SliceId { partition: PartitionId(u16::from_be_bytes(self.field(0))), keyspace: Keyspace(self.0[2]) }
     }
 
     /// The hash of bucket and key.
@@ -81,7 +83,7 @@ impl StoredKey {
     pub fn first_of(slice: SliceId, hash: KeyHash) -> Bytes {
         let mut bytes = BytesMut::with_capacity(PREFIX_LEN);
         bytes.put_u16(slice.partition.0);
-        bytes.put_u8(slice.n);
+        bytes.put_u8(slice.keyspace.0);
         bytes.put_u64(hash.0);
         bytes.freeze()
     }
@@ -89,7 +91,7 @@ impl StoredKey {
     /// The range of the stored keys of a slice.
     pub fn range_of(slice: SliceId) -> (Bytes, Bytes) {
         let first = |slice: u32| Bytes::copy_from_slice(&slice.to_be_bytes()[1..]);
-        let number = (u32::from(slice.partition.0) << 8) | u32::from(slice.n);
+        let number = (u32::from(slice.partition.0) << 8) | u32::from(slice.keyspace.0);
         if number == 0x00ff_ffff {
             // The last possible slice has no next slice, so a longer key ends its range.
             return (first(number), Bytes::from_static(&[0xff; 4]));
@@ -116,7 +118,7 @@ mod tests {
     use super::*;
 
     fn slice(partition: u16, n: u8) -> SliceId {
-        SliceId { partition: PartitionId(partition), n }
+        SliceId { partition: PartitionId(partition), keyspace: Keyspace(n) }
     }
 
     #[test]

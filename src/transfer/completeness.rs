@@ -88,8 +88,8 @@ impl Completeness {
         if self.store_state.is_behind(layout) {
             return SliceState::Missing;
         }
-        let owners = layout.readers_and_lost(slice.partition, slice.n);
-        let w = ring.least_w(slice, owners);
+        let owners = layout.readers_and_lost(slice.partition, slice.keyspace);
+        let w = ring.least_w(slice, owners, layout.read_and_joint_n(slice.keyspace).0);
         self.progress.state(slice, owners, w, layout.lost())
     }
 

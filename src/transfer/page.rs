@@ -7,6 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::failpoints::{self, PlantedBug};
 use crate::gc::SliceClock;
 use crate::key::{KeyHash, PartitionId};
+use crate::keyspace::Keyspace;
 use crate::limits::RANGE_BYTES_MAX;
 use crate::merkle::{LEAVES, TreeNode};
 use crate::message::client::SliceRead;
@@ -32,7 +33,8 @@ pub struct PageError {
 impl Page {
     /// The key range that a request reads, on a ring of `2^partition_bits` partitions.
     pub fn range(read: &SliceRead, partition_bits: u8) -> Range {
-        let slice = SliceId { partition: PartitionId(read.partition), n: read.n };
+        let slice =
+            SliceId { partition: PartitionId(read.partition), keyspace: read.keyspace.unwrap_or(Keyspace(read.n)) };
         let start_of = |leaf: u16| match leaf {
             ..LEAVES => TreeNode::leaf(slice, leaf).range(partition_bits).0,
             _ => StoredKey::range_of(slice).1,
@@ -176,7 +178,7 @@ mod tests {
     use super::*;
     use crate::key::{BucketId, PartitionId};
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
 
     fn entries() -> Vec<(Bytes, Bytes)> {
         let key = |key: &[u8]| StoredKey::new(SLICE, KeyHash::of(BucketId(7), key), BucketId(7), key);
@@ -204,7 +206,7 @@ mod tests {
 
     fn first_sources(is_near: impl Fn(NodeId) -> bool) -> Vec<u64> {
         let mut streams = Streams::default();
-        let slices = (0..4).map(|partition| SliceId { partition: PartitionId(partition), n: 3 });
+        let slices = (0..4).map(|partition| SliceId { partition: PartitionId(partition), keyspace: Keyspace(3) });
         (1..=3).for_each(|source| streams.offer(NodeId(source), slices.clone()));
         streams.plan(is_near).iter().map(|stream| stream.sources[0].0).collect()
     }

@@ -42,15 +42,15 @@ impl Rebalance {
     /// The slices with registers that a node gains from `source`, and whose exchange needs a fence first.
     pub fn unfenced(&self, ring: &Ring, node: NodeId, source: NodeId) -> Vec<SliceId> {
         let stage = Stage::of(ring.layout().view());
-        let has_registers =
-            |slice: &SliceId| ring.buckets().any(|bucket| bucket.is_linearizable() && bucket.n == slice.n);
+        let has_registers = |slice: &SliceId| ring.buckets_in(slice.keyspace).any(|bucket| bucket.is_linearizable());
         let slices = gained(ring, node).filter(|moved| moved.from.contains(&source)).map(|moved| moved.slice);
         slices.filter(|slice| has_registers(slice) && self.fences.get(&(*slice, source)) != Some(&stage)).collect()
     }
 
-    pub fn fenced(&mut self, fences: Vec<Fenced>) {
+    /// Notes the fences that `node` has set. The node has promised them too, and is its own source if a slice shrinks.
+    pub fn fenced(&mut self, node: NodeId, fences: Vec<Fenced>) {
         for Fenced { slice, stage, peers, .. } in fences {
-            self.fences.extend(peers.into_iter().map(|peer| ((slice, peer), stage)));
+            self.fences.extend(peers.into_iter().chain([node]).map(|owner| ((slice, owner), stage)));
         }
     }
 
@@ -69,6 +69,18 @@ impl Rebalance {
         for slice in &exchanged.readable {
             let merged = self.merged.entry(*slice).or_default();
             *merged.entry(peer).or_default() |= exchanged.complete.contains_key(slice);
+        }
+    }
+
+    /// Counts `node` as merged in the slices of which it is an old owner itself. Its store must be complete.
+    pub fn count_own_records(&mut self, ring: &Ring, node: NodeId) {
+        self.follow(ring.layout().view().epoch);
+        self.asked.insert(node);
+        let unfenced = self.unfenced(ring, node, node);
+        for moved in gained(ring, node) {
+            if moved.from.contains(&node) && !unfenced.contains(&moved.slice) {
+                self.merged.entry(moved.slice).or_default().insert(node, true);
+            }
         }
     }
 
@@ -115,7 +127,7 @@ impl Rebalance {
         if failpoints::is_planted(PlantedBug::TransferFromOneOwner) {
             return whole.count() > 0;
         }
-        let w = ring.least_w(moved.slice, &moved.from);
+        let w = ring.least_w(moved.slice, &moved.from, moved.from_n);
         let mut from = moved.from.iter();
         let all = from.all(|owner| list.is_lost(*owner) || merged(owner).is_some());
         let mut from = moved.from.iter();
@@ -134,6 +146,7 @@ fn gained(ring: &Ring, node: NodeId) -> impl Iterator<Item = Move> {
 
 #[cfg(test)]
 mod tests {
+    use crate::keyspace::Keyspace;
     use crate::layout::Metadata;
     use std::collections::BTreeSet;
     use std::sync::Arc;
@@ -144,7 +157,7 @@ mod tests {
     use crate::layout::{Epoch, Layout, LayoutMember, LayoutState, Lineage, Revision};
     use crate::membership::{self, MemberState};
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
 
     /// Node 4 takes the place of node 1.
     fn ring() -> Ring {
@@ -161,6 +174,8 @@ mod tests {
             candidates: Vec::new(),
             history: Vec::new(),
             growths: Vec::new(),
+            keyspaces: Default::default(),
+            staged_replication: Default::default(),
         };
         let state = LayoutState { epoch, phase: Phase::Copying, former: Some(former) };
         Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])

@@ -122,8 +122,9 @@ impl Rebuild {
 mod tests {
     use super::*;
     use crate::key::PartitionId;
+    use crate::keyspace::Keyspace;
 
-    const SLICE: SliceId = SliceId { partition: PartitionId(1), n: 3 };
+    const SLICE: SliceId = SliceId { partition: PartitionId(1), keyspace: Keyspace(3) };
 
     const OWNERS: [NodeId; 5] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::failpoints::{self, PlantedBug};
 use crate::key::{BucketId, KeyHash};
+use crate::keyspace::Keyspace;
 use crate::limits::LARGE_RECORD_LEN;
 use crate::store::StoredKey;
 
@@ -39,8 +40,7 @@ fn bit_of(key: KeyHash) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Count {
     pub(super) bucket: BucketId,
-    /// The replication factor of the slice.
-    pub(super) n: u8,
+    pub(super) keyspace: Keyspace,
     pub(super) size: Size,
     pub(super) large: LargeRecords,
     /// Whether the count has changed since the last batch.
@@ -81,12 +81,12 @@ impl Counts {
 
     /// The count of a bucket, which is added if it is missing.
     #[inline]
-    pub(super) fn entry(&mut self, bucket: BucketId, n: u8) -> &mut Count {
+    pub(super) fn entry(&mut self, bucket: BucketId, keyspace: Keyspace) -> &mut Count {
         let at = match self.position(bucket) {
             Ok(at) => at,
             Err(at) => {
                 let large = LargeRecords::default();
-                self.0.insert(at, Count { bucket, n, size: Size::default(), large, is_unwritten: false });
+                self.0.insert(at, Count { bucket, keyspace, size: Size::default(), large, is_unwritten: false });
                 at
             }
         };

@@ -57,7 +57,7 @@ impl SizeCheck {
             && partition_of(key.as_bytes()) == partition_of(&self.cursor)
             && *key.as_bytes() < self.cursor
         {
-            counted.entry(key.bucket(), key.slice().n).replace(key, old_len, new_len);
+            counted.entry(key.bucket(), key.slice().keyspace).replace(key, old_len, new_len);
         } else if let Some(written) = &mut self.written {
             written.insert(key.clone(), new_len);
             if written.len() > WRITTEN_MAX {
@@ -81,7 +81,7 @@ impl SizeCheck {
         }
         for (key, len) in records {
             let counts = counts.entry(partition_of(key.as_bytes())).or_default();
-            counts.entry(key.bucket(), key.slice().n).replace(&key, None, len);
+            counts.entry(key.bucket(), key.slice().keyspace).replace(&key, None, len);
         }
         if partitions.start <= partitions.end {
             self.counted = Some(counts.remove(&partitions.end).unwrap_or_default());
@@ -91,7 +91,7 @@ impl SizeCheck {
     }
 }
 
-/// The partition of a key, or of the keys after a bound. No slice has the replication factor 255.
+/// The partition of a key, or of the keys after a bound. No keyspace has the number 255.
 fn partition_of(bound: &[u8]) -> usize {
     match *bound {
         [high, low, u8::MAX, ..] => usize::from(u16::from_be_bytes([high, low])) + 1,

@@ -59,7 +59,8 @@ impl<'a> SizeSurvey<'a> {
         let partitions = 1_u64 << self.ring.layout().partition_bits();
         let mut sizes = Vec::new();
         for bucket in self.ring.buckets() {
-            let counted = partitions - self.missing.keys().filter(|slice| slice.n == bucket.n).count() as u64;
+            let counted =
+                partitions - self.missing.keys().filter(|slice| slice.keyspace == bucket.keyspace()).count() as u64;
             if counted > 0 {
                 let Size { keys, bytes } = self.sums.get(&bucket.id).copied().unwrap_or_default();
                 let whole = |sum| (u128::from(sum) * u128::from(partitions) / u128::from(counted)) as u64;

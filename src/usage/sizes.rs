@@ -2,7 +2,7 @@
 //! leaves, so it follows crashes, transfers and cleanups as the leaves do.
 //!
 //! ```text
-//!   key     partition u16 | n u8 | 2 u8 | bucket u32                     big-endian
+//!   key     partition u16 | keyspace u8 | 2 u8 | bucket u32              big-endian
 //!   value   keys u64 | bytes u64 [| largest u32 | filter u64]            with large records
 //! ```
 
@@ -13,6 +13,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::counts::{Counts, LargeRecords, Size};
 use super::size_check::{LiveLen, Recounted, SizeCheck};
 use crate::key::{BucketId, PartitionId};
+use crate::keyspace::Keyspace;
 use crate::store::{Batch, Family, SliceId, StoredKey};
 
 /// The key byte that distinguishes sizes from the other entries of a slice.
@@ -45,8 +46,8 @@ impl Sizes {
         if new_len.is_none() {
             self.freed_bytes += u64::from(old_len.unwrap_or(0));
         }
-        let SliceId { partition, n } = key.slice();
-        let count = counts_of(&mut self.partitions, partition).entry(key.bucket(), n);
+        let SliceId { partition, keyspace } = key.slice();
+        let count = counts_of(&mut self.partitions, partition).entry(key.bucket(), keyspace);
         let large = count.large;
         count.replace(key, old_len, new_len);
         if count.large != large {
@@ -60,7 +61,7 @@ impl Sizes {
     /// Empties a slice whose records are all removed.
     pub(crate) fn clear(&mut self, slice: SliceId) {
         let mut kept = counts_of(&mut self.partitions, slice.partition).clone();
-        kept.0.retain(|count| count.n != slice.n);
+        kept.0.retain(|count| count.keyspace != slice.keyspace);
         self.set(slice.partition, kept);
         self.abandon_check();
     }
@@ -69,14 +70,14 @@ impl Sizes {
     fn set(&mut self, partition: PartitionId, mut new: Counts) -> bool {
         let counts = counts_of(&mut self.partitions, partition);
         for count in &counts.0 {
-            new.entry(count.bucket, count.n);
+            new.entry(count.bucket, count.keyspace);
         }
         let mut has_changed = false;
         for new in new.0 {
             if new.size.keys == 0 && counts.position(new.bucket).is_err() {
                 continue;
             }
-            let count = counts.entry(new.bucket, new.n);
+            let count = counts.entry(new.bucket, new.keyspace);
             if (count.size, count.large) != (new.size, new.large) {
                 has_changed |= count.size != new.size;
                 count.size = new.size;
@@ -105,7 +106,7 @@ impl Sizes {
             let count = &mut counts.0[at];
             count.is_unwritten = false;
             let [high, low] = partition.0.to_be_bytes();
-            bytes.extend_from_slice(&[high, low, count.n, TAG]);
+            bytes.extend_from_slice(&[high, low, count.keyspace.0, TAG]);
             bytes.extend_from_slice(&bucket.0.to_be_bytes());
             let key = bytes.split().freeze();
             if count.size.keys == 0 {
@@ -130,13 +131,13 @@ impl Sizes {
         let [high, low, n, TAG, ref bucket @ ..] = *key else {
             return None;
         };
-        let slice = SliceId { partition: PartitionId(u16::from_be_bytes([high, low])), n };
+        let slice = SliceId { partition: PartitionId(u16::from_be_bytes([high, low])), keyspace: Keyspace(n) };
         Some((slice, BucketId(u32::from_be_bytes(bucket.try_into().ok()?))))
     }
 
     /// Adds a size in its stored form.
     pub(crate) fn load(&mut self, slice: SliceId, bucket: BucketId, mut stored: &[u8]) {
-        let count = counts_of(&mut self.partitions, slice.partition).entry(bucket, slice.n);
+        let count = counts_of(&mut self.partitions, slice.partition).entry(bucket, slice.keyspace);
         count.size = Size { keys: stored.try_get_u64().unwrap_or(0), bytes: stored.try_get_u64().unwrap_or(0) };
         count.large =
             LargeRecords { len: stored.try_get_u32().unwrap_or(0), filter: stored.try_get_u64().unwrap_or(0) };
@@ -146,7 +147,9 @@ impl Sizes {
     /// The buckets that have keys in a slice, including uncommitted records.
     pub fn of(&self, slice: SliceId) -> impl Iterator<Item = (BucketId, Size)> {
         let counts = self.partitions.get(usize::from(slice.partition.0)).into_iter().flat_map(|counts| &counts.0);
-        counts.filter(move |count| count.n == slice.n && count.size.keys > 0).map(|count| (count.bucket, count.size))
+        counts
+            .filter(move |count| count.keyspace == slice.keyspace && count.size.keys > 0)
+            .map(|count| (count.bucket, count.size))
     }
 
     /// A partition whose large records have changed since it was last returned, with its buckets in order.
@@ -204,7 +207,7 @@ mod tests {
     const END: Bytes = Bytes::from_static(&[u8::MAX; 4]);
 
     fn slice(partition: u16) -> SliceId {
-        SliceId { partition: PartitionId(partition), n: 3 }
+        SliceId { partition: PartitionId(partition), keyspace: Keyspace(3) }
     }
 
     fn key(number: u64) -> StoredKey {

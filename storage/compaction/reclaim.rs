@@ -13,6 +13,7 @@ use std::{io, thread};
 
 use bytes::Bytes;
 use cartwheel::key::PartitionId;
+use cartwheel::keyspace::Keyspace;
 use cartwheel::store::{DiskPressure, DiskUsage, SliceId, StoredKey};
 use rocksdb::properties::LIVE_SST_FILES_SIZE;
 
@@ -208,7 +209,7 @@ const PREFIX: &str = "cartwheel.dropped-";
 /// Slices are compacted one by one only if they have this many bytes: the two tables at a range's ends are rewritten.
 const APART_BYTES_MIN: u64 = 128 << 20;
 
-pub(crate) fn note(directory: &Path, SliceId { partition, n }: SliceId) {
+pub(crate) fn note(directory: &Path, SliceId { partition, keyspace: Keyspace(n) }: SliceId) {
     if let Err(error) = File::create(directory.join(format!("{PREFIX}{}-{n}", partition.0))) {
         tracing::warn!(%error, "the space of a dropped slice returns only with later compactions");
     }
@@ -218,7 +219,7 @@ pub(crate) fn note(directory: &Path, SliceId { partition, n }: SliceId) {
 pub(crate) fn list(directory: &Path) -> io::Result<BTreeMap<SliceId, PathBuf>> {
     let parse = |(path, rest): (PathBuf, String)| {
         let (partition, n) = rest.split_once('-')?;
-        Some((SliceId { partition: PartitionId(partition.parse().ok()?), n: n.parse().ok()? }, path))
+        Some((SliceId { partition: PartitionId(partition.parse().ok()?), keyspace: Keyspace(n.parse().ok()?) }, path))
     };
     Ok(named(directory, PREFIX)?.into_iter().filter_map(parse).collect())
 }

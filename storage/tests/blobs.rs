@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::store::{Batch, Bulk, Durability, Family, SliceId, StoredKey, Table};
 use cartwheel_storage::BLOB_BYTES_MIN;
 use tempfile::TempDir;
@@ -20,7 +21,7 @@ const RECORDS: u64 = 200;
 const LEN: usize = 2 * BLOB_BYTES_MIN;
 
 fn slice(n: u8) -> SliceId {
-    SliceId { partition: PartitionId(0), n }
+    SliceId { partition: PartitionId(0), keyspace: Keyspace(n) }
 }
 
 fn key(n: u8, number: u64) -> StoredKey {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::merkle::Sum;
 use cartwheel::store::{Batch, Bulk, Durability, Family, SliceId, StoredKey, Table};
 use cartwheel::version::Record;
@@ -24,7 +25,7 @@ const RECORDS: u64 = 4000;
 const TABLES_BESIDE_WRITES: u8 = 20;
 
 fn slice(n: u8) -> SliceId {
-    SliceId { partition: PartitionId(0), n }
+    SliceId { partition: PartitionId(0), keyspace: Keyspace(n) }
 }
 
 fn table(n: u8) -> Table {

@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::node::ShardId;
 use cartwheel::store::{
     Batch, Committer, Completion, CompletionSink, Durability, Family, Peek, ReplicaStore, SliceId, StoredKey,
@@ -106,7 +107,7 @@ fn key(number: u64) -> Bytes {
     let (bucket, key) = (BucketId(0), format!("registry/src/file-{number}.rs"));
     let hash = KeyHash::of(bucket, key.as_bytes());
     let partition = hash.partition(8);
-    let slice = SliceId { partition, n: 3 };
+    let slice = SliceId { partition, keyspace: Keyspace(3) };
     StoredKey::new(slice, hash, bucket, key.as_bytes()).as_bytes().clone()
 }
 

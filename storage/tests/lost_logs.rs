@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use cartwheel::gc::ClockKey;
 use cartwheel::key::{BucketId, KeyHash};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::merkle::{Forest, Replaced};
 use cartwheel::store::{Batch, Durability, Family, ReplicaStore, SliceId, StoredKey};
 use cartwheel::transfer::StoreState;
@@ -96,7 +97,7 @@ fn write_of(name: &[u8]) -> Batch {
     let (bucket, record) = (BucketId(0), Record::new());
     let hash = KeyHash::of(bucket, name);
     let partition = hash.partition(PARTITION_BITS);
-    let key = StoredKey::new(SliceId { partition, n: 3 }, hash, bucket, name);
+    let key = StoredKey::new(SliceId { partition, keyspace: Keyspace(3) }, hash, bucket, name);
     let (mut batch, mut forest) = (Batch::new(), Forest::new(PARTITION_BITS));
     batch.put(Family::Objects, key.as_bytes().clone(), record.encode());
     let clock = ClockKey::Slice(key.slice()).to_bytes();

@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::message::Kind;
 use cartwheel::message::frame::{Flags, Frame, Parsed};
 use cartwheel::store::{SliceId, StoredKey};
@@ -17,7 +18,7 @@ const KEY: &[u8] = b"cart:1001";
 
 #[test]
 fn stored_keys_keep_their_form() {
-    let slice = SliceId { partition: PartitionId(513), n: 3 };
+    let slice = SliceId { partition: PartitionId(513), keyspace: Keyspace(3) };
     let key = StoredKey::new(slice, KeyHash::of(BUCKET, KEY), BUCKET, KEY);
     let (from, until) = StoredKey::range_of(slice);
     HexFile::new("stored_key", "The key of a record on disk: src/store/stored_key.rs.")

@@ -82,7 +82,7 @@ async fn errors_are_problem_documents_and_the_last_writer_wins() {
     assert_eq!(created.json()["bucket"]["w"], 3);
     let fixed = http("POST /api/v1/buckets/cache/update", &json, r#"{"n":2}"#).await;
     assert_eq!(fixed.problem(), "400 BadRequest");
-    assert!(String::from_utf8_lossy(&fixed.body).contains("`n` is fixed"));
+    assert!(String::from_utf8_lossy(&fixed.body).contains("`n` follows the replication"));
     for value in ["z", "a", "m", "b"] {
         http("PUT /v1/buckets/cache/keys/k", &["Cartwheel-Time: arrival"], value).await;
         assert_eq!(http("GET /v1/buckets/cache/keys/k", &[], "").await.body, value.as_bytes());

@@ -22,7 +22,7 @@ async fn a_one_node_dev_cluster_grows_and_restarts_with_its_added_nodes() {
     assert_eq!(run(&get).await.ok().trim_end(), "v");
     let refused = run(&["dev", "remove", "1", "--data", data_dir]).await;
     let refused = refused.failed(3);
-    assert!(refused.contains("would lose replicas"), "{refused}");
+    assert!(refused.contains("the bucket default needs 3"), "{refused}");
 
     let process_ids = dev.process_ids();
     interrupt(&dev.process).await;

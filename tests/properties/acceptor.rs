@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::Expiry;
 use cartwheel::message::register::{AcceptReason, AcceptorReply, AcceptorRequest};
 use cartwheel::register::{Ballot, Change, FencePurpose, Fenced, Operation, Proposal, Proposed, Round, Stage};
@@ -14,7 +15,7 @@ use cartwheel::version::Stamp;
 
 use crate::lone_replica::World;
 
-const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
+const SLICE: SliceId = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
 const STAGE: Stage = Stage(3);
 
 fn key() -> StoredKey {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::gc::{SliceClock, SliceClocks};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::merkle::TreeNode;
 use cartwheel::repair::{Contents, ContentsRead, Detail, Doubtful, PullRounds, Pulling, RecordsReply};
 use cartwheel::replica::{Action, ClientWrite, PulledRecord, RecordReply, ReplicaReply};
@@ -18,7 +19,7 @@ use proptest::prelude::*;
 
 use crate::lone_replica::World;
 
-const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 2 };
+const SLICE: SliceId = SliceId { partition: PartitionId(0), keyspace: Keyspace(2) };
 
 const BITS: u8 = 3;
 

@@ -28,7 +28,7 @@ fn ring() -> Arc<Ring> {
 
 fn begin(bucket: &str, cursor: Bytes) -> Result<Listing, RequestError> {
     let list = List { bucket: bucket.to_owned(), cursor, limit: 1 };
-    Listing::begin(ring(), &list, Moment::default(), Duration::from_secs(5))
+    Listing::begin(ring(), NodeId(1), &list, Moment::default(), Duration::from_secs(5))
 }
 
 /// The cursor behind one key of the default bucket, as a listing answers it.

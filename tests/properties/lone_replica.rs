@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use cartwheel::gc::SliceClock;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::node::{NodeId, OperationId, ShardId};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::store::{
@@ -191,6 +192,6 @@ pub fn command(key: &StoredKey, action: Action) -> Command<()> {
 }
 
 pub fn key(name: &[u8]) -> StoredKey {
-    let slice = SliceId { partition: PartitionId(0), n: 3 };
+    let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
     StoredKey::new(slice, KeyHash(0), BucketId(0), name)
 }

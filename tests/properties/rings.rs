@@ -44,7 +44,7 @@ proptest! {
     fn every_preference_list_names_every_member_once(members in members(), bits in bits()) {
         let all: BTreeSet<NodeId> = members.iter().map(|member| member.node).collect();
         let layout = Layout::first(members, bits);
-        prop_assert_eq!(layout.preference_lists().len(), 1 << bits);
+        prop_assert_eq!(layout.partitions(), 1 << bits);
         for list in layout.preference_lists() {
             prop_assert_eq!(list.len(), all.len());
             prop_assert_eq!(&distinct(list), &all);
@@ -103,9 +103,9 @@ proptest! {
         prop_assert!(u64::from(partition.0) < 1 << bits);
         prop_assert_eq!(target.partition(), partition);
         prop_assert_eq!(target.stored.hash(), hash);
-        prop_assert_eq!((target.stored.bucket(), target.stored.slice().n), (BucketId(7), n));
+        prop_assert_eq!((target.stored.bucket(), target.stored.slice().keyspace.0), (BucketId(7), n));
         prop_assert_eq!(target.stored.key(), key);
-        prop_assert_eq!(&target.placement.nodes, layout.preference_list(partition));
+        prop_assert_eq!(&target.placement.nodes, layout.preference_list(partition, target.bucket.keyspace()).0);
         prop_assert!(target.shard(shards).0 < shards);
         prop_assert_eq!(StoredKey::parse(target.stored.as_bytes().clone()), Ok(target.stored));
     }

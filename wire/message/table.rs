@@ -78,6 +78,7 @@ macro_rules! with_messages {
                 76 ChangesRead => Changes: Node Cold Map Read Peer 1;
                 77 SizesQuery => SizesRead: Node Cold Map Read Peer 1;
                 78 Probe => Probe: Node Cold Map Read Peer 2;
+                79 ReplicaLists => ReplicaListsRead: Node Cold Map Read Peer 2;
                 83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
                 84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
                 85 MembersPush => (): Node Cold Map Write Peer 1;

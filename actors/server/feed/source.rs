@@ -97,7 +97,7 @@ impl Source<'_> {
             return Vec::new();
         }
         let mut lacking = Vec::new();
-        for slice in ring.slices().filter(|slice| slice.n == self.bucket.n) {
+        for slice in ring.slices().filter(|slice| slice.keyspace == self.bucket.keyspace()) {
             // A rebuilding node may own a slice in a layout that the node does not know yet.
             if rebuild.lacks(slice) || !ring.placement(slice).owners().contains(node) {
                 lacking.push(slice.partition.0);
@@ -137,14 +137,14 @@ impl Source<'_> {
         limit: u32,
         reply: &mut Changes,
     ) -> Result<(), RequestError> {
-        let Bucket { id: bucket, n, .. } = *self.bucket;
+        let (bucket, keyspace) = (self.bucket.id, self.bucket.keyspace());
         let mut entries = block::begin(0, 0);
         let mut limit = limit.clamp(1, LIST_LIMIT_MAX);
         let mut bytes = 0;
         for &partition in partitions {
-            let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), n }).await;
+            let leaves = self.node.shards.read_buckets(SliceId { partition: PartitionId(partition), keyspace }).await;
             let list = ReplicaList { bucket, partition, after: Bytes::new(), limit };
-            let all = OwnerScan::new(list, n).range(&leaves, self.node.partition_bits());
+            let all = OwnerScan::new(list, keyspace).range(&leaves, self.node.partition_bits());
             let range = Range { from: all.from.max(keys.start.clone()), until: all.until.min(keys.end.clone()), ..all };
             let read = self.read(Some(range)).await?;
             for (key, record) in &read.entries {

@@ -19,7 +19,10 @@ pub fn history_as_text(history: &[EpochRecord]) -> String {
 
 fn cells(record: &EpochRecord, now: Duration) -> [String; 5] {
     let ago = now.saturating_sub(Duration::from_millis(record.committed_ms));
-    let events: Vec<String> = record.events.iter().map(event).collect();
+    let mut events: Vec<String> = record.events.iter().map(event).collect();
+    for change in &record.replication {
+        events.push(format!("keyspace {} has the replicas {}", change.keyspace, change.replication));
+    }
     [
         record.epoch.to_string(),
         format!("{} ago", HumanDuration(ago)),
@@ -55,6 +58,7 @@ mod tests {
             through: NodeId(1),
             moved: 12,
             events: vec![MemberEvent::Joined { node }, MemberEvent::Capacity { node, capacity }],
+            replication: Vec::new(),
         };
         let changes = "node-4 joined, node-4 has capacity 2";
         let shown = ["3", "2 minutes ago", "node-1", "12", changes];

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cartwheel::background::ClientLoad;
-use cartwheel::message::client::{JobState, PlanWarning, PlannedLayout};
+use cartwheel::message::client::{JobState, PlanWarning, PlannedLayout, ReplicationChange};
 use cartwheel_client::{Client, JobKind};
 use indicatif::{BinaryBytes, DecimalBytes, HumanDuration};
 
@@ -120,15 +120,33 @@ fn plan_as_text(plan: &PlannedLayout, pace: Pace) -> String {
              keys are lost"
         ));
     }
+    lines.extend(plan.replication.iter().map(replication_change));
     lines.extend(estimate(plan, pace));
     lines.push(shares(plan));
-    lines.extend(plan.warnings.iter().map(|own| warning(own, plan.n)));
+    lines.extend(plan.warnings.iter().map(|own| output::wrapped(&warning(own, plan.n))));
     lines.join("\n")
+}
+
+fn replication_change(change: &ReplicationChange) -> String {
+    let ReplicationChange { keyspace, from, to, moved, .. } = change;
+    let bytes = change.bytes.map_or(String::new(), |bytes| format!(", {}", BinaryBytes(bytes)));
+    let mut table = output::table(&["bucket", "n after", "r", "w"]);
+    for bucket in &change.buckets {
+        table.add_row([bucket.name.clone(), to.n().to_string(), bucket.r.to_string(), bucket.w.to_string()]);
+    }
+    let heading = output::wrapped(&format!("keyspace {keyspace}: the replication changes from {from} to {to}"));
+    format!("{heading}\n{moved} partition replicas move{bytes}\n{table}")
 }
 
 /// Estimates the duration of a rebalance. Nodes transfer in parallel, so the node that gains the most data is slowest.
 fn estimate(plan: &PlannedLayout, pace: Pace) -> Option<String> {
-    let bytes = |copies: u32| Some(plan.partition_bytes?.saturating_mul(copies.into()));
+    let mut moved_bytes = plan.partition_bytes.map(|bytes| bytes.saturating_mul(plan.moved.into()));
+    // If only keyspaces with a new replication move, the other keyspaces' part of a partition does not count.
+    if plan.moved > 0 && plan.replication.iter().any(|change| change.moved == plan.moved) {
+        let known: Option<u64> = plan.replication.iter().map(|change| change.bytes).sum();
+        moved_bytes = known.or(moved_bytes);
+    }
+    let bytes = |copies: u32| Some(moved_bytes?.saturating_mul(copies.into()) / u64::from(plan.moved.max(1)));
     let most = bytes(plan.shares.iter().map(|share| share.gained).max()?)?;
     let time = HumanDuration(pace.time_for(most));
     let (all, rate) = (BinaryBytes(bytes(plan.moved)?), DecimalBytes(pace.rate()));
@@ -155,6 +173,18 @@ fn warning(warning: &PlanWarning, n: u8) -> String {
         PlanWarning::LostMajority { buckets } => format!(
             "warning: the linearizable buckets {} lose a majority of some keys' owners: writes may be lost, and locks \
              granted twice",
+            buckets.join(", ")
+        ),
+        PlanWarning::NoOverlap { buckets } => format!(
+            "warning: r and w of the buckets {} no longer overlap: a get may miss an acknowledged put",
+            buckets.join(", ")
+        ),
+        PlanWarning::ZoneLossStops { buckets } => format!(
+            "warning: the loss of one zone stops the linearizable buckets {}: they need a third site",
+            buckets.join(", ")
+        ),
+        PlanWarning::CrossZoneQuorums { buckets } => format!(
+            "warning: requests to the buckets {} wait for another zone: consider `bucket update -r local -w local`",
             buckets.join(", ")
         ),
         PlanWarning::FewZones { zones } => format!(

@@ -177,6 +177,7 @@ pub(super) mod tests {
             draining: draining.iter().copied().map(NodeId).collect(),
             members: vec![member(1, true), member(2, false)],
             version: 1,
+            keyspaces: Vec::new(),
         }
     }
 

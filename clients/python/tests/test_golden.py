@@ -207,3 +207,27 @@ def test_layout() -> None:
     ring = messages.unpack(golden("035_Ring", "reply: one member, two partitions"))
     table = messages.decode(functools.partial(layout.Layout, buckets, "frankfurt"), ring)
     assert table.owners("carts", b"k") == list(table.near) == ["127.0.0.1:7400"]
+
+
+@pytest.mark.parametrize(
+    ("policy", "nodes"),
+    [
+        pytest.param({"n": 2}, [1, 2], id="unchanged"),
+        pytest.param({"n": 1, "keyspace": 17}, [1], id="unshared and unchanged"),
+        pytest.param({"n": 3}, [1, 2, 3, 4], id="a raised n, which the bucket list lacks"),
+        pytest.param({"n": 2, "keyspace": 19}, [5, 3], id="by zone"),
+        pytest.param({"n": 2, "keyspace": 19, "conflict": "linearizable"}, [5], id="linearizable"),
+    ],
+)
+def test_owners_are_those_of_the_buckets_keyspace(policy: dict[str, Any], nodes: list[int]) -> None:
+    ring = {
+        "epoch": 2,
+        "members": [{"node": n, "client": f"node:{n}", "zone": ""} for n in range(1, 6)],
+        "owners": [[1, 2, 3, 4, 5]],
+        "keyspaces": [
+            {"keyspace": 3, "n": 4, "owners": []},
+            {"keyspace": 19, "n": 2, "owners": [[5, 3, 1, 2, 4]]},
+        ],
+    }
+    buckets = layout.bucket_table([{"bucket": {"name": "b", "id": 7} | policy}])
+    assert layout.Layout(buckets, None, ring).owners("b", b"k") == [f"node:{n}" for n in nodes]

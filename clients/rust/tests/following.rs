@@ -26,7 +26,13 @@ async fn node(looks: Rc<RefCell<Vec<u64>>>) -> turmoil::Result {
         let body = match request.kind {
             Ring::KIND => {
                 looks.borrow_mut().push(second);
-                encode(&RingDescription { epoch, partitions: 1, members: Vec::new(), owners: Vec::new() })
+                encode(&RingDescription {
+                    epoch,
+                    partitions: 1,
+                    members: Vec::new(),
+                    owners: Vec::new(),
+                    keyspaces: Vec::new(),
+                })
             }
             BucketList::KIND => encode(&<BucketList as Message>::Reply::new()),
             _ => encode(&found("milk")),
@@ -68,6 +74,7 @@ async fn node_of(zone: &'static str) -> turmoil::Result {
         partitions: 1,
         members: (1..).zip(ZONES).map(member).collect(),
         owners: vec![vec![NodeId(1), NodeId(2)]],
+        keyspaces: Vec::new(),
     });
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?;
     let mut session = Session::new(listener.accept().await?.0);

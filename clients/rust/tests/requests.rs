@@ -171,7 +171,8 @@ async fn buckets_are_created_and_listed() {
 
 #[tokio::test]
 async fn the_ring_and_the_owners_of_a_key_are_returned() {
-    let ring = RingDescription { epoch: 1, partitions: 256, members: Vec::new(), owners: Vec::new() };
+    let ring =
+        RingDescription { epoch: 1, partitions: 256, members: Vec::new(), owners: Vec::new(), keyspaces: Vec::new() };
     let ask = async |client: Client| client.ring().await;
     let (_, result): (Ring, _) = exchange(ask, &ring).await;
     assert_eq!(result.unwrap(), ring);

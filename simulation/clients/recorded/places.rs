@@ -28,7 +28,7 @@ impl Recorder {
             self.history.borrow_mut().too_few.push(what);
         }
         // A write may have asked for fewer than its bucket does.
-        let required = if write.strict { self.policy.w.least(self.policy.n) } else { 1 };
+        let required = if write.strict { self.history.borrow().least_w(&self.policy) } else { 1 };
         // A small cluster has fewer owners than the bucket asks for.
         let most = u8::try_from(explain.owners.len()).unwrap_or(u8::MAX);
         let required = required.min(most);

@@ -168,7 +168,7 @@ impl Recorder {
     }
 
     pub(super) fn forwards(&self) -> bool {
-        self.nodes > u64::from(self.policy.n)
+        self.nodes > u64::from(self.history.borrow().least_n(&self.policy))
     }
 
     pub(super) fn note(&self, asked: Asked, what: &str) {

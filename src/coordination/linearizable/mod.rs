@@ -13,7 +13,7 @@
 //! Terms:
 //!
 //! - Each key is a CASPaxos *register*, and its owners are the Paxos *acceptors*.
-//! - A *slice* is the part of a partition whose buckets have the same replication factor.
+//! - A *slice* is the part of a partition that is in one keyspace.
 //! - A *round* is the term of one proposer in one slice. As in Multi-Paxos, one Prepare serves many writes.
 //! - A *ballot* is a round and a sequence number. A *vote* is a record that an acceptor has stored for an Accept.
 //! - A *batch* is the requests for one key that are proposed together.

@@ -5,7 +5,7 @@ const SLICES: [SliceId; 2] = [slice(3), slice(4)];
 
 const fn slice(partition: u16) -> SliceId {
     let partition = PartitionId(partition);
-    SliceId { partition, n: 3 }
+    SliceId { partition, keyspace: Keyspace(3) }
 }
 
 fn dot(origin: u64, counter: u64) -> Dot {
@@ -141,7 +141,10 @@ fn a_slice_clock_reset_survives_a_change_of_the_shard_count() {
 #[test]
 fn a_clock_key_round_trips() {
     let (partition, n) = (PartitionId(u16::MAX), u8::MAX);
-    for key in [ClockKey::Slice(SliceId { partition, n }), ClockKey::Own(ShardId(258), 772, Origin(u64::MAX - 1))] {
+    for key in [
+        ClockKey::Slice(SliceId { partition, keyspace: Keyspace(n) }),
+        ClockKey::Own(ShardId(258), 772, Origin(u64::MAX - 1)),
+    ] {
         let stored = key.to_bytes();
         assert_eq!(ClockKey::parse(&stored), Some(key));
         assert_eq!(ClockKey::parse(&stored[1..]), None);
@@ -152,7 +155,7 @@ fn a_clock_key_round_trips() {
 
 #[test]
 fn forgetting_closed_generations_drops_own_origins_of_this_run_and_earlier_runs() {
-    let slice = SliceId { partition: PartitionId(0), n: 3 };
+    let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
     let dot = |nonce, generation| Dot { origin: Origin::new(nonce, Generation(generation)), counter: 1 };
     let key = |dot: Dot| ClockKey::Own(ShardId(0), 1, dot.origin).to_bytes();
     let stored = [dot(1, 1), dot(2, 2)].map(|dot| (key(dot), Bytes::copy_from_slice(&1u64.to_be_bytes())));

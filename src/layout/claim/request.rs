@@ -26,7 +26,7 @@ pub struct Candidate {
 #[derive(Clone, Copy, Debug)]
 pub struct ClaimRequest<'a> {
     pub partitions: usize,
-    /// Owners per partition: the largest replication factor (n) of all buckets.
+    /// Owners per partition: the largest replication factor (n) of the keyspaces, or the replicas of one zone.
     pub depth: usize,
     /// The members, in any order.
     pub candidates: &'a [Candidate],

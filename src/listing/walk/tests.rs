@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use super::*;
 use crate::failure::Rank;
 use crate::key::{BucketId, KeyHash};
+use crate::keyspace::Keyspace;
 use crate::layout::{Layout, LayoutMember};
 use crate::limits::LIST_HEDGE;
 use crate::store::SliceId;
@@ -62,7 +63,7 @@ impl Owners {
             return Err(NotListed::Busy);
         }
         let partition = PartitionId(list.partition);
-        let (from, until) = StoredKey::range_of(SliceId { partition, n: 3 });
+        let (from, until) = StoredKey::range_of(SliceId { partition, keyspace: Keyspace(3) });
         let behind = |key: &Bytes| *key >= from && *key < until && *key > list.after;
         let all: Vec<_> = self.keys[&owner].iter().filter(|(key, _)| behind(key)).collect();
         let looked = self.looks.min(list.limit as usize);
@@ -120,7 +121,7 @@ impl Owners {
 fn begin(ring: &Arc<Ring>, cursor: Bytes, limit: u32) -> Result<Listing, RequestError> {
     let bucket = "default".to_owned();
     let list = List { bucket, cursor, limit };
-    Listing::begin(Arc::clone(ring), &list, Moment::default(), WAIT)
+    Listing::begin(Arc::clone(ring), NodeId(1), &list, Moment::default(), WAIT)
 }
 
 #[test]
@@ -284,8 +285,7 @@ fn a_late_reply_is_ignored_but_marks_its_owner_as_responsive() {
     assert_ne!(asked, owner, "a slow one is asked last");
     listing.answered(owner, &list, owners.answer(owner, &list));
     assert!(listing.reads.iter().all(|read| read.partition > 0));
-    let next = listing.step(now);
-    assert!(matches!(next, ListingStep::Ask(next, _) if next == owner), "{next:?}");
+    assert!(!listing.slow.contains(&owner));
 }
 
 #[test]
@@ -332,7 +332,7 @@ fn a_key_is_listed_if_any_owner_has_a_live_value() {
 fn a_reply_without_progress_counts_as_no_reply() {
     let owners = Owners::new();
     let (partition, n, hash) = (PartitionId(0), 3, KeyHash(0));
-    let stored = StoredKey::new(SliceId { partition, n }, hash, BucketId(0), b"key");
+    let stored = StoredKey::new(SliceId { partition, keyspace: Keyspace(n) }, hash, BucketId(0), b"key");
     let mut cursor = Cursor::start(BucketId(0));
     cursor.advance(stored.as_bytes().clone());
     let now = Moment::default();
@@ -356,7 +356,7 @@ fn a_reply_without_progress_counts_as_no_reply() {
 #[test]
 fn an_unknown_bucket_is_refused() {
     let list = List { bucket: "nowhere".to_owned(), cursor: Bytes::new(), limit: 10 };
-    let refused = Listing::begin(Owners::new().ring, &list, Moment::default(), WAIT).err();
+    let refused = Listing::begin(Owners::new().ring, NodeId(1), &list, Moment::default(), WAIT).err();
     let name = "nowhere".to_owned();
     assert_eq!(refused, Some(RequestError::UnknownBucket { name }));
 }

@@ -3,6 +3,7 @@ use bytes::Bytes;
 use super::super::LeafLoad;
 use super::*;
 use crate::key::{BucketId, KeyHash};
+use crate::keyspace::Keyspace;
 use crate::node::ShardId;
 use crate::store::{BatchEntry, Range, RangeRead, StoreError, StoreOperation};
 use crate::version::Digest;
@@ -13,7 +14,7 @@ fn key(number: u8) -> StoredKey {
     let key = [number];
     let hash = KeyHash::of(BucketId(1), &key);
     let partition = hash.partition(BITS);
-    StoredKey::new(SliceId { partition, n: 3 }, hash, BucketId(1), &key)
+    StoredKey::new(SliceId { partition, keyspace: Keyspace(3) }, hash, BucketId(1), &key)
 }
 
 fn header(number: u8) -> RecordHeader {
@@ -29,7 +30,8 @@ fn written(forest: &mut Forest) -> Vec<(Bytes, Bytes)> {
 }
 
 fn sums(forest: &Forest) -> Vec<Option<Sum>> {
-    let roots = (0..1 << BITS).map(PartitionId).map(|partition| TreeNode::root(SliceId { partition, n: 3 }));
+    let roots =
+        (0..1 << BITS).map(PartitionId).map(|partition| TreeNode::root(SliceId { partition, keyspace: Keyspace(3) }));
     roots.filter(|root| forest.trees.get(&root.slice).is_some()).map(|root| forest.sum(root)).collect()
 }
 
@@ -109,7 +111,7 @@ fn a_shard_loads_its_own_merkle_trees_and_marks_unreadable_ones_unknown() {
     let loaded = load.loaded(Err(error)).expect("there is no more to load");
     let root = |partition| {
         let partition = PartitionId(partition);
-        TreeNode::root(SliceId { partition, n: 3 })
+        TreeNode::root(SliceId { partition, keyspace: Keyspace(3) })
     };
     assert_eq!(loaded.sum(root(0)), Some(Sum::default()), "of another shard");
     assert_eq!(loaded.sum(root(1)), forest.sum(root(1)));

@@ -2,6 +2,7 @@ use std::cell::Cell;
 
 use bytes::Bytes;
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::store::{Family, Range, ReadPriority, SliceId, StoreOperation, StoredKey, Table};
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
@@ -21,7 +22,7 @@ thread_local! {
     pub(super) static STEPS: Cell<u64> = const { Cell::new(0) };
 }
 
-const SLICE: SliceId = SliceId { partition: PartitionId(0), n: 3 };
+const SLICE: SliceId = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
 
 /// The yields and the milliseconds of a task with 100 ms of work in a thousand steps.
 fn task(each_yield: Duration) -> (u32, u128) {

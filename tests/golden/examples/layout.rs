@@ -2,13 +2,15 @@
 
 use cartwheel::background::JobSettings;
 use cartwheel::bucket::Bucket;
+use cartwheel::keyspace::{Keyspace, KeyspaceReplication, Replication};
+use cartwheel::layout::KeyspaceLayout;
 use cartwheel::layout::claim::Candidate;
 use cartwheel::layout::paxos::{Accepted, Ballot, Promise, Refused};
 use cartwheel::layout::{
     Epoch, EpochRecord, FormerMember, LayoutMember, LayoutState, Lineage, MemberEvent, Metadata, Phase, Revision, View,
 };
 use cartwheel::membership::MemberState;
-use cartwheel::message::client::ClusterUpgrade;
+use cartwheel::message::client::{BucketQuorums, ClusterUpgrade, KeyspaceDescription, ReplicationChange};
 use cartwheel::message::client::{
     Cluster, ClusterDescription, ClusterMember, JobChange, JobKind, JobsChange, LayoutCancel, LayoutCommit,
     LayoutHistory, LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
@@ -28,6 +30,7 @@ pub fn examples() -> Vec<Example> {
     examples.extend(of_nodes());
     examples.extend(removals());
     examples.extend(around_commits());
+    examples.extend(keyspaces());
     examples
 }
 
@@ -68,6 +71,44 @@ fn staged() -> Vec<Example> {
     ]
 }
 
+/// The fields and variants of cluster version 2.
+fn keyspaces() -> Vec<Example> {
+    let (keyspace, from) = (Keyspace(3), Replication::Total(3));
+    let to = Replication::ByZone([("dc1".to_owned(), 3), ("dc2".to_owned(), 3)].into());
+    let buckets = vec!["carts".to_owned()];
+    let change = StagedChange::Replication { bucket: "carts".to_owned(), replication: to.clone() };
+    let described = KeyspaceDescription { keyspace, replication: from.clone(), staged: Some(to.clone()) };
+    let quorums = vec![BucketQuorums { name: "carts".to_owned(), r: 4.into(), w: 4.into() }];
+    let plan = PlannedLayout {
+        warnings: vec![
+            PlanWarning::NoOverlap { buckets: buckets.clone() },
+            PlanWarning::ZoneLossStops { buckets: buckets.clone() },
+            PlanWarning::CrossZoneQuorums { buckets },
+        ],
+        replication: vec![ReplicationChange {
+            keyspace,
+            from: from.clone(),
+            to: to.clone(),
+            buckets: quorums,
+            moved: 768,
+            bytes: Some(3_000_000),
+        }],
+        ..planned()
+    };
+    let epoch = Epoch {
+        keyspaces: [(keyspace, KeyspaceLayout { replication: to.clone(), owners: vec![vec![NodeId(1)]] })].into(),
+        staged_replication: [(keyspace, from)].into(),
+        history: vec![EpochRecord { replication: vec![KeyspaceReplication { keyspace, replication: to }], ..record() }],
+        ..epoch()
+    };
+    vec![
+        request("replicas by zone", LayoutStage { change }),
+        reply::<LayoutStage>("a staged replication", ClusterDescription { keyspaces: vec![described], ..cluster() }),
+        reply::<LayoutPlan>("a second data centre", plan),
+        reply::<LayoutPull>("a changed keyspace", LayoutState { epoch, phase: Phase::Stable, former: None }),
+    ]
+}
+
 fn around_commits() -> Vec<Example> {
     let (connected, disk) = (vec![NodeId(2)], Some(DiskUsage::default()));
     vec![
@@ -105,6 +146,7 @@ fn record() -> EpochRecord {
             MemberEvent::Capacity { node, capacity },
             MemberEvent::Zone { node, zone },
         ],
+        replication: Vec::new(),
     }
 }
 
@@ -158,6 +200,7 @@ fn cluster() -> ClusterDescription {
         draining: vec![NodeId(2)],
         members: vec![member],
         version: 1,
+        keyspaces: Vec::new(),
     }
 }
 
@@ -182,6 +225,7 @@ fn planned() -> PlannedLayout {
             PlanWarning::LostMajority { buckets: vec!["locks".to_owned()] },
             PlanWarning::Unbalanced { node: NodeId(2), partitions: 128, fair: 64 },
         ],
+        replication: Vec::new(),
     }
 }
 
@@ -220,6 +264,8 @@ fn epoch() -> Epoch {
             last_backup_ms: 1_700_000_000_000,
             version: 1,
         },
+        keyspaces: Default::default(),
+        staged_replication: Default::default(),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Linearizable buckets.
 
 use cartwheel::key::{BucketId, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::View;
 use cartwheel::message::client::{Condition, Delete, Operation, Put, PutDone};
 use cartwheel::message::register::{
@@ -21,7 +22,7 @@ pub fn examples() -> Vec<Example> {
     let operation = OperationId::default();
     let address = Address { bucket: BucketId(7), key: "lock".into() };
     let item = |request| AcceptorItem { operation, address: address.clone(), stage: Stage(3), request };
-    let rounds = vec![(SliceId { partition: PartitionId(5), n: 3 }, Round(9))];
+    let rounds = vec![(SliceId { partition: PartitionId(5), keyspace: Keyspace(3) }, Round(9))];
     let counted = PutDone {
         context: "context".into(),
         explain: None,

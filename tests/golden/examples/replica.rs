@@ -8,8 +8,8 @@ use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::replica::{
     Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, PutReason, ReplicaGet,
-    ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaPut, ReplicaPutItem, ReplicaScan, ReplicaScanned,
-    ReplicaStored,
+    ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead, ReplicaPut, ReplicaPutItem,
+    ReplicaScan, ReplicaScanned, ReplicaStored,
 };
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{RecordReply, ReplicaError, Summary};
@@ -108,7 +108,17 @@ fn listings() -> Vec<Example> {
         ReplicaList { bucket: BucketId(1), partition: 255, after: Bytes::from_static(b"a stored key"), limit: 1000 };
     let keys = [(&b"live"[..], true), (b"deleted", false)];
     vec![
-        request("behind a key", list),
+        request("behind a key", list.clone()),
+        request("two partitions", ReplicaLists { lists: vec![ReplicaList { partition: 254, ..list.clone() }, list] }),
+        reply::<ReplicaLists>(
+            "an empty partition, and one that is not served",
+            ReplicaListsRead {
+                outcomes: vec![
+                    Ok(ReplicaListed { view: VIEW, keys: Vec::new(), through: Bytes::new() }),
+                    Err(cartwheel::message::client::RequestError::TimeUnverified),
+                ],
+            },
+        ),
         reply::<ReplicaList>(
             "one live, one deleted",
             ReplicaListed {

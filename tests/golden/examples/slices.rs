@@ -12,15 +12,15 @@ pub fn examples() -> Vec<Example> {
     vec![
         request(
             "a whole slice",
-            SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1 << 20 },
+            SliceRead { partition, n, leaves: (0, 1024), after: Bytes::new(), bytes_max: 1 << 20, keyspace: None },
         ),
         reply::<SliceRead>(
             "the last page",
             SlicePage { records: records.clone(), through: Bytes::new(), requests: (900, 2) },
         ),
-        request("a slice", SliceLeaves { partition, n }),
+        request("a slice", SliceLeaves { partition, n, keyspace: None }),
         reply::<SliceLeaves>("three of the sums", SliceSums { sums: vec![Some(0), Some(0x0123_4567_89ab_cdef), None] }),
-        request("one record", SliceWrite { partition, n, records }),
+        request("one record", SliceWrite { partition, n, records, keyspace: None }),
         reply::<SliceWrite>("one new record", SliceWritten { stored: 1, skipped: 0 }),
     ]
 }

@@ -51,6 +51,7 @@ pub fn examples() -> Vec<Example> {
                 partitions: 2,
                 members: vec![member()],
                 owners: vec![vec![NodeId(1)], vec![NodeId(1)]],
+                keyspaces: Vec::new(),
             },
         ),
         request("one key", Locate { bucket: "default".to_owned(), key: Bytes::from_static(b"cart:1001") }),
@@ -74,7 +75,7 @@ fn repair() -> RepairDescription {
         missing_slices: 12,
         peers: vec![up, down],
         unreadable: vec![17],
-        slices: vec![SliceProof { partition: 255, n: 2, owners: 2, complete_ms: Some(1200) }],
+        slices: vec![SliceProof { partition: 255, n: 2, owners: 2, complete_ms: Some(1200), keyspace: None }],
     }
 }
 
@@ -202,6 +203,7 @@ fn coordinators() -> CoordinatorCounters {
         read_repairs: 2,
         overloads: OverloadCounters { client: 3, replica: 4, forward: 5, background: 6 },
         handed_off: 7,
+        compression_saved_bytes: 0,
     }
 }
 

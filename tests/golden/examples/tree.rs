@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cartwheel::gc::SliceClock;
 use cartwheel::key::{BucketId, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::TreeNode;
 use cartwheel::message::hello::RebuildState;
@@ -19,7 +20,7 @@ use cartwheel::version::{Dot, Generation, Origin};
 
 use super::{Example, reply, request};
 
-const SLICE: SliceId = SliceId { partition: PartitionId(255), n: 3 };
+const SLICE: SliceId = SliceId { partition: PartitionId(255), keyspace: Keyspace(3) };
 
 pub fn examples() -> Vec<Example> {
     let roots = TreeRoots {

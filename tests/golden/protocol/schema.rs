@@ -75,6 +75,10 @@ impl Schema {
             "u64" => of_range(u64::MAX),
             "i64" => value.as_i64().is_some(),
             "u8 or str" => of_range(u8::MAX.into()) || value.is_str(),
+            "map of str to u8" => match value.as_map() {
+                Some(entries) => entries.iter().all(|(key, n)| key.is_str() && self.check(n, "u8").is_ok()),
+                None => false,
+            },
             "()" => value.is_nil(),
             name => return self.check_named(value, name),
         };

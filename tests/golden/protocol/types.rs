@@ -9,6 +9,7 @@ use cartwheel::counters::{
 };
 use cartwheel::failure::{PeerState, Sickness};
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
+use cartwheel::keyspace::{KeyspaceReplication, Replication};
 use cartwheel::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
@@ -28,6 +29,7 @@ use cartwheel::message::client::{
     Sibling, SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
+use cartwheel::message::client::{BucketQuorums, KeyspaceDescription, KeyspaceOwners, ReplicationChange};
 use cartwheel::message::client::{
     ClusterUpgrade, Event, EventKind, Expiry, Operation, Ping, Pong, Store, Watch, Watched, WatchedKeys,
 };
@@ -143,6 +145,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
     shapes.extend(shapes![Growth, Ping, Pong]);
+    shapes.extend(shapes![BucketQuorums, KeyspaceDescription, KeyspaceOwners, KeyspaceReplication, ReplicationChange]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
 }
@@ -193,6 +196,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         PeerState,
         Sickness,
         PlanWarning,
+        Replication,
         ErrorKind,
         SettingConflict,
         PeerKind,

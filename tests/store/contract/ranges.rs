@@ -2,6 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
 use cartwheel::store::{Batch, Completion, Durability, Family, Range, RangeRead, Selection, SliceId, StoredKey};
 
 use super::{Shard, Subject, key};
@@ -29,7 +30,7 @@ pub fn a_range_ends_at_its_entries_or_bytes<S: Subject>(subject: S) {
 }
 
 pub fn a_selection_reads_one_bucket_in_its_parts_and_passes_over_a_bounded_number<S: Subject>(subject: S) {
-    let slice = SliceId { partition: PartitionId(0), n: 3 };
+    let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
     let stored = |hash, bucket| StoredKey::new(slice, KeyHash(hash), BucketId(bucket), b"key").as_bytes().clone();
     let mut batch = Batch::new();
     (0..20_000).for_each(|hash| batch.put(Family::Objects, stored(hash, 1), "other".into()));

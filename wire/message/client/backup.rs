@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{Grant, PasswordHash};
 use crate::bucket::Bucket;
 use crate::key::BucketId;
+use crate::keyspace::Keyspace;
 
 /// Requests the cluster metadata as one node knows it, with the password hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +79,9 @@ pub struct SliceRead {
     pub after: Bytes,
     /// The page ends with the record that reaches this many bytes, or one mebibyte.
     pub bytes_max: u32,
+    /// The keyspace of the slice. May be left out while each keyspace has the replicas of its number.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub keyspace: Option<Keyspace>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +99,9 @@ pub struct SlicePage {
 pub struct SliceLeaves {
     pub partition: u16,
     pub n: u8,
+    /// The keyspace of the slice. May be left out while each keyspace has the replicas of its number.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub keyspace: Option<Keyspace>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +117,9 @@ pub struct SliceWrite {
     pub n: u8,
     /// The packed records.
     pub records: Bytes,
+    /// The keyspace of the slice. May be left out while each keyspace has the replicas of its number.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub keyspace: Option<Keyspace>,
 }
 
 /// The counts of records that were added, and that were left out.

@@ -111,6 +111,11 @@ impl BucketUpdate {
         }
         .resolved()
     }
+
+    /// Whether the update gives r, w, pr, pw or dw.
+    pub fn sets_levels(&self) -> bool {
+        self.r.is_some() || self.w.is_some() || self.pr.is_some() || self.pw.is_some() || self.dw.is_some()
+    }
 }
 
 /// Requests the sizes of all buckets, as one owner of each slice has counted them.

@@ -3,10 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::{JobKind, MemberDescription};
+use crate::keyspace::{Keyspace, Replication};
 use crate::layout::View;
 use crate::membership::MemberState;
 use crate::message::hello::VersionRange;
 use crate::node::NodeId;
+use crate::quorum::QuorumKind;
 use crate::store::DiskUsage;
 use crate::version::SecretDigest;
 
@@ -50,6 +52,9 @@ pub enum StagedChange {
     },
     /// Force-removes a lost member, even if the member has the last copy of some keys.
     RemoveWithData { node: NodeId },
+    /// Sets the replication of a bucket's keyspace, and so of all buckets in that keyspace. Needs cluster version 2,
+    /// and a majority of the members.
+    Replication { bucket: String, replication: Replication },
     /// Drops all changes staged since the last layout. Removed members stay removed.
     Clear,
 }
@@ -78,6 +83,20 @@ pub struct ClusterDescription {
     pub restoring: Option<String>,
     /// The active cluster version: the newest protocol version whose features may be used.
     pub version: u16,
+    /// The keyspaces that have buckets. Left out while each keyspace has the replicas of its number, and no staged change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub keyspaces: Vec<KeyspaceDescription>,
+}
+
+/// A group of buckets with one replication.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeyspaceDescription {
+    pub keyspace: Keyspace,
+    /// The replication in the newest epoch.
+    pub replication: Replication,
+    /// The replication that is staged for the next commit.
+    pub staged: Option<Replication>,
 }
 
 /// One node of a cluster.
@@ -144,7 +163,8 @@ pub struct LayoutCancel {
 pub struct LayoutCommit {
     /// Members to force-remove when the remaining members are no majority. The remaining members begin a new lineage.
     pub without: Vec<NodeId>,
-    /// True to give partitions to nodes that are down, that peers can't connect to, or that lack the disk space.
+    /// True to give partitions to nodes that are down, that peers can't connect to, or that lack the disk space,
+    /// and to commit despite the warnings `NoOverlap` and `ZoneLossStops`.
     pub force: bool,
 }
 
@@ -167,6 +187,33 @@ pub struct PlannedLayout {
     /// readable partition, and always `None` in the reply to a commit.
     pub partition_bytes: Option<u64>,
     pub warnings: Vec<PlanWarning>,
+    /// The keyspaces whose replication changes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub replication: Vec<ReplicationChange>,
+}
+
+/// The planned change of one keyspace's replication.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ReplicationChange {
+    pub keyspace: Keyspace,
+    pub from: Replication,
+    pub to: Replication,
+    /// All buckets of the keyspace, with their consistency levels after the change.
+    pub buckets: Vec<BucketQuorums>,
+    /// The number of the keyspace's partition replicas that get a new owner.
+    pub moved: u32,
+    /// The bytes of keys and values in these replicas. `None` if the sizes are unknown, as in the reply to a commit.
+    pub bytes: Option<u64>,
+}
+
+/// The consistency levels of a bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct BucketQuorums {
+    pub name: String,
+    pub r: QuorumKind,
+    pub w: QuorumKind,
 }
 
 /// A weakness of a planned layout.
@@ -175,6 +222,12 @@ pub struct PlannedLayout {
 pub enum PlanWarning {
     /// These linearizable buckets may lose acknowledged writes with the force-removed members.
     LostMajority { buckets: Vec<String> },
+    /// With their new replication, these buckets no longer have r + w > n. Such a plan needs `force`.
+    NoOverlap { buckets: Vec<String> },
+    /// With their new replication, these linearizable buckets stop if one zone is lost. Such a plan needs `force`.
+    ZoneLossStops { buckets: Vec<String> },
+    /// With their new replication, the r or w of these buckets is more than a zone's replicas.
+    CrossZoneQuorums { buckets: Vec<String> },
     /// Nodes have zones, but there are fewer zones than n.
     FewZones { zones: u32 },
     /// A node gets over 10% more than its share by capacity, since owners must be distinct nodes in distinct zones.

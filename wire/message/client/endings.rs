@@ -37,7 +37,9 @@ impl RequestError {
             Self::TimedOut { .. } | Self::Restarted { .. } => kind != Hello::KIND && !is_of_batches(kind),
             Self::BatchTooLong { .. } => is_of_batches(kind) || matches!(kind, Get::KIND | Put::KIND),
             Self::UnknownBucket { .. } => {
-                names_a_key(kind) || lists(kind) || matches!(kind, BucketChange::KIND | SliceWrite::KIND)
+                names_a_key(kind)
+                    || lists(kind)
+                    || matches!(kind, BucketChange::KIND | LayoutStage::KIND | SliceWrite::KIND)
             }
             Self::KeyLength { .. } => names_a_key(kind),
             Self::Restoring { .. } => writes(kind) || lists(kind) || matches!(kind, Get::KIND | BucketChange::KIND),
@@ -131,11 +133,11 @@ fn is_of_slices(kind: Kind) -> bool {
 }
 
 fn stages(kind: Kind) -> bool {
-    matches!(kind, MemberChange::KIND | LayoutPlan::KIND | LayoutStage::KIND)
+    matches!(kind, MemberChange::KIND | LayoutPlan::KIND)
 }
 
 fn changes_metadata(kind: Kind) -> bool {
-    matches!(kind, BucketCreate::KIND | BucketChange::KIND | JobsChange::KIND | UserChange::KIND)
+    matches!(kind, BucketCreate::KIND | BucketChange::KIND | JobsChange::KIND | LayoutStage::KIND | UserChange::KIND)
 }
 
 fn is_voted_on(kind: Kind) -> bool {

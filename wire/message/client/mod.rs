@@ -22,11 +22,11 @@ pub use bucket::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
     DatabaseEdit,
 };
+pub use cluster::{BucketQuorums, Founding, FoundingDescription, KeyspaceDescription, ReplicationChange};
 pub use cluster::{
     Cluster, ClusterDescription, ClusterMember, ClusterUpgrade, LayoutCancel, LayoutCommit, LayoutHistory, LayoutPlan,
     LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
-pub use cluster::{Founding, FoundingDescription};
 pub use data::ClientReply;
 pub use data::{
     Condition, CountedBatch, Delete, DeleteBatch, Deleted, Expiry, Get, GetBatch, Got, Operation, Outcomes, Part, Put,
@@ -43,7 +43,7 @@ pub use status::{
     ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, MemberStatus, PeerStatus,
     RebuildStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription, Survey, TlsStatus,
 };
-pub use status::{Counters, CountersDescription, Ping, Pong};
+pub use status::{Counters, CountersDescription, KeyspaceOwners, Ping, Pong};
 pub use status::{Hints, HintsDescription, HintsForOwner};
 pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
 pub use users::{

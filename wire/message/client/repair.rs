@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::keyspace::Keyspace;
 use crate::node::NodeId;
 use crate::version::Dot;
 
@@ -48,6 +49,15 @@ pub struct SliceProof {
     /// The node has every record of the slice that any other owner had this many milliseconds ago. `None` if
     /// anti-entropy has not proven the slice complete since the node's start, or since the last layout change.
     pub complete_ms: Option<u64>,
+    /// The keyspace of the slice, if its number is not n.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub keyspace: Option<Keyspace>,
+}
+
+impl SliceProof {
+    pub fn keyspace(&self) -> Keyspace {
+        self.keyspace.unwrap_or(Keyspace(self.n))
+    }
 }
 
 /// The exchanges with one peer.

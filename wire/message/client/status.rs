@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::usage::BucketUsage;
 use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
 use crate::failure::{PeerState, Sickness};
+use crate::keyspace::Keyspace;
 use crate::node::{NodeId, StoreId};
 use crate::store::DiskUsage;
 
@@ -206,6 +207,37 @@ pub struct RingDescription {
     pub members: Vec<MemberDescription>,
     /// The owners of each partition, in order of preference.
     pub owners: Vec<Vec<NodeId>>,
+    /// The keyspaces that have buckets. Left out while each keyspace has the replicas of its number.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub keyspaces: Vec<KeyspaceOwners>,
+}
+
+/// The owners of one keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeyspaceOwners {
+    pub keyspace: Keyspace,
+    /// The number of owners at the front of each preference list.
+    pub n: u8,
+    /// The preference list of each partition; empty if the keyspace uses the lists of the ring.
+    pub owners: Vec<Vec<NodeId>>,
+}
+
+impl RingDescription {
+    /// The preference list of each partition of a keyspace, and the most owners at the front of each list.
+    pub fn preference_lists(&self, keyspace: Keyspace) -> (&[Vec<NodeId>], u8) {
+        match self.keyspaces.iter().find(|described| described.keyspace == keyspace) {
+            None => (&self.owners, keyspace.initial_n()),
+            Some(described) if described.owners.is_empty() => (&self.owners, described.n),
+            Some(described) => (&described.owners, described.n),
+        }
+    }
+
+    /// The owners of a partition's keys in a keyspace, in order of preference; none for an unknown partition.
+    pub fn owners_of(&self, partition: usize, keyspace: Keyspace) -> &[NodeId] {
+        let (lists, n) = self.preference_lists(keyspace);
+        lists.get(partition).map_or(&[], |list| &list[..list.len().min(n.into())])
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

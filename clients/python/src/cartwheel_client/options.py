@@ -146,6 +146,8 @@ class BucketOptions(TypedDict, total=False):
     ttl: Ttl
     ordered: bool
     n: int
+    keyspace: int | Literal["own"]
+    """The keyspace whose replicas the bucket gets; by default the one with the number n."""
     r: Quorum
     w: Quorum
     pr: int

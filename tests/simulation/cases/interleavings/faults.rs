@@ -30,7 +30,7 @@ pub enum Fault {
 impl World {
     /// One of the first owners, or any node once the layout changes.
     pub fn draw_node(&mut self) -> usize {
-        let nodes = if self.newest == 0 { self.key.slice().n.into() } else { 5 };
+        let nodes = if self.newest == 0 { self.key.slice().keyspace.initial_n().into() } else { 5 };
         self.dice.below(nodes) as usize
     }
 
@@ -143,7 +143,7 @@ impl World {
             };
             doubtful += u8::from(is_doubtful);
         }
-        doubtful < self.key.slice().n / 2
+        doubtful < self.key.slice().keyspace.initial_n() / 2
     }
 
     /// Takes the next step of a node's recovery.

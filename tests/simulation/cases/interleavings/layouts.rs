@@ -63,7 +63,14 @@ impl World {
         epoch.number += 1;
         epoch.owners = vec![owners.map(id).into()];
         epoch.members.retain(|member| !self.members.is_lost(member.node));
-        let commit = EpochRecord { epoch: epoch.number, committed_ms: 0, through: id(0), moved: 1, events: Vec::new() };
+        let commit = EpochRecord {
+            epoch: epoch.number,
+            committed_ms: 0,
+            through: id(0),
+            moved: 1,
+            events: Vec::new(),
+            replication: Vec::new(),
+        };
         epoch.history.push(commit);
         let announced = stable.next(epoch);
         for phase in std::iter::successors(Some(Phase::Announced), |phase| phase.next()) {

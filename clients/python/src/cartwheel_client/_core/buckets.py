@@ -27,6 +27,8 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
             raise ValueError("`linearizable` and `conflict` exclude each other")
         given["conflict"] = "linearizable"
     retention_ms = _retention_ms(given.pop("feed", None), given.pop("feed_retention", None))
+    if given.get("keyspace") == "own":
+        given["keyspace"] = 0
     majority = given.get("n", 3) // 2 + 1
     return {
         "id": 0,

@@ -14,30 +14,39 @@ def key_hasher() -> Callable[[bytes], int]:
     return xxhash.xxh3_64_intdigest
 
 
-def bucket_table(reply: Any) -> dict[str, tuple[bytes, int]]:
-    """The hash prefix and the number of coordinators of each bucket in a reply to `BucketList`."""
+def bucket_table(reply: Any) -> dict[str, tuple[bytes, int, bool]]:
+    """The hash prefix and the keyspace of each bucket in a reply to `BucketList`.
+
+    The third item says whether the bucket is linearizable.
+    """
     buckets = [description["bucket"] for description in reply]
     return {
-        bucket["name"]: (bucket["id"].to_bytes(4, "big"), _coordinators(bucket))
+        bucket["name"]: (
+            bucket["id"].to_bytes(4, "big"),
+            int(bucket.get("keyspace", bucket["n"])),
+            bucket.get("conflict") == "linearizable",
+        )
         for bucket in buckets
     }
-
-
-def _coordinators(bucket: Any) -> int:
-    # The other owners of a linearizable key forward its writes to the first.
-    return 1 if bucket.get("conflict") == "linearizable" else int(bucket["n"])
 
 
 class Layout:
     """The layout as one node has described it in its reply to `Ring`."""
 
-    def __init__(self, buckets: dict[str, tuple[bytes, int]], zone: str | None, ring: Any) -> None:
+    def __init__(
+        self, buckets: dict[str, tuple[bytes, int, bool]], zone: str | None, ring: Any
+    ) -> None:
         members = [member for member in ring["members"] if _is_endpoint(member["client"])]
         clients = {member["node"]: member["client"] for member in members}
         self.epoch = int(ring["epoch"])
         self.endpoints: list[str] = list(clients.values())
         self.near = frozenset(member["client"] for member in members if member["zone"] == zone)
         self._preference = [[clients.get(node, "") for node in nodes] for nodes in ring["owners"]]
+        # The keyspaces of a cluster in which none was changed have the replicas of their numbers.
+        self._keyspaces: dict[int, tuple[list[list[str]], int]] = {}
+        for keyspace in ring.get("keyspaces", []):
+            lists = [[clients.get(node, "") for node in nodes] for nodes in keyspace["owners"]]
+            self._keyspaces[keyspace["keyspace"]] = (lists or self._preference, keyspace["n"])
         self._buckets = buckets
         self._hash = key_hasher()
 
@@ -45,10 +54,12 @@ class Layout:
         """The endpoints of a key's owners; none for a bucket that is newer than this table."""
         if bucket not in self._buckets or not self._preference:
             return ()
-        prefix, n = self._buckets[bucket]
+        prefix, keyspace, is_linearizable = self._buckets[bucket]
+        lists, n = self._keyspaces.get(keyspace, (self._preference, keyspace % 16))
         # The upper bits of the hash, since the number of partitions is a power of two.
         partition = self._hash(prefix + key) * len(self._preference) >> 64
-        return self._preference[partition][:n]
+        # The other owners of a linearizable key forward its writes to the first.
+        return lists[partition][: 1 if is_linearizable else n]
 
 
 def _is_endpoint(text: str) -> bool:
