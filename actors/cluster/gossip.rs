@@ -17,6 +17,7 @@ use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, ResponseActFut
 use cartwheel::cluster::Progress;
 use cartwheel::config::Config;
 use cartwheel::entropy::Entropy;
+use cartwheel::failure::{Distances, Ranking};
 use cartwheel::membership::{
     Contact, Gossip, GossipOptions, Member, MemberState, MemberVersions, Profile, UnknownMember,
 };
@@ -42,6 +43,8 @@ pub struct GossipParts {
     /// The store, for its disk usage.
     pub store: Weak<dyn ReplicaStore>,
     pub peers: Peers,
+    /// The round trips to the peers.
+    pub ranking: Snapshot<Ranking>,
     pub clock: Arc<dyn Clock>,
     /// The randomness for choosing gossip peers.
     pub entropy: Box<dyn Entropy + Send>,
@@ -80,6 +83,8 @@ impl GossipActor {
         let now = self.parts.clock.now();
         let store = self.parts.store.upgrade();
         self.gossip.report_disk(store.and_then(|store| store.disk_usage()));
+        let GossipParts { ranking, links, peers, .. } = &self.parts;
+        self.gossip.report_distances(Distances::measured(&ranking.read(), links.ring.read().layout(), peers.own()));
         let contacts = self.gossip.round(now, &mut *self.parts.entropy);
         self.share();
         for peer in contacts.iter().filter_map(|contact| self.peer(contact)) {
@@ -298,5 +303,6 @@ fn profile(config: &Config, versions: VersionRange) -> Profile {
         progress: Progress::default(),
         low_disk: None,
         versions,
+        distances: Distances::default(),
     }
 }

@@ -27,6 +27,7 @@
 
 mod backlog_age;
 mod detector;
+mod distance;
 mod monitor;
 mod overview;
 mod peak;
@@ -40,6 +41,7 @@ mod state;
 pub use backlog_age::BacklogAge;
 pub use cartwheel_wire::failure::{Latencies, Latency, PeerState, Sickness};
 pub use detector::{Away, Class, Detector, DetectorOptions};
+pub use distance::{Distances, remote_owners};
 pub use monitor::{Delays, Monitor, stall_tolerance};
 pub use overview::Overview;
 pub use ranking::{Concern, LATE_AFTER, Rank, Ranking};

@@ -11,6 +11,7 @@ use super::list::{MemberList, MemberVersions};
 use super::member::{Life, Member, Profile, ProfileVersion, PublishedProfile};
 use crate::cluster::Progress;
 use crate::entropy::Entropy;
+use crate::failure::Distances;
 use crate::limits::GOSSIP_LEN_MAX;
 use crate::node::{IncarnationId, NodeId};
 use crate::store::{DiskPressure, DiskUsage};
@@ -206,6 +207,13 @@ impl Gossip {
         if pressure(low_disk) != pressure(self.options.profile.low_disk) {
             let profile = self.options.profile.clone();
             self.publish(Profile { low_disk, ..profile });
+        }
+    }
+
+    /// Publishes this node's round trips to the other zones, if they have changed much.
+    pub fn report_distances(&mut self, distances: Distances) {
+        if distances.supersede(&self.options.profile.distances) {
+            self.publish(Profile { distances, ..self.options.profile.clone() });
         }
     }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MemberState;
 use crate::cluster::Progress;
+use crate::failure::Distances;
 use crate::message::hello::VersionRange;
 use crate::node::{IncarnationId, NodeId};
 use crate::store::DiskUsage;
@@ -45,7 +46,9 @@ impl Member {
         let profile = self.published.as_ref().map(|published| &published.profile);
         let texts = profile.map(|own| own.client.len() + own.bridge.len() + own.zone.len());
         let decided = self.command.settings.zone.as_ref().map(String::len);
-        NUMBERS_LEN + texts.unwrap_or(0) + decided.unwrap_or(0)
+        let zones = profile.into_iter().flat_map(|own| own.distances.0.keys());
+        let distances: usize = zones.map(|zone| DISTANCE_LEN + zone.len()).sum();
+        NUMBERS_LEN + texts.unwrap_or(0) + decided.unwrap_or(0) + distances
     }
 
     /// The member's share of the data, relative to the other members.
@@ -84,6 +87,9 @@ impl Member {
 /// The most bytes of an encoded member, not counting the contents of strings: numbers of up to nine bytes each, field
 /// names, and the headers of maps and strings.
 const NUMBERS_LEN: usize = 560;
+
+/// The same for one distance, including the name and header of the field.
+const DISTANCE_LEN: usize = 24;
 
 /// An operator's latest command on a member. Of two concurrent commands, the command with the later [`MemberState`]
 /// wins. Removal wins over every other command: the member's writes may be abandoned already.
@@ -157,6 +163,9 @@ pub struct Profile {
     pub low_disk: Option<DiskUsage>,
     /// The protocol versions that the node speaks.
     pub versions: VersionRange,
+    /// The node's round trips to the other zones. Since cluster version 2.
+    #[serde(default, skip_serializing_if = "Distances::is_empty")] // Only in maps.
+    pub distances: Distances,
 }
 
 /// The version of a profile.

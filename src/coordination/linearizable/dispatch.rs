@@ -13,6 +13,7 @@ use crate::coordination::plan::options;
 use crate::coordination::request::ClientRequest;
 use crate::coordination::step::Effect;
 use crate::failpoints::{self, PlantedBug};
+use crate::failure::remote_owners;
 use crate::message::client::{ClientReply, ErrorKind, RequestError};
 use crate::message::replica::ForwardItem;
 use crate::node::{NodeId, OperationId};
@@ -52,8 +53,18 @@ impl<C> Proposer<'_, C> {
         &mut self.machine.linearizable
     }
 
+    /// The voters of a key, with the remote owners last: they propose, and are asked, only if the others fail.
     pub(super) fn voters(&self, target: &Target) -> Voters {
-        Voters::of(self.machine.ring.layout(), target.stored.slice())
+        let layout = self.machine.ring.layout();
+        let voters = Voters::of(layout, target.stored.slice());
+        if !layout.has_zones() || failpoints::is_planted(PlantedBug::ProposeInRingOrder) {
+            return voters;
+        }
+        let Some(gossip) = &self.machine.gossip else {
+            return voters;
+        };
+        let remote = remote_owners(voters.proposer_nodes(), layout, gossip.list());
+        if remote.is_empty() { voters } else { voters.with_last(&remote) }
     }
 
     /// The node's wall clock, extrapolated from its last reading.

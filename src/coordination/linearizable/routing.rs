@@ -1,6 +1,7 @@
 //! Chooses the proposer of a request (CONSENSUS.md, "The proposer").
 //!
-//! A key's *proposer* is the owner that runs Paxos for the key, normally the first healthy owner in the preference list.
+//! A key's *proposer* is the owner that runs Paxos for the key, normally the first healthy owner in the preference list,
+//! in which the owners of remote zones come last.
 //! Paxos is safe whichever owner proposes. The routing only keeps owners from preempting each other.
 //!
 //! The *voters* are the key's owners, and a *place* is an index in the preference list. An owner is *suspected* while

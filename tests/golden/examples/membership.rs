@@ -53,6 +53,7 @@ fn published() -> PublishedProfile {
             metadata: 0,
         },
         versions: ONLY_VERSION_1,
+        distances: Default::default(),
     };
     let version = ProfileVersion { life: life(), change: 0 };
     PublishedProfile { version, profile }
