@@ -1,6 +1,7 @@
 //! Connections as streams of frames: reading, queueing, writing, and reply handles.
 
 mod batch_reply;
+mod compression;
 mod forwarded_replies;
 mod frame_reader;
 mod input_buffer;
@@ -14,6 +15,7 @@ use cartwheel::message::frame::{Flags, Frame};
 use cartwheel::message::{Kind, encode};
 
 pub use batch_reply::{BatchReply, ITEM_LEN};
+pub use compression::{COMPRESSION_SINCE, Compressor, decompress};
 pub use forwarded_replies::ForwardedReplies;
 pub use forwarded_replies::packed;
 pub use frame_reader::{FrameReader, ReadError};

@@ -8,7 +8,7 @@ use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 
 use cartwheel::message::client::RequestError;
 use cartwheel::message::frame::Frame;
-use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply};
+use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorReplies, AcceptorReply, AcceptorRequest};
 use cartwheel::message::replica::{
     Address, Forward, ForwardItem, Forwarded, ForwardedItem, ReplicaGet, ReplicaGot, ReplicaPut, ReplicaStored,
 };
@@ -24,7 +24,7 @@ use super::accept::ConnectionState;
 use super::drain::end_session;
 use super::services::{CLIENT_REPLY_LEN_MAX, PEER_REPLY_LEN_MAX, Services};
 use crate::bridge::{CALL_CREDITS, class_of};
-use crate::frames::{FrameReader, Outbox, ReplyTo, reply_frame, write_out};
+use crate::frames::{FrameReader, Outbox, ReplyTo, decompress, reply_frame, write_out};
 use crate::runtime::Stream;
 use crate::shard::{CommandBatch, RequestBatch, Requester};
 
@@ -123,9 +123,12 @@ impl PeerSession {
     }
 
     fn puts(&self, frame: &Frame, ring: &Ring, commands: &mut CommandBatch<'_>) {
-        let Some(ReplicaPut { view, items, sent }) = self.decoded::<ReplicaPut>(frame) else {
+        let Some(ReplicaPut { view, mut items, sent }) = self.decoded::<ReplicaPut>(frame) else {
             return;
         };
+        if let Err(error) = items.iter_mut().try_for_each(|item| decompress(&mut item.record)) {
+            return self.close_for(&error);
+        }
         // A peer in another phase of a layout change may use other owners. Accept its records, and hand them off later.
         let is_late = view != ring.layout().view();
         let (age, mut failed) = (self.services.check_age(sent), Vec::new());
@@ -183,9 +186,16 @@ impl PeerSession {
     }
 
     fn acceptor_requests(&self, frame: &Frame, ring: &Ring, commands: &mut CommandBatch<'_>) {
-        let Some(AcceptorBatch { view, sent, items }) = self.decoded::<AcceptorBatch>(frame) else {
+        let Some(AcceptorBatch { view, sent, mut items }) = self.decoded::<AcceptorBatch>(frame) else {
             return;
         };
+        for item in &mut items {
+            if let AcceptorRequest::Accept(record, _) = &mut item.request
+                && let Err(error) = decompress(record)
+            {
+                return self.close_for(&error);
+            }
+        }
         if view.epoch > ring.layout().view().epoch {
             self.services.sync_buckets(self.peer);
         }
@@ -240,9 +250,12 @@ impl PeerSession {
     }
 
     fn forwards(&self, frame: &Frame, requests: &mut RequestBatch<'_>) {
-        let Some(Forward { sent, items }) = self.decoded::<Forward>(frame) else {
+        let Some(Forward { sent, mut items }) = self.decoded::<Forward>(frame) else {
             return;
         };
+        if let Err(error) = items.iter_mut().try_for_each(|item| decompress(&mut item.body)) {
+            return self.close_for(&error);
+        }
         let (age_ms, mut refused) = (self.services.cluster_clock.age_ms(sent), Vec::new());
         for item in items {
             match self.forwarded(&item, age_ms) {
@@ -309,13 +322,16 @@ impl PeerSession {
         match decode(frame.kind, &frame.body) {
             Ok(message) => Some(message),
             Err(error) => {
-                // Close the connection to fail the peer's requests. Otherwise the peer would wait for replies that
-                // can't come.
-                tracing::error!(peer = %self.peer, %error, "malformed message: connection closed");
-                self.outbox.close();
+                self.close_for(&error);
                 None
             }
         }
+    }
+
+    /// Closes the connection after a malformed message. Otherwise the peer would wait for replies that can't come.
+    fn close_for(&self, error: &dyn std::error::Error) {
+        tracing::error!(peer = %self.peer, %error, "malformed message: connection closed");
+        self.outbox.close();
     }
 
     fn reply<M: Message>(&self, reply: &M::Reply) {

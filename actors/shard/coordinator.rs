@@ -355,9 +355,15 @@ impl CoordinatorActor {
         if !self.local.is_empty() {
             post(&self.parts.replica, Commands(std::mem::take(&mut self.local)));
         }
-        let view = self.parts.ring.read().layout().view();
+        let ring = self.parts.ring.read();
+        let view = ring.layout().view();
         let sent = self.parts.cluster_clock.now();
         let batches = &mut self.peer_batches;
+        if ring.layout().has_zones() {
+            let saved_bytes = batches.compress(self.machine.node(), &ring, self.machine.ranking_mut());
+            self.machine.count_compression(saved_bytes);
+        }
+        drop(ring);
         let unsent = batches.send(view, sent, &self.parts.links.read());
         if !unsent.is_empty() {
             let now = self.parts.clock.now();

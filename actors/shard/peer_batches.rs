@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel::failure::Ranking;
 use cartwheel::layout::View;
 use cartwheel::message::Message;
-use cartwheel::message::register::{AcceptorBatch, AcceptorItem};
+use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorRequest};
 use cartwheel::message::replica::{Forward, ForwardItem, ReplicaGet, ReplicaGetItem, ReplicaPut, ReplicaPutItem};
 use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
 use cartwheel::time::WallTime;
 
 use crate::bridge::{Link, ShardLinks};
 use crate::failpoints::{Step, step};
-use crate::frames::{Closed, packed};
+use crate::frames::{COMPRESSION_SINCE, Closed, Compressor, packed};
 
 /// The items for peers that a coordinator collects during a burst, to be sent in frames of limited size.
 #[derive(Debug, Default)]
@@ -49,6 +51,21 @@ impl PeerBatches {
         self.items == 0
     }
 
+    /// Compresses the values for the peers that are in another zone, and at least a millisecond away: between racks,
+    /// CPU time is dearer than bytes. Returns the bytes saved.
+    pub fn compress(&mut self, node: NodeId, ring: &Ring, ranking: &Ranking) -> u64 {
+        let mut compressor = Compressor::default();
+        for (peer, batch) in &mut self.peers {
+            if ranking.round_trip(*peer).is_zero() || ring.active_version() < COMPRESSION_SINCE {
+                continue;
+            }
+            if ring.layout().are_in_different_zones(node, *peer) {
+                batch.compress(&mut compressor);
+            }
+        }
+        compressor.saved_bytes
+    }
+
     /// Sends all batches, stamped with the cluster time `now`. Returns the peers whose link is down.
     pub fn send(&mut self, view: View, now: WallTime, links: &ShardLinks) -> Vec<NodeId> {
         self.items = 0;
@@ -70,6 +87,20 @@ impl PeerBatches {
 }
 
 impl PeerBatch {
+    fn compress(&mut self, compressor: &mut Compressor) {
+        for item in &mut self.puts {
+            compressor.record(&mut item.record);
+        }
+        for item in &mut self.acceptor {
+            if let AcceptorRequest::Accept(record, _) = &mut item.request {
+                compressor.record(record);
+            }
+        }
+        for item in &mut self.forwards {
+            compressor.request(&mut item.body);
+        }
+    }
+
     fn send(&mut self, view: View, sent: WallTime, link: &Link) -> Result<(), Closed> {
         let puts = std::mem::take(&mut self.puts);
         let gets = std::mem::take(&mut self.gets);

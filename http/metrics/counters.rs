@@ -22,7 +22,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 32] = [
+pub const METRICS: [Metric; 33] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
@@ -112,6 +112,12 @@ pub const METRICS: [Metric; 32] = [
         help: "Records delivered to their owners by hinted handoff.",
         kind: MetricType::Counter,
         samples: |node| one(node.coordinators.handed_off),
+    },
+    Metric {
+        name: "compression_saved_bytes",
+        help: "Bytes that the compression of values has saved on the links to other zones.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.coordinators.compression_saved_bytes),
     },
     Metric {
         name: "corrupt_records",

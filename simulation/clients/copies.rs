@@ -97,7 +97,8 @@ async fn write(cluster: &Cluster, until: Duration, ttl: Option<Duration>) {
         for _ in 0..6 {
             let number = (cluster.now().as_millis() as u64 / KEY_INTERVAL_MS).saturating_sub(dice.below(3));
             let key = format!("{}{number}", dice.pick(&["a", "b", "c"]));
-            let value = cluster.now().as_micros().to_string();
+            // Every fourth key has values that are compressed between zones.
+            let value = cluster.now().as_micros().to_string().repeat(if number.is_multiple_of(4) { 200 } else { 1 });
             // Any outcome is allowed: the copies are compared with the bucket, and not with the writes.
             let _ = match (dice.below(5), ttl) {
                 (0, _) => bucket.delete(key).timeout(millis(300)).await,

@@ -89,6 +89,15 @@ impl<C> Coordinator<C> {
         }
     }
 
+    pub fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Counts the bytes by which the caller has compressed this coordinator's messages.
+    pub fn count_compression(&mut self, saved_bytes: u64) {
+        self.counters.compression_saved_bytes += saved_bytes;
+    }
+
     /// The ring for new requests. The caller keeps the ring up to date.
     pub fn ring_mut(&mut self) -> &mut Arc<Ring> {
         &mut self.ring
