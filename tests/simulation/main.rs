@@ -30,6 +30,7 @@ mod peer_states;
 mod rebalance;
 mod redis;
 mod registers;
+mod replication;
 mod request_ids;
 mod same_seed;
 mod scenarios;

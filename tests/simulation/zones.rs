@@ -2,7 +2,8 @@
 
 use cartwheel_simulation::Simulation;
 
-use crate::cases::zones;
+use crate::cases::{distant_zones, zones};
+use crate::seeds::assert_clean;
 
 /// How many writes were acknowledged in eight clean runs while the zones were together, and while they were apart.
 fn acknowledged(case: fn(u64) -> Simulation) -> [u64; 2] {
@@ -30,4 +31,19 @@ fn a_local_quorum_keeps_accepting_writes_while_the_zones_are_partitioned() {
     let [together, apart] = acknowledged(zones::local_quorum_under_partition);
     assert!(together > 500, "{together} writes");
     assert!(apart > 100, "{apart} writes");
+}
+
+#[test]
+fn a_listing_takes_two_round_trips_between_zones_and_none_with_a_local_quorum() {
+    assert_clean(distant_zones::listings);
+}
+
+#[test]
+fn no_owner_of_a_remote_zone_proposes_while_the_near_ones_are_up() {
+    assert_clean(distant_zones::one_remote_zone);
+}
+
+#[test]
+fn values_are_compressed_between_zones_and_arrive_unchanged() {
+    assert_clean(distant_zones::large_values);
 }
