@@ -6,6 +6,8 @@ import pytest
 
 from machines import PROGRAM, Site
 
+LONGEST = ("test_data_centres", "test_helm_pods", "test_members", "test_proxies")
+
 
 @pytest.fixture(scope="session")
 def new_site(tmp_path_factory):
@@ -46,4 +48,4 @@ def pytest_collection_modifyitems(items):
         if "cluster" in item.fixturenames:
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
     # The longest tests start first.
-    items.sort(key=lambda item: item.path.stem not in ("test_helm_pods", "test_members", "test_proxies"))
+    items.sort(key=lambda item: item.path.stem not in LONGEST)

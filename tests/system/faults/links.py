@@ -1,8 +1,8 @@
-"""Packet loss, rate limits and delays on the devices of network.py, each for one `with` block."""
+"""Packet loss, cuts, rate limits and delays on the devices of network.py, each for one `with` block."""
 
 import json
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from ipaddress import IPv4Address
@@ -60,8 +60,9 @@ class Device:
         return self._count("overlimits") > 0
 
     @contextmanager
-    def delayed(self, ms: float, directory: Path) -> Iterator[None]:
-        """Passes arriving packets through delay.c, which is compiled into `directory`."""
+    def delayed(self, ms: float, directory: Path, senders: Iterable[int] = ()) -> Iterator[None]:
+        """Passes the packets from `senders`, or else all, through delay.c, which is compiled into `directory`."""
+        sources = [network.peer_host(node) for node in senders] or ["0.0.0.0/0"]
         relay, tun = directory / "delay", f"late-{self.name}"
         if not relay.exists():
             subprocess.run(["cc", "-O2", "-o", relay, Path(__file__).with_name("delay.c")], check=True)
@@ -71,10 +72,16 @@ class Device:
             # Replies leave by another device than the one at which the delayed packets arrive.
             for device in ("all", tun):
                 self._run("sh -c", f"echo 0 > /proc/sys/net/ipv4/conf/{device}/rp_filter")
-            redirect = f"u32 match u32 0 0 action mirred egress redirect dev {tun}"
-            self._run(f"tc filter add dev {self.name} ingress protocol ip {redirect}")
+            for source in sources:
+                redirect = f"u32 match ip src {source} action mirred egress redirect dev {tun}"
+                self._run(f"tc filter add dev {self.name} ingress protocol ip {redirect}")
             yield
             process.check()
+
+    def delayed_bytes(self) -> int:
+        """The bytes of the packets that the open `delayed` block has got, with their IP headers."""
+        [tun] = json.loads(self._run(f"ip -s -j link show late-{self.name}"))
+        return tun["stats64"]["tx"]["bytes"]
 
     @contextmanager
     def _qdisc(self, parent: str, kind: str = "") -> Iterator[None]:
@@ -94,6 +101,18 @@ class Device:
         done = subprocess.run([*self._wrapper(), *line.split(), *words], capture_output=True, text=True)
         ensure(done.returncode == 0, f"`{line}` has failed: {done.stderr.strip()}")
         return done.stdout
+
+
+@contextmanager
+def cut_off(nodes: list[int]) -> Iterator[None]:
+    """Moves the nodes to a switch of their own, where they reach only each other and the clients."""
+    network.ip("link add island up type bridge")
+    for node in nodes:
+        network.ip(f"link set peers{node} master island")
+    yield
+    for node in nodes:
+        network.ip(f"link set peers{node} master peers")
+    network.ip("link delete island")
 
 
 def at_node(node: int, name: str = "peers") -> Device:

@@ -78,13 +78,16 @@ class Figures:
 
 
 class SessionLoad(Load):
-    """`rate` requests per second on the bucket `default`, at fixed times, so a stall counts for all that it delays."""
+    """`rate` requests per second on one bucket, at fixed times, so a stall counts for all that it delays."""
 
     SESSIONS, KEYS = 20, 500
 
-    def __init__(self, endpoints: list[str], directory: Path, rate: int, **client_options: Any) -> None:
+    def __init__(
+        self, endpoints: list[str], directory: Path, rate: int, bucket_name: str = "default", **client_options: Any
+    ) -> None:
         super().__init__(directory)
-        bucket = Client(endpoints, **client_options).bucket("default")
+        self.bucket_name = bucket_name
+        bucket = Client(endpoints, **client_options).bucket(bucket_name)
         keys = self.KEYS // self.SESSIONS
         self.sessions = [Session(f"load-{n}", bucket, keys, is_strict=n % 2 == 0) for n in range(self.SESSIONS)]
         self.works = [partial(self.repeat, number) for number in range(self.SESSIONS)]
@@ -109,13 +112,13 @@ class SessionLoad(Load):
         self.figures.failed = self.failed.total()
         return self.figures
 
-    def check(self, endpoints: list[str]) -> int:
-        """Reads each key from all its owners, and returns the number of keys with a value."""
+    def check(self, endpoints: list[str], r: str = "all") -> int:
+        """Reads each key from r of its owners, and returns the number of keys with a value."""
         existing = 0
         with Client(endpoints) as client:
             for session in self.sessions:
                 for key in session.keys:
-                    if session.judge(key, client.bucket("default").get(key, r=3, strict=True).values):
+                    if session.judge(key, client.bucket(self.bucket_name).get(key, r=r, strict=True).values):
                         existing += 1
         return existing
 
