@@ -66,6 +66,10 @@ impl AntiEntropyActor {
             self.timer = Some(context.run_later(wait, Self::exchange));
             return;
         }
+        // A new bucket may add co-owners without a layout change.
+        let (ring, own) = (self.node.ring(), self.node.node);
+        let slices = ring.slices_of(own, own).into_iter();
+        self.schedule.co_owners_are(slices.flat_map(|slice| ring.other_owners(slice, own)).collect());
         // A node without peers runs the exchange with itself, so that tombstone GC still advances.
         let peer = self.schedule.next_peer().unwrap_or(self.node.node);
         // The hints that the peer is delivering also bring the same records.

@@ -1,6 +1,6 @@
 //! The anti-entropy schedule of a node: the time and peer of the next exchange, and the outcomes of the last ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::background::Delivered;
@@ -45,15 +45,21 @@ impl ExchangeStats {
 }
 
 /// The exchanges since the node's start.
+///
+/// Each round has an exchange with one co-owner, so the time to repair a replica does not grow with the cluster, and one
+/// with another peer, which tells tombstone GC what that peer holds as a fallback.
 #[derive(Debug)]
 pub struct RepairSchedule {
     node: NodeId,
-    /// The interval between two exchanges.
+    /// The interval between two rounds.
     round: Duration,
     peers: BTreeMap<NodeId, OfPeer>,
-    last: Option<NodeId>,
-    /// The number of exchanges that start without waiting for the interval.
-    at_once: usize,
+    /// The peers that own a slice together with this node.
+    co_owners: BTreeSet<NodeId>,
+    last_co_owner: Option<NodeId>,
+    last_other: Option<NodeId>,
+    /// The peers whose exchanges start without waiting for the interval.
+    due: VecDeque<NodeId>,
 }
 
 #[derive(Debug, Default)]
@@ -68,8 +74,15 @@ struct OfPeer {
 
 impl RepairSchedule {
     pub fn new(node: NodeId, round: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
-        let peers = peers.into_iter();
-        Self { node, round, peers: peers.map(|peer| (peer, OfPeer::default())).collect(), last: None, at_once: 0 }
+        Self {
+            node,
+            round,
+            peers: peers.into_iter().map(|peer| (peer, OfPeer::default())).collect(),
+            co_owners: BTreeSet::new(),
+            last_co_owner: None,
+            last_other: None,
+            due: VecDeque::new(),
+        }
     }
 
     /// Sets the current peers: new peers are scheduled, and former peers are dropped.
@@ -78,25 +91,38 @@ impl RepairSchedule {
         let peers = BTreeSet::from_iter(peers).into_iter();
         let mut known = std::mem::take(&mut self.peers);
         self.peers = peers.map(|peer| (peer, known.remove(&peer).unwrap_or_default())).collect();
+        self.due.retain(|peer| self.peers.contains_key(peer));
+    }
+
+    pub fn co_owners_are(&mut self, co_owners: BTreeSet<NodeId>) {
+        self.co_owners = co_owners;
     }
 
     /// Schedules one immediate exchange with each peer.
     pub fn hurry(&mut self) {
-        self.at_once = self.peers.len();
+        for peer in self.peers.keys() {
+            if !self.due.contains(peer) {
+                self.due.push_back(*peer);
+            }
+        }
     }
 
     /// The time until the next exchange begins.
     pub fn wait(&self) -> Duration {
-        if self.at_once == 0 { self.round } else { Duration::ZERO }
+        if self.due.is_empty() { self.round } else { Duration::ZERO }
     }
 
-    /// The peer of the next exchange, round robin. `None` if there is no peer.
+    /// The peer of the next exchange, round robin among the co-owners and among the others. `None` if there is no peer.
     pub fn next_peer(&mut self) -> Option<NodeId> {
-        self.at_once = self.at_once.saturating_sub(1);
-        let behind = |peer: &&NodeId| self.last.is_none_or(|last| **peer > last);
-        let next = self.peers.keys().find(behind);
-        self.last = next.or_else(|| self.peers.keys().next()).copied();
-        self.last
+        if self.due.is_empty() {
+            let (co_owners, others): (Vec<_>, Vec<_>) =
+                self.peers.keys().partition(|peer| self.co_owners.contains(peer));
+            self.last_co_owner = next_after(&co_owners, self.last_co_owner);
+            self.last_other = next_after(&others, self.last_other);
+            self.due.extend(self.last_co_owner);
+            self.due.extend(self.last_other);
+        }
+        self.due.pop_front()
     }
 
     /// The time, by the peer's clock, up to which this node has every record that the peer had.
@@ -148,6 +174,11 @@ impl RepairSchedule {
     }
 }
 
+/// The first of these sorted peers after `last`, or else the first of all.
+fn next_after(peers: &[NodeId], last: Option<NodeId>) -> Option<NodeId> {
+    peers.iter().find(|peer| Some(**peer) > last).or(peers.first()).copied()
+}
+
 /// Why an exchange is incomplete. Damaged files keep every exchange incomplete until the files are removed.
 fn fault(failed: u64, unread: u64) -> String {
     let advice = match unread {
@@ -173,6 +204,25 @@ mod tests {
         let turns: Vec<_> = (0..4).filter_map(|_| schedule.next_peer()).collect();
         assert_eq!(turns, [2, 3, 9, 2].map(NodeId));
         assert_eq!(RepairSchedule::new(NodeId(1), ROUND, []).next_peer(), None);
+    }
+
+    #[test]
+    fn the_rounds_to_visit_every_co_owner_do_not_grow_with_the_cluster() {
+        for members in [30, 300] {
+            let mut schedule = RepairSchedule::new(NodeId(1), ROUND, (2..=members).map(NodeId));
+            let co_owners = BTreeSet::from([2, 3, members - 1, members].map(NodeId));
+            schedule.co_owners_are(co_owners.clone());
+            let (mut waited, mut visited) = (Duration::ZERO, BTreeSet::new());
+            let mut visit = |wanted: &BTreeSet<NodeId>| {
+                while !visited.is_superset(wanted) {
+                    waited += schedule.wait();
+                    visited.extend(schedule.next_peer());
+                }
+                waited
+            };
+            assert_eq!(visit(&co_owners), ROUND * 4);
+            assert_eq!(visit(&(2..=members).map(NodeId).collect()), ROUND * (members as u32 - 5));
+        }
     }
 
     #[test]
