@@ -83,6 +83,8 @@ pub enum Cause {
     OverQuota { bucket: String },
     /// A notice: a node with TLS still admits clients without a login.
     AcceptsPlaintext { node: NodeId },
+    /// A notice: the members are too many for even shares of the partitions.
+    FewPartitions { partitions: u32, members: u32 },
 }
 
 impl Cause {
@@ -142,6 +144,9 @@ impl Cause {
             Self::ExtensionMissing { node, extension } => format!("{node} lacks the extension {extension}"),
             Self::OverQuota { bucket } => format!("the bucket {bucket} is over its quota, and refuses puts"),
             Self::AcceptsPlaintext { node } => format!("{node} still accepts plaintext clients, as admins"),
+            Self::FewPartitions { partitions, members } => {
+                format!("{members} members have outgrown {partitions} partitions, so their shares are uneven")
+            }
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed { node, extension, cause } => {
                 format!("extension {extension} of {node} has failed: {cause}")
@@ -195,6 +200,9 @@ impl Cause {
             }
             Self::OverQuota { .. } => "Delete keys, or run `cartwheel bucket update NAME --quota SIZE`.",
             Self::AcceptsPlaintext { .. } => "Finish the move to TLS: its last step sets tls.mode to required.",
+            Self::FewPartitions { .. } => {
+                "Grow by larger nodes, or restore a backup into a cluster from `cluster init --expected-nodes`."
+            }
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }

@@ -45,6 +45,10 @@ pub(super) fn notices(seen: &Observations<'_>) -> Vec<Cause> {
     let open = seen.statuses.iter().filter(|status| status.tls.is_some_and(|tls| tls.accepts_plaintext));
     notices.extend(open.map(|status| Cause::AcceptsPlaintext { node: status.node }));
     notices.extend(missing_extensions(seen));
+    let (partitions, members) = (seen.ring.partitions, u32::try_from(seen.ring.members.len()).unwrap_or(u32::MAX));
+    if crate::layout::has_outgrown(members, partitions) {
+        notices.push(Cause::FewPartitions { partitions, members });
+    }
     notices
 }
 

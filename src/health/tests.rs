@@ -337,6 +337,18 @@ fn mixed_versions_are_a_notice_that_keeps_the_cluster_healthy_and_safe_to_restar
 }
 
 #[test]
+fn members_that_have_outgrown_the_partitions_are_a_notice() {
+    let notices = |members, partitions| {
+        let mut world = World::of(members);
+        world.ring.partitions = partitions;
+        world.health().notices
+    };
+    assert_eq!(notices(64, 256), []);
+    assert_eq!(notices(65, 256), [Cause::FewPartitions { partitions: 256, members: 65 }]);
+    assert_eq!(notices(65, 512), []);
+}
+
+#[test]
 fn a_member_without_the_extension_of_the_others_is_a_notice() {
     use crate::message::client::{ExtensionState, ExtensionStatus};
     let mut world = World::of(3);

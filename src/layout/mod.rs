@@ -9,6 +9,7 @@ pub(crate) mod growth;
 mod history;
 mod keyspaces;
 mod lineage;
+mod partitions;
 pub mod paxos;
 mod placement;
 mod zoning;
@@ -34,6 +35,7 @@ pub use keyspaces::KeyspaceLayout;
 use keyspaces::PreferenceLists;
 pub use lineage::Lineage;
 pub use metadata::{FeedState, Metadata};
+pub use partitions::{has_outgrown, partitions_for};
 pub use placement::{Placement, PreferenceList};
 
 /// A layout as nodes store and exchange it.

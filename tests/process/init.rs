@@ -55,6 +55,17 @@ async fn the_data_directory_of_init_does_not_depend_on_the_working_directory() {
 }
 
 #[tokio::test]
+async fn init_chooses_the_partitions_for_the_expected_nodes() {
+    for (nodes, partitions) in [("3", 256), ("32", 256), ("33", 512), ("300", 4096)] {
+        let place = directory();
+        let dir = place.path().display().to_string();
+        run(&["cluster", "init", "--dir", &dir, "--expected-nodes", nodes, "127.0.0.1:7400"]).await.ok();
+        let text = fs::read_to_string(place.path().join("node-1.toml")).unwrap();
+        assert_eq!(Config::from_toml(&text).unwrap().ring.partitions, partitions);
+    }
+}
+
+#[tokio::test]
 async fn a_sole_founder_needs_bootstrap_at_its_first_start_and_only_then() {
     let mut cluster = Cluster::planned();
     let dir = cluster.data.path().display().to_string();

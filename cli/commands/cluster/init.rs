@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf, absolute};
 
 use cartwheel::auth::Users;
 use cartwheel::config::{Config, founding_version_as_toml, host_of};
+use cartwheel::layout::partitions_for;
 use cartwheel::message::client::MemberDescription;
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::node::NodeId;
@@ -16,6 +17,7 @@ use crate::error::usage::UsageError;
 use crate::node::members_as_toml;
 use crate::node::sources::Sources;
 use crate::output::{self, Format};
+use crate::whole_number;
 
 /// The value of `--tls` if the flag is given; `CARTWHEEL_TLS` in the environment does not count.
 const FLAG_GIVEN: &str = "-";
@@ -40,6 +42,9 @@ pub struct Init {
     /// A further host name for the certificates of all nodes, such as that of a load balancer; may be repeated
     #[arg(long = "name", value_name = "HOST", requires = "tls")]
     names: Vec<String>,
+    /// The most nodes that the cluster may grow to, which fixes its number of partitions [default: 32, or the founders]
+    #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u32>(1, 512))]
+    expected_nodes: Option<u32>,
     /// Directory for the files
     #[arg(long, default_value = ".", value_hint = ValueHint::DirPath)]
     dir: PathBuf,
@@ -87,6 +92,11 @@ impl Init {
         let members: Vec<_> = (1..).zip(&self.members).map(member).collect();
         let (id, listed) = (rand::random::<u128>(), members_as_toml(&members));
         let version = founding_version_as_toml(Some(PROTOCOL_VERSIONS.max));
+        let nodes = self.expected_nodes.unwrap_or(0).max(u32::try_from(members.len()).unwrap_or(u32::MAX));
+        let ring = match partitions_for(nodes) {
+            partitions if partitions == partitions_for(1) => String::new(),
+            partitions => format!("[ring]\npartitions = {partitions}\n\n"),
+        };
         let founder = |member: MemberDescription| {
             let (node, listen) = (member.node, listen_section(&member, self.is_secure(), self.insecure));
             let (path, tls, secret) = if self.is_secure() {
@@ -95,7 +105,7 @@ impl Init {
                 (format!("{node}.toml"), "", format!("secret = \"{secret}\""))
             };
             let own = format!("[node]\nid = {}\ndata_dir = {:?}\n\n", node.0, data.join(node.to_string()));
-            let text = format!("{own}{listen}{tls}[cluster]\nid = \"{id:032x}\"\n{secret}\n{version}{listed}");
+            let text = format!("{own}{listen}{tls}{ring}[cluster]\nid = \"{id:032x}\"\n{secret}\n{version}{listed}");
             Founder { member, path: self.dir.join(path), text }
         };
         members.into_iter().map(founder).collect()
