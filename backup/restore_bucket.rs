@@ -46,10 +46,12 @@ pub async fn restore_bucket(
     // Another bucket may be that Redis database by now, and its clients must not see a half-restored bucket.
     let mut policy = Bucket { name: new_name.to_owned(), redis_database: None, ..original.clone() };
     // In another cluster, the keyspace of that number may have fewer replicas.
-    if let Some(keyspace) = policy.keyspace
-        && target.client.ring().await?.preference_lists(keyspace).1 < policy.n
-    {
-        policy.keyspace = None;
+    if let Some(keyspace) = policy.keyspace {
+        let is_known = target.client.buckets().await?.iter().any(|bucket| bucket.keyspace() == keyspace);
+        let replicas = target.client.ring().await?.preference_lists(keyspace).1;
+        if replicas < policy.n || !is_known && keyspace.initial_n() != policy.n {
+            policy.keyspace = None;
+        }
     }
     // The first check refuses before the long verification, and the second gives a current answer.
     check_target(target.client, &policy).await?;

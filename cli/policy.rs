@@ -1,6 +1,7 @@
 //! Bucket policies: lookup, defaults, comparison.
 
 use cartwheel::bucket::Bucket as Policy;
+use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::message::client::RequestError;
 use cartwheel_client::{Client, Error};
@@ -15,9 +16,14 @@ pub fn default_policy(name: &str) -> Policy {
 
 /// The settings of a policy, each with its value as text.
 pub fn settings(policy: &Policy) -> [(&'static str, String); 21] {
+    let keyspace = match policy.keyspace {
+        None => "that of n".to_owned(),
+        Some(Keyspace::OWN) => "own".to_owned(),
+        Some(keyspace) => keyspace.to_string(),
+    };
     [
         ("n", policy.n.to_string()),
-        ("keyspace", policy.keyspace.map_or("n".to_owned(), |keyspace| keyspace.to_string())),
+        ("keyspace", keyspace),
         ("r", policy.r.to_string()),
         ("w", policy.w.to_string()),
         ("pr", policy.pr.to_string()),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel::cluster::{CancelError, CommandId, check_readiness};
+use cartwheel::cluster::{CancelError, CommandId, check_readiness, check_staying_owners};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
 use cartwheel::membership::check_force_removal;
@@ -206,7 +206,7 @@ impl LayoutAdmin {
             for share in &mut plan.shares {
                 share.disk = replies.get(&share.node).and_then(|reply| reply.disk);
             }
-            match check_readiness(&plan.shares, &replies) {
+            match check_readiness(&plan.shares, &replies).and(check_staying_owners(plan, &replies)) {
                 Err(error) if error.is_transient() && self.clock.now() < until => {
                     tokio::time::sleep(RETRY_DELAY).await;
                 }

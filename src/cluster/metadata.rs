@@ -156,7 +156,7 @@ impl Ring {
                     bucket.key_len_max
                 )));
             }
-            if next == bucket {
+            if next == self.set_policy(bucket) {
                 return Ok(None);
             }
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;

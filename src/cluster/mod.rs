@@ -25,7 +25,7 @@ pub use metadata::{CommandId, NewBucket};
 pub use phases::{Move, Reports};
 pub use plan::PlanError;
 pub use progress::Progress;
-pub use readiness::{ReadinessError, check_readiness};
+pub use readiness::{ReadinessError, check_readiness, check_staying_owners, dropped_replicas};
 pub use reidentify::{ReidentifyError, reidentify};
 pub use removal::RemovalError;
 pub use replication::{TooFewMembers, check_quorum_warnings};

@@ -28,7 +28,9 @@ pub enum PlanError {
         next: u64,
     },
     /// The members and their shares would stay the same.
-    #[error("nothing in epoch {epoch} would change: stage a change first, such as `cluster join` or `cluster leave`")]
+    #[error(
+        "nothing in epoch {epoch} would change: stage a change first, such as `cluster join`, `cluster leave` or `cluster set`"
+    )]
     Same { epoch: u64 },
     /// The claim can't assign the partitions to the members.
     #[error(transparent)]

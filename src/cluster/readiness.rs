@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::message::client::{MemberShare, RequestError};
+use crate::message::client::{MemberShare, PlannedLayout, ReplicationChange, RequestError};
 use crate::message::layout::Readiness;
 use crate::node::NodeId;
 
@@ -25,6 +25,9 @@ pub enum ReadinessError {
         /// A peer that can't connect to the node.
         peer: NodeId,
     },
+    /// A node is down, and the change would wait for it to copy from the owners that are dropped.
+    #[error("{node} is down, and must be up while replicas are dropped: start it, or override with --force")]
+    StayingOwnerDown { node: NodeId },
     /// The node's transfers would stop at the low disk watermark.
     #[error(
         "{node} would receive about {needed_mib} MiB, but its disk has {free_mib} MiB available: add nodes or disk space, or override with --force"
@@ -70,6 +73,23 @@ pub fn check_readiness(shares: &[MemberShare], replies: &BTreeMap<NodeId, Readin
         }
     }
     Ok(())
+}
+
+/// Checks that the owners that stay have replied, if a change of replication drops replicas.
+pub fn check_staying_owners(plan: &PlannedLayout, replies: &BTreeMap<NodeId, Readiness>) -> Result<(), ReadinessError> {
+    if plan.replication.iter().all(|change| dropped_replicas(change, plan.partitions) == 0) {
+        return Ok(());
+    }
+    match plan.shares.iter().find(|share| share.after > 0 && !replies.contains_key(&share.node)) {
+        Some(share) => Err(ReadinessError::StayingOwnerDown { node: share.node }),
+        None => Ok(()),
+    }
+}
+
+/// The partition replicas that a change of replication takes from their owners, if each key has all its replicas.
+pub fn dropped_replicas(change: &ReplicationChange, partitions: u32) -> u32 {
+    let (before, after) = (u32::from(change.from.n()) * partitions, u32::from(change.to.n()) * partitions);
+    (before + change.moved).saturating_sub(after)
 }
 
 /// The mean size of one replica of a partition on disk.

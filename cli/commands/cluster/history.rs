@@ -21,7 +21,7 @@ fn cells(record: &EpochRecord, now: Duration) -> [String; 5] {
     let ago = now.saturating_sub(Duration::from_millis(record.committed_ms));
     let mut events: Vec<String> = record.events.iter().map(event).collect();
     for change in &record.replication {
-        events.push(format!("keyspace {} has the replicas {}", change.keyspace, change.replication));
+        events.push(format!("keyspace {} has the replication {}", change.keyspace, change.replication));
     }
     [
         record.epoch.to_string(),

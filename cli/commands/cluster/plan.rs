@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cartwheel::background::ClientLoad;
+use cartwheel::cluster::dropped_replicas;
 use cartwheel::message::client::{JobState, PlanWarning, PlannedLayout, ReplicationChange};
 use cartwheel_client::{Client, JobKind};
 use indicatif::{BinaryBytes, DecimalBytes, HumanDuration};
@@ -120,14 +121,14 @@ fn plan_as_text(plan: &PlannedLayout, pace: Pace) -> String {
              keys are lost"
         ));
     }
-    lines.extend(plan.replication.iter().map(replication_change));
+    lines.extend(plan.replication.iter().map(|change| replication_change(change, *partitions)));
     lines.extend(estimate(plan, pace));
     lines.push(shares(plan));
     lines.extend(plan.warnings.iter().map(|own| output::wrapped(&warning(own, plan.n))));
     lines.join("\n")
 }
 
-fn replication_change(change: &ReplicationChange) -> String {
+fn replication_change(change: &ReplicationChange, partitions: u32) -> String {
     let ReplicationChange { keyspace, from, to, moved, .. } = change;
     let bytes = change.bytes.map_or(String::new(), |bytes| format!(", {}", BinaryBytes(bytes)));
     let mut table = output::table(&["bucket", "n after", "r", "w"]);
@@ -135,7 +136,12 @@ fn replication_change(change: &ReplicationChange) -> String {
         table.add_row([bucket.name.clone(), to.n().to_string(), bucket.r.to_string(), bucket.w.to_string()]);
     }
     let heading = output::wrapped(&format!("keyspace {keyspace}: the replication changes from {from} to {to}"));
-    format!("{heading}\n{moved} partition replicas move{bytes}\n{table}")
+    let dropped = dropped_replicas(change, partitions);
+    let mut text = format!("{heading}\n{moved} partition replicas move{bytes}; {dropped} are dropped\n{table}");
+    if to.n() == 1 {
+        text += "\nwarning: with one replica, the loss of a disk loses keys";
+    }
+    text
 }
 
 /// Estimates the duration of a rebalance. Nodes transfer in parallel, so the node that gains the most data is slowest.

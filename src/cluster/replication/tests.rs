@@ -6,7 +6,7 @@ use crate::entropy::Entropy;
 use crate::key::BucketId;
 use crate::layout::{Layout, LayoutMember, Phase};
 use crate::membership::{Member, MemberList, MemberState};
-use crate::message::client::{BucketEdit, RestoreBegin};
+use crate::message::client::{BucketEdit, BucketUpdate, RestoreBegin};
 use crate::quorum::QuorumKind;
 use crate::version::{ConflictRule, Generation};
 
@@ -206,4 +206,25 @@ fn a_bucket_names_only_a_keyspace_that_exists_or_fits_its_n() {
     assert!(named(3, 19).is_ok());
     assert!(matches!(named(3, 15), Err(RequestError::BadBucket { .. })));
     assert!(matches!(named(15, 255), Err(RequestError::BadBucket { .. })));
+}
+
+#[test]
+fn an_update_replaces_the_levels_that_were_set_even_if_they_are_the_same_now() {
+    let single = changed(&created(&ring(3), bucket("fast", 3, 1, 1)).unwrap(), "1", &[""; 3]);
+    let update = BucketUpdate { r: Some(1.into()), w: Some(1.into()), ..BucketUpdate::default() };
+    let (id, edit) = (single.bucket("fast").unwrap().id, BucketEdit::Update(update));
+    let next = single.with_changed_bucket("fast", id, edit, Default::default(), &mut Counting(0));
+    let updated = after(&single, next.unwrap().unwrap());
+    assert_eq!(levels(&changed(&updated, "3", &[""; 3]), "fast"), (3, 2, 2));
+}
+
+#[test]
+fn only_a_change_that_drops_replicas_needs_the_owners_that_stay() {
+    let checked = |replication| {
+        let ring = staged(&changed(&ring(5), "4", &[""; 5]), replication);
+        let plan = ring.describe_plan(&ring.plan(&list(&[""; 5])).unwrap());
+        crate::cluster::check_staying_owners(&plan, &BTreeMap::new())
+    };
+    assert!(checked("3").is_err());
+    assert!(checked("5").is_ok());
 }
