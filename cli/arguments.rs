@@ -49,15 +49,14 @@ impl Arguments {
     }
 }
 
-/// The options of `bucket create` that `bucket update` lacks.
-const FIXED_OPTIONS: [&str; 8] =
-    ["-n", "--n", "--keyspace", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
+/// The options of `bucket create` that never change.
+const FIXED_OPTIONS: [&str; 6] = ["--keyspace", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
 
 /// Replaces the "unexpected argument" of a fixed setting in `bucket update`, which would suggest a typo.
 fn explain_fixed_option(error: clap::Error) -> clap::Error {
     let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let option = context(ContextKind::InvalidArg);
-    if !context(ContextKind::Usage).contains(" bucket update ") || !FIXED_OPTIONS.contains(&option.as_str()) {
+    if !context(ContextKind::Usage).contains(" bucket update ") {
         return error;
     }
     if matches!(option.as_str(), "-n" | "--n") {
@@ -65,6 +64,9 @@ fn explain_fixed_option(error: clap::Error) -> clap::Error {
             "{option} follows the replication of the bucket's keyspace\n  Change it with `cartwheel cluster set replication`.\n"
         );
         return clap::Error::raw(ErrorKind::UnknownArgument, message);
+    }
+    if !FIXED_OPTIONS.contains(&option.as_str()) {
+        return error;
     }
     let message = format!(
         "{option} is fixed when a bucket is created\n  Create another bucket with `cartwheel bucket create`, and move the \
@@ -129,6 +131,7 @@ mod tests {
             assert!(error("update", option).contains(&format!("{option} is fixed")));
         }
         assert!(error("update", "--conflict=lww").contains("--conflict is fixed"));
+        assert!(error("update", "--n").contains("cluster set replication"));
         assert!(error("update", "--typo").contains("unexpected argument"));
         assert!(error("delete", "--ordered").contains("unexpected argument"));
     }
