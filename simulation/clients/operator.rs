@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::message::client::{Founding, HotKeys, MetadataExport, SliceLeaves, SliceRead, Survey};
+use cartwheel::message::client::{Founding, HotKeys, JobChange, MetadataExport, SliceLeaves, SliceRead, Survey};
 use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel_client::Client;
 use futures::future::{OptionFuture, join, join_all};
@@ -18,6 +18,7 @@ use super::typed_worker::{TypedLoad, Workload};
 use crate::dice::Dice;
 use crate::faults::GrayFault;
 use crate::feature::{Feature, Features};
+use crate::progress::OldCopy;
 use crate::time::{millis, secs};
 
 /// The features that are commands, each with the longest time between two of an operator's commands.
@@ -50,6 +51,9 @@ pub async fn operate(
 ) -> ClientResult {
     let activation = features.has(Feature::NewestVersion).then(|| activate_newest_version(&cluster, &load, until));
     join(OptionFuture::from(activation), send_commands(&cluster, &features, &load, until)).await;
+    if features.has(Feature::JobSettings) {
+        resume_the_growth(&cluster, &load).await;
+    }
     if features.has(Feature::Recovery) {
         recover(&cluster, &load).await;
         if features.has(Feature::Verdicts) {
@@ -94,6 +98,19 @@ async fn send_commands(cluster: &Cluster, features: &Features, load: &Workload, 
             .then(|| back_up(cluster.named(format!("{} of backups", cluster.name())), load, until)),
     );
     futures::join!(join_all(operators), backups);
+}
+
+/// The recovery waits for the faults of an old copy, which wait for the growth, which a paused job would stop for ever.
+async fn resume_the_growth(cluster: &Cluster, load: &Workload) {
+    while cluster.progress.old_copy.get() == OldCopy::Growing {
+        let client = cluster.library_client(vec![1], 0, None).await;
+        if let Ok(described) = client.cluster().await {
+            for kind in described.paused_jobs {
+                MetadataCommands { cluster, client: &client, load }.change_job(kind, JobChange::Resume).await;
+            }
+        }
+        cluster.sleep(secs(1)).await;
+    }
 }
 
 /// Finishes a rolling upgrade. Each start draws the node's program again, so a node may need several restarts.

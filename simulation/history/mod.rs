@@ -263,11 +263,15 @@ impl History {
         }
     }
 
-    /// Notes the policy of a bucket, as the cluster has answered it. One name is one bucket for
-    /// ever; false if it was another until now.
+    /// Notes the policy of a bucket, as the cluster has answered it. One name is one bucket for ever, though operators
+    /// may change its n; false if it was another until now.
     pub(crate) fn opens(&mut self, policy: &Arc<Bucket>) -> bool {
-        let known = self.buckets.entry(policy.name.clone());
-        known.or_insert_with(|| Arc::clone(policy)) == policy
+        let known = Arc::clone(self.buckets.entry(policy.name.clone()).or_insert_with(|| Arc::clone(policy)));
+        // A majority of two is also all, so only the policy with the larger n tells what the other must be.
+        let (smaller, larger) = if known.n < policy.n { (&known, policy) } else { (policy, &known) };
+        let was_staged = |n| self.staged_ns.get(&known.keyspace()).is_some_and(|staged| staged.contains(&n));
+        let is_explained = policy.n == known.n || policy.n == known.keyspace().initial_n() || was_staged(policy.n);
+        is_explained && larger.with_n(smaller.n) == **smaller
     }
 
     /// The number of a client that is made now.
