@@ -105,7 +105,7 @@ async fn step(node: &NodeContext, scrub: &mut Scrub, unreadable: &mut BTreeSet<u
     if let Err(error) = &scrubbed {
         tracing::warn!(%error, "could not read a range of records");
         if matches!(error, RequestError::StoreFailed { .. })
-            && let Some(partition) = scrub.failed()
+            && let Some(partition) = scrub.failed(1 << node.partition_bits())
         {
             unreadable.insert(partition);
             let published = &node.published.unreadable;

@@ -21,6 +21,8 @@ pub struct Scrub {
     after: Bytes,
     /// Whether a range read has failed. After a failure, each range ends at a partition boundary.
     is_careful: bool,
+    /// The partitions of the ring, after which a careful scrub reads the rest of the store at once.
+    partitions: u32,
 }
 
 /// The findings in one range.
@@ -111,8 +113,9 @@ impl Scrub {
     }
 
     /// Notes that a range read has failed. The scrub then reads one partition at a time until it reaches the unreadable
-    /// partition, skips that partition, and returns its number.
-    pub fn failed(&mut self) -> Option<u16> {
+    /// partition, skips that partition, and returns its number. The ring has `partitions` partitions.
+    pub fn failed(&mut self, partitions: u32) -> Option<u16> {
+        self.partitions = partitions;
         let left_out = self.is_careful.then(|| self.partition());
         if left_out.is_some() {
             self.leave_partition();
@@ -123,7 +126,10 @@ impl Scrub {
 
     fn leave_partition(&mut self) {
         match self.partition().checked_add(1) {
-            Some(next) => self.after = Bytes::copy_from_slice(&next.to_be_bytes()),
+            Some(next) => {
+                self.after = Bytes::copy_from_slice(&next.to_be_bytes());
+                self.is_careful &= u32::from(next) < self.partitions;
+            }
             None => *self = Self::default(),
         }
     }
@@ -179,16 +185,25 @@ mod tests {
     fn a_scrub_skips_only_the_unreadable_partition() {
         let (mut scrub, gc_watermark) = (Scrub::default(), SliceClocks::new());
         let [first, second] = [0, 1].map(|partition| key(partition, b"").as_bytes().clone());
-        assert_eq!(scrub.failed(), None);
+        assert_eq!(scrub.failed(256), None);
         assert!(scrub.range(false).until <= second, "one by one");
         let nothing = RangeRead { entries: Vec::new(), whole: true };
         assert!(!scrub.read(&nothing, &gc_watermark).is_last);
         assert!(scrub.range(false).from > first && scrub.range(false).from <= second);
-        assert_eq!(scrub.failed(), Some(1));
+        assert_eq!(scrub.failed(256), Some(1));
         assert!(scrub.range(false).from > second);
         scrub.after = key(u16::MAX, b"a").as_bytes().clone();
         assert!(scrub.read(&nothing, &gc_watermark).is_last);
         assert_eq!(scrub.range(false), Scrub::default().range(false));
+    }
+
+    #[test]
+    fn a_pass_after_a_transient_read_error_ends_with_the_partitions_of_the_ring() {
+        let mut scrub = Scrub::default();
+        assert_eq!(scrub.failed(8), None);
+        let nothing = RangeRead { entries: Vec::new(), whole: true };
+        let reads = (1..).find(|_| scrub.read(&nothing, &SliceClocks::new()).is_last);
+        assert_eq!(reads, Some(9));
     }
 
     #[test]
