@@ -24,11 +24,15 @@ use crate::version::{ConflictRule, Origin, Record};
 type Effects<A> = Vec<Effect<A>>;
 
 impl<A: Clone> Command<A> {
-    /// The refusal of a command for an acceptor, if the node's layout rules it out.
+    /// The refusal of a command for an acceptor, if the node's layout rules it out, or its bucket is deleted.
     pub fn refusal_by(&self, ring: &Ring, node: NodeId) -> Option<Effect<A>> {
         let (Action::Acceptor(stage, _) | Action::Propose(stage, _)) = &self.action else {
             return None;
         };
+        // The records may be discarded already, and a key that reads as absent would restart a counter or free a lock.
+        if ring.is_deleted(self.key.bucket()) {
+            return Some(self.reply(ReplicaReply::Acceptor(AcceptorReply::Failed(ReplicaError::UnknownBucket))));
+        }
         check_stage(ring, node, self.key.slice(), *stage).err().map(|reply| self.reply(ReplicaReply::Acceptor(reply)))
     }
 }
@@ -305,3 +309,37 @@ impl<A: Clone> Replica<A> {
 type Served = Result<(), AcceptorReply>;
 
 const MALFORMED: AcceptorReply = AcceptorReply::Failed(ReplicaError::Malformed);
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::key::BucketId;
+    use crate::layout::{Layout, LayoutMember};
+    use crate::node::OperationId;
+    use crate::store::Durability;
+
+    #[test]
+    fn an_acceptor_refuses_a_command_that_was_admitted_before_its_bucket_was_deleted() {
+        let node = NodeId(1);
+        let member = LayoutMember { node, client: String::new(), bridge: String::new() };
+        let bucket = Bucket { id: BucketId(7), ..Bucket::default_bucket(3) };
+        let before = Ring::new(Arc::new(Layout::first(vec![member], 0)), [bucket]);
+        let command = Command {
+            requester: (),
+            operation: OperationId { shard: 0, start: 0, slot: 0, reuses: 0 },
+            key: before.locate("default", &Bytes::from_static(b"lock")).unwrap().stored,
+            rule: ConflictRule::Linearizable,
+            durability: Durability::Synced,
+            stands_in_for: None,
+            action: Action::Acceptor(Stage::of(before.layout().view()), AcceptorRequest::Read),
+        };
+        assert!(command.refusal_by(&before, node).is_none());
+
+        let mut state = before.layout().state().clone();
+        state.epoch.metadata.deleted.push(BucketId(7));
+        assert!(command.refusal_by(&before.with_layout(Layout::new(state)), node).is_some());
+    }
+}
