@@ -207,7 +207,9 @@ mod tests {
     fn a_burst_deflates_a_bounded_number_of_bytes() {
         let mut compressor = Compressor::default();
         let mut bodies = Vec::from_iter((0..12).map(|_| Bytes::from(text(BURST_BYTES_MAX / 8))));
-        bodies.iter_mut().for_each(|body| compressor.request(body));
+        for body in &mut bodies {
+            compressor.request(body);
+        }
         assert_eq!(bodies.iter().filter(|body| body[0] == MARKER).count(), 8);
     }
 
