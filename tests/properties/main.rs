@@ -24,6 +24,7 @@ mod fallbacks;
 mod fewest_moves;
 mod forwarding;
 mod frames;
+mod gc_holders;
 mod gossip;
 mod hedged_reads;
 mod hints;
