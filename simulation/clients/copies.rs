@@ -14,7 +14,7 @@ use futures::future::join_all;
 use super::cluster::{ClientResult, Cluster};
 use super::idle::check_idle_cluster;
 use super::typed_worker::TypedLoad;
-use crate::dice::Dice;
+use crate::dice::{Dice, seed_of};
 use crate::faults::FaultKind;
 use crate::feature::{Feature, Features};
 use crate::history::{BucketCopy, Command, History};
@@ -97,8 +97,13 @@ async fn write(cluster: &Cluster, until: Duration, ttl: Option<Duration>) {
         for _ in 0..6 {
             let number = (cluster.now().as_millis() as u64 / KEY_INTERVAL_MS).saturating_sub(dice.below(3));
             let key = format!("{}{number}", dice.pick(&["a", "b", "c"]));
-            // Every fourth key has values that are compressed between zones.
-            let value = cluster.now().as_micros().to_string().repeat(if number.is_multiple_of(4) { 200 } else { 1 });
+            let time = cluster.now().as_micros() as u64;
+            // Between zones, the first kind of value is compressed, and the second stays long enough to be relayed.
+            let value = match number % 4 {
+                0 => time.to_string().repeat(200),
+                1 => String::from_iter((0..80).map(|part| format!("{:016x}", seed_of(time + part, WATCHED)))),
+                _ => time.to_string(),
+            };
             // Any outcome is allowed: the copies are compared with the bucket, and not with the writes.
             let _ = match (dice.below(5), ttl) {
                 (0, _) => bucket.delete(key).timeout(millis(300)).await,
@@ -187,6 +192,7 @@ fn is_stale(cluster: &Cluster, copy: &BucketCopy, index: usize, cause: &str) -> 
         // A majority of three owners takes two nodes.
         history.rolled_back.values().filter(|at| **at >= share.asked).count() >= 2
             || were_two_stores_lost_at_once(&history, share.caught_up)
+            || was_a_store_lost_beside_a_destroyed_one(&history, share.asked, share.caught_up)
     } else {
         let blames_age = cause.contains("the feed's retention is") || cause.contains("older than the change log");
         blames_age && (copy.has_wrong_clocks || cluster.now() > share.caught_up + RETENTION - secs(10))
@@ -201,6 +207,20 @@ fn were_two_stores_lost_at_once(history: &History, since: Duration) -> bool {
     losses.retain(|(at, _)| *at + TAIL_LAG >= since);
     losses.sort();
     losses.windows(2).any(|pair| pair[0].1 != pair[1].1 && pair[1].0 - pair[0].0 < REBUILD_TIME)
+}
+
+/// Whether a store was lost while a destroyed node was still an owner. Nothing rebuilds a destroyed store, so the two
+/// count as lost at once however long ago the first was destroyed. Only a cursor that `began` before the destruction has
+/// a witness of the destroyed node.
+fn was_a_store_lost_beside_a_destroyed_one(history: &History, began: Duration, since: Duration) -> bool {
+    let rollbacks = history.rolled_back.iter().map(|(node, at)| (*at, *node));
+    let mut losses = history.wipes.iter().copied().chain(rollbacks).filter(|(at, _)| *at + TAIL_LAG >= since);
+    losses.any(|(at, node)| {
+        history.destroyed.iter().any(|(destroyed, destroyed_at)| {
+            let is_owner = history.replaced.get(destroyed).is_none_or(|replaced_at| at < *replaced_at);
+            *destroyed != node && began <= *destroyed_at + TAIL_LAG && *destroyed_at <= at && is_owner
+        })
+    })
 }
 
 fn values(object: &Object) -> Vec<Bytes> {

@@ -49,6 +49,11 @@ impl Placement {
         metadata
     }
 
+    /// Whether a node is no member, and no layout change is open.
+    pub fn is_settled_without(&self, node: u64) -> bool {
+        self.ring.layout().view().phase == Phase::Stable && self.ring.layout().member(NodeId(node)).is_none()
+    }
+
     /// Whether a key's bucket exists.
     pub fn has(&self, key: &BucketKey) -> bool {
         self.has_bucket(&key.bucket)

@@ -35,6 +35,7 @@ impl FaultInjector {
     pub(super) fn destroy(&mut self, sim: &mut Sim<'_>, node: u64) {
         if self.wipe(sim, node) {
             self.history.borrow_mut().lost.insert(node);
+            self.history.borrow_mut().destroyed.entry(node).or_insert(sim.elapsed());
             self.history.borrow_mut().happened("a node that was destroyed");
         }
     }

@@ -63,6 +63,11 @@ impl Ledger {
             let metadata = self.placement.follow(layout.clone());
             self.history.borrow_mut().metadata.extend(metadata.map(|metadata| (now, metadata)));
         }
+        let mut history = self.history.borrow_mut();
+        for node in history.lost.clone().into_iter().filter(|node| self.placement.is_settled_without(*node)) {
+            history.replaced.entry(node).or_insert(now);
+        }
+        drop(history);
         self.placement.learn(&self.history.borrow().buckets);
         self.open.retain(|key, _| self.placement.has(key));
         let epochs = layouts.into_iter().map(|layout| layout.epoch);

@@ -101,6 +101,10 @@ pub struct History {
     pub rollback: Option<Rollback>,
     /// When each wipe of a store has happened, and at which node.
     pub(crate) wipes: Vec<(Duration, u64)>,
+    /// When each node was destroyed.
+    pub(crate) destroyed: BTreeMap<u64, Duration>,
+    /// When the other nodes had taken over all slices of each lost node.
+    pub(crate) replaced: BTreeMap<u64, Duration>,
     /// The jumps and drifts of wall clocks.
     pub wrong_clocks: Vec<WrongClock>,
     /// The pause of a virtual machine; a run has at most one.
