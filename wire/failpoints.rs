@@ -165,6 +165,8 @@ planted_bugs! {
     ShrinkWithoutATransfer,
     /// The first owner of the ring proposes, however remote its zone is.
     ProposeInRingOrder,
+    /// A proposer prepares a round only once a write needs the round.
+    PrepareOnlyOnDemand,
     /// While n changes, the owners of both epochs count by the quorum of the epoch that serves reads.
     KeepQuorumAcrossReplicationChange,
     /// A node deletes records held for former owners, without first copying the records to the current owners.

@@ -41,6 +41,9 @@ const IDLE_SWEEPS: u32 = 100;
 /// The sweep interval while idle: the longest configurable interval, which the failure detector still tolerates.
 const IDLE_SWEEP: Duration = Duration::from_millis(50);
 
+/// How often the proposer looks for slices without a round.
+const PREPARE_INTERVAL: Duration = Duration::from_secs(1);
+
 #[derive(Clone)]
 pub struct CoordinatorParts {
     pub node: NodeId,
@@ -90,6 +93,7 @@ pub struct CoordinatorActor {
     sweeps: Option<SpawnHandle>,
     /// The sweeps since the last operation.
     idle_sweeps: u32,
+    next_prepares: Moment,
 }
 
 struct QueuedRequest {
@@ -125,6 +129,7 @@ impl CoordinatorActor {
             deadline_timer: None,
             sweeps: None,
             idle_sweeps: 0,
+            next_prepares: Moment::default(),
         }
     }
 
@@ -137,6 +142,12 @@ impl CoordinatorActor {
         self.machine.set_awaits_seed(self.parts.rebuild.awaits_seed());
         self.parts.monitor.ranking.update(self.machine.ranking_mut());
         self.machine.sweep(now, &mut self.effects);
+        if now >= self.next_prepares {
+            self.next_prepares = now.after(PREPARE_INTERVAL);
+            self.parts.cluster_clock.offsets.update(self.machine.clocks_mut());
+            let shards = (self.parts.shard, self.parts.coordinators.len() as u16);
+            self.machine.prepare_ahead(shards, now, self.parts.clock.wall(), &mut self.effects);
+        }
         self.parts.monitor.watch(self.machine.take_concerns());
         for (peer, health) in self.machine.peer_changes() {
             let shard = self.parts.shard;

@@ -19,6 +19,7 @@ use crate::message::replica::ForwardItem;
 use crate::node::{NodeId, OperationId};
 use crate::register::{Operation, Voters};
 use crate::ring::Target;
+use crate::store::SliceId;
 use crate::time::{Moment, WallTime};
 use crate::version::{Issued, Stamp};
 
@@ -55,8 +56,12 @@ impl<C> Proposer<'_, C> {
 
     /// The voters of a key, with the remote owners last: they propose, and are asked, only if the others fail.
     pub(super) fn voters(&self, target: &Target) -> Voters {
+        self.voters_of(target.stored.slice())
+    }
+
+    pub(super) fn voters_of(&self, slice: SliceId) -> Voters {
         let layout = self.machine.ring.layout();
-        let voters = Voters::of(layout, target.stored.slice());
+        let voters = Voters::of(layout, slice);
         if !layout.has_zones() || failpoints::is_planted(PlantedBug::ProposeInRingOrder) {
             return voters;
         }

@@ -22,6 +22,7 @@
 //! - A write is *in doubt* if an attempt may have been applied. Its retry is a *repeat*, which the register recognizes
 //!   by its *dedup entries*: the ids and outcomes of its recent writes.
 
+mod ahead;
 mod dispatch;
 mod poll;
 mod polling;

@@ -128,7 +128,7 @@ impl<C> Proposer<'_, C> {
 
     /// The lower bound for new rounds, in milliseconds since 1970. Creating, truncating or restoring a linearizable
     /// bucket raises the bound.
-    fn round_floor_ms(&self) -> u64 {
+    pub(super) fn round_floor_ms(&self) -> u64 {
         if failpoints::is_planted(PlantedBug::IgnoreTheRoundFloor) {
             return 0;
         }
@@ -158,7 +158,7 @@ impl<C> Proposer<'_, C> {
     }
 
     /// Prepares a round for a key's slice, unless a Prepare is in flight, or the backoff has not ended.
-    fn prepare(&mut self, target: &Target, voters: &Voters) {
+    pub(super) fn prepare(&mut self, target: &Target, voters: &Voters) {
         let now = self.now;
         let own_round = self.round(target);
         if own_round.is_preparing || now < own_round.not_before {
