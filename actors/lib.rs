@@ -14,6 +14,7 @@
 //!   ├── catch-up         ends the pulls of proposers          an attempt, repeated after the next pull
 //!   ├── hint store       hinted handoff                       pulls in progress, repeated later
 //!   ├── cleanup          drains slices that are not owned     a pass, repeated later
+//!   ├── release          reports former slices as empty       nothing
 //!   ├── deleted buckets  discards their records               a sweep, begun again
 //!   ├── expiry           deletes expired versions             a step, repeated later
 //!   ├── trim             trims the change log                 a pass, begun again

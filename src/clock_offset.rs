@@ -22,6 +22,8 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 const VERIFIED_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval until a majority verifies this node's clock. Until then, write timestamps are capped.
 const UNVERIFIED_INTERVAL: Duration = Duration::from_millis(500);
+/// The fewest peers of a sample that confirm a verified time.
+const CONFIRMATIONS_MIN: usize = 3;
 /// Two clocks that are read one after the other, in whole milliseconds, may seem to differ by this much.
 pub(crate) const ROUNDING_MS: u64 = 5;
 
@@ -62,7 +64,7 @@ struct Anchor {
 /// When a majority of the members has last agreed on the time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Trust {
-    /// In the last round.
+    /// In the last round with all members, which samples have confirmed since.
     #[default]
     Now,
     /// In an earlier round of this node, or of the peer from which it has taken the time.
@@ -126,6 +128,19 @@ impl ClockOffsets {
         self.anchor = if members == [own] { None } else { Some(Anchor { moment: now, wall, time }) };
         self.trust = trust;
         trust == Trust::Now
+    }
+
+    /// Whether a sample of the members confirms the time that a majority has verified, so that no round with all members
+    /// is needed. A sample never changes the time: its majority may have wrong clocks, although the cluster's has not.
+    pub fn is_confirmed_by(&self, sample: &[ClockExchange], (now, wall): (Moment, WallTime)) -> bool {
+        if self.trust != Trust::Now || self.anchor.is_none() || self.verified_time(now, wall).is_none() {
+            return false;
+        }
+        let own = self.offset_ms(now, wall);
+        let is_close = |offset: &i64| offset.abs_diff(own) <= (millis(self.limit) / 4).unsigned_abs().max(ROUNDING_MS);
+        let readings = sample.iter().filter(|reading| reading.answered.since(reading.asked) <= ROUND_TRIP_MAX);
+        let close = readings.map(|reading| reading.offset_ms(reading.wall, now, wall)).filter(is_close).count();
+        close >= CONFIRMATIONS_MIN && 2 * close > sample.len()
     }
 
     /// The time from the end of one round of measurements to the start of the next.

@@ -13,12 +13,15 @@ use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::{BucketId, KeyHash, PartitionId, shard_of};
 use crate::keyspace::Keyspace;
-use crate::layout::{Layout, Phase, Placement, SharedLayout};
+use crate::layout::{Layout, LayoutMark, LayoutNews, MetadataDelta, Phase, Placement, SharedLayout};
 use crate::message::client::{QuorumOptions, RequestError};
 use crate::node::{NodeId, ShardId};
 use crate::quorum::{Quorum, QuorumKind, Zones};
 use crate::store::{SliceId, StoredKey};
 use crate::time::Moment;
+
+/// The metadata revisions by which a peer may lag, and still get deltas instead of the whole layout.
+const DELTAS_KEPT: usize = 16;
 
 /// Layout and buckets at one instant.
 #[derive(Clone, Debug)]
@@ -33,6 +36,8 @@ pub struct Ring {
     emptied: BTreeMap<BucketId, Moment>,
     feeds: Arc<[BucketId]>,
     databases: BTreeMap<u8, Arc<Bucket>>,
+    /// The deltas of the last metadata revisions, without a gap, the newest last.
+    deltas: Vec<MetadataDelta>,
 }
 
 /// The location and policy of one key.
@@ -61,6 +66,7 @@ impl Ring {
             emptied: BTreeMap::new(),
             feeds: Arc::default(),
             databases: BTreeMap::new(),
+            deltas: Vec::new(),
         };
         buckets.into_iter().for_each(|bucket| ring.insert(bucket));
         ring
@@ -89,7 +95,38 @@ impl Ring {
             let new = ring.names.keys().filter(|id| !self.names.contains_key(id));
             ring.emptied.extend(new.map(|id| (*id, now)));
         }
+        let (before, after) = (&self.layout.state().epoch, &ring.layout.state().epoch);
+        if before.revision() == after.revision() {
+            ring.deltas.clone_from(&self.deltas);
+        } else if before.metadata.version >= MetadataDelta::SINCE
+            && let Some(delta) = MetadataDelta::between(before, after)
+        {
+            let kept = &self.deltas[self.deltas.len().saturating_sub(DELTAS_KEPT - 1)..];
+            ring.deltas = kept.iter().cloned().chain([delta]).collect();
+        }
         ring
+    }
+
+    /// The delta that has led to this metadata revision, if this node knows it.
+    pub fn last_delta(&self) -> Option<&MetadataDelta> {
+        self.deltas.last()
+    }
+
+    /// What this layout has beyond the layout of a peer, in the shortest form.
+    pub fn news_since(&self, known: LayoutMark) -> LayoutNews {
+        let own = self.layout.state().mark();
+        if known.covers(own) {
+            return LayoutNews::Nothing;
+        }
+        if known.lineage == own.lineage && known.revision.epoch == own.revision.epoch {
+            if known.revision >= own.revision {
+                return LayoutNews::Revised { phase: own.phase, deltas: Vec::new() };
+            }
+            if let Some(first) = self.deltas.iter().position(|delta| delta.after == known.revision) {
+                return LayoutNews::Revised { phase: own.phase, deltas: self.deltas[first..].to_vec() };
+            }
+        }
+        LayoutNews::Whole(Box::new(self.layout.state().clone()))
     }
 
     /// When this node learned that the bucket was truncated or created again; `None` if that was before its start.
@@ -221,13 +258,17 @@ impl Ring {
         shared.collect()
     }
 
+    /// The nodes that own a slice together with `node`.
+    pub fn co_owners(&self, node: NodeId) -> BTreeSet<NodeId> {
+        self.slices_of(node, node).into_iter().flat_map(|slice| self.other_owners(slice, node)).collect()
+    }
+
     /// Every slice that can have records, in order.
     pub fn slices(&self) -> impl Iterator<Item = SliceId> {
-        let keyspaces = self.keyspaces();
-        let partitions = (0..=u16::MAX).take(self.layout.partitions());
-        partitions.flat_map(move |partition| {
-            let partition = PartitionId(partition);
-            keyspaces.clone().into_iter().map(move |keyspace| SliceId { partition, keyspace })
+        let keyspaces = Vec::from_iter(self.keyspaces());
+        (0..self.layout.partitions() * keyspaces.len()).map(move |index| SliceId {
+            partition: PartitionId((index / keyspaces.len()) as u16),
+            keyspace: keyspaces[index % keyspaces.len()],
         })
     }
 

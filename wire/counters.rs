@@ -38,6 +38,9 @@ pub struct CoordinatorCounters {
     /// The bytes that compression has saved on the links to other zones.
     #[serde(default, skip_serializing_if = "is_zero")] // Only in maps.
     pub compression_saved_bytes: u64,
+    /// The bytes that relays have saved on the links to other zones.
+    #[serde(default, skip_serializing_if = "is_zero")] // Only in maps.
+    pub relay_saved_bytes: u64,
 }
 
 /// The slow paths of linearizable buckets. Only `pulls` rises in a steady cluster.

@@ -167,6 +167,10 @@ planted_bugs! {
     ProposeInRingOrder,
     /// A proposer prepares a round only once a write needs the round.
     PrepareOnlyOnDemand,
+    /// An owner that can't fetch a relayed record from its relay does not ask the sender.
+    TrustTheRelay,
+    /// Tombstone GC does not wait for a node that has left the preference list of a slice.
+    ForgetFormerHolders,
     /// While n changes, the owners of both epochs count by the quorum of the epoch that serves reads.
     KeepQuorumAcrossReplicationChange,
     /// A node deletes records held for former owners, without first copying the records to the current owners.

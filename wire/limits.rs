@@ -177,6 +177,9 @@ pub const HINT_SCAN_BYTES_MAX: usize = 1024 * 1024;
 /// calls have their own credits, so that a silent extension does not block Paxos.
 pub const EXTENSION_CREDITS: u32 = 64;
 
+/// The most fetches of relayed records in flight on one link. One fetch serves a whole batch of writes.
+pub const RELAY_CREDITS: u32 = 1024;
+
 /// The most dedup ids in one record or context. Beyond this limit the oldest id is dropped: a superseded or deleted
 /// value may come back, but no data is lost. Each id adds 8 bytes to every write of its key. In 300 000 random
 /// schedules with retries, a value came back permanently in two schedules with a limit of 4, and in none with 8.
@@ -268,13 +271,16 @@ pub const HALF_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// connection holds a file descriptor for a moment.
 pub const CONNECTIONS_CLOSING_MAX: usize = 64;
 
-/// The most connections to the bridge port, from members and non-members: enough for four links from each of 128
-/// members, and for as many links that broke unnoticed.
-pub const BRIDGE_CONNECTIONS_MAX: usize = 1024;
+/// The most members of a layout.
+pub const LAYOUT_MEMBERS_MAX: usize = 512;
 
-/// The most entries of the member list: 128 members at a time, and thirty times as many removed members. The digest of
+/// The most connections to the bridge port, from members and non-members: enough for all links of every member, and
+/// for as many links that broke unnoticed.
+pub const BRIDGE_CONNECTIONS_MAX: usize = 2 * LAYOUT_MEMBERS_MAX * LINKS_PER_PEER_MAX as usize;
+
+/// The most entries of the member list: the members of a layout, and seven times as many removed members. The digest of
 /// a full list has 180 KiB.
-pub const MEMBERS_MAX: usize = 4096;
+pub const MEMBERS_MAX: usize = 8 * LAYOUT_MEMBERS_MAX;
 
 /// The most bytes of member entries in one gossip message: one chunk, so that a long list never delays requests.
 pub const GOSSIP_LEN_MAX: usize = CHUNK_LEN;

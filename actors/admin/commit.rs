@@ -9,6 +9,7 @@ use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::layout::Epoch;
 use cartwheel::membership::check_force_removal;
 use cartwheel::message::client::{ClusterDescription, LayoutCommit, PlannedLayout, RequestError};
+use cartwheel::message::clock::ClockQuery;
 use cartwheel::message::layout::{CancelVote, LayoutPropose, LayoutPull, Readiness, ReadinessQuery};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -111,7 +112,13 @@ impl LayoutAdmin {
         let ring = self.ring.current();
         ring.check_next(&next)?;
         let voters = ring.voters(&next, self.members.current().list());
-        let proposer = Proposer { node: self.node, peers: &self.peers, entropy: self.entropy.fork(), timeout };
+        let proposer = Proposer {
+            node: self.node,
+            peers: &self.peers,
+            base: &ring.layout().state().epoch,
+            entropy: self.entropy.fork(),
+            timeout,
+        };
         let (epoch, ballot) = proposer.propose(next, &voters).await?;
         let chosen = FollowChosen(ring.layout().state().next(epoch.clone()), ballot);
         flatten(self.node, self.ring_actor.send(chosen).await)?;
@@ -224,10 +231,18 @@ impl LayoutAdmin {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    pub(super) fn readiness(&self) -> Readiness {
-        let is_up = |node: &NodeId| self.peers.link(*node).is_some_and(|link| link.is_up());
+    /// A closed link to a member counts as connected, but one to a node that waits to join has to open.
+    pub(super) async fn readiness(self) -> Readiness {
+        let (ring, this) = (self.ring.current(), &self);
+        let connected = self.peers.nodes().map(async |node| {
+            let link = this.peers.link(node).filter(|link| link.is_up())?;
+            if link.is_open() || ring.layout().member(node).is_some() {
+                return Some(node);
+            }
+            this.peers.call_within(node, ClockQuery {}, REPLY_TIMEOUT / 2).await.ok().map(|_| node)
+        });
         Readiness {
-            connected: self.peers.nodes().filter(is_up).collect(),
+            connected: join_all(connected).await.into_iter().flatten().collect(),
             disk: self.store.upgrade().and_then(|store| store.disk_usage()),
         }
     }

@@ -64,7 +64,10 @@ impl LayoutAdmin {
         router.route(move |LayoutPlan { force }| admin.clone().describe_plan(force));
 
         let admin = self.clone();
-        router.route(move |_: ReadinessQuery| ready(Ok(admin.readiness())));
+        router.route(move |_: ReadinessQuery| {
+            let readiness = admin.clone().readiness();
+            async move { Ok(readiness.await) }
+        });
         let admin = self.clone();
         router.route_command(move |commit: LayoutCommit, envelope| admin.on_behalf_of(&envelope).commit(commit));
         let admin = self.clone();

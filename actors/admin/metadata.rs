@@ -14,7 +14,6 @@ use cartwheel::message::client::{
 };
 use cartwheel::message::client::{ClusterDescription, ClusterUpgrade, Status};
 use cartwheel::message::client::{LayoutCancel, LayoutStage, StagedChange};
-use cartwheel::message::layout::LayoutPush;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
@@ -23,7 +22,7 @@ use futures::future::{join, join_all};
 use super::LayoutAdmin;
 use crate::bridge::Envelope;
 use crate::bridge::{CallError, Router};
-use crate::cluster::{LayoutSource, VOTE_TIMEOUT};
+use crate::cluster::{LayoutSource, VOTE_TIMEOUT, push_layout};
 
 /// The timeout for pushing a new bucket to a node. A node that misses the push fetches the bucket later.
 const PUSH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -200,8 +199,14 @@ impl MetadataAdmin {
                 .filter(|member| !member.is_gone())
                 .filter_map(|member| Some(member.versions?.max))
                 .fold(self.version, u16::max);
-            let spoken =
-                |member: NodeId| if member == *node { Some(self.version) } else { peers.link(member)?.version() };
+            let spoken = |member: NodeId| {
+                if member == *node {
+                    return Some(self.version);
+                }
+                // A link on demand may be closed.
+                let link = peers.link(member).filter(|link| link.is_up())?;
+                link.version().or_else(|| Some(members.iter().find(|own| own.node == member)?.versions?.max))
+            };
             let members = members.iter().filter(|member| !member.is_gone());
             if newest > self.version {
                 let cause = format!(
@@ -331,11 +336,8 @@ impl MetadataAdmin {
     /// Pushes the layout to all nodes, and returns the nodes that have saved it, including this one.
     async fn push(&self, ring: &Ring) -> BTreeSet<NodeId> {
         let peers = &self.layouts.peers;
-        let pushes = peers.nodes().map(|node| async move {
-            let state = ring.layout().state().clone();
-            let push = peers.call_within(node, LayoutPush { state }, PUSH_TIMEOUT);
-            push.await.is_ok().then_some(node)
-        });
+        let pushes =
+            peers.nodes().map(async |node| push_layout(peers, ring, node, PUSH_TIMEOUT).await.ok().map(|()| node));
         let saved = join_all(pushes).await.into_iter().flatten();
         saved.chain([self.layouts.node]).collect()
     }

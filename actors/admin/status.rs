@@ -6,7 +6,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
+use cartwheel::failure::PeerState;
 use cartwheel::hints::HintStats;
+use cartwheel::membership::PHI_DOWN;
 use cartwheel::message::client::{
     ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, HotKeys, MemberStatus,
     PeerStatus, ShardStatus, Status, StatusDescription, Survey,
@@ -24,6 +26,9 @@ use crate::runtime::tls::Tls;
 use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardStats};
 use crate::supervision::Supervision;
+
+/// The most peers that a node of a large cluster reports beside its neighbours.
+const TROUBLED_PEERS_MAX: usize = 16;
 
 /// Facts about the host machine.
 pub trait HostFacts: Send + Sync {
@@ -112,7 +117,7 @@ impl StatusAdmin {
             restarts: self.supervision.restarts(),
             rebuild: self.rebuild.describe(),
             shards: described.collect(),
-            peers: self.peers(&shards),
+            peers: self.few_peers(&shards),
             extensions: self.extensions().await,
             is_serving: (self.is_serving)(),
             over_quota: self.over_quota(),
@@ -190,6 +195,22 @@ impl StatusAdmin {
             }
         });
         status.collect()
+    }
+
+    /// In a large cluster only the neighbours and a few peers that are not up, or the statuses would grow with the square of
+    /// its size. A running peer comes first, since only its peers can tell that they don't reach it.
+    fn few_peers(&self, shards: &[ShardStats]) -> Vec<PeerStatus> {
+        let (ring, gossip, mut peers) = (self.shards.ring.current(), self.members.current(), self.peers(shards));
+        if !ring.layout().is_large() {
+            return peers;
+        }
+        let (mut kept, now) = (ring.neighbours(self.identity.node, gossip.list()), self.shards.clock.now());
+        let troubled = peers.iter().filter(|peer| peer.state != PeerState::Up && !kept.contains(&peer.node));
+        let mut troubled = Vec::from_iter(troubled.map(|peer| peer.node));
+        troubled.sort_by_key(|peer| gossip.phi(*peer, now) >= PHI_DOWN);
+        kept.extend(troubled.into_iter().take(TROUBLED_PEERS_MAX));
+        peers.retain(|peer| kept.contains(&peer.node));
+        peers
     }
 
     fn millis_since(&self, time: Moment) -> u64 {

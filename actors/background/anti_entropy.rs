@@ -67,9 +67,7 @@ impl AntiEntropyActor {
             return;
         }
         // A new bucket may add co-owners without a layout change.
-        let (ring, own) = (self.node.ring(), self.node.node);
-        let slices = ring.slices_of(own, own).into_iter();
-        self.schedule.co_owners_are(slices.flat_map(|slice| ring.other_owners(slice, own)).collect());
+        self.schedule.co_owners_are(self.node.ring().co_owners(self.node.node));
         // A node without peers runs the exchange with itself, so that tombstone GC still advances.
         let peer = self.schedule.next_peer().unwrap_or(self.node.node);
         // The hints that the peer is delivering also bring the same records.
@@ -91,8 +89,11 @@ impl AntiEntropyActor {
     /// paused or one exchange takes long.
     fn announce_age(&mut self, context: &mut Context<Self>) {
         let is_overdue = self.node.now().since(self.began) > self.node.repair_interval() * 2;
+        if !is_overdue || self.node.rebuild.is_rebuilding() {
+            return;
+        }
         let peers = self.node.exchange_peers(&self.node.ring());
-        if !is_overdue || peers.is_empty() || self.node.rebuild.is_rebuilding() {
+        if peers.is_empty() {
             return;
         }
         self.announced += 1;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::key::BucketId;
+use cartwheel::membership::PHI_DOWN;
 use cartwheel::message::client::{BucketSize, RequestError};
-use cartwheel::message::tree::{SizesQuery, SizesRead};
+use cartwheel::message::tree::{SizesQuery, SizesRead, SizesShared};
 use cartwheel::repair::Scrub;
 use cartwheel::store::SliceId;
 use cartwheel::usage::{Size, SizeSurvey};
@@ -32,7 +33,7 @@ pub async fn publish_sizes(node: Arc<NodeContext>) {
     for round in (0..ROUNDS).cycle() {
         let mut sizes = BTreeMap::clone(&meter.sizes.current());
         if round == 1 || node.ring().buckets().any(|bucket| bucket.quota_bytes > 0) {
-            sizes.extend(node.survey_sizes().await);
+            sizes.extend(node.shared_sizes().await);
         }
         let ring = node.ring();
         sizes.retain(|id, _| ring.bucket_of(*id).is_some());
@@ -45,6 +46,20 @@ pub async fn publish_sizes(node: Arc<NodeContext>) {
 impl NodeContext {
     pub(super) async fn current_sizes(&self) -> Vec<BucketSize> {
         self.survey_sizes().await.into_iter().map(|(_, size)| size).collect()
+    }
+
+    /// A survey asks a third of the members, so in a large cluster only the first member that is up makes it.
+    async fn shared_sizes(&self) -> Vec<(BucketId, BucketSize)> {
+        let (ring, gossip) = (self.ring(), self.members.current());
+        let mut members = ring.layout().members().iter().map(|member| member.node);
+        if ring.layout().is_large()
+            && let Some(surveyor) = members.find(|member| gossip.phi(*member, self.now()) < PHI_DOWN)
+            && surveyor != self.node
+            && let Ok(sizes) = self.peers.call_within(surveyor, SizesShared {}, REPLY_TIMEOUT).await
+        {
+            return sizes;
+        }
+        self.survey_sizes().await
     }
 
     async fn survey_sizes(&self) -> Vec<(BucketId, BucketSize)> {

@@ -5,24 +5,20 @@
 //! "Layout epochs"). The owners' slice clocks prove this for most records; only the other records are sent. The rest of
 //! the slice is then dropped as one range.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel::background::{Delivered, JobProgress};
 use cartwheel::coordination::Known;
 use cartwheel::failpoints::{self, PlantedBug};
-use cartwheel::gc::{SliceClocks, common_clock};
+use cartwheel::gc::{SliceClock, common_clock};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::merkle::Sum;
 use cartwheel::message::client::{JobKind, RequestError};
-use cartwheel::message::tree::SliceClocksQuery;
-use cartwheel::node::NodeId;
 use cartwheel::replica::BulkStep;
 use cartwheel::ring::Ring;
 use cartwheel::store::{HintKey, Range, SliceId, StoredKey, successor};
 use cartwheel::transfer::{Cleanup, DropProof};
-use futures::future::join_all;
 
 use super::context::NodeContext;
 use super::deliveries::Deliveries;
@@ -86,11 +82,11 @@ impl CleanupJob<'_> {
             return Ok(all);
         }
         self.0.scheduler.set_progress(JobKind::Cleanup, JobProgress { done: 0, total });
-        let (clocks, view) = (self.clocks_of_peers().await, ring.layout().view());
+        let owners = slices.iter().flat_map(|slice| ring.other_owners(*slice, self.0.node)).collect();
+        let known = Known { view: ring.layout().view(), clocks: Arc::new(self.0.clocks_of(owners).await) };
         for slice in slices {
-            let clock = common_clock(slice, ring.placement(slice).owners(), &clocks);
-            let known = clock.map(Arc::new).map(|clock| Known { view, clock });
-            all += match self.drop_or_drain(slice, known).await {
+            let common = common_clock(slice, ring.placement(slice).owners(), &known.clocks);
+            all += match self.drop_or_drain(slice, &known, common).await {
                 Ok(drained) => drained,
                 Err(error) if failpoints::is_planted(PlantedBug::AbortCleanupAtBadSlice) => {
                     return Err(error);
@@ -123,26 +119,29 @@ impl CleanupJob<'_> {
         Ok((slices, records))
     }
 
-    /// Fetches the slice clocks of the peers. A peer that does not reply is assumed to lack every record.
-    async fn clocks_of_peers(self) -> BTreeMap<NodeId, SliceClocks> {
-        let clocks = self.0.peers.nodes().map(|node| async move {
-            let read = self.0.peers.call(node, SliceClocksQuery {}).await;
-            Some((node, read.ok()?.into_clocks()))
-        });
-        join_all(clocks).await.into_iter().flatten().collect()
-    }
-
-    async fn drop_or_drain(self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
-        if let Some(known) = &known
-            && let Some(dropped) = self.drop_slice(slice, known).await?
-        {
-            return Ok(dropped);
+    /// `common` is the minimum of the owners' clocks, if all owners have reported theirs.
+    async fn drop_or_drain(
+        self,
+        slice: SliceId,
+        known: &Known,
+        common: Option<SliceClock>,
+    ) -> Result<Delivered, RequestError> {
+        let Some(common) = common else {
+            return self.drain(slice, None).await;
+        };
+        match self.drop_slice(slice, known, &common).await? {
+            Some(dropped) => Ok(dropped),
+            None => self.drain(slice, Some(known)).await,
         }
-        self.drain(slice, known).await
     }
 
     /// Hands off the records that the owners' clocks don't imply, and drops the others. `None` if records remain.
-    async fn drop_slice(self, slice: SliceId, known: &Known) -> Result<Option<Delivered>, RequestError> {
+    async fn drop_slice(
+        self,
+        slice: SliceId,
+        known: &Known,
+        common: &SliceClock,
+    ) -> Result<Option<Delivered>, RequestError> {
         let ((mut from, until), mut proof, mut all) =
             (StoredKey::range_of(slice), DropProof::default(), Delivered::default());
         loop {
@@ -153,7 +152,7 @@ impl CleanupJob<'_> {
             let read = self.0.reader.read(range).await?;
             let records =
                 read.entries.iter().filter_map(|(key, record)| Some((StoredKey::parse(key.clone()).ok()?, record)));
-            let unproven = records.filter(|(key, record)| !proof.add(key, record, &known.clock));
+            let unproven = records.filter(|(key, record)| !proof.add(key, record, common));
             let hints: Vec<_> = unproven.map(|(key, _)| HintKey { owner: self.0.node, key }).collect();
             let mut report = Deliveries(self.0).hand_off_all(hints.into_iter(), Some(known), permit.grant.size).await;
             let failed = report.outcome.tried - report.outcome.delivered;
@@ -178,7 +177,7 @@ impl CleanupJob<'_> {
         Ok(dropped.await.ok().map(|()| all))
     }
 
-    async fn drain(self, slice: SliceId, known: Option<Known>) -> Result<Delivered, RequestError> {
+    async fn drain(self, slice: SliceId, known: Option<&Known>) -> Result<Delivered, RequestError> {
         let ((mut from, until), mut all) = (StoredKey::range_of(slice), Delivered::default());
         while let Ok(permit) = self.0.scheduler.admit(JobKind::Cleanup).await {
             let size = permit.grant.size;
@@ -191,7 +190,7 @@ impl CleanupJob<'_> {
             let keys = entries.iter().filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
             // Hint each record for this node. This node is not an owner, so handoff sends the record to all owners.
             let hints = keys.map(|key| HintKey { owner: self.0.node, key });
-            let mut report = Deliveries(self.0).hand_off_all(hints, known.as_ref(), size).await;
+            let mut report = Deliveries(self.0).hand_off_all(hints, known, size).await;
             report.outcome.tried = u32::try_from(entries.len()).unwrap_or(u32::MAX);
             report.delay_factor = self.0.delay_factor(JobKind::Cleanup);
             all += report.outcome;

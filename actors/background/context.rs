@@ -1,6 +1,6 @@
 //! The context shared by background jobs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -12,11 +12,13 @@ use cartwheel::gc::SliceClocks;
 use cartwheel::hints::{HintQuota, HintStats};
 use cartwheel::message::Message;
 use cartwheel::message::client::{JobKind, RequestError};
+use cartwheel::message::tree::SliceClocksQuery;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::store::ReplicaStore;
 use cartwheel::time::Moment;
 use cartwheel::transfer::Rebalance;
+use futures::future::join_all;
 
 use super::scheduler::SchedulerHandle;
 use crate::bridge::Peers;
@@ -109,6 +111,24 @@ impl NodeContext {
 
     pub(super) fn exchange_peers(&self, ring: &Ring) -> Vec<NodeId> {
         ring.exchange_peers(self.node, self.members.current().list())
+    }
+
+    /// Whether a peer is in another zone, and at least a millisecond away.
+    pub(super) fn is_remote(&self, peer: NodeId) -> bool {
+        self.shards.monitor.ranking.read().is_remote(self.shards.ring.read().layout(), self.node, peer)
+    }
+
+    pub(super) fn is_healthy(&self, peer: NodeId) -> bool {
+        self.shards.monitor.ranking.read().is_healthy(peer)
+    }
+
+    /// Fetches the slice clocks of these peers. A peer that does not reply is left out.
+    pub(super) async fn clocks_of(&self, peers: BTreeSet<NodeId>) -> BTreeMap<NodeId, SliceClocks> {
+        let clocks = peers.into_iter().map(async |peer| {
+            let read = self.peers.call(peer, SliceClocksQuery {}).await;
+            Some((peer, read.ok()?.into_clocks()))
+        });
+        join_all(clocks).await.into_iter().flatten().collect()
     }
 
     /// Waits until all that the replicas have queued is synced. The store writes in order.

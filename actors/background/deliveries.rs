@@ -1,5 +1,6 @@
 //! The delivery of hinted records to their owners.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,7 +56,10 @@ impl Deliveries<'_> {
         let read = self.0.reader.read(page).await?;
         let hints = read.entries.iter().filter(|(_, value)| !self.forgets(value));
         let hints = hints.filter_map(|(key, _)| HintKey::parse(key).ok());
-        let report = self.hand_off_all(hints, None, at_once).await;
+        let hints = Vec::from_iter(hints);
+        // The clocks cost a round trip and a few kilobytes, which only a backlog is worth.
+        let known = if read.whole && after.is_empty() { None } else { self.known_in_remote_zones(&hints).await };
+        let report = self.hand_off_all(hints.into_iter(), known.as_ref(), at_once).await;
         permit.finish(StepReport { remote, ..report });
         let last = read.entries.last().filter(|_| !read.whole);
         Ok(HintsPulled {
@@ -63,6 +67,25 @@ impl Deliveries<'_> {
             delivered: report.outcome.delivered,
             through: last.map_or_else(Bytes::new, |(key, _)| key.clone()),
         })
+    }
+
+    /// The slice clocks of the remote owners that these hints send records to. Such an owner first pulls from its own
+    /// zone, and then needs few of the records.
+    async fn known_in_remote_zones(self, hints: &[HintKey]) -> Option<Known> {
+        let (ring, mut remote) = (self.0.ring(), BTreeSet::new());
+        for hint in hints {
+            let placement = ring.placement(hint.key.slice());
+            if placement.owners().contains(&self.0.node) {
+                remote.insert(hint.owner);
+            } else {
+                remote.extend(placement.owners());
+            }
+        }
+        remote.retain(|owner| self.0.is_remote(*owner) && self.0.is_healthy(*owner));
+        if remote.is_empty() {
+            return None;
+        }
+        Some(Known { view: ring.layout().view(), clocks: Arc::new(self.0.clocks_of(remote).await) })
     }
 
     /// Delivers hinted records with bounded concurrency. Skips records that the owners' slice clocks in `known` cover.

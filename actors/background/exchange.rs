@@ -7,7 +7,7 @@
 //!   replica ◄── merges ──
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -124,6 +124,9 @@ impl Exchanges<'_> {
     ) -> Result<(ExchangeStats, Exchanged), ExchangeError> {
         let began_in = self.conditions();
         let mut exchange = SliceStreams(self.0).begin_after_streams(kind, peer, complete_as_of).await?;
+        if kind == JobKind::Repair && self.0.is_remote(peer) && self.pull_from_own_zone(&exchange.differing()).await {
+            exchange = self.begin(peer, complete_as_of).await?;
+        }
         if failpoints::is_planted(PlantedBug::MergeClockBeforeRecords) {
             self.join_clocks(&exchange.clone().finish().complete, &exchange.own_origins);
         }
@@ -140,6 +143,27 @@ impl Exchanges<'_> {
         let exchanged = exchange.finish();
         self.join_clocks(&exchanged.complete, &exchanged.own_origins);
         Ok((found, exchanged))
+    }
+
+    /// Pulls what the healthy owners in this node's zone have of these slices, so that less has to come from a remote
+    /// zone. Returns whether there is such an owner.
+    pub(super) async fn pull_from_own_zone(self, slices: &BTreeSet<SliceId>) -> bool {
+        let (ring, node) = (self.0.ring(), self.0.node);
+        let mut near = BTreeMap::<NodeId, BTreeSet<SliceId>>::new();
+        // A rebalance throttles the transfer of a slice that moves.
+        for slice in slices.iter().filter(|slice| ring.placement(**slice).joint().is_empty()) {
+            for owner in ring.other_owners(*slice, node) {
+                if !ring.layout().are_in_different_zones(node, owner) && self.0.is_healthy(owner) {
+                    near.entry(owner).or_default().insert(*slice);
+                }
+            }
+        }
+        for (owner, slices) in &near {
+            if let Err(error) = self.exchange_slices(*owner, slices).await {
+                tracing::debug!(peer = %owner, %error, "could not pull from an owner of the own zone");
+            }
+        }
+        !near.is_empty()
     }
 
     /// Pulls the records of `slices` that a peer has and this node lacks, as steps of the job `repair`.

@@ -13,14 +13,14 @@ use bytes::Bytes;
 use cartwheel::background::{Delivered, StepReport};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::feed::tombstone_wait;
-use cartwheel::gc::{Collector, KeptTombstone, SliceClocks};
+use cartwheel::gc::{Collector, KeptTombstone};
 use cartwheel::limits::RANGE_BYTES_MAX;
 use cartwheel::message::client::{JobKind, RequestError, Tombstone, TombstoneDescription, TombstoneWait};
 use cartwheel::node::NodeId;
 use cartwheel::repair::Exchanged;
 use cartwheel::replica::Action;
 use cartwheel::ring::Ring;
-use cartwheel::store::{Range, StoredKey, successor};
+use cartwheel::store::{Range, SliceId, StoredKey, successor};
 use cartwheel::time::Moment;
 use cartwheel::version::{Origin, Record};
 
@@ -58,7 +58,7 @@ pub(super) struct Collect {
     /// Records with a tombstone or superseded write ids below the watermark.
     pub(super) keys: Vec<StoredKey>,
     /// The origins that must close before other records can be pruned.
-    pub(super) awaited: BTreeSet<Origin>,
+    pub(super) awaited: BTreeSet<(SliceId, Origin)>,
 }
 
 impl GcActor {
@@ -71,14 +71,13 @@ impl GcActor {
     fn follow(&mut self) -> Arc<Ring> {
         let ring = self.node.ring();
         if self.collector.follow(&ring, self.node.members.current().list()) {
-            self.node.published.gc_watermark.replace(SliceClocks::new());
+            self.node.published.gc_watermark.replace(self.collector.watermark().clone());
         }
         ring
     }
 
     fn report_wait(&self) {
-        let waits = self.collector.rounds.stage_waits(self.node.now());
-        let waits_for = waits.first().map(|wait| match wait {
+        let waits_for = self.collector.rounds.main_wait(self.node.now()).map(|wait| match wait {
             TombstoneWait::Exchange { peer } => format!("a repair exchange with {peer}"),
             _ => "the GC grace period".to_owned(),
         });
@@ -118,9 +117,11 @@ impl Handler<ExchangeEnded> for GcActor {
         if self.node.is_paused(JobKind::Gc) || ring.restoring().is_some() {
             return;
         }
-        if let Some(round) = self.collector.exchanged(&ring, ended.peer, ended.began, ended.exchanged) {
+        let gossip = self.node.members.current();
+        if let Some(round) = self.collector.exchanged((&ring, gossip.list()), ended.peer, ended.began, ended.exchanged)
+        {
             Exchanges(&self.node).join_clocks(&round.closed, &round.own_origins);
-            self.node.published.gc_watermark.replace(round.watermark);
+            self.node.published.gc_watermark.replace(self.collector.watermark().clone());
             self.node.shards.forget_origins(round.oldest_open);
             if let Some(generation) = round.next_generation {
                 self.node.rebuild.begin_generation(generation);

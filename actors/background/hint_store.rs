@@ -5,8 +5,9 @@
 //!         ◄── delivered ──                ◄─ removed ───             ◄── synced ──────
 //! ```
 //!
-//! A hint names an owner and a record that the owner has missed. Each owner pulls hints from all its peers, and the
-//! peers send the hinted records as ordinary replica writes. The actor also scans the stored hints, for `cartwheel
+//! A hint names an owner and a record that the owner has missed. In each round a node tells the owners for which
+//! it has hints, the owners pull them, and the node sends the hinted records as ordinary replica writes. Before cluster
+//! version 2, each owner pulls from all its peers instead. The actor also scans the stored hints, for `cartwheel
 //! hints` and for the replicas' quota. If the actor restarts, the next round repeats the interrupted pulls.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,12 +20,14 @@ use cartwheel::background::{ClientLoad, JobProgress, RemoteLoad};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::hints::{HintCounts, HintQuota, HintScan, HintStats};
 use cartwheel::message::client::{JobKind, RequestError};
-use cartwheel::message::replica::{HintPull, HintsPulled};
+use cartwheel::message::replica::{HintPull, HintsPulled, HintsWaiting};
 use cartwheel::node::NodeId;
 use cartwheel::store::{DirtySlice, hint_recorded};
+use cartwheel::time::Moment;
 
 use super::context::NodeContext;
 use super::deliveries::Deliveries;
+use super::exchange::Exchanges;
 use super::trees::{dirty_slices_of, post_removals};
 use crate::bridge::{Call, CallError};
 use crate::runtime::StoreReader;
@@ -37,6 +40,12 @@ const SCAN_INTERVAL_FACTOR: u32 = 19;
 
 /// The timeout of a hint pull: longer than a page of hints takes even if every delivery times out.
 const PULL_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// The longest time for which the hints from a remote zone wait for the exchanges in the own zone.
+const OWN_ZONE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The cluster version from which a node tells the owners of its hints.
+const NOTICES_SINCE: u16 = 2;
 
 /// The time between two replays of the hints for former members.
 const REPLAY_INTERVAL: Duration = Duration::from_secs(5);
@@ -51,6 +60,10 @@ pub struct HintStoreActor {
     /// The cursor of the next pull from each peer, so that undeliverable records do not block the rest.
     cursors: BTreeMap<NodeId, Bytes>,
     pulling: BTreeSet<NodeId>,
+    /// The holders whose hints wait for the exchanges in the own zone.
+    remote_holders: Vec<NodeId>,
+    /// When the last of these exchanges ended.
+    pulled_from_own_zone: Option<Moment>,
 }
 
 impl HintStoreActor {
@@ -62,6 +75,8 @@ impl HintStoreActor {
             loads: BTreeMap::new(),
             cursors: BTreeMap::new(),
             pulling: BTreeSet::new(),
+            remote_holders: Vec::new(),
+            pulled_from_own_zone: None,
             node,
         }
     }
@@ -69,13 +84,51 @@ impl HintStoreActor {
     fn pull_later(&mut self, context: &mut Context<Self>) {
         let round = Duration::from_millis(self.node.config.hint_round_ms.into());
         context.run_later(round, |actor, context| {
-            for peer in actor.node.peers.nodes().collect::<Vec<_>>() {
-                if actor.pulling.insert(peer) {
-                    actor.pull(peer, context);
+            if actor.node.ring().active_version() >= NOTICES_SINCE {
+                actor.tell_owners(context);
+            } else {
+                for peer in actor.node.peers.nodes() {
+                    if actor.pulling.insert(peer) {
+                        actor.pull(peer, context);
+                    }
                 }
             }
             actor.pull_later(context);
         });
+    }
+
+    fn tell_owners(&self, context: &mut Context<Self>) {
+        for owner in self.stats.owners().into_iter().filter(|owner| *owner != self.node.node) {
+            let (peers, holder) = (self.node.peers.clone(), self.node.node);
+            // The next round tells the owner again.
+            context.spawn(async move { _ = peers.call(owner, HintsWaiting { holder }).await }.into_actor(self));
+        }
+    }
+
+    /// Pulls hints from a holder. If the holder is remote, this node first gets what its own zone has, unless it has just
+    /// done so. The holder then skips the records that this node's slice clocks cover.
+    fn begin_pulls(&mut self, holder: NodeId, context: &mut Context<Self>) {
+        let is_recent =
+            self.pulled_from_own_zone.is_some_and(|at| self.node.now().since(at) < self.node.repair_interval());
+        if !self.node.is_remote(holder) || is_recent || self.node.rebuild.is_rebuilding() {
+            return self.pull(holder, context);
+        }
+        self.remote_holders.push(holder);
+        if self.remote_holders.len() > 1 {
+            return;
+        }
+        let node = Arc::clone(&self.node);
+        let from_own_zone = async move {
+            let slices = BTreeSet::from_iter(node.ring().slices_of(node.node, node.node));
+            // A throttled repair must not hold up the hints for long.
+            let _ = tokio::time::timeout(OWN_ZONE_TIMEOUT, Exchanges(&node).pull_from_own_zone(&slices)).await;
+        };
+        context.spawn(from_own_zone.into_actor(self).map(|(), actor, context| {
+            actor.pulled_from_own_zone = Some(actor.node.now());
+            for holder in std::mem::take(&mut actor.remote_holders) {
+                actor.pull(holder, context);
+            }
+        }));
     }
 
     /// Pulls hints from a peer until the peer has no more hints for this node, or delivers no hint of a page.
@@ -228,6 +281,21 @@ impl Actor for HintStoreActor {
 impl Supervised for HintStoreActor {
     fn restarting(&mut self, _: &mut Self::Context) {
         *self = Self::new(Arc::clone(&self.node));
+    }
+}
+
+impl Handler<Call<HintsWaiting>> for HintStoreActor {
+    type Result = Result<(), RequestError>;
+
+    fn handle(
+        &mut self,
+        Call(HintsWaiting { holder }): Call<HintsWaiting>,
+        context: &mut Self::Context,
+    ) -> Self::Result {
+        if self.node.peers.link(holder).is_some() && self.pulling.insert(holder) {
+            self.begin_pulls(holder, context);
+        }
+        Ok(())
     }
 }
 

@@ -24,6 +24,7 @@ mod ingestion;
 mod local_records;
 mod record_pulls;
 mod recovery;
+mod release;
 mod scheduler;
 mod scrub;
 mod slice_pages;
@@ -32,11 +33,12 @@ mod transfer;
 mod trees;
 mod trim;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cartwheel::message::client::BucketSizes;
 use cartwheel::message::register::PromisesRaise;
-use cartwheel::message::tree::{RecordsPull, SizesQuery, SliceClocksQuery, TreeChildren, TreeRoots};
+use cartwheel::message::tree::{RecordsPull, SizesQuery, SizesShared, SliceClocksQuery, TreeChildren, TreeRoots};
 
 use crate::bridge::Router;
 use record_pulls::RecordPulls;
@@ -53,6 +55,7 @@ pub use expiry::expire;
 pub use gc::GcActor;
 pub use hint_store::HintStoreActor;
 pub use recovery::recover;
+pub use release::release_slices;
 pub use scheduler::{SchedulerActor, SchedulerHandle};
 pub use scrub::scrub;
 pub use transfer::TransferActor;
@@ -67,5 +70,8 @@ pub fn routes(node: &Arc<NodeContext>, router: &mut Router) {
     node.route(router, async |node, raise: PromisesRaise| recovery::Fences(&node).raise(raise).await);
     node.route(router, async |node, BucketSizes {}| Ok(node.current_sizes().await));
     node.route(router, async |node, query: SizesQuery| node.local_sizes(query).await);
+    node.route(router, async |node, SizesShared {}| {
+        Ok(Vec::from_iter(BTreeMap::clone(&node.shards.meter.sizes.current())))
+    });
     slice_pages::routes(node, router);
 }

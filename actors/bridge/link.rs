@@ -8,13 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, MESSAGE_LEN_MAX};
+use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, MESSAGE_LEN_MAX, RELAY_CREDITS};
 use cartwheel::membership::PeerAddresses;
 use cartwheel::message::clock::ClockQuery;
 use cartwheel::message::feed::ChangesRead;
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::hello::VersionRange;
 use cartwheel::message::probe::Probe;
+use cartwheel::message::replica::RelayedRecords;
 use cartwheel::message::{Kind, Message, encode, encode_as};
 use cartwheel::node::{ClusterId, IncarnationId, NodeId, StoreId};
 use tokio::sync::{Notify, oneshot};
@@ -64,14 +65,27 @@ pub struct LinkOptions {
 
 type Answer = oneshot::Receiver<Result<Bytes, CallError>>;
 
-/// The sending side of one connection to one peer. A `LinkActor` keeps the link connected.
+/// Whether a link stays open while it is idle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Upkeep {
+    /// The link opens for a request, and closes when it is idle. A closed link counts as up until an opening fails.
+    OnDemand,
+    /// The link stays open.
+    Kept,
+    /// The link stays open, and carries this node's gossip and clock queries.
+    Watched,
+}
+
+/// The sending side of one connection to one peer. A `LinkActor` connects the link.
 pub struct Link {
     pub(super) peer: NodeId,
     addresses: Mutex<PeerAddresses>,
     pub(super) lane: u16,
     pub(super) identity: PeerIdentity,
     pub(super) options: LinkOptions,
+    /// `None` while the link is down.
     connected: Mutex<Option<Connected>>,
+    upkeep: Mutex<Upkeep>,
     pub(super) outstanding: AtomicU32,
     next_call: AtomicU64,
     has_ended: AtomicBool,
@@ -84,21 +98,40 @@ pub struct Link {
 pub(super) struct Connected {
     pub outbox: Arc<Outbox>,
     pub calls: PendingCalls,
-    /// The incarnation of the peer.
+    /// `None` while a link on demand is closed or opening. Its requests wait in the outbox meanwhile.
+    pub process: Option<PeerProcess>,
+}
+
+/// The process that has accepted a connection.
+#[derive(Clone, Copy)]
+pub(super) struct PeerProcess {
     pub incarnation: IncarnationId,
     /// The newest protocol version that both nodes speak.
     pub version: u16,
 }
 
+impl Connected {
+    pub(super) fn closed() -> Self {
+        Self { outbox: Arc::new(Outbox::between_nodes()), calls: PendingCalls::default(), process: None }
+    }
+}
+
 impl Link {
-    pub fn new(peer: NodeId, addresses: &[&str], lane: u16, identity: PeerIdentity, options: LinkOptions) -> Arc<Self> {
+    pub fn new(
+        (peer, upkeep): (NodeId, Upkeep),
+        addresses: &[&str],
+        lane: u16,
+        identity: PeerIdentity,
+        options: LinkOptions,
+    ) -> Arc<Self> {
         Arc::new(Self {
             peer,
             addresses: Mutex::new(PeerAddresses::new(addresses)),
             lane,
             identity,
             options,
-            connected: Mutex::default(),
+            connected: Mutex::new((upkeep == Upkeep::OnDemand).then(Connected::closed)),
+            upkeep: Mutex::new(upkeep),
             outstanding: AtomicU32::new(0),
             next_call: AtomicU64::new(1),
             has_ended: AtomicBool::new(false),
@@ -123,11 +156,33 @@ impl Link {
 
     /// Updates the peer's known addresses, and reconnects if necessary.
     pub(super) fn go_to(&self, addresses: &[&str]) {
-        let is_up = self.is_up();
-        let has_moved = self.addresses().replace(addresses, is_up);
-        if has_moved {
+        let is_open = self.is_open();
+        let has_moved = self.addresses().replace(addresses, is_open);
+        // A closed link on demand has nothing to end.
+        if has_moved && (is_open || !self.is_up()) {
             self.disconnect();
         }
+    }
+
+    pub fn upkeep(&self) -> Upkeep {
+        *self.upkeep.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set_upkeep(&self, upkeep: Upkeep) {
+        let former = std::mem::replace(&mut *self.upkeep.lock().unwrap_or_else(PoisonError::into_inner), upkeep);
+        if former == Upkeep::OnDemand && upkeep != Upkeep::OnDemand && !self.is_open() {
+            self.changed.notify_one();
+        }
+    }
+
+    /// Closes a link on demand unless a request is in flight, and returns whether it has done so. The link stays up.
+    pub(super) fn close_if_idle(&self) -> bool {
+        let mut connected = self.connected();
+        let is_idle = self.upkeep() == Upkeep::OnDemand && self.outstanding.load(Ordering::Relaxed) == 0;
+        if is_idle {
+            *connected = Some(Connected::closed());
+        }
+        is_idle
     }
 
     /// Closes the link permanently.
@@ -158,26 +213,42 @@ impl Link {
         self.changed.notify_one();
     }
 
+    /// Whether the link takes requests: it is open, or will open on demand.
     pub fn is_up(&self) -> bool {
         self.connected().is_some()
     }
 
+    pub fn is_open(&self) -> bool {
+        self.process().is_some()
+    }
+
+    /// Whether requests wait for a link on demand to open.
+    pub fn is_opening(&self) -> bool {
+        self.connected().as_ref().is_some_and(|own| own.process.is_none() && own.outbox.unwritten() > 0)
+    }
+
+    fn process(&self) -> Option<PeerProcess> {
+        self.connected().as_ref()?.process
+    }
+
     /// Sends a batch of `items` items; the replies go to the coordinator.
     pub fn send<M: Message>(&self, message: &M, items: usize) -> Result<(), Closed> {
-        let outbox = self.outbox().ok_or(Closed)?;
-        let items = u32::try_from(items).unwrap_or(u32::MAX);
-        self.outstanding.fetch_add(items, Ordering::Relaxed);
+        let connected = self.connected();
+        let outbox = Arc::clone(&connected.as_ref().ok_or(Closed)?.outbox);
+        // Count the items under the lock, or the link could close as idle before they are in the outbox.
+        self.outstanding.fetch_add(u32::try_from(items).unwrap_or(u32::MAX), Ordering::Relaxed);
+        drop(connected);
         outbox.push(&request_frame(M::KIND, 0, 0, encode(message)))
     }
 
-    /// The incarnation of the process at the peer's address, if the link is up.
+    /// The incarnation of the process at the peer's address, if the link is open.
     pub fn incarnation(&self) -> Option<IncarnationId> {
-        self.connected().as_ref().map(|own| own.incarnation)
+        Some(self.process()?.incarnation)
     }
 
-    /// The newest protocol version that both nodes speak, if the link is up.
+    /// The newest protocol version that both nodes speak, if the link is open.
     pub fn version(&self) -> Option<u16> {
-        self.connected().as_ref().map(|connected| connected.version)
+        Some(self.process()?.version)
     }
 
     /// Whether the peer still replies. The timeout is half the handshake timeout, because a handshake waits for the
@@ -203,7 +274,7 @@ impl Link {
     /// Closes the connection to an incarnation that does not reply.
     pub fn break_off(&self, incarnation: IncarnationId) {
         if let Some(own) = self.connected().as_ref()
-            && own.incarnation == incarnation
+            && own.process.is_some_and(|process| process.incarnation == incarnation)
         {
             own.outbox.close();
         }
@@ -259,14 +330,15 @@ impl Link {
     }
 }
 
-// The calls in flight on one connection, and their credits. Extensions, change feeds and probes have their own credits,
-// so that no class of calls blocks another.
+// The calls in flight on one connection, and their credits. Extensions, change feeds, probes and relays have their own
+// credits, so that no class of calls blocks another.
 //
 // A credit is released when the reply arrives or the connection ends. A caller that stops waiting does not release its
 // credit, because the peer is still working on the call.
 
 /// The credits of each class of calls.
-pub(crate) const CALL_CREDITS: [u32; 4] = [BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, PROBE_CREDITS];
+pub(crate) const CALL_CREDITS: [u32; 5] =
+    [BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, PROBE_CREDITS, RELAY_CREDITS];
 
 /// A monitor has one probe in flight, and may have abandoned some in a restart.
 const PROBE_CREDITS: u32 = 4;
@@ -275,6 +347,7 @@ pub(crate) fn class_of(kind: Kind) -> usize {
     match kind {
         ChangesRead::KIND => 2,
         Probe::KIND => 3,
+        RelayedRecords::KIND => 4,
         _ => kind.is_of_extensions().into(),
     }
 }

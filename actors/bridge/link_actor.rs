@@ -1,4 +1,4 @@
-//! The actor of a link: reconnects whenever the connection breaks, and forwards replies.
+//! The actor of a link: opens the link when it is needed, reconnects whenever it breaks, and forwards replies.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,7 +20,7 @@ use cartwheel::node::NodeId;
 use tokio::io::ReadHalf;
 
 use super::call_error::CallError;
-use super::link::{Connected, Link, PendingCalls};
+use super::link::{Connected, Link, PeerProcess, Upkeep};
 use super::peer_connections::PeerConnections;
 use super::peer_event::{PeerEvent, PeerUp};
 use crate::frames::{FrameReader, Outbox, ReadError, request_frame, send};
@@ -32,7 +32,6 @@ pub(super) const LINK_FRAME_LEN_MAX: u32 = (2 * CHUNK_LEN + HEADER_LEN) as u32;
 /// The callback for a handshake that a peer refuses because this node was force-removed.
 pub type OnForceRemoved = Arc<dyn Fn(NodeId, &RequestError) + Send + Sync>;
 
-#[derive(Clone)]
 pub struct LinkParts {
     pub runtime: Runtime,
     /// The receivers of events and replies, by shard.
@@ -57,7 +56,7 @@ pub struct LinkParts {
 pub struct LinkActor(LinkTask);
 
 impl LinkActor {
-    pub fn new(link: Arc<Link>, parts: LinkParts, shard: usize) -> Self {
+    pub fn new(link: Arc<Link>, parts: Arc<LinkParts>, shard: usize) -> Self {
         Self(LinkTask { link, parts, shard })
     }
 }
@@ -86,7 +85,7 @@ impl Supervised for LinkActor {
 #[derive(Clone)]
 struct LinkTask {
     link: Arc<Link>,
-    parts: LinkParts,
+    parts: Arc<LinkParts>,
     shard: usize,
 }
 
@@ -109,6 +108,8 @@ enum LinkError {
     Left,
     #[error("closed by this node")]
     Closed,
+    #[error("idle")]
+    Idle,
     #[error("{found} replied at the address of {wanted}")]
     WrongNode { wanted: NodeId, found: NodeId },
     #[error("no byte received for {0:?} although requests are outstanding")]
@@ -124,6 +125,41 @@ enum LinkError {
 impl LinkTask {
     /// Runs until the link is closed permanently.
     async fn run(self) {
+        if self.link.is_up() {
+            self.send_event(PeerEvent::Up(self.link.peer));
+        }
+        while !self.link.has_ended() {
+            self.until_needed().await;
+            // Most links of a large cluster are closed, and should not hold the memory of this future.
+            Box::pin(self.stay_open()).await;
+        }
+        self.give_up_opening();
+    }
+
+    /// Waits while a link on demand is closed and has no request.
+    async fn until_needed(&self) {
+        while self.link.upkeep() == Upkeep::OnDemand
+            && let Some(outbox) = self.link.outbox()
+        {
+            tokio::select! {
+                biased;
+                () = outbox.until_used() => return,
+                () = self.link.changed.notified() => {}
+            }
+        }
+    }
+
+    /// Takes down a link on demand that could not be opened. The peer has received none of the waiting requests.
+    fn give_up_opening(&self) {
+        let connected = self.link.connected().take();
+        if let Some(Connected { outbox, .. }) = connected {
+            outbox.close();
+            self.send_event(PeerEvent::Drained(self.link.peer));
+        }
+    }
+
+    /// Connects and reconnects until the link closes as idle, or permanently.
+    async fn stay_open(&self) {
         let mut entropy = self.parts.runtime.entropy.fork();
         let mut wait = self.link.options.reconnect_min;
         let (mut logged, mut logged_refusal) = (false, false);
@@ -135,14 +171,21 @@ impl LinkTask {
             let has_another = connected.is_err() && self.link.addresses().failed(&address);
             let error = match connected {
                 Ok((stream, welcome)) => {
-                    tracing::info!(peer = %self.link.peer, lane = self.link.lane, "link up");
+                    if !self.link.is_up() {
+                        tracing::info!(peer = %self.link.peer, lane = self.link.lane, "link up");
+                    }
                     wait = self.link.options.reconnect_min;
                     (logged, logged_refusal) = (false, false);
                     self.serve(stream, &welcome, &address).await
                 }
-                Err(error) => error,
+                Err(error) if has_another => error,
+                Err(error) => {
+                    self.give_up_opening();
+                    error
+                }
             };
             match &error {
+                LinkError::Idle => return,
                 LinkError::Refused(error @ RequestError::DuplicateNode { .. }) => {
                     (self.parts.fatal)(&error.to_string());
                 }
@@ -236,22 +279,17 @@ impl LinkTask {
 
     async fn serve(&self, stream: Box<dyn Stream>, welcome: &Welcome, address: &str) -> LinkError {
         let (read, mut write) = tokio::io::split(stream);
-        let outbox = Arc::new(Outbox::between_nodes());
-        self.link.outstanding.store(0, Ordering::Relaxed);
-        *self.link.connected() = Some(Connected {
-            outbox: Arc::clone(&outbox),
-            calls: PendingCalls::default(),
-            incarnation: welcome.incarnation,
-            version: welcome.version,
-        });
+        let (outbox, was_down) = self.opened(welcome);
         if !self.link.reached(address) {
             // The link was closed or redirected while connecting.
             outbox.close();
         }
         let Link { peer, .. } = *self.link;
         self.parts.peer_connections.end_others(peer, welcome.incarnation);
-        self.send_event(PeerEvent::Up(self.link.peer));
-        post_to(&self.parts.layout_sync, PeerUp(self.link.peer));
+        if was_down {
+            self.send_event(PeerEvent::Up(self.link.peer));
+            post_to(&self.parts.layout_sync, PeerUp(self.link.peer));
+        }
         let written = async {
             while let Some(bytes) = outbox.take().await {
                 if let Err(error) = send(&mut write, &bytes).await {
@@ -268,6 +306,9 @@ impl LinkTask {
             error = written => error,
         };
         outbox.close();
+        if matches!(error, LinkError::Idle) {
+            return error;
+        }
         let connected = self.link.connected().take();
         drop(connected);
         self.send_event(if matches!(error, LinkError::Drained) {
@@ -276,6 +317,18 @@ impl LinkTask {
             PeerEvent::Down(peer)
         });
         error
+    }
+
+    /// Notes the handshake. Returns the outbox, and whether the link was down and not only closed.
+    fn opened(&self, welcome: &Welcome) -> (Arc<Outbox>, bool) {
+        let mut connected = self.link.connected();
+        let was_down = connected.is_none();
+        if was_down {
+            self.link.outstanding.store(0, Ordering::Relaxed);
+        }
+        let connected = connected.get_or_insert_with(Connected::closed);
+        connected.process = Some(PeerProcess { incarnation: welcome.incarnation, version: welcome.version });
+        (Arc::clone(&connected.outbox), was_down)
     }
 
     async fn read(&self, mut reader: FrameReader<ReadHalf<Box<dyn Stream>>>) -> LinkError {
@@ -293,6 +346,7 @@ impl LinkTask {
                 Err(_) => reader.received() > received,
             };
             match silence.look(heard, outstanding) {
+                Look::Wait if silence.is_long_idle() && self.link.close_if_idle() => return LinkError::Idle,
                 Look::Wait => {}
                 Look::Probe => self.link.probe(),
                 Look::Down => return LinkError::Silent(timeout),

@@ -19,7 +19,7 @@ mod router;
 mod seed;
 
 pub use call_error::CallError;
-pub use link::{Link, LinkOptions, PeerIdentity};
+pub use link::{Link, LinkOptions, PeerIdentity, Upkeep};
 pub use link_actor::{LinkActor, LinkParts, OnForceRemoved};
 pub use link_keeper::LinkKeeper;
 pub use peer_connections::PeerConnections;

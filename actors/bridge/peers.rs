@@ -10,7 +10,7 @@ use cartwheel::message::{Message, Sender, TableEntry, decode, decode_exact, enco
 use cartwheel::node::{NodeId, ShardId};
 
 use super::call_error::CallError;
-use super::link::Link;
+use super::link::{Link, Upkeep};
 use super::router::Router;
 use crate::runtime::Snapshot;
 
@@ -56,6 +56,15 @@ impl Peers {
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         let nodes: Vec<NodeId> = self.links.read().keys().copied().collect();
         nodes.into_iter()
+    }
+
+    /// The peers that get this node's periodic queries: all in a small cluster, and a few in a large one.
+    pub fn watched(&self) -> Vec<NodeId> {
+        self.links.read().values().filter(|link| link.upkeep() == Upkeep::Watched).map(|link| link.peer()).collect()
+    }
+
+    pub(crate) fn links(&self) -> Arc<ShardLinks> {
+        self.links.current()
     }
 
     pub fn link(&self, peer: NodeId) -> Option<Arc<Link>> {

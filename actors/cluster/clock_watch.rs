@@ -44,8 +44,11 @@ impl ClockWatch {
         });
     }
 
-    /// Measures the offset of every peer once.
+    /// Measures the offset of every peer once, unless the neighbours in a large cluster confirm this node's time.
     pub async fn round(&mut self) {
+        if self.ring.read().layout().is_large() && self.is_confirmed_by_neighbours().await {
+            return;
+        }
         let asked = self.peers.nodes().map(|peer| self.ask(peer));
         let readings = join_all(asked).await.into_iter().flatten().collect();
         let ring = self.ring.current();
@@ -54,6 +57,23 @@ impl ClockWatch {
         self.offsets.round_ended(self.peers.own(), &members, readings, (now, wall));
         self.log_changes();
         self.snapshot.replace(Some(self.offsets.clone()));
+    }
+
+    /// Asks all watched peers, since the queries also find the links that have gone silent.
+    async fn is_confirmed_by_neighbours(&self) -> bool {
+        let (ring, watched) = (self.ring.current(), self.peers.watched());
+        let readings = join_all(watched.iter().map(|peer| self.ask(*peer))).await;
+        let (mut sample, mut silent) = (Vec::new(), 0);
+        for (_, reading) in watched.into_iter().zip(readings).filter(|(peer, _)| ring.layout().member(*peer).is_some())
+        {
+            match reading {
+                Some((_, reading)) => sample.push(reading),
+                None => silent += 1,
+            }
+        }
+        // Each member that counts as down is watched, so a minority soon finds that it is one.
+        2 * silent < ring.layout().members().len()
+            && self.offsets.is_confirmed_by(&sample, (self.clock.now(), self.clock.wall()))
     }
 
     /// Logs when writes start or stop being refused.

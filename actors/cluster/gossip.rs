@@ -9,6 +9,7 @@
 //! In each round the actor exchanges member lists with a few peers, which `src/membership/` chooses. A restarted actor
 //! keeps the newest list, and later rounds repeat the interrupted exchanges.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -19,11 +20,11 @@ use cartwheel::config::Config;
 use cartwheel::entropy::Entropy;
 use cartwheel::failure::{Distances, Ranking};
 use cartwheel::membership::{
-    Contact, Gossip, GossipOptions, Member, MemberState, MemberVersions, Profile, UnknownMember,
+    Contact, Gossip, GossipOptions, LargeRound, Member, MemberState, MemberVersions, Profile, UnknownMember,
 };
 use cartwheel::message::client::RequestError;
 use cartwheel::message::hello::VersionRange;
-use cartwheel::message::membership::{MembersPull, MembersPulled, MembersPush};
+use cartwheel::message::membership::{MembersCheck, MembersPull, MembersPulled, MembersPush};
 use cartwheel::node::{IncarnationId, NodeId};
 use cartwheel::store::ReplicaStore;
 use cartwheel::time::Moment;
@@ -32,7 +33,7 @@ use tokio::time::timeout;
 
 use super::ring::{RingActor, SaveMembers};
 use crate::bridge::{Call, CallError, LinkKeeper, Peers, Router, Seed};
-use crate::runtime::{Clock, Snapshot, post};
+use crate::runtime::{Clock, Snapshot, StoreRebuild, post};
 
 /// The timeout per peer when gossiping with all peers at once.
 const EXCHANGE_TIME: Duration = Duration::from_secs(1);
@@ -52,6 +53,8 @@ pub struct GossipParts {
     pub round: Duration,
     /// Publishes the newest member list to all readers.
     pub snapshot: Snapshot<Gossip>,
+    /// The generation of new origins, and the epoch of the last release of slices, which a large cluster gossips.
+    pub rebuild: Arc<StoreRebuild>,
     /// Opens links to new members.
     pub links: LinkKeeper,
     /// The seeds, which are asked for the members at the node's start and while a link is down.
@@ -72,6 +75,7 @@ impl GossipActor {
 
     /// Adds the handlers for gossip exchanges that peers start.
     pub fn routes(node: NodeId, actor: &Addr<Self>, router: &mut Router) {
+        router.to_actor::<MembersCheck, _>(node, actor);
         router.to_actor::<MembersPull, _>(node, actor);
         router.to_actor::<MembersPush, _>(node, actor);
     }
@@ -85,10 +89,34 @@ impl GossipActor {
         self.gossip.report_disk(store.and_then(|store| store.disk_usage()));
         let GossipParts { ranking, links, peers, .. } = &self.parts;
         self.gossip.report_distances(Distances::measured(&ranking.read(), links.ring.read().layout(), peers.own()));
+        if self.parts.links.ring.read().layout().is_large() {
+            return self.large_round(now, context);
+        }
         let contacts = self.gossip.round(now, &mut *self.parts.entropy);
         self.share();
         for peer in contacts.iter().filter_map(|contact| self.peer(contact)) {
             self.pull(peer, context);
+        }
+    }
+
+    /// Compares the checksum of the member list with that of one peer, and exchanges the lists only if they differ.
+    fn large_round(&mut self, now: Moment, context: &mut Context<Self>) {
+        let peers = self.parts.peers.clone();
+        let neighbours = self.parts.links.ring.read().neighbours(peers.own(), self.gossip.list());
+        let open = peers.watched().into_iter().filter(|peer| peers.link(*peer).is_some_and(|link| link.is_open()));
+        let (neighbours, detached) = open.partition(|peer| neighbours.contains(peer));
+        let generation = self.parts.rebuild.generation().drawn_in();
+        let own = LargeRound { neighbours, detached, generation, released_epoch: self.parts.rebuild.released_epoch() };
+        let contact = self.gossip.large_round(own, now, &mut *self.parts.entropy);
+        self.share();
+        if let Some(peer) = contact {
+            let check = MembersCheck { node: peers.own(), checksum: self.gossip.list().checksum() };
+            let checked = wrap_future(async move { peers.call(peer, check).await });
+            context.spawn(checked.map(move |is_same, actor: &mut Self, context| {
+                if is_same == Ok(false) {
+                    actor.pull(peer, context);
+                }
+            }));
         }
     }
 
@@ -144,8 +172,13 @@ impl GossipActor {
     /// Asks a seed again once a link is down: the peer may have a new address that no reachable node knows.
     fn ask_when_needed(seed: Seed, context: &mut Context<Self>) {
         context.run_later(seed.pause, move |actor, context| {
-            let peers = &actor.parts.peers;
-            let mut links = peers.nodes().filter_map(|peer| peers.link(peer));
+            let (peers, ring) = (&actor.parts.peers, actor.parts.links.ring.current());
+            // One member that is down must not make all nodes of a large cluster ask the seed.
+            let nodes = match ring.layout().is_large() {
+                true => ring.neighbours(peers.own(), actor.gossip.list()),
+                false => peers.nodes().collect(),
+            };
+            let mut links = nodes.into_iter().filter_map(|peer| peers.link(peer));
             if links.all(|link| link.is_up()) {
                 Self::ask_when_needed(seed, context);
             } else {
@@ -181,7 +214,7 @@ impl GossipActor {
             post(&self.parts.ring_actor, SaveMembers(members));
         }
         self.parts.snapshot.replace(self.gossip.clone());
-        self.parts.links.follow(self.gossip.list());
+        self.parts.links.follow(&self.gossip, self.parts.clock.now());
     }
 }
 
@@ -199,6 +232,15 @@ impl Actor for GossipActor {
 impl Supervised for GossipActor {
     fn restarting(&mut self, _: &mut Self::Context) {
         self.gossip = Gossip::clone(&self.parts.snapshot.read());
+    }
+}
+
+impl Handler<Call<MembersCheck>> for GossipActor {
+    type Result = Result<bool, RequestError>;
+
+    fn handle(&mut self, Call(check): Call<MembersCheck>, _: &mut Self::Context) -> Self::Result {
+        let is_link_up = self.parts.peers.link(check.node).is_some_and(|link| link.is_up());
+        Ok(self.gossip.check(check.node, is_link_up, check.checksum))
     }
 }
 
@@ -262,7 +304,7 @@ impl Handler<Report> for GossipActor {
         self.gossip.report(progress);
         self.share();
         // The next phase waits for this report, so the peers get it before the next round.
-        self.parts.peers.nodes().for_each(|peer| self.pull(peer, context));
+        self.parts.peers.watched().into_iter().for_each(|peer| self.pull(peer, context));
     }
 }
 
@@ -304,5 +346,8 @@ fn profile(config: &Config, versions: VersionRange) -> Profile {
         low_disk: None,
         versions,
         distances: Distances::default(),
+        neighbours: BTreeSet::new(),
+        generation: None,
+        released_epoch: None,
     }
 }

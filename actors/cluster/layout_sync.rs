@@ -10,7 +10,6 @@ use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient, ResponseFuture, Supervised};
 use cartwheel::bucket::{SyncOutcome, SyncRequests};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use futures::StreamExt;
@@ -18,6 +17,7 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
 use super::Phases;
+use super::layout_transfer::pull_layout;
 use super::ring::{Follow, RingActor};
 use crate::bridge::{CallError, PeerUp, Peers};
 use crate::runtime::Snapshot;
@@ -92,7 +92,9 @@ impl LayoutSource {
 
     /// Fetches the layout of a peer, which includes all buckets that the peer knows.
     async fn fetch(&self, peer: NodeId) -> Result<(), CallError> {
-        let state = self.peers.call(peer, LayoutPull {}).await?;
+        let Some(state) = pull_layout(&self.peers, &self.ring.current(), peer).await? else {
+            return Ok(());
+        };
         let is_news = {
             let ring = self.ring.read();
             let own = ring.layout().state();

@@ -3,7 +3,7 @@
 //! The actor runs on the first shard, whose links carry the probes, and where no background job delays it. A restart
 //! loses the ranking: all peers count as healthy until their next stall.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,6 +94,8 @@ pub struct MonitorParts {
 pub struct MonitorActor {
     parts: MonitorParts,
     machine: Monitor,
+    /// The peers whose links on demand are opening, and for which a request is late.
+    awaited: BTreeSet<NodeId>,
     timer: Option<SpawnHandle>,
     ticked: Moment,
     /// When the timer should fire.
@@ -103,7 +105,14 @@ pub struct MonitorActor {
 impl MonitorActor {
     pub fn new(parts: MonitorParts) -> Self {
         let now = parts.clock.now();
-        Self { machine: Monitor::new(parts.peers.own(), parts.tolerance), parts, timer: None, ticked: now, due: now }
+        Self {
+            machine: Monitor::new(parts.peers.own(), parts.tolerance),
+            awaited: BTreeSet::new(),
+            parts,
+            timer: None,
+            ticked: now,
+            due: now,
+        }
     }
 
     fn tick(&mut self, context: &mut Context<Self>) {
@@ -155,15 +164,39 @@ impl MonitorActor {
         }
     }
 
+    /// A closed link on demand is no sign of a failure, so its peer is monitored only once a request waits for it.
     fn update_members(&mut self) {
-        let ring = self.parts.ring.read();
-        let mut members = BTreeMap::new();
-        for member in ring.layout().members() {
-            if !ring.layout().lineage().has_lost(member.node) {
-                members.insert(member.node, self.parts.peers.link(member.node).and_then(|link| link.incarnation()));
+        let (ring, own) = (self.parts.ring.read(), self.parts.peers.own());
+        let (mut members, mut closed) = (BTreeMap::new(), 0);
+        let links = self.parts.peers.links();
+        for member in ring.layout().members().iter().filter(|member| !ring.layout().lineage().has_lost(member.node)) {
+            let link = links.get(&member.node).filter(|_| member.node != own);
+            let incarnation = link.and_then(|link| link.incarnation());
+            if incarnation.is_none() && link.is_some_and(|link| link.is_up()) {
+                closed += 1;
+                if !self.awaited.contains(&member.node) {
+                    continue;
+                }
+            } else {
+                self.awaited.remove(&member.node);
             }
+            members.insert(member.node, incarnation);
         }
         self.machine.set_members(&members);
+        self.machine.set_closed(closed);
+    }
+
+    /// Opens the link to a peer whose reply is late, or counts the peer as silent while the link is opening. The late
+    /// request may be on another lane.
+    fn await_link(&mut self, peer: NodeId, context: &mut Context<Self>) {
+        let Some(link) = self.parts.peers.link(peer).filter(|link| link.is_up() && !link.is_open()) else {
+            return;
+        };
+        if link.is_opening() {
+            self.awaited.insert(peer);
+        } else {
+            context.spawn(async move { _ = link.is_responsive().await }.into_actor(self));
+        }
     }
 
     fn probe(&self, peer: NodeId, report: Probe, context: &mut Context<Self>) {
@@ -232,6 +265,9 @@ impl Handler<Concerns> for MonitorActor {
     fn handle(&mut self, Concerns(concerns): Concerns, context: &mut Self::Context) {
         let now = self.parts.clock.now();
         for (peer, concern) in concerns {
+            if concern == Concern::Late {
+                self.await_link(peer, context);
+            }
             self.machine.watch(peer, concern, now);
         }
         self.wake(context);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   gossip: what each node has reached ─► the next phase ─► ring: saves it ─► gossip: this node has reached it
-//!                                      └► a newer epoch ─► LayoutPull from the node that has it
+//!                                      └► a newer epoch ─► fetched from the node that has it
 //! ```
 //!
 //! The logic is in `src/cluster/phases.rs`. If the actor restarts, the next round repeats the interrupted step.
@@ -15,13 +15,13 @@ use cartwheel::cluster::{ChangeVote, Progress, Reports};
 use cartwheel::layout::{LayoutState, Phase, View};
 use cartwheel::membership::Gossip;
 use cartwheel::message::client::RequestError;
-use cartwheel::message::layout::LayoutPull;
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
 use cartwheel::transfer::Rebalance;
 use futures::future::select_all;
 
 use super::gossip::Report;
+use super::layout_transfer::pull_layout;
 use super::members::Members;
 use super::ring::{CastVote, Follow, RingActor};
 use crate::bridge::Peers;
@@ -88,9 +88,16 @@ impl Phases {
         let ring = self.ring.current();
         let reports = Reports::of(&self.members.current(), self.clock.now());
         let state = ring.layout().state();
-        for node in reports.newer_than(state.epoch.revision()) {
+        let mut newer = reports.newer_than(state.epoch.revision());
+        // In a large cluster, all nodes would otherwise open a link to the same node.
+        newer.sort_by_key(|node| !self.peers.link(*node).is_some_and(|link| link.is_open()));
+        for node in newer {
             if let Some(newer) = self.pull(node).await {
                 return Some(newer);
+            }
+            // A push may have brought the layout meanwhile, and then none of the other nodes has news either.
+            if !Arc::ptr_eq(&ring, &self.ring.current()) {
+                return None;
             }
         }
         let phase = ring.phase_to_follow(&reports.within(ring.layout().lineage()))?;
@@ -98,8 +105,9 @@ impl Phases {
     }
 
     async fn pull(&self, node: NodeId) -> Option<LayoutState> {
-        match self.peers.call(node, LayoutPull {}).await {
-            Ok(state) => {
+        match pull_layout(&self.peers, &self.ring.current(), node).await {
+            Ok(None) => None,
+            Ok(Some(state)) => {
                 let ring = self.ring.read();
                 let own = ring.layout().state();
                 let next = own.leads_to(&state, self.node).then_some(state);

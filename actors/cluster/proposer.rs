@@ -1,16 +1,18 @@
 //! The Paxos proposer: proposes the next epoch of the layout to the members of the current epoch.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use cartwheel::entropy::Entropy;
 use cartwheel::layout::paxos::{Ballot, Proposal, ProposalStep, Request, Voters, VotersMissing};
-use cartwheel::layout::{Epoch, Revision};
+use cartwheel::layout::{Epoch, MetadataDelta, Revision};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::layout::{LayoutAccept, LayoutPrepare};
+use cartwheel::message::layout::LayoutPrepare;
 use cartwheel::node::NodeId;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
+use super::layout_transfer::ask_to_accept;
 use crate::bridge::Peers;
 
 /// The most Paxos attempts per request. Another proposer may preempt an attempt.
@@ -43,6 +45,8 @@ impl From<ProposalError> for RequestError {
 pub struct Proposer<'a> {
     pub node: NodeId,
     pub peers: &'a Peers,
+    /// The epoch that the proposal follows.
+    pub base: &'a Epoch,
     /// Jitter for the retries of competing proposers.
     pub entropy: Box<dyn Entropy + Send>,
     /// The timeout of a vote.
@@ -74,7 +78,14 @@ impl Proposer<'_> {
         loop {
             match proposal.step() {
                 ProposalStep::Send(request, voters) => {
-                    let asked = voters.into_iter().map(|voter| self.ask(voter, after, request.clone()));
+                    let delta = match &request {
+                        Request::Accept(_, epoch) if self.base.metadata.version >= MetadataDelta::SINCE => {
+                            MetadataDelta::between(self.base, epoch)
+                        }
+                        Request::Accept(..) | Request::Prepare(_) => None,
+                    };
+                    let request = Rc::new((request, delta));
+                    let asked = voters.into_iter().map(|voter| self.ask(voter, after, Rc::clone(&request)));
                     replies = asked.collect();
                 }
                 ProposalStep::Wait => match replies.next().await {
@@ -91,23 +102,22 @@ impl Proposer<'_> {
         &self,
         voter: NodeId,
         after: Revision,
-        request: Request<Epoch>,
+        request: Rc<(Request<Epoch>, Option<MetadataDelta>)>,
     ) -> Box<dyn FnOnce(&mut Proposal<Epoch>)> {
-        match request.clone() {
-            Request::Prepare(ballot) => {
-                let prepare = LayoutPrepare { after, ballot };
+        match &*request {
+            (Request::Prepare(ballot), _) => {
+                let prepare = LayoutPrepare { after, ballot: *ballot };
                 let reply = self.peers.call_within(voter, prepare, self.timeout).await;
                 Box::new(move |proposal| match reply {
                     Ok(reply) => proposal.on_promise(voter, reply),
-                    Err(_) => proposal.on_silence(voter, &request),
+                    Err(_) => proposal.on_silence(voter, &request.0),
                 })
             }
-            Request::Accept(ballot, epoch) => {
-                let accept = LayoutAccept { epoch, ballot };
-                let reply = self.peers.call_within(voter, accept, self.timeout).await;
+            (Request::Accept(ballot, epoch), delta) => {
+                let reply = ask_to_accept(self.peers, voter, (epoch, delta.as_ref()), *ballot, self.timeout).await;
                 Box::new(move |proposal| match reply {
                     Ok(reply) => proposal.on_accepted(voter, reply),
-                    Err(_) => proposal.on_silence(voter, &request),
+                    Err(_) => proposal.on_silence(voter, &request.0),
                 })
             }
         }

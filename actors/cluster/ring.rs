@@ -18,7 +18,7 @@ use cartwheel::layout::{Epoch, GrowthOutcome, Layout, LayoutMember, LayoutState,
 use cartwheel::limits::N_DEFAULT;
 use cartwheel::membership::MemberList;
 use cartwheel::message::client::RequestError;
-use cartwheel::message::layout::{CancelVote, LayoutAccept, LayoutPrepare};
+use cartwheel::message::layout::{CancelVote, LayoutAccept, LayoutAcceptDelta, LayoutPrepare};
 use cartwheel::message::{decode_stored, encode_stored};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::ring::Ring;
@@ -279,8 +279,7 @@ pub fn first_ring(config: &Config) -> Ring {
         bridge: member.bridge.clone(),
     });
     let members: Vec<LayoutMember> = members.collect();
-    let mut epoch = Epoch::first(members, config.ring.partition_bits());
-    epoch.metadata.version = config.cluster.founding_version;
+    let epoch = Epoch::founded(members, config.ring.partition_bits(), config.cluster.founding_version);
     let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
     Ring::new(Arc::new(layout), [Bucket::default_bucket(N_DEFAULT).resolved()])
 }
@@ -337,6 +336,19 @@ impl Handler<Call<LayoutAccept>> for RingActor {
     fn handle(&mut self, Call(accept): Call<LayoutAccept>, _: &mut Context<Self>) -> Self::Result {
         let LayoutAccept { epoch, ballot } = accept;
         self.cast(epoch.after, self.as_voter(|voter| voter.accept(epoch, ballot)))
+    }
+}
+
+impl Handler<Call<LayoutAcceptDelta>> for RingActor {
+    type Result = Saved<Option<Voted<Ballot>>>;
+
+    fn handle(&mut self, Call(accept): Call<LayoutAcceptDelta>, context: &mut Context<Self>) -> Self::Result {
+        let LayoutAcceptDelta { delta, ballot } = accept;
+        let Some(epoch) = delta.apply(&self.newest().epoch) else {
+            return Box::pin(async { Ok(None) });
+        };
+        let voted = self.handle(Call(LayoutAccept { epoch, ballot }), context);
+        Box::pin(async move { voted.await.map(Some) })
     }
 }
 

@@ -6,6 +6,7 @@ mod forwarded_replies;
 mod frame_reader;
 mod input_buffer;
 mod outbox;
+mod relay;
 mod reply_to;
 mod writer;
 
@@ -21,6 +22,7 @@ pub use forwarded_replies::packed;
 pub use frame_reader::{FrameReader, ReadError};
 pub use input_buffer::{grow_input, shrink_input};
 pub use outbox::{Closed, Outbox};
+pub use relay::{RELAY_WAIT, RELAYED_LENS, Reference, RelayStore};
 pub use reply_to::ReplyTo;
 pub(crate) use reply_to::values_len;
 pub use writer::{send, write_out};

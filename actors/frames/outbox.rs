@@ -117,6 +117,13 @@ impl Outbox {
         }
     }
 
+    /// Waits until bytes are queued, or the outbox is closed.
+    pub async fn until_used(&self) {
+        while self.unwritten() == 0 && !self.is_closed() {
+            self.ready.notified().await;
+        }
+    }
+
     fn take_now(&self) -> Option<Bytes> {
         let mut queue = self.queue();
         // Take only one chunk: the next small frame waits until all bytes that are taken here are written.

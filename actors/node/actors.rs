@@ -12,7 +12,7 @@ use super::parts::{Mailboxes, NodeParts, ShardMailboxes};
 use super::{StartError, millis};
 use crate::background::{
     AntiEntropyActor, GcActor, HintStoreActor, JobActor, NodeContext, SchedulerActor, TransferActor, catch_up, cleanup,
-    expire, publish_sizes, recover, scrub, sweep_deleted_buckets, trim,
+    expire, publish_sizes, recover, release_slices, scrub, sweep_deleted_buckets, trim,
 };
 use crate::bridge::LinkKeeper;
 use crate::cluster::{
@@ -44,8 +44,8 @@ impl NodeParts {
             started.await.map_err(|_| StartError::Shard { shard })?;
         }
         self.start_monitor(mailboxes.monitor);
-        let links = self.link_keeper();
-        links.follow(self.members.current().list());
+        let mut links = self.link_keeper();
+        links.follow(&self.members.current(), self.options.runtime.clock.now());
         supervision.start("gossip", mailboxes.gossip, self.gossip(links));
         let sync = LayoutSyncActor::new(self.buckets.clone(), self.phases());
         supervision.start("layout sync", mailboxes.layout_sync, sync);
@@ -61,6 +61,7 @@ impl NodeParts {
         self.start_job("recovery", recover);
         self.start_job("catch-up", catch_up);
         self.start_job("cleanup", cleanup);
+        self.start_job("release", release_slices);
         self.start_job("deleted buckets", sweep_deleted_buckets);
         self.start_job("expiry", expire);
         self.start_job("trim", trim);
@@ -121,6 +122,7 @@ impl NodeParts {
             entropy: self.options.runtime.entropy.fork(),
             round: millis(self.options.config.gossip.round_ms),
             snapshot: self.members.snapshot.clone(),
+            rebuild: Arc::clone(&self.services.rebuild),
             links,
             seeds: self.seeds(),
         })
@@ -213,6 +215,7 @@ impl NodeParts {
             clock: Arc::clone(&self.options.runtime.clock),
             replica: mailboxes.replica.address(),
             links: self.links.lane(shard).clone(),
+            relayed: Arc::clone(&self.services.shards.relayed),
         }
     }
 

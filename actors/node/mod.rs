@@ -21,6 +21,7 @@ use cartwheel::message::hello::VersionRange;
 use cartwheel::node::StoreId;
 
 use crate::HostFacts;
+use crate::bridge::Upkeep;
 use crate::cluster::{Decommission, Members, SaveStoreState, reason_of_refusal};
 use crate::extension::{Extension, Registered};
 use crate::runtime::read_metadata;
@@ -195,7 +196,8 @@ impl NodeParts {
     /// Waits until the reachable peers have connected. In a rolling restart the next node stops once this node serves, and
     /// the peers then need this node for their quorums.
     async fn wait_for_peers(&self) {
-        let is_linked = |peer| self.peers.link(peer).is_some_and(|link| link.is_up());
+        let is_linked =
+            |peer| self.peers.link(peer).is_some_and(|link| link.is_up() && link.upkeep() != Upkeep::OnDemand);
         let is_awaited = |peer| is_linked(peer) && !self.services.peer_connections.has_connected(peer);
         while self.ring.read().is_in_epoch(self.peers.own()) && self.peers.nodes().any(is_awaited) {
             tokio::time::sleep(LOOK_PAUSE).await;

@@ -27,6 +27,7 @@ use crate::cluster::{
     MonitorHandle, RingActor, StoreRefusal, first_gossip, first_ring,
 };
 use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHandle, Registered};
+use crate::frames::RelayStore;
 use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::feed::Tails;
 use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
@@ -98,7 +99,7 @@ impl NodeParts {
         let peers = Peers::new(identity.node, links.lane(ShardId(0)).clone());
         let peer_states = Arc::default();
         let members = members(&options, incarnation, mailboxes)?;
-        let shards = Arc::new(dispatcher(&options, mailboxes, &ring));
+        let shards = Arc::new(dispatcher(&options, mailboxes, &ring, incarnation));
         let rebuild = rebuild(&options, &identity, &ring)?;
 
         let background = background(&options, mailboxes, &shards, &peers, &members, &rebuild, incarnation)?;
@@ -250,7 +251,12 @@ fn supervision(options: &NodeOptions) -> Arc<Supervision> {
     })
 }
 
-fn dispatcher(options: &NodeOptions, mailboxes: &Mailboxes, ring: &Snapshot<Ring>) -> ShardDispatcher {
+fn dispatcher(
+    options: &NodeOptions,
+    mailboxes: &Mailboxes,
+    ring: &Snapshot<Ring>,
+    incarnation: IncarnationId,
+) -> ShardDispatcher {
     let shards = mailboxes.shards.iter();
     let buckets = KnownBuckets { ring: ring.clone(), ask: mailboxes.layout_sync.address().recipient() };
     ShardDispatcher {
@@ -269,6 +275,7 @@ fn dispatcher(options: &NodeOptions, mailboxes: &Mailboxes, ring: &Snapshot<Ring
         },
         stats: shards.map(|_| Arc::default()).collect(),
         meter: Arc::new(BucketMeter::new(options.shards)),
+        relayed: Arc::new(RelayStore::new(options.config.node.id, incarnation)),
         large_records: Arc::new(LargeRecordMap::new(ring.read().layout().partition_bits())),
     }
 }
@@ -347,6 +354,7 @@ impl NodeParts {
             },
             configured: founding.map(|member| (member.id, member.bridge.clone())).collect(),
             named: NamedBySeeds::new(),
+            followed: None,
             ring: self.ring.clone(),
             start: self.link_start(),
         }
@@ -368,9 +376,9 @@ impl NodeParts {
 
     /// Starts the actor of a link on its shard.
     fn link_start(&self) -> Box<dyn Fn(ShardId, Arc<Link>) + Send> {
-        let (parts, supervision) = (self.link_parts(), Arc::clone(&self.supervision));
+        let (parts, supervision) = (Arc::new(self.link_parts()), Arc::clone(&self.supervision));
         Box::new(move |shard, link| {
-            let (actor_parts, supervision) = (parts.clone(), Arc::clone(&supervision));
+            let (actor_parts, supervision) = (Arc::clone(&parts), Arc::clone(&supervision));
             let start = move || {
                 let needed = Arc::clone(&link);
                 let is_needed = move || !needed.has_ended();

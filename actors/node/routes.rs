@@ -5,8 +5,9 @@ use std::sync::Arc;
 use cartwheel::counters::OutcomeCounters;
 use cartwheel::health::shared_settings;
 use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
-use cartwheel::message::replica::HintPull;
+use cartwheel::message::replica::{HintPull, HintsWaiting, RelayedRecords};
 use cartwheel::message::{Path, TABLE};
+use futures::FutureExt;
 
 use super::NodeOptions;
 use super::parts::Mailboxes;
@@ -16,7 +17,7 @@ use crate::admin::{
 };
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
-use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor};
+use crate::cluster::{ClockWatch, ClusterClock, GossipActor, LayoutSource, Members, RingActor, layout_routes};
 use crate::extension::Registered;
 use crate::runtime::SharedStats;
 use crate::server::Authenticator;
@@ -70,6 +71,9 @@ impl Routes<'_> {
         layouts.routes(&mut router);
         let node = self.identity.node;
         RingActor::routes(node, &self.mailboxes.ring.address(), &mut router);
+        layout_routes(node, &self.shards.ring, &self.mailboxes.ring.address(), &mut router);
+        let relayed = Arc::clone(&self.shards.relayed);
+        router.route(move |RelayedRecords { sender, numbers }| Arc::clone(&relayed).records(sender, numbers).map(Ok));
         self.background_routes(&mut router);
         GossipActor::routes(node, &self.mailboxes.gossip.address(), &mut router);
         self.shards.monitor.routes(node, &mut router);
@@ -85,6 +89,7 @@ impl Routes<'_> {
         crate::background::routes(&self.background, router);
         router.to_actor::<Jobs, _>(node, &mailboxes.scheduler.address());
         router.to_actor::<HintPull, _>(node, &mailboxes.hints.address());
+        router.to_actor::<HintsWaiting, _>(node, &mailboxes.hints.address());
         router.to_actor::<Repair, _>(node, &mailboxes.anti_entropy.address());
         router.to_actor::<RepairNow, _>(node, &mailboxes.anti_entropy.address());
         router.to_actor::<Tombstone, _>(node, &mailboxes.gc.address());

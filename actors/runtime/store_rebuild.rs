@@ -115,6 +115,14 @@ impl StoreRebuild {
         self.completeness.lock().store_state.swept = swept;
     }
 
+    pub fn released_epoch(&self) -> Option<u64> {
+        self.completeness.lock().store_state.released_epoch
+    }
+
+    pub fn set_released_epoch(&self, epoch: u64) {
+        self.completeness.lock().store_state.released_epoch = Some(epoch);
+    }
+
     /// Starts a rebuild if the store was rolled back, judging by the store age that a peer remembers.
     fn check_age(&self, peer: NodeId, remembered: Option<StoreAge>) {
         let trusts = failpoints::is_planted(PlantedBug::TrustRestoredStore);

@@ -11,6 +11,7 @@ mod key_call;
 mod peer_session;
 mod readiness;
 mod refusals;
+mod relay_fetches;
 mod services;
 
 pub use accept::ConnectionState;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cartwheel::admission::{ListenerKind, is_shut_out};
 use cartwheel::coordination::{ClientRequest, KeyRequest, check_forwarded_write};
 
@@ -22,9 +23,10 @@ use tokio::sync::Semaphore;
 
 use super::accept::ConnectionState;
 use super::drain::end_session;
+use super::relay_fetches::fetch_relayed;
 use super::services::{CLIENT_REPLY_LEN_MAX, PEER_REPLY_LEN_MAX, Services};
-use crate::bridge::{CALL_CREDITS, class_of};
-use crate::frames::{FrameReader, Outbox, ReplyTo, decompress, reply_frame, write_out};
+use crate::bridge::{CALL_CREDITS, Upkeep, class_of};
+use crate::frames::{FrameReader, Outbox, Reference, ReplyTo, decompress, reply_frame, write_out};
 use crate::runtime::Stream;
 use crate::shard::{CommandBatch, RequestBatch, Requester};
 
@@ -40,8 +42,11 @@ pub async fn serve_peer(
     if services.drain.is_closing(ListenerKind::Bridge) {
         state.replace();
     }
+    let is_on_demand = services.peers.link(peer).is_some_and(|link| link.upkeep() == Upkeep::OnDemand);
     // The peer may have learned of a new bucket while disconnected from this node.
-    services.sync_buckets(peer);
+    if !is_on_demand {
+        services.sync_buckets(peer);
+    }
     let outbox = Arc::new(Outbox::between_nodes());
     if services.peer_connections.add(peer, incarnation, &outbox) {
         services.links.reconnect(peer);
@@ -72,7 +77,9 @@ pub async fn serve_peer(
         biased;
         () = state.replaced() => {}
         error = served => {
-            tracing::info!(%peer, %error, "peer connection ended");
+            if !is_on_demand {
+                tracing::info!(%peer, %error, "peer connection ended");
+            }
             return outbox.close();
         }
         () = &mut written => return,
@@ -81,6 +88,7 @@ pub async fn serve_peer(
     outbox.close();
 }
 
+#[derive(Clone)]
 struct PeerSession {
     services: Arc<Services>,
     peer: NodeId,
@@ -126,6 +134,27 @@ impl PeerSession {
         let Some(ReplicaPut { view, mut items, sent }) = self.decoded::<ReplicaPut>(frame) else {
             return;
         };
+        let mut relayed = Vec::from_iter(items.extract_if(.., |item| self.is_reference(&mut item.record)));
+        if !relayed.is_empty() {
+            let session = self.clone();
+            // The peer's credits bound these tasks.
+            actix_rt::spawn(async move {
+                fetch_relayed(&session.services, session.peer, relayed.iter_mut().map(|item| &mut item.record)).await;
+                let (ring, mut commands) = (session.services.shards.ring.current(), session.services.shards.commands());
+                session.store(ReplicaPut { view, items: relayed, sent }, &ring, &mut commands);
+                commands.send();
+            });
+        }
+        self.store(ReplicaPut { view, items, sent }, ring, commands);
+    }
+
+    /// Whether the peer has sent a record only to its relay. If this node is the relay, keeps the record for the fetches.
+    fn is_reference(&self, record: &mut Bytes) -> bool {
+        self.services.shards.relayed.take_in(self.peer, record);
+        Reference::parse(record).is_some()
+    }
+
+    fn store(&self, ReplicaPut { view, mut items, sent }: ReplicaPut, ring: &Ring, commands: &mut CommandBatch<'_>) {
         if let Err(error) = items.iter_mut().try_for_each(|item| decompress(&mut item.record)) {
             return self.close_for(&error);
         }
@@ -135,6 +164,12 @@ impl PeerSession {
         for item in items {
             let target = self.target(ring, &item.address, is_late || item.stands_in_for.is_some());
             match age.clone().and(target) {
+                Ok(_) if Reference::parse(&item.record).is_some() => {
+                    failed.push((item.operation, ReplicaError::Unreachable))
+                }
+                Ok(target) if is_late && !ring.may_hold(self.services.identity.node, &target.placement.nodes, view) => {
+                    failed.push((item.operation, ReplicaError::NotOwner));
+                }
                 Ok(target) => {
                     let synced = target.bucket.durability.is_synced() || item.synced;
                     let action = Action::of_put(item.record, item.reason);
@@ -189,12 +224,30 @@ impl PeerSession {
         let Some(AcceptorBatch { view, sent, mut items }) = self.decoded::<AcceptorBatch>(frame) else {
             return;
         };
-        for item in &mut items {
-            if let AcceptorRequest::Accept(record, _) = &mut item.request
-                && let Err(error) = decompress(record)
-            {
-                return self.close_for(&error);
-            }
+        let is_reference =
+            |item: &mut AcceptorItem| item.request.record_mut().is_some_and(|record| self.is_reference(record));
+        let mut relayed = Vec::from_iter(items.extract_if(.., is_reference));
+        if !relayed.is_empty() {
+            let session = self.clone();
+            actix_rt::spawn(async move {
+                let records = relayed.iter_mut().filter_map(|item| item.request.record_mut());
+                fetch_relayed(&session.services, session.peer, records).await;
+                let (ring, mut commands) = (session.services.shards.ring.current(), session.services.shards.commands());
+                session.ask_acceptors(AcceptorBatch { view, sent, items: relayed }, &ring, &mut commands);
+                commands.send();
+            });
+        }
+        self.ask_acceptors(AcceptorBatch { view, sent, items }, ring, commands);
+    }
+
+    fn ask_acceptors(
+        &self,
+        AcceptorBatch { view, sent, mut items }: AcceptorBatch,
+        ring: &Ring,
+        commands: &mut CommandBatch<'_>,
+    ) {
+        if let Err(error) = items.iter_mut().filter_map(|item| item.request.record_mut()).try_for_each(decompress) {
+            return self.close_for(&error);
         }
         if view.epoch > ring.layout().view().epoch {
             self.services.sync_buckets(self.peer);
@@ -204,6 +257,10 @@ impl PeerSession {
         for AcceptorItem { operation, address, stage, request } in items {
             // The replica checks whether it is an acceptor in this stage.
             match age.clone().and(self.target(ring, &address, true)) {
+                Ok(_) if matches!(&request, AcceptorRequest::Accept(record, _) if Reference::parse(record).is_some()) =>
+                {
+                    failed.push((operation, ReplicaError::Unreachable));
+                }
                 Ok(target) => {
                     let command = self.command(operation, &target, true, Action::Acceptor(stage, request));
                     commands.push(target.shard(self.services.shards.shards()), command);

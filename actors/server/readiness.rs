@@ -16,7 +16,7 @@ pub(super) fn check_ready(services: &Services) -> Result<(), &'static str> {
         shard_silence: shards.stats.iter().map(|stats| now.since(stats.lock().reported)).max().unwrap_or_default(),
         is_member: ring.layout().member(shards.node).is_some(),
         has_left: ring.has_left(shards.node, services.members.current().list()),
-        reaches_a_member: links.iter().any(|link| link.is_up()),
+        reaches_a_member: links.iter().any(|link| link.is_open()),
         is_shut_out: links.iter().any(|link| link.is_shut_out()),
         is_restoring: ring.restoring().is_some(),
         sickness: ranking.lasting_sickness,

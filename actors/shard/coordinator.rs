@@ -32,7 +32,7 @@ use super::stats::{PeerStates, ReplicaState, ShardStats};
 use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::{ClusterClock, MonitorHandle, RanksChanged};
 use crate::failpoints::{Step, step};
-use crate::frames::{ForwardedReplies, ReplyTo, values_len};
+use crate::frames::{ForwardedReplies, RelayStore, ReplyTo, values_len};
 use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
 
 /// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
@@ -73,6 +73,7 @@ pub struct CoordinatorParts {
     /// The coordinators of all shards, by shard.
     pub coordinators: Vec<Addr<CoordinatorActor>>,
     pub links: Snapshot<ShardLinks>,
+    pub relayed: Arc<RelayStore>,
 }
 
 /// Runs the requests of one shard.
@@ -371,8 +372,9 @@ impl CoordinatorActor {
         let sent = self.parts.cluster_clock.now();
         let batches = &mut self.peer_batches;
         if ring.layout().has_zones() {
-            let saved_bytes = batches.compress(self.machine.node(), &ring, self.machine.ranking_mut());
-            self.machine.count_compression(saved_bytes);
+            let (by_compression, by_relays) =
+                batches.shorten(self.machine.node(), &ring, self.machine.ranking_mut(), &self.parts.relayed);
+            self.machine.count_saved_bytes(by_compression, by_relays);
         }
         drop(ring);
         let unsent = batches.send(view, sent, &self.parts.links.read());

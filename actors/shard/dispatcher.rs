@@ -25,7 +25,7 @@ use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::ShardStats;
 use super::unknown_buckets::UnknownBuckets;
 use crate::cluster::MonitorHandle;
-use crate::frames::ReplyTo;
+use crate::frames::{RelayStore, ReplyTo};
 use crate::runtime::{Clock, SharedStats, Snapshot, post};
 
 /// The shards of a node, as connections and extensions reach them.
@@ -47,6 +47,7 @@ pub struct ShardDispatcher {
     pub monitor: MonitorHandle,
     pub meter: Arc<BucketMeter>,
     pub large_records: Arc<LargeRecordMap>,
+    pub relayed: Arc<RelayStore>,
 }
 
 impl ShardDispatcher {

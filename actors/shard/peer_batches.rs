@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use cartwheel::failure::Ranking;
 use cartwheel::layout::View;
 use cartwheel::message::Message;
-use cartwheel::message::register::{AcceptorBatch, AcceptorItem, AcceptorRequest};
+use cartwheel::message::register::{AcceptorBatch, AcceptorItem};
 use cartwheel::message::replica::{Forward, ForwardItem, ReplicaGet, ReplicaGetItem, ReplicaPut, ReplicaPutItem};
 use cartwheel::node::NodeId;
 use cartwheel::ring::Ring;
@@ -13,13 +14,15 @@ use cartwheel::time::WallTime;
 
 use crate::bridge::{Link, ShardLinks};
 use crate::failpoints::{Step, step};
-use crate::frames::{COMPRESSION_SINCE, Closed, Compressor, packed};
+use crate::frames::{COMPRESSION_SINCE, Closed, Compressor, RELAYED_LENS, RelayStore, packed};
 
 /// The items for peers that a coordinator collects during a burst, to be sent in frames of limited size.
 #[derive(Debug, Default)]
 pub struct PeerBatches {
     peers: BTreeMap<NodeId, PeerBatch>,
     items: usize,
+    /// The number of relayed records, by which the owners of a zone take turns as relays.
+    relays: usize,
 }
 
 #[derive(Debug, Default)]
@@ -51,19 +54,45 @@ impl PeerBatches {
         self.items == 0
     }
 
-    /// Compresses the values for the peers that are in another zone, and at least a millisecond away: between racks,
-    /// CPU time is dearer than bytes. Returns the bytes saved.
-    pub fn compress(&mut self, node: NodeId, ring: &Ring, ranking: &Ranking) -> u64 {
-        let mut compressor = Compressor::default();
-        for (peer, batch) in &mut self.peers {
-            if ranking.round_trip(*peer).is_zero() || ring.active_version() < COMPRESSION_SINCE {
-                continue;
-            }
-            if ring.layout().are_in_different_zones(node, *peer) {
-                batch.compress(&mut compressor);
+    /// Shortens what goes to remote zones: compresses each value, and sends each record to a zone only once. Returns the
+    /// bytes that the compression has saved, and those that the relays have saved.
+    pub fn shorten(&mut self, node: NodeId, ring: &Ring, ranking: &Ranking, relayed: &RelayStore) -> (u64, u64) {
+        if ring.active_version() < COMPRESSION_SINCE {
+            return (0, 0);
+        }
+        let (layout, mut compressor) = (ring.layout(), Compressor::default());
+        // The copies of one record share their buffer. Its address differs between runs, so it must not decide any order.
+        let (mut groups, mut group_of) = (Vec::<Vec<(NodeId, &mut Bytes)>>::new(), BTreeMap::new());
+        for (peer, batch) in self.peers.iter_mut().filter(|(peer, _)| ranking.is_remote(layout, node, **peer)) {
+            batch.forwards.iter_mut().for_each(|item| compressor.request(&mut item.body));
+            let accepts = batch.acceptor.iter_mut().filter_map(|item| item.request.record_mut());
+            for record in batch.puts.iter_mut().map(|item| &mut item.record).chain(accepts) {
+                compressor.record(record);
+                if RELAYED_LENS.contains(&record.len()) {
+                    let group =
+                        *group_of.entry((layout.zone(*peer), record.as_ptr(), record.len())).or_insert(groups.len());
+                    groups.resize_with(groups.len().max(group + 1), Vec::new);
+                    groups[group].push((*peer, record));
+                }
             }
         }
-        compressor.saved_bytes
+        let mut relay_saved_bytes = 0;
+        for copies in groups.into_iter().filter(|copies| copies.len() > 1) {
+            let healthy = Vec::from_iter(copies.iter().map(|(peer, _)| *peer).filter(|peer| ranking.is_healthy(*peer)));
+            if healthy.is_empty() {
+                continue;
+            }
+            self.relays += 1;
+            let relay = healthy[self.relays % healthy.len()];
+            let Some((marked, reference)) = relayed.offer(copies[0].1, relay) else {
+                break;
+            };
+            relay_saved_bytes += (copies.len() - 1) * (copies[0].1.len() - reference.len());
+            for (peer, record) in copies {
+                record.clone_from(if peer == relay { &marked } else { &reference });
+            }
+        }
+        (compressor.saved_bytes, relay_saved_bytes as u64)
     }
 
     /// Sends all batches, stamped with the cluster time `now`. Returns the peers whose link is down.
@@ -87,20 +116,6 @@ impl PeerBatches {
 }
 
 impl PeerBatch {
-    fn compress(&mut self, compressor: &mut Compressor) {
-        for item in &mut self.puts {
-            compressor.record(&mut item.record);
-        }
-        for item in &mut self.acceptor {
-            if let AcceptorRequest::Accept(record, _) = &mut item.request {
-                compressor.record(record);
-            }
-        }
-        for item in &mut self.forwards {
-            compressor.request(&mut item.body);
-        }
-    }
-
     fn send(&mut self, view: View, sent: WallTime, link: &Link) -> Result<(), Closed> {
         let puts = std::mem::take(&mut self.puts);
         let gets = std::mem::take(&mut self.gets);

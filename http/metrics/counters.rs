@@ -22,7 +22,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 33] = [
+pub const METRICS: [Metric; 34] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
@@ -118,6 +118,12 @@ pub const METRICS: [Metric; 33] = [
         help: "Bytes that the compression of values has saved on the links to other zones.",
         kind: MetricType::Counter,
         samples: |node| one(node.coordinators.compression_saved_bytes),
+    },
+    Metric {
+        name: "relay_saved_bytes",
+        help: "Bytes that relays have saved on the links to other zones.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.coordinators.relay_saved_bytes),
     },
     Metric {
         name: "corrupt_records",
@@ -285,9 +291,15 @@ fn overloads(node: &CountersDescription) -> Vec<Sample> {
     classes.map(sample).to_vec()
 }
 
-/// A sample for each peer, and for each former peer that hints are left for.
+/// A node with more peers has no samples of zero by owner, or a cluster would have as many series as its size squared.
+const OWNERS_WITHOUT_HINTS_MAX: usize = 16;
+
+/// A sample for each owner with hints, and for each other peer of a node with few peers.
 pub fn by_owner(node: &CountersDescription, value: fn(&HintsForOwner) -> u64) -> Vec<Sample> {
-    let mut owners: BTreeMap<_, _> = node.peers.iter().map(|peer| (peer.node, 0)).collect();
+    let mut owners = BTreeMap::new();
+    if node.peers.len() <= OWNERS_WITHOUT_HINTS_MAX {
+        owners.extend(node.peers.iter().map(|peer| (peer.node, 0)));
+    }
     owners.extend(node.hints.iter().map(|hints| (hints.owner, value(hints))));
     owners.into_iter().map(|(owner, value)| (vec![("owner", owner.to_string())], value)).collect()
 }

@@ -14,6 +14,7 @@ pub use addresses::Addresses;
 pub use host::live;
 pub use member_lists::ExitedNodes;
 pub use member_lists::MemberLists;
+pub(crate) use node::NoFacts;
 pub use node::{
     CLUSTER, Configure, DRAINED, NodeEnvironment, client_address, config, duplicate_address, duplicate_name,
     is_of_node, name, secret,

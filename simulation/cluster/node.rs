@@ -86,7 +86,7 @@ pub fn secret() -> ContextSecret {
 }
 
 /// What the simulated machine tells of itself.
-struct NoFacts;
+pub(crate) struct NoFacts;
 
 impl HostFacts for NoFacts {
     fn version(&self) -> String {

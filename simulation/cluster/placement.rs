@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
 use cartwheel::key::BucketId;
-use cartwheel::layout::{Layout, LayoutMember, LayoutState, Metadata, Phase};
+use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Metadata, Phase};
 use cartwheel::node::NodeId;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
@@ -21,9 +21,10 @@ pub struct Placement {
 
 impl Placement {
     /// The ring of so many nodes, and of 2 to the power of so many partitions; it knows no bucket.
-    pub fn new(nodes: u64, partition_bits: u8) -> Self {
+    pub fn new(nodes: u64, partition_bits: u8, founding_version: u16) -> Self {
         let member = |node| LayoutMember { node: NodeId(node), client: String::new(), bridge: String::new() };
-        let layout = Layout::first((1..=nodes).map(member).collect(), partition_bits);
+        let epoch = Epoch::founded((1..=nodes).map(member).collect(), partition_bits, founding_version);
+        let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
         let ring = Ring::new(Arc::new(layout), []);
         Self { ring }
     }

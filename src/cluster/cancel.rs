@@ -178,7 +178,7 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         ..commit
     }));
     history.drain(..history.len().saturating_sub(EPOCHS_KEPT_MAX));
-    Epoch {
+    let back = Epoch {
         number,
         after: open.revision(),
         lineage: open.lineage.clone(),
@@ -188,7 +188,8 @@ fn back_to(former: &Epoch, open: &Epoch) -> Epoch {
         metadata: open.metadata.clone(),
         staged_replication: BTreeMap::new(),
         ..former.clone()
-    }
+    };
+    back.with_former_holders(open, former.former_holders.iter().chain(&open.former_holders))
 }
 
 #[cfg(test)]

@@ -16,14 +16,6 @@ impl Ring {
         self.layout.state().epoch.decommissioned.iter().filter(|former| may_have_records(former, list))
     }
 
-    /// The peers that a node uses for anti-entropy and GC: the other members, and decommissioned nodes that may still
-    /// have records. A node that waits to join has no records, so GC must neither wait for that node nor count it.
-    pub fn exchange_peers(&self, node: NodeId, list: &MemberList) -> Vec<NodeId> {
-        let members = self.layout.members().iter().map(|member| member.node);
-        let decommissioned = self.decommissioned(list).map(|former| former.node);
-        members.chain(decommissioned).filter(|peer| *peer != node).collect()
-    }
-
     /// Whether a node is a member, or is decommissioned and may not be drained yet.
     pub fn may_have_data(&self, node: NodeId, list: &MemberList) -> bool {
         let mut decommissioned = self.decommissioned(list);

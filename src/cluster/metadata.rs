@@ -89,12 +89,32 @@ impl Ring {
         let keyspace = self.keyspace_for(&bucket)?;
         bucket.keyspace = keyspace.unless_named_by(bucket.n);
         self.check_overlap(&bucket)?;
+        self.check_list_length(&bucket)?;
         bucket.id = self.fresh_id(bucket.ordered, entropy);
         let next = epoch.revised(|metadata| {
             metadata.renumber(None, bucket.redis_database);
             metadata.buckets.push(bucket);
         });
         Ok(NewBucket::Next(Box::new(next)))
+    }
+
+    /// Refuses a new bucket with more replicas than the preference lists of a large cluster have nodes.
+    pub(super) fn check_list_length(&self, bucket: &Bucket) -> Result<(), RequestError> {
+        let state = self.layout.state();
+        for epoch in state.former.iter().chain([&state.epoch]) {
+            let changed = epoch.keyspaces.get(&bucket.keyspace());
+            let n = changed.map_or(bucket.n, |layout| layout.replication.n());
+            if let Some(limit) = epoch.replicas_max()
+                && usize::from(n) > limit
+                && changed.is_none_or(|layout| layout.owners.is_empty())
+            {
+                let cause = format!(
+                    "n is {n}, but the preference lists of this cluster have {limit} nodes: create a bucket with a smaller n, and raise it with `cluster set replication`"
+                );
+                return Err(RequestError::BadBucket { cause });
+            }
+        }
+        Ok(())
     }
 
     /// The layout with changed job settings; `None` if the settings would stay the same.

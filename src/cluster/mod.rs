@@ -5,6 +5,7 @@ mod cancel;
 mod databases;
 mod decommission;
 mod force_remove;
+mod holders;
 mod metadata;
 mod phases;
 mod plan;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Progress;
 use crate::failpoints::{self, PlantedBug};
-use crate::layout::{Lineage, Phase, Revision, View};
+use crate::layout::{Epoch, Lineage, Phase, Revision, View};
 use crate::membership::{Gossip, PHI_DOWN};
 use crate::node::NodeId;
 use crate::ring::Ring;
@@ -149,7 +149,7 @@ impl Ring {
         let view = self.layout.view();
         let is_behind = |node: &NodeId| !reports.has_reached(*node, view);
         match view.phase {
-            Phase::Announced => self.gaining().filter(is_behind).collect(),
+            Phase::Announced => self.gaining().filter(is_behind).chain(self.unaware_lists(reports)).collect(),
             // Skipping the nodes that are down is safe: in the next phase their replies don't count for a quorum.
             Phase::WritingBoth | Phase::ReadingNew => self.up(reports).filter(is_behind).collect(),
             Phase::Copying => self.unconfirmed(reports),
@@ -161,6 +161,24 @@ impl Ring {
     fn gaining(&self) -> impl Iterator<Item = NodeId> {
         let gaining: BTreeSet<_> = self.moves().flat_map(|moved| moved.gaining().collect::<Vec<_>>()).collect();
         gaining.into_iter()
+    }
+
+    /// The old preference lists that get a new node, and in which no node knows of the change yet. Tombstone GC asks
+    /// only the nodes of a list, so one of them must tell of the new fallbacks before these store a record.
+    fn unaware_lists(&self, reports: &Reports) -> BTreeSet<NodeId> {
+        let (view, mut unaware) = (self.layout.view(), BTreeSet::new());
+        if !self.layout.state().former.as_ref().is_some_and(Epoch::is_large) {
+            return unaware;
+        }
+        for SliceId { partition, keyspace } in self.slices() {
+            let old = self.layout.former_list(partition, keyspace);
+            let gets_a_node = self.layout.preference_list(partition, keyspace).0.iter().any(|node| !old.contains(node));
+            let left = old.iter().filter(|node| !reports.lost.contains(node));
+            if gets_a_node && !left.clone().any(|node| reports.has_reached(*node, view)) {
+                unaware.extend(left);
+            }
+        }
+        unaware
     }
 
     fn up(&self, reports: &Reports) -> impl Iterator<Item = NodeId> {
@@ -259,6 +277,8 @@ mod tests {
             growths: Vec::new(),
             keyspaces: Default::default(),
             staged_replication: Default::default(),
+            fallbacks: Default::default(),
+            former_holders: Default::default(),
         };
         let former = Some(former);
         let state = LayoutState { epoch, phase, former };

@@ -98,7 +98,7 @@ impl Ring {
             });
         }
         let renamed = |owners: &Vec<NodeId>| owners.iter().map(|node| *successors.get(node).unwrap_or(node)).collect();
-        Ok(Epoch {
+        let mut next = Epoch {
             number,
             after: epoch.revision(),
             lineage,
@@ -116,7 +116,11 @@ impl Ring {
             history: Vec::new(),
             growths: epoch.growths.clone(),
             metadata: epoch.metadata.clone(),
-        })
+            fallbacks: None,
+            former_holders: Vec::new(),
+        };
+        next.fallbacks = next.fallbacks_beside(next.owners.first().map_or(0, Vec::len));
+        Ok(next.with_former_holders(epoch, self.former_holders(list)))
     }
 
     /// Checks that the members of this layout are the voters on a proposed epoch. The node that has planned the epoch
@@ -227,10 +231,11 @@ impl Ring {
     }
 }
 
-/// Whether the owners stay the same. The preference lists of the first epoch are longer than the largest n.
+/// Whether the owners and the number of fallbacks stay the same. The preference lists of the first epoch are longer than the largest n.
 fn has_same_owners(current: &Epoch, next: &Epoch) -> bool {
     let mut owners = current.owners.iter().zip(&next.owners);
-    owners.all(|(current, next)| current.starts_with(next)) && current.keyspaces == next.keyspaces
+    let has_same_lists = owners.all(|(current, next)| current.starts_with(next)) && current.fallbacks == next.fallbacks;
+    has_same_lists && current.keyspaces == next.keyspaces
 }
 
 pub(super) fn candidate(member: &ListedMember) -> Candidate {

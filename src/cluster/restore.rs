@@ -66,6 +66,7 @@ impl Ring {
         let keyspaces = self.restored_keyspaces(begin)?;
         let mut ring = self.clone();
         for bucket in &begin.buckets {
+            self.check_list_length(bucket)?;
             // Every cluster has the bucket `default`, which the original may have updated or truncated.
             if let Some(own) =
                 ring.bucket(&bucket.name).ok().filter(|own| own.name == "default" && ***own != bucket.with_n(own.n))

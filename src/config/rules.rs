@@ -8,10 +8,7 @@ use toml::Value;
 use super::address::listed;
 use super::memory::{BYTES_MIN, MemoryBudget, PERCENT_MAX};
 use super::{is_address, sections};
-use crate::limits::{CAPACITY_MAX, ZONE_LEN_MAX};
-
-/// The most founding members. The limit exists because every node keeps links to all other nodes.
-const MEMBERS_MAX: usize = 128;
+use crate::limits::{CAPACITY_MAX, LAYOUT_MEMBERS_MAX, ZONE_LEN_MAX};
 
 /// The most shards: the number of cores of the largest realistic machine.
 const SHARDS_MAX: i64 = 256;
@@ -155,7 +152,7 @@ impl Rule {
             (Self::Addresses, Value::String(text)) => listed(text).all(is_address),
             (Self::OneOf(words), Value::String(text)) => words.contains(&text.as_str()),
             (Self::Flag, Value::Boolean(_)) => true,
-            (Self::Members, Value::Array(members)) => (1..=MEMBERS_MAX).contains(&members.len()),
+            (Self::Members, Value::Array(members)) => (1..=LAYOUT_MEMBERS_MAX).contains(&members.len()),
             _ => false,
         }
     }
@@ -193,7 +190,7 @@ impl fmt::Display for Rule {
             Self::SectionOfAnExtension => out.write_str("a section of its own, [extensions.NAME]"),
             Self::Members => write!(
                 out,
-                "a list of 1 to {MEMBERS_MAX} members, each {{ id = NUMBER, client = \"host:port\", bridge = \"host:port\" }}"
+                "a list of 1 to {LAYOUT_MEMBERS_MAX} members, each {{ id = NUMBER, client = \"host:port\", bridge = \"host:port\" }}"
             ),
         }
     }

@@ -5,14 +5,15 @@
 //!   fallback  the local record ─► puts to all owners, synced ─► the record and its hints are removed
 //! ```
 //!
-//! After a layout change, a record held for a former owner is sent to all current owners, unless the owners' slice
-//! clocks show that they already have the record.
+//! After a layout change, a record held for a former owner is sent to all current owners. No record is sent to an owner
+//! whose reported slice clock shows that it already has the record.
 //!
 //! Hints and records are removed only if the local record is unchanged. A fallback keeps a record until all owners have
 //! it, and keeps a hint for each owner that lacks the record. If a fallback's record is corrupt, the fallback delivers
 //! the merge of the owners' records: every other copy of the lost writes is on an owner, or has its own hint. If no
 //! owner has the key, the corrupt record stays until the key is written again.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use super::operation::State;
 use super::read_merge::ReadMerge;
 use super::step::{Common, Effect, Step};
 use crate::failpoints::{self, PlantedBug};
-use crate::gc::SliceClock;
+use crate::gc::{SliceClock, SliceClocks};
 use crate::layout::View;
 use crate::limits::OPERATIONS_MAX;
 use crate::message::Message;
@@ -40,23 +41,21 @@ pub struct Missed {
     /// The owner that missed the record. If this owner no longer owns the key, all current owners get the record.
     pub owner: NodeId,
     pub target: Target,
-    /// The dots that all owners have processed, if every owner has reported its clock.
+    /// What some owners have processed already.
     pub known: Option<Known>,
 }
 
-/// The dots that all owners of a slice have processed durably, and the layout view that defined those owners.
+/// The durable slice clocks that owners have reported, and the layout view that defined those owners.
 #[derive(Clone, Debug)]
 pub struct Known {
     pub view: View,
-    /// The minimum of the owners' slice clocks.
-    pub clock: Arc<SliceClock>,
+    pub clocks: Arc<BTreeMap<NodeId, SliceClocks>>,
 }
 
 #[derive(Debug)]
 pub(super) struct Handoff {
     owner: NodeId,
-    /// The dots that all owners have processed.
-    known: Option<Arc<SliceClock>>,
+    known: Option<Known>,
     sent: Option<Bytes>,
     /// The owners that have synced the record.
     held_by: Places,
@@ -81,14 +80,12 @@ impl<C> Coordinator<C> {
         let times = (now, deadline);
         let common = Common::new(client, HintPull::KIND, target, view, quorum, times);
         let known = known.filter(|known| known.view == view);
-        self.insert(common, now, effects, |step| {
-            State::Handoff(Handoff::start(owner, known.map(|known| known.clock), step))
-        });
+        self.insert(common, now, effects, |step| State::Handoff(Handoff::start(owner, known, step)));
     }
 }
 
 impl Handoff {
-    fn start<C>(owner: NodeId, known: Option<Arc<SliceClock>>, step: &mut Step<'_, C>) -> Self {
+    fn start<C>(owner: NodeId, known: Option<Known>, step: &mut Step<'_, C>) -> Self {
         let asked = match step.local_place() {
             Some(local) => step.send_get(local, None),
             None => Err(ReplicaError::NotOwner),
@@ -176,48 +173,61 @@ impl Handoff {
 
     fn send<C>(&mut self, record: Bytes, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {
         step.common.held += record.len();
-        let is_known = self.is_known(&record) || failpoints::is_planted(PlantedBug::CleanUpWithoutHandoff);
-        if self.is_for_no_owner(step) && is_known {
+        let replica_set = &step.common.replica_set;
+        let mut others = if is_on_fallback(step) { replica_set.owners() } else { Places::default() };
+        let mut owner = replica_set.place(self.owner).filter(|place| replica_set.is_owner(*place));
+        if let Some(owner) = owner {
+            others.insert(owner);
+        }
+        let has_record = if owner.is_some() { SliceClock::has_received } else { SliceClock::implies };
+        self.held_by = self.informed(others, &record, has_record, step);
+        if owner.is_none() && failpoints::is_planted(PlantedBug::CleanUpWithoutHandoff) {
+            self.held_by = others;
+        }
+        others = others.without(self.held_by);
+        if others.is_empty() {
+            // Either all have the record, or the hint names a former owner, and this node is an owner.
             self.sent = Some(record);
-            let mut owners = nodes_in(step.common.replica_set.owners(), step);
-            owners.push(self.owner);
-            self.conclude_as(owners, Places::default(), step);
+            let mut held_by = nodes_in(self.held_by, step);
+            held_by.extend(owner.is_none().then_some(self.owner));
+            self.conclude_as(held_by, Places::default(), step);
             return Ok(());
         }
-        let mut others = if is_on_fallback(step) { step.common.replica_set.owners() } else { Places::default() };
-        let replica_set = &step.common.replica_set;
-        let owner = replica_set.place(self.owner).filter(|place| replica_set.is_owner(*place));
+        owner = owner.filter(|owner| others.remove(*owner));
         if let Some(owner) = owner {
-            others.remove(owner);
             Self::send_to(owner, &record, step)?;
-        } else if others.is_empty() {
-            // The hint names a former owner, and this node is the only current owner: nothing has to be sent.
-            self.sent = Some(record);
-            self.conclude_as(vec![self.owner], Places::default(), step);
-            return Ok(());
         }
         // If the send to an owner fails, that owner gets a hint.
         let sent: Vec<_> = others.iter().map(|other| Self::send_to(other, &record, step)).collect();
-        if owner.is_none() && !sent.contains(&Ok(())) {
-            return Err(ReplicaError::Unreachable);
-        }
         self.sent = Some(record);
+        if owner.is_none() && !sent.contains(&Ok(())) {
+            self.conclude(Err(ReplicaError::Unreachable), step);
+        }
         Ok(())
     }
 
-    /// Whether every owner has processed the record's whole history.
-    fn is_known(&self, record: &Bytes) -> bool {
-        self.known.as_ref().is_some_and(|clock| {
-            let record = Record::decode_unchecked(record);
-            record.is_ok_and(|record| clock.implies(&record))
-        })
-    }
-
-    /// Whether a layout change has moved the key to other owners since this node stored the record.
-    fn is_for_no_owner<C>(&self, step: &Step<'_, C>) -> bool {
-        let replica_set = &step.common.replica_set;
-        let owner = replica_set.place(self.owner);
-        owner.is_none_or(|owner| !replica_set.is_owner(owner))
+    /// Those of these owners that have processed the record's whole history.
+    fn informed<C>(
+        &self,
+        owners: Places,
+        record: &Bytes,
+        has_record: fn(&SliceClock, &Record) -> bool,
+        step: &Step<'_, C>,
+    ) -> Places {
+        let mut informed = Places::default();
+        if let Some(known) = &self.known
+            && let Ok(record) = Record::decode_unchecked(record)
+        {
+            let slice = step.common.target.stored.slice();
+            for place in owners.iter() {
+                let clock =
+                    known.clocks.get(&step.common.replica_set.node(place)).and_then(|clocks| clocks.get(&slice));
+                if clock.is_some_and(|clock| has_record(clock, &record)) {
+                    informed.insert(place);
+                }
+            }
+        }
+        informed
     }
 
     fn send_to<C>(place: usize, record: &Bytes, step: &mut Step<'_, C>) -> Result<(), ReplicaError> {

@@ -94,8 +94,9 @@ impl<C> Coordinator<C> {
     }
 
     /// Counts the bytes by which the caller has compressed this coordinator's messages.
-    pub fn count_compression(&mut self, saved_bytes: u64) {
-        self.counters.compression_saved_bytes += saved_bytes;
+    pub fn count_saved_bytes(&mut self, by_compression: u64, by_relays: u64) {
+        self.counters.compression_saved_bytes += by_compression;
+        self.counters.relay_saved_bytes += by_relays;
     }
 
     /// The ring for new requests. The caller keeps the ring up to date.

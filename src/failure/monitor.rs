@@ -52,6 +52,8 @@ pub struct Monitor {
     tolerance: Duration,
     /// The other members of the layout.
     peers: BTreeMap<NodeId, ProbedPeer>,
+    /// The further members, whose links on demand are closed.
+    closed: usize,
     is_member: bool,
     /// A delay is kept until the peers' reports have arrived, with which it is compared.
     disk: Peak<150>,
@@ -73,6 +75,7 @@ impl Monitor {
             node,
             tolerance,
             peers: BTreeMap::new(),
+            closed: 0,
             is_member: true,
             disk: Peak::default(),
             lag: Peak::default(),
@@ -93,6 +96,11 @@ impl Monitor {
                 self.peers.entry(*node).or_default().set_link(*incarnation);
             }
         }
+    }
+
+    /// Sets the number of further members, whose links on demand are closed or opening.
+    pub fn set_closed(&mut self, members: usize) {
+        self.closed = members;
     }
 
     /// Has a member probed for the next seconds. Other nodes, and this node, are ignored.
@@ -201,8 +209,11 @@ impl Monitor {
                 continue;
             };
             ranking.has_healthy_peer |= report.sickness.is_none();
+            if ranking.ranks.is_empty() || !ranking.is_healthy(*node) {
+                continue;
+            }
             for reached in &report.reaches {
-                if ranking.is_healthy(*node) && matches!(ranking.rank(*reached), Rank::SlowLink | Rank::Silent) {
+                if matches!(ranking.rank(*reached), Rank::SlowLink | Rank::Silent) {
                     ranking.relays.insert((*node, *reached));
                 }
             }
@@ -304,10 +315,13 @@ impl Monitor {
         self.tolerance.max(OUTLIER_FACTOR * usual)
     }
 
-    /// Whether this node and the peers that pass a test are a majority of the members.
+    /// Whether this node and the peers that pass a test are a majority of the members. A closed link is taken to be like
+    /// most open links, and not like the links that are down: every node keeps trying to reach each member that is down.
     fn has_majority(&self, passes: impl Fn(&ProbedPeer) -> bool) -> bool {
-        let passing = self.peers.values().filter(|peer| passes(peer)).count() + usize::from(self.is_member);
-        2 * passing > self.peers.len() + usize::from(self.is_member)
+        let passing = self.peers.values().filter(|peer| passes(peer)).count();
+        let open = self.peers.values().filter(|peer| peer.is_linked).count();
+        let passing = passing + if 2 * passing > open { self.closed } else { 0 } + usize::from(self.is_member);
+        2 * passing > self.peers.len() + self.closed + usize::from(self.is_member)
     }
 
     fn sickness(&self, now: Moment) -> Option<Sickness> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cartwheel_wire::failure::Sickness;
 
+use crate::layout::Layout;
 use crate::node::NodeId;
 use crate::time::Moment;
 
@@ -74,6 +75,12 @@ impl Ranking {
     /// Zero for this node, and for a peer that is not monitored.
     pub fn round_trip(&self, node: NodeId) -> Duration {
         Duration::from_millis(self.round_trips_ms.get(&node).copied().unwrap_or(0).into())
+    }
+
+    /// Whether a peer of `node` is in another zone, and at least a millisecond away. Between racks, CPU time is dearer
+    /// than bytes.
+    pub fn is_remote(&self, layout: &Layout, node: NodeId, peer: NodeId) -> bool {
+        !self.round_trip(peer).is_zero() && layout.are_in_different_zones(node, peer)
     }
 
     pub fn can_relay(&self, relay: NodeId, to: NodeId) -> bool {

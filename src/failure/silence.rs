@@ -16,6 +16,9 @@ const PROBE_AT: u32 = LOOKS / 2;
 /// The number of idle checks after which a link is probed: two minutes by default, before firewalls drop the link.
 const IDLE_PROBE_AT: u32 = 24 * LOOKS;
 
+/// The number of idle checks after which a link on demand closes: one minute by default.
+const IDLE_CLOSE_AT: u32 = IDLE_PROBE_AT / 2;
+
 /// Counts the consecutive checks at which a peer has sent nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Silence {
@@ -40,6 +43,11 @@ impl Silence {
     /// The time between two checks.
     pub fn interval(timeout: Duration) -> Duration {
         timeout / LOOKS
+    }
+
+    /// Whether the link has been idle for so long that it should close, unless the node keeps it open.
+    pub fn is_long_idle(&self) -> bool {
+        self.idle_looks >= IDLE_CLOSE_AT
     }
 
     /// Checks one interval. `received` tells whether the peer sent any byte during the interval, and `outstanding`

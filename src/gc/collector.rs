@@ -1,38 +1,45 @@
-//! Tombstone GC on one node: which exchanges advance a GC round, when GC starts over, and the result of a round.
+//! Tombstone GC on one node: which exchanges advance the GC rounds, when a slice starts over, and the GC watermark.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::generations::next_if_full;
-use super::{GcRounds, OriginClosing, SliceClocks};
+use super::generations::{closable_before, next_if_full};
+use super::origins::OriginClosing;
+use super::tombstones::{GcRounds, SlicePeers};
+use super::watermark::SliceClocks;
+use crate::keyspace::Keyspace;
 use crate::layout::View;
 use crate::membership::MemberList;
 use crate::node::NodeId;
 use crate::repair::Exchanged;
 use crate::ring::Ring;
+use crate::store::SliceId;
 use crate::time::Moment;
 use crate::version::{Generation, Origin};
-
-/// The most origins that are queued for closing between two GC rounds. A later scrub pass finds the others again.
-const AWAITED_ORIGINS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub struct Collector {
     node: NodeId,
-    grace: Duration,
     generation_origins: u16,
-    /// The layout view and the peers for which the GC rounds are valid.
-    following: Option<(View, Vec<NodeId>)>,
+    /// What the slices and their holders were last computed from.
+    following: Option<Following>,
+    is_large: bool,
     pub rounds: GcRounds,
     closing: OriginClosing,
-    awaited: BTreeSet<Origin>,
+    watermark: SliceClocks,
 }
 
-/// The result of a complete round.
+#[derive(Debug, PartialEq, Eq)]
+struct Following {
+    view: View,
+    keyspaces: BTreeSet<Keyspace>,
+    /// The former holders and the decommissioned nodes that may still have records.
+    undrained: Vec<NodeId>,
+}
+
+/// The result of an exchange that has ended the GC rounds of some slices, and so has changed the GC watermark.
 #[derive(Debug)]
 pub struct GcRound {
-    /// The new GC watermark: tombstones at or below the watermark can be purged.
-    pub watermark: SliceClocks,
     /// Clocks that cover all dots of the origins that are closed now.
     pub closed: SliceClocks,
     /// The origins of this node's shards. `closed` is valid only while their nonces stay the same.
@@ -49,51 +56,103 @@ impl Collector {
     pub fn new(node: NodeId, grace: Duration, generation_origins: u16) -> Self {
         Self {
             node,
-            grace,
             generation_origins,
             following: None,
-            rounds: GcRounds::new(grace, []),
+            is_large: false,
+            rounds: GcRounds::new(grace),
             closing: OriginClosing::default(),
-            awaited: BTreeSet::new(),
+            watermark: SliceClocks::new(),
         }
     }
 
-    /// Restarts tombstone GC in each phase of a layout change, since the slices may have other owners. Returns true
-    /// after a restart, which invalidates the GC watermark.
+    /// Tombstones at or below the GC watermark can be purged.
+    pub fn watermark(&self) -> &SliceClocks {
+        &self.watermark
+    }
+
+    /// Follows the slices of this node and their holders. A slice that moves starts over in each phase of the layout
+    /// change. Returns true if the GC watermark may have changed.
     pub fn follow(&mut self, ring: &Ring, list: &MemberList) -> bool {
-        let peers = ring.exchange_peers(self.node, list);
-        let following = Some((ring.layout().view(), peers.clone()));
-        let has_changed = self.following != following;
-        if has_changed {
-            self.following = following;
-            self.rounds = GcRounds::new(self.grace, peers);
+        let view = ring.layout().view();
+        let former_holders = ring.former_holders(list).map(|former| former.node);
+        let undrained = former_holders.chain(ring.decommissioned(list).map(|former| former.node)).collect();
+        let following = Some(Following { view, keyspaces: ring.keyspaces(), undrained });
+        if self.following == following {
+            return false;
+        }
+        self.following = following;
+        if self.is_large != ring.layout().is_large() {
+            self.is_large = ring.layout().is_large();
             self.closing = OriginClosing::default();
         }
-        has_changed
+        let moving = BTreeSet::from_iter(ring.moves().map(|moved| moved.slice));
+        let mut slices = BTreeMap::new();
+        for (slice, holders) in ring.holders_beside(self.node, list) {
+            let owners = BTreeSet::from_iter(ring.other_owners(slice, self.node));
+            slices.insert(slice, SlicePeers { owners, holders, moves_in: moving.contains(&slice).then_some(view) });
+        }
+        let void = self.rounds.follow(slices);
+        self.closing.forget(&void);
+        self.watermark.retain(|slice, _| !void.contains(slice));
+        true
     }
 
-    /// Notes origins that must be closed before some records can be purged or pruned.
-    pub fn await_origins(&mut self, origins: BTreeSet<Origin>) {
-        let free = AWAITED_ORIGINS_MAX.saturating_sub(self.awaited.len());
-        self.awaited.extend(origins.into_iter().take(free));
+    /// Notes the origins that must be closed before some records of these slices can be purged or pruned.
+    ///
+    /// A small cluster closes an origin in all slices, whose clocks so stay equal, and are sent only once. A large cluster
+    /// must not: the rounds of another slice may not ask the origin's node, which may use the origin, and get the slice.
+    pub fn await_origins(&mut self, awaited: BTreeSet<(SliceId, Origin)>) {
+        if self.is_large {
+            for (slice, origin) in awaited {
+                self.closing.await_origins(slice, &BTreeSet::from([origin]));
+            }
+        } else if !awaited.is_empty() {
+            let origins = BTreeSet::from_iter(awaited.into_iter().map(|(_, origin)| origin));
+            for slice in self.rounds.slices() {
+                self.closing.await_origins(slice, &origins);
+            }
+        }
     }
 
     /// Notes a finished exchange, which must not overlap the previous exchange. Call [`follow`](Self::follow) first.
-    pub fn exchanged(&mut self, ring: &Ring, peer: NodeId, began: Moment, exchanged: Exchanged) -> Option<GcRound> {
-        // A peer with another layout does not know which slices this node needs.
+    pub fn exchanged(
+        &mut self,
+        (ring, list): (&Ring, &MemberList),
+        peer: NodeId,
+        began: Moment,
+        exchanged: Exchanged,
+    ) -> Option<GcRound> {
+        // A peer with another layout does not know which slices this node needs, or knows of other holders.
         if exchanged.view != ring.layout().view() {
             return None;
         }
         self.closing.exchanged(&exchanged);
         let own_origins = exchanged.own_origins.clone();
         let oldest_open = exchanged.own.values().map(|clock| clock.oldest_open()).min().unwrap_or_default();
-        let others = |slice| ring.other_owners(slice, self.node);
-        let watermark = self.rounds.exchanged(peer, began, exchanged, &others)?;
-        let awaited = std::mem::take(&mut self.awaited);
-        let closed = self.closing.round_ended(&watermark, &awaited);
+        let ended = self.rounds.exchanged(peer, began, exchanged);
+        if ended.passed.is_empty() && ended.failed.is_empty() {
+            return None;
+        }
+        let closed = self.closing.round_ended(&ended.passed, self.in_use_elsewhere(ring, list));
         let current = own_origins.iter().map(|origin| origin.tag().drawn_in()).max();
         let next_generation =
-            current.and_then(|current| next_if_full(current, &watermark, self.generation_origins, ring.layout()));
-        Some(GcRound { watermark, closed, own_origins, oldest_open, next_generation })
+            current.and_then(|current| next_if_full(current, &ended.passed, self.generation_origins, ring.layout()));
+        self.watermark.retain(|slice, _| !ended.failed.contains(slice));
+        self.watermark.extend(ended.passed);
+        Some(GcRound { closed, own_origins, oldest_open, next_generation })
+    }
+
+    /// The oldest generation that the other members keep open, by gossip. In a large cluster the GC rounds of a slice ask
+    /// only its holders, but a layout change can give the slice to any member. Only later rounds count for a closing.
+    fn in_use_elsewhere(&self, ring: &Ring, list: &MemberList) -> Generation {
+        let mut oldest = Generation::LAST;
+        if ring.layout().is_large() {
+            for member in ring.layout().members().iter().filter(|member| member.node != self.node) {
+                let published = list.get(member.node).and_then(|member| member.published.as_ref());
+                let generation = published.and_then(|own| own.profile.generation).unwrap_or_default();
+                oldest = oldest.min(closable_before(generation));
+            }
+        }
+        oldest
     }
 }

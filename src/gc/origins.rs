@@ -26,6 +26,9 @@ use crate::version::{Dot, Generation, Origin};
 /// The number of GC rounds that an origin must pass before it is closed.
 const ROUNDS: u8 = 3;
 
+/// The most origins of a slice that are queued for closing between two GC rounds. A later scrub pass finds the others.
+const AWAITED_ORIGINS_MAX: usize = 256;
+
 /// The origins that one sequence of GC rounds closes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Closable {
@@ -55,6 +58,8 @@ impl Closable {
 pub struct OriginClosing {
     /// The origins of this node's shards. If their nonces change, a shard may have lost a record.
     own: Vec<Origin>,
+    /// The origins that records have waited for since the last GC round of each slice.
+    awaited: BTreeMap<SliceId, BTreeSet<Origin>>,
     /// The number of GC rounds that each origin has passed, by slice.
     passed: BTreeMap<(SliceId, Closable), u8>,
 }
@@ -73,34 +78,47 @@ impl OriginClosing {
         }
         let in_use = || self.own.iter().chain(&exchanged.origins);
         self.passed.retain(|(_, closable), _| !in_use().any(|origin| closable.is_blocked_by(*origin)));
-        let Exchanged { clocks, complete, .. } = exchanged;
         for ((slice, _), passed) in &mut self.passed {
-            let lacks = clocks.contains_key(slice) && !complete.contains_key(slice);
-            if lacks || exchanged.stands_in.contains(slice) {
+            if exchanged.is_incomplete(*slice) || exchanged.stands_in.contains(slice) {
                 *passed = 0;
             }
         }
     }
 
-    /// Ends a GC round, given the slices that have passed the round and the origins that records wait for. Returns the
-    /// closed origins, as clocks that cover all their dots.
-    ///
-    /// Closes an origin in all slices, even if only one slice waits: the clocks stay equal, and are sent only once.
-    pub fn round_ended(&mut self, slices: &SliceClocks, awaited: &BTreeSet<Origin>) -> SliceClocks {
+    /// Notes that records wait for these origins, whose closing begins with the next GC round of the slice.
+    pub fn await_origins(&mut self, slice: SliceId, origins: &BTreeSet<Origin>) {
+        let awaited = self.awaited.entry(slice).or_default();
+        let free = AWAITED_ORIGINS_MAX.saturating_sub(awaited.len());
+        awaited.extend(origins.iter().take(free));
+    }
+
+    /// Forgets the slices whose GC rounds are void.
+    pub fn forget(&mut self, slices: &BTreeSet<SliceId>) {
+        self.awaited.retain(|slice, _| !slices.contains(slice));
+        self.passed.retain(|(slice, _), _| !slices.contains(slice));
+    }
+
+    /// Notes that these slices have passed a GC round. Returns the closed origins, as clocks that cover all their dots.
+    /// The generations from `in_use_elsewhere` on stay open for the members that no round asks.
+    pub fn round_ended(&mut self, slices: &SliceClocks, in_use_elsewhere: Generation) -> SliceClocks {
         let mut closed: BTreeMap<SliceId, SliceClock> = BTreeMap::new();
         self.passed.retain(|&(slice, closable), passed| {
-            *passed = if slices.contains_key(&slice) { *passed + 1 } else { 0 };
+            if matches!(closable, Closable::GenerationsBefore(oldest_open) if oldest_open > in_use_elsewhere) {
+                return false;
+            }
+            *passed += u8::from(slices.contains_key(&slice));
             let is_closed = *passed >= ROUNDS;
             if is_closed {
                 closable.close_in(closed.entry(slice).or_default());
             }
             !is_closed
         });
-        let oldest_open =
-            self.own.iter().map(|origin| closable_before(origin.tag().drawn_in())).min().unwrap_or_default();
+        let own = self.own.iter().map(|origin| closable_before(origin.tag().drawn_in())).min();
+        let oldest_open = own.unwrap_or_default().min(in_use_elsewhere);
         for (slice, clock) in slices {
             let generations = (clock.oldest_open() < oldest_open).then_some(Closable::GenerationsBefore(oldest_open));
-            for closable in awaited.iter().copied().map(Closable::Origin).chain(generations) {
+            let awaited = self.awaited.remove(slice).unwrap_or_default();
+            for closable in awaited.into_iter().map(Closable::Origin).chain(generations) {
                 self.passed.entry((*slice, closable)).or_default();
             }
         }
@@ -131,7 +149,8 @@ mod tests {
         let slices = if passes { slices } else { SliceClocks::new() };
         (0..10).find(|_| {
             closing.exchanged(exchanged);
-            let closed = closing.round_ended(&slices, &BTreeSet::from([origin(nonce)]));
+            closing.await_origins(SLICE, &BTreeSet::from([origin(nonce)]));
+            let closed = closing.round_ended(&slices, Generation::LAST);
             closed.get(&SLICE).is_some_and(|clock| clock.covers(Dot { origin: origin(nonce), counter: 1 << 60 }))
         })
     }
@@ -148,12 +167,16 @@ mod tests {
 
     /// The oldest open generation after each of six rounds, in which this node and its peer use these generations.
     fn oldest_open(generations: impl Fn(u16) -> (u16, u16)) -> Vec<u16> {
+        oldest_open_beside(Generation::LAST, generations)
+    }
+
+    fn oldest_open_beside(in_use_elsewhere: Generation, generations: impl Fn(u16) -> (u16, u16)) -> Vec<u16> {
         let (mut closing, slices) = (OriginClosing::default(), SliceClocks::from([(SLICE, Arc::default())]));
         let round = |round| {
             let (own, peer) = generations(round);
             let (own, peer) = (Origin::new(1, GenerationTag(own)), Origin::new(2, GenerationTag(peer)));
             closing.exchanged(&Exchanged { own_origins: vec![own], origins: vec![peer], ..Exchanged::default() });
-            closing.round_ended(&slices, &BTreeSet::new()).get(&SLICE).map_or(0, |clock| clock.oldest_open().0)
+            closing.round_ended(&slices, in_use_elsewhere).get(&SLICE).map_or(0, |clock| clock.oldest_open().0)
         };
         (0..6).map(round).collect()
     }
@@ -164,6 +187,7 @@ mod tests {
         assert_eq!(oldest_open(|round| (5 + round, 5 + round)), [0, 0, 0, 4, 5, 6]);
         let (unknown, provisional) = (GenerationTag::UNKNOWN.0, |number| Generation(number).provisional().0);
         assert_eq!(oldest_open(|_| (provisional(5), provisional(5)))[..4], [0, 0, 0, 4]);
+        assert_eq!(oldest_open_beside(Generation(2), |_| (5, 5))[..4], [0, 0, 0, 2], "a member that holds nothing");
         for held_up in [(1, 1), (5, 4), (5, provisional(4)), (5, unknown), (unknown, 5)] {
             assert_eq!(oldest_open(|_| held_up), [0; 6], "{held_up:?}");
         }
@@ -175,7 +199,8 @@ mod tests {
         let awaited = BTreeSet::from([origin(7)]);
         for own in 1..20 {
             closing.exchanged(&exchanged(own / 3, 90));
-            assert_eq!(closing.round_ended(&slices, &awaited), SliceClocks::new());
+            closing.await_origins(SLICE, &awaited);
+            assert_eq!(closing.round_ended(&slices, Generation::LAST), SliceClocks::new());
         }
     }
 }

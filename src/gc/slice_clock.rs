@@ -82,6 +82,12 @@ impl SliceClock {
         has_values && record.history().is_within(|dot| self.covers(dot))
     }
 
+    /// Like [`Self::implies`], but a closed origin does not count: an owner still stores a write of such an origin that
+    /// replaces one of its values (decision 69).
+    pub fn has_received(&self, record: &Record) -> bool {
+        self.implies(record) && record.history().is_within(|dot| self.up_to(dot.origin) != u64::MAX)
+    }
+
     /// The greatest dot of each origin whose generation is open.
     pub fn dots(&self) -> impl ExactSizeIterator<Item = Dot> {
         self.counters.dots()

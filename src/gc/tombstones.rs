@@ -10,13 +10,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::SliceClock;
-use super::watermark::{SliceClocks, floors};
+use super::watermark::{SliceClocks, floor};
 use crate::failpoints::{self, PlantedBug};
+use crate::layout::View;
 use crate::message::client::TombstoneWait;
 use crate::node::NodeId;
 use crate::repair::Exchanged;
@@ -24,95 +26,173 @@ use crate::store::{SliceId, StoredKey};
 use crate::time::Moment;
 use crate::version::{History, Record};
 
-/// The GC rounds that turn a floor into the GC watermark. A single peer that is down blocks the rounds.
+/// The GC rounds that turn the floor of each slice into its GC watermark. A holder that is down blocks only the rounds of
+/// its own slices.
 #[derive(Debug)]
 pub struct GcRounds {
     /// The longest time after which a node still accepts a retry of a write, or a message with the write's record.
     max_write_age: Duration,
-    peers: BTreeSet<NodeId>,
+    slices: BTreeMap<SliceId, SliceRound>,
     /// The last clocks of each peer.
     reported: BTreeMap<NodeId, SliceClocks>,
     /// The slices for which each peer held records as a fallback.
     stands_in: BTreeMap<NodeId, BTreeSet<SliceId>>,
-    /// The floors of the slices that have passed all steps of the current GC round so far.
-    candidates: SliceClocks,
-    step: RoundStep,
+}
+
+/// The peers that the GC rounds of a slice wait for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SlicePeers {
+    /// The other owners.
+    pub owners: BTreeSet<NodeId>,
+    /// The other nodes that may have records of the slice, including the owners.
+    pub holders: BTreeSet<NodeId>,
+    /// The view of the layout, if the open layout change moves the slice.
+    pub moves_in: Option<View>,
+}
+
+#[derive(Debug)]
+struct SliceRound {
+    peers: SlicePeers,
+    /// The floor at the start of the round, and the round's step; `None` until every owner has reported a clock.
+    round: Option<(Arc<SliceClock>, RoundStep)>,
 }
 
 #[derive(Debug)]
 enum RoundStep {
     /// The grace period: retries of the writes at or below the floor may still be in flight.
     Aging(Moment),
-    /// The peers that have not reported their fallback slices since the grace period ended.
+    /// The peers that have reported no fallback record of the slice since the grace period ended.
     Asking(BTreeSet<NodeId>),
-    /// The peers with which this node still needs an exchange before the GC round ends.
+    /// The owners with which this node still needs an exchange before the GC round ends.
     Exchanging(BTreeSet<NodeId>),
 }
 
+/// The GC rounds that one exchange has ended.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct EndedRounds {
+    /// The new GC watermark of each slice that has passed all steps.
+    pub passed: SliceClocks,
+    /// The slices whose rounds begin again, since a fallback has records or an exchange was incomplete.
+    pub failed: BTreeSet<SliceId>,
+}
+
+enum Outcome {
+    Pending,
+    Passed,
+    Failed,
+}
+
 impl GcRounds {
-    /// Starts without a watermark: nothing may be purged yet.
-    pub fn new(max_write_age: Duration, peers: impl IntoIterator<Item = NodeId>) -> Self {
-        Self {
-            max_write_age,
-            peers: peers.into_iter().collect(),
-            reported: BTreeMap::new(),
-            stands_in: BTreeMap::new(),
-            candidates: SliceClocks::new(),
-            step: RoundStep::Aging(Moment::default()),
-        }
+    /// Starts without slices.
+    pub fn new(max_write_age: Duration) -> Self {
+        Self { max_write_age, slices: BTreeMap::new(), reported: BTreeMap::new(), stands_in: BTreeMap::new() }
     }
 
-    /// Notes the end of an exchange that began at `began`; `others` names the other owners of a slice. If the exchange
-    /// completes the GC round, returns the GC watermark of each slice.
-    pub fn exchanged(
-        &mut self,
-        peer: NodeId,
-        began: Moment,
-        exchanged: Exchanged,
-        others: &dyn Fn(SliceId) -> Vec<NodeId>,
-    ) -> Option<SliceClocks> {
-        let mut gc_watermark = None;
+    /// Sets the slices that this node owns. Returns the slices whose rounds are void, since they move or have moved. The
+    /// round of any other slice goes on, and asks its new holders too.
+    pub fn follow(&mut self, slices: BTreeMap<SliceId, SlicePeers>) -> BTreeSet<SliceId> {
+        let mut former = std::mem::take(&mut self.slices);
+        let mut void = BTreeSet::new();
+        for (slice, peers) in slices {
+            let mut round = None;
+            if let Some(known) = former.remove(&slice) {
+                if (&known.peers.owners, known.peers.moves_in) == (&peers.owners, peers.moves_in) {
+                    round = known.round;
+                } else {
+                    void.insert(slice);
+                }
+            }
+            self.slices.insert(slice, SliceRound { peers, round });
+        }
+        void.extend(former.into_keys());
+        let holders = BTreeSet::from_iter(self.slices.values().flat_map(|slice| &slice.peers.holders));
+        self.stands_in.retain(|peer, _| holders.contains(peer));
+        self.reported.retain(|peer, clocks| {
+            clocks.retain(|slice, _| !void.contains(slice));
+            holders.contains(peer)
+        });
+        void
+    }
+
+    pub fn slices(&self) -> impl Iterator<Item = SliceId> {
+        self.slices.keys().copied()
+    }
+
+    /// Notes the end of an exchange that began at `began`, and after the end of the previous exchange.
+    pub fn exchanged(&mut self, peer: NodeId, began: Moment, mut exchanged: Exchanged) -> EndedRounds {
+        let mut ended = EndedRounds::default();
+        for (slice, own) in &mut self.slices {
+            match own.advance(*slice, peer, began, &exchanged) {
+                Outcome::Pending => {}
+                Outcome::Passed => ended.passed.extend(own.round.take().map(|(floor, _)| (*slice, floor))),
+                Outcome::Failed => {
+                    own.round = None;
+                    ended.failed.insert(*slice);
+                }
+            }
+        }
+        self.reported.insert(peer, std::mem::take(&mut exchanged.clocks));
+        self.stands_in.insert(peer, exchanged.stands_in);
+        let skips_grace = failpoints::is_planted(PlantedBug::SkipGcGracePeriod);
+        let until = if skips_grace { began } else { began.after(self.max_write_age) };
+        for (slice, own) in self.slices.iter_mut().filter(|(_, own)| own.round.is_none()) {
+            if let Some(clock) = exchanged.own.get(slice)
+                && let Some(floor) = floor(*slice, clock, &own.peers.owners, &self.reported)
+            {
+                own.round = Some((Arc::new(floor), RoundStep::Aging(until)));
+            }
+        }
+        ended
+    }
+}
+
+impl SliceRound {
+    /// Takes at most one step beyond the grace period, since the exchanges must begin after the last holder's reply.
+    fn advance(&mut self, slice: SliceId, peer: NodeId, began: Moment, exchanged: &Exchanged) -> Outcome {
+        let Some((_, step)) = &mut self.round else {
+            return Outcome::Pending;
+        };
         let ignores =
             [PlantedBug::PurgeWithoutDownOwner, PlantedBug::PurgeTombstonesByTime, PlantedBug::CloseOriginWithNodeDown];
         let ignores = ignores.into_iter().any(failpoints::is_planted);
-        if let RoundStep::Aging(until) = self.step
-            && began >= until
-            && !self.candidates.is_empty()
-        {
-            self.step = RoundStep::Asking(self.peers.clone());
+        if matches!(step, RoundStep::Aging(until) if began >= *until) {
+            *step = RoundStep::Asking(BTreeSet::new());
             if failpoints::is_planted(PlantedBug::SkipLastGcExchanges) {
-                self.step = RoundStep::Exchanging(BTreeSet::new());
+                *step = RoundStep::Exchanging(BTreeSet::new());
             }
         }
-        let candidates = &mut self.candidates;
-        match &mut self.step {
+        match step {
             RoundStep::Aging(_) => {}
-            RoundStep::Asking(left) => {
-                candidates.retain(|slice, _| !exchanged.stands_in.contains(slice));
-                left.remove(&peer);
-                if left.is_empty() || ignores {
-                    self.step = RoundStep::Exchanging(self.peers.clone());
+            RoundStep::Asking(_) if exchanged.stands_in.contains(&slice) => return Outcome::Failed,
+            RoundStep::Asking(asked) => {
+                asked.insert(peer);
+                if self.peers.holders.is_subset(asked) || ignores {
+                    *step = RoundStep::Exchanging(self.peers.owners.clone());
                 }
             }
+            RoundStep::Exchanging(_) if exchanged.is_incomplete(slice) => return Outcome::Failed,
             RoundStep::Exchanging(left) => {
-                let Exchanged { clocks, complete, .. } = &exchanged;
-                candidates.retain(|slice, _| !clocks.contains_key(slice) || complete.contains_key(slice));
                 left.remove(&peer);
                 if left.is_empty() || ignores {
-                    gc_watermark = Some(std::mem::take(candidates));
+                    return Outcome::Passed;
                 }
             }
         }
-        self.reported.insert(peer, exchanged.clocks);
-        self.stands_in.insert(peer, exchanged.stands_in);
-        if self.candidates.is_empty() {
-            self.candidates = floors(&exchanged.own, &self.reported, others);
-            self.step = RoundStep::Aging(began.after(self.max_write_age));
-            if failpoints::is_planted(PlantedBug::SkipGcGracePeriod) {
-                self.step = RoundStep::Aging(began);
+        Outcome::Pending
+    }
+
+    /// The reasons why the round can't advance.
+    fn waits(&self, now: Moment) -> Vec<TombstoneWait> {
+        let peers = match &self.round {
+            None => self.peers.owners.clone(),
+            Some((_, RoundStep::Aging(until))) if now < *until => {
+                return vec![TombstoneWait::GracePeriod { left_ms: until.since(now).as_millis() as u64 }];
             }
-        }
-        gc_watermark
+            Some((_, RoundStep::Aging(_))) => self.peers.holders.clone(),
+            Some((_, RoundStep::Asking(asked))) => &self.peers.holders - asked,
+            Some((_, RoundStep::Exchanging(left))) => left.clone(),
+        };
+        peers.into_iter().map(|peer| TombstoneWait::Exchange { peer }).collect()
     }
 }
 
@@ -150,7 +230,8 @@ impl GcRounds {
         if clock.is_some_and(|clock| tombstone.history.is_within(|dot| clock.covers(dot))) {
             return vec![TombstoneWait::Scrub];
         }
-        let steps = [self.clocks_below(tombstone), self.fallbacks(tombstone.slice), self.stage_waits(now)];
+        let round = self.slices.get(&tombstone.slice).map(|own| own.waits(now)).unwrap_or_default();
+        let steps = [self.clocks_below(tombstone), self.fallbacks(tombstone.slice), round];
         let first = steps.into_iter().find(|waits| !waits.is_empty());
         // No peer blocks the tombstone, so GC continues with the node's next round.
         first.unwrap_or_else(|| vec![TombstoneWait::GracePeriod { left_ms: 0 }])
@@ -174,17 +255,17 @@ impl GcRounds {
         holding.map(|(&node, _)| TombstoneWait::Fallback { node }).collect()
     }
 
-    /// The reasons why the current GC round can't advance.
-    pub fn stage_waits(&self, now: Moment) -> Vec<TombstoneWait> {
-        let peers = match &self.step {
-            RoundStep::Aging(until) if now < *until => {
-                let left_ms = until.since(now).as_millis() as u64;
-                return vec![TombstoneWait::GracePeriod { left_ms }];
+    /// The peer for which the rounds of most slices wait, or else the end of a grace period.
+    pub fn main_wait(&self, now: Moment) -> Option<TombstoneWait> {
+        let (mut slices_by_peer, mut grace) = (BTreeMap::<NodeId, usize>::new(), None);
+        for wait in self.slices.values().flat_map(|own| own.waits(now)) {
+            match wait {
+                TombstoneWait::Exchange { peer } => *slices_by_peer.entry(peer).or_default() += 1,
+                other => grace = Some(other),
             }
-            RoundStep::Aging(_) => &self.peers,
-            RoundStep::Asking(left) | RoundStep::Exchanging(left) => left,
-        };
-        peers.iter().map(|&peer| TombstoneWait::Exchange { peer }).collect()
+        }
+        let peer = slices_by_peer.into_iter().rev().max_by_key(|(_, slices)| *slices);
+        peer.map(|(peer, _)| TombstoneWait::Exchange { peer }).or(grace)
     }
 }
 
@@ -223,14 +304,21 @@ mod tests {
 
     impl Node {
         fn new() -> Self {
-            Self(GcRounds::new(LIFE, [NodeId(2), NodeId(3)]), 0)
+            let mut node = Self(GcRounds::new(LIFE), 0);
+            node.follow(&[2, 3], &[2, 3]);
+            node
+        }
+
+        /// Returns whether the round of the slice is void.
+        fn follow(&mut self, owners: &[u64], holders: &[u64]) -> bool {
+            let [owners, holders] = [owners, holders].map(|ids| ids.iter().copied().map(NodeId).collect());
+            !self.0.follow(BTreeMap::from([(SLICE, SlicePeers { owners, holders, moves_in: None })])).is_empty()
         }
 
         fn exchange(&mut self, peer: u64, exchanged: Exchanged) -> Option<SliceClocks> {
             self.1 += 10;
             let began = Moment::default().after(Duration::from_secs(self.1));
-            let others = |_| vec![NodeId(2), NodeId(3)];
-            self.0.exchanged(NodeId(peer), began, exchanged, &others)
+            Some(self.0.exchanged(NodeId(peer), began, exchanged).passed).filter(|passed| !passed.is_empty())
         }
 
         /// Exchanges with both peers in turn, until something may be forgotten.
@@ -259,6 +347,18 @@ mod tests {
         assert_eq!(alone, None);
         let (_, gc_watermark) = node.rounds(&exchanged(9)).expect("it is back");
         assert_eq!(gc_watermark, clocks(7), "what it had reported before");
+    }
+
+    #[test]
+    fn a_round_goes_on_across_a_change_of_the_fallbacks_and_asks_the_new_ones() {
+        let mut node = Node::new();
+        node.follow(&[2, 3], &[2, 3, 4]);
+        assert_eq!(node.rounds(&exchanged(7)), None, "4 is down");
+        assert!(!node.follow(&[2, 3], &[2, 3, 5]));
+        assert_eq!(node.rounds(&exchanged(9)), None, "5 has not been asked");
+        node.exchange(5, Exchanged { own: clocks(9), ..Exchanged::default() });
+        assert_eq!(node.rounds(&exchanged(9)), Some((2, clocks(7))), "without another grace period");
+        assert!(node.follow(&[2, 5], &[2, 3, 5]), "another owner");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The floor of a slice: the minimum of its owners' slice clocks (REPLICATION.md, "Slice clocks and GC").
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::SliceClock;
@@ -11,28 +11,26 @@ use crate::store::SliceId;
 /// A clock for each slice.
 pub type SliceClocks = BTreeMap<SliceId, Arc<SliceClock>>;
 
-/// The floors of the slices for which every other owner has reported a clock.
-pub(super) fn floors(
-    own: &SliceClocks,
+/// The floor of a slice; `None` until each of the `others` owners has reported a clock.
+pub(super) fn floor(
+    slice: SliceId,
+    own: &SliceClock,
+    others: &BTreeSet<NodeId>,
     reported: &BTreeMap<NodeId, SliceClocks>,
-    others: &dyn Fn(SliceId) -> Vec<NodeId>,
-) -> SliceClocks {
-    let alone = failpoints::is_planted(PlantedBug::PurgeWithoutDownOwner);
-    let floor = |(slice, own): (&SliceId, &Arc<SliceClock>)| {
-        let others = if alone { Vec::new() } else { others(*slice) };
-        let floor = if others.is_empty() {
-            SliceClock::clone(own)
-        } else {
-            own.common(&common_clock(*slice, &others, reported)?)
-        };
-        Some((*slice, Arc::new(floor)))
-    };
-    own.iter().filter_map(floor).collect()
+) -> Option<SliceClock> {
+    if others.is_empty() || failpoints::is_planted(PlantedBug::PurgeWithoutDownOwner) {
+        return Some(own.clone());
+    }
+    Some(own.common(&common_clock(slice, others, reported)?))
 }
 
 /// The minimum of these owners' clocks of a slice; `None` if an owner has reported no clock for the slice.
-pub fn common_clock(slice: SliceId, owners: &[NodeId], reported: &BTreeMap<NodeId, SliceClocks>) -> Option<SliceClock> {
-    let mut clocks = owners.iter().map(|owner| Some(reported.get(owner)?.get(&slice)?.as_ref()));
+pub fn common_clock<'a>(
+    slice: SliceId,
+    owners: impl IntoIterator<Item = &'a NodeId>,
+    reported: &BTreeMap<NodeId, SliceClocks>,
+) -> Option<SliceClock> {
+    let mut clocks = owners.into_iter().map(|owner| Some(reported.get(owner)?.get(&slice)?.as_ref()));
     let first = clocks.next()??.clone();
     clocks.try_fold(first, |common, clock| Some(common.common(clock?)))
 }
@@ -61,8 +59,8 @@ mod tests {
         let mut reported =
             BTreeMap::from([(NodeId(2), clocks(&[(1, 7), (2, 5), (3, 1)])), (NodeId(3), clocks(&[(1, 8), (2, 9)]))]);
         let floors = |reported: &BTreeMap<_, _>, others: &[u64]| {
-            let others = || others.iter().copied().map(NodeId).collect();
-            super::floors(&own, reported, &|_| others())
+            let others = others.iter().copied().map(NodeId).collect();
+            SliceClocks::from_iter(floor(SLICE, &own[&SLICE], &others, reported).map(|floor| (SLICE, Arc::new(floor))))
         };
         let floor = clocks(&[(1, 7), (2, 4)]);
         assert_eq!(floors(&reported, &[2, 3]), floor);

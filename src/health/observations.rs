@@ -64,10 +64,13 @@ pub(super) fn unreachable_from(seen: &Observations<'_>, target: &StatusDescripti
     seen.statuses.iter().filter(|peer| misses(peer, target) && counts(peer)).map(|peer| peer.node).collect()
 }
 
-/// Whether other nodes are up, and none of them can connect to the target.
+/// Whether other nodes are up, and none of them can connect to the target. In a large cluster only the target's
+/// neighbours are sure to report on it.
 pub(super) fn is_cut_off(seen: &Observations<'_>, target: &StatusDescription) -> bool {
-    let mut others = seen.statuses.iter().filter(|peer| peer.node != target.node);
-    seen.statuses.len() > 1 && others.all(|peer| misses(peer, target))
+    let is_large = seen.ring.owners.first().is_some_and(|list| list.len() < seen.ring.members.len());
+    let reports = |peer: &StatusDescription| !is_large || peer.peers.iter().any(|peer| peer.node == target.node);
+    let mut others = seen.statuses.iter().filter(|peer| peer.node != target.node && reports(peer)).peekable();
+    others.peek().is_some() && others.all(|peer| misses(peer, target))
 }
 
 fn misses(observer: &StatusDescription, target: &StatusDescription) -> bool {

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::claim::Candidate;
 use super::paxos::Value;
-use super::{EpochRecord, Growth, KeyspaceLayout, Lineage, Metadata, PreferenceList};
+use super::{EpochRecord, Growth, KeyspaceLayout, Lineage, Metadata};
 use crate::keyspace::{Keyspace, Replication};
 use crate::limits::EPOCHS_PER_LINEAGE;
 use crate::node::NodeId;
@@ -59,6 +59,22 @@ pub struct Epoch {
     /// The replications that operators have staged for the next epoch.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")] // Only in maps.
     pub staged_replication: BTreeMap<Keyspace, Replication>,
+    /// The fallbacks of each slice in a large cluster; `None` if all other members are its fallbacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub fallbacks: Option<u8>,
+    /// The members of a large cluster that may still have records of preference lists that they have left.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub former_holders: Vec<FormerHolder>,
+}
+
+/// A member that has left the preference lists of some partitions, as an owner or as a fallback.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormerHolder {
+    pub node: NodeId,
+    /// The last epoch in which the member has left a preference list.
+    pub since: u64,
+    /// One bit for each partition, lowest bit first.
+    pub partitions: Bytes,
 }
 
 /// The position of a layout within its lineage. Each layout is chosen by its own Paxos instance, and advances either
@@ -91,6 +107,8 @@ impl Epoch {
             owners: owners.collect(),
             keyspaces: BTreeMap::new(),
             staged_replication: BTreeMap::new(),
+            fallbacks: None,
+            former_holders: Vec::new(),
             decommissioned: Vec::new(),
             candidates: Vec::new(),
             history: Vec::new(),
@@ -132,35 +150,6 @@ impl Epoch {
         let known: BTreeSet<NodeId> = members.chain(decommissioned).collect();
         former.members.iter().map(|member| member.node).filter(|node| !known.contains(node)).collect()
     }
-
-    /// Each partition's owners, followed by all other members as its fallbacks.
-    pub(super) fn with_fallbacks(&self, owners: &[Vec<NodeId>]) -> Vec<PreferenceList> {
-        let (lists, zones) = ((0..).zip(owners), self.zones());
-        let list = |(partition, owners): (u64, &Vec<NodeId>)| {
-            let mut list = owners.clone();
-            list.extend(self.fallbacks(partition, owners));
-            spread(&mut list, owners.len(), &zones);
-            list.into()
-        };
-        lists.map(list).collect()
-    }
-
-    /// The zone of each member; empty if all are in one zone.
-    fn zones(&self) -> BTreeMap<NodeId, &str> {
-        let zones = self.candidates.iter().map(|own| (own.node, &*own.zone));
-        let differs = |pair: &[Candidate]| pair[0].zone != pair[1].zone;
-        let are_several = self.candidates.windows(2).any(differs);
-        zones.filter(|_| are_several).collect()
-    }
-
-    /// The members that don't own a partition, ordered by a hash of node and partition. Removing a member keeps the
-    /// order of the other members (rendezvous hashing: Thaler and Ravishankar, 1998).
-    fn fallbacks(&self, partition: u64, owners: &[NodeId]) -> Vec<NodeId> {
-        let members = self.members.iter().map(|member| member.node);
-        let mut others: Vec<_> = members.filter(|node| !owners.contains(node)).collect();
-        others.sort_by_cached_key(|node| xxh3_64_with_seed(&node.0.to_be_bytes(), partition));
-        others
-    }
 }
 
 impl Value for Epoch {
@@ -179,23 +168,6 @@ impl Value for Epoch {
     fn replaces(&self, accepted: &Self) -> bool {
         self.lineage.fork_count() == accepted.lineage.fork_count()
     }
-}
-
-/// Orders the fallbacks so that the zones with the fewest nodes earlier in the list come first. Writes then span
-/// several zones even while an owner is down, or when a bucket with a larger n is created later.
-fn spread(list: &mut [NodeId], owners: usize, zones: &BTreeMap<NodeId, &str>) {
-    if zones.is_empty() {
-        return;
-    }
-    let mut counts = BTreeMap::<_, usize>::new();
-    let mut ranked = Vec::with_capacity(list.len());
-    for node in &*list {
-        let count = counts.entry(zones.get(node)).or_default();
-        *count += 1;
-        ranked.push((*count, *node));
-    }
-    ranked[owners..].sort_by_key(|(rank, _)| *rank);
-    list.iter_mut().zip(ranked).for_each(|(place, (_, node))| *place = node);
 }
 
 fn rotated(members: &[LayoutMember], by: usize) -> Vec<NodeId> {

@@ -47,7 +47,8 @@ impl Epoch {
 
     /// Whether two epochs have the same members and owners. Their histories may differ.
     pub fn is_like(&self, other: &Self) -> bool {
-        self.members == other.members && self.owners == other.owners && self.keyspaces == other.keyspaces
+        let has_same_lists = self.owners == other.owners && self.fallbacks == other.fallbacks;
+        self.members == other.members && has_same_lists && self.keyspaces == other.keyspaces
     }
 
     /// The capacity and the zone by which a member got its partitions. In the first epoch all members have the same

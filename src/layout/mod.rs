@@ -4,7 +4,10 @@
 //! moves records to their new owners phase by phase (`wire/layout.rs`).
 
 pub mod claim;
+mod delta;
 mod epoch;
+mod fallbacks;
+mod former_holders;
 pub(crate) mod growth;
 mod history;
 mod keyspaces;
@@ -29,7 +32,8 @@ use crate::node::NodeId;
 use crate::quorum::{Places, Zones};
 
 pub use cartwheel_wire::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, Phase, UnknownPhase, View};
-pub use epoch::{Epoch, FormerMember, LayoutMember, Revision};
+pub use delta::MetadataDelta;
+pub use epoch::{Epoch, FormerHolder, FormerMember, LayoutMember, Revision};
 pub use growth::Descent;
 pub use keyspaces::KeyspaceLayout;
 use keyspaces::PreferenceLists;
@@ -48,6 +52,34 @@ pub struct LayoutState {
     pub former: Option<Epoch>,
 }
 
+/// How far the layout of a node has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LayoutMark {
+    pub lineage: u64,
+    pub revision: Revision,
+    pub phase: Phase,
+}
+
+impl LayoutMark {
+    /// Whether the layout `other` has nothing that this layout lacks.
+    pub fn covers(self, other: Self) -> bool {
+        let has_phase = self.revision.epoch > other.revision.epoch || self.phase >= other.phase;
+        self.lineage == other.lineage && self.revision >= other.revision && has_phase
+    }
+}
+
+/// What one node's layout has beyond the layout of a peer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LayoutNews {
+    Nothing,
+    /// The same epoch, in this phase and with these further metadata revisions.
+    Revised {
+        phase: Phase,
+        deltas: Vec<MetadataDelta>,
+    },
+    Whole(Box<LayoutState>),
+}
+
 impl LayoutState {
     /// The layout's key in the column family of node metadata. A node stores no layout before the first layout change.
     pub const KEY: &'static [u8] = b"layout";
@@ -63,6 +95,19 @@ impl LayoutState {
 
     pub fn view(&self) -> View {
         View { epoch: self.epoch.number, phase: self.phase }
+    }
+
+    pub fn mark(&self) -> LayoutMark {
+        LayoutMark { lineage: self.epoch.lineage.id(), revision: self.epoch.revision(), phase: self.phase }
+    }
+
+    /// This layout after some metadata revisions, and in `phase` or later; `None` if a delta has another base.
+    pub fn revised(&self, phase: Phase, deltas: &[MetadataDelta]) -> Option<Self> {
+        let mut state = self.clone().in_phase(self.phase.max(phase));
+        for delta in deltas {
+            state.epoch = delta.apply(&state.epoch)?;
+        }
+        Some(state)
     }
 
     /// Whether a linearizable bucket has n = 1 in either epoch, so that one store chooses its values.
@@ -179,7 +224,7 @@ impl Layout {
     }
 
     pub fn member(&self, node: NodeId) -> Option<&LayoutMember> {
-        self.members.iter().find(|member| member.node == node)
+        self.members.get(self.members.binary_search_by_key(&node, |member| member.node).ok()?)
     }
 
     /// The number of partitions.
@@ -200,6 +245,16 @@ impl Layout {
     /// The preference list of every partition of a keyspace in the newest epoch, and the most owners in each list.
     pub fn preference_lists_of(&self, keyspace: Keyspace) -> (&[PreferenceList], u8) {
         self.lists.of_keyspace(keyspace)
+    }
+
+    /// Whether the newest epoch bounds the fallbacks (REPLICATION.md, "Large clusters").
+    pub fn is_large(&self) -> bool {
+        self.state.epoch.is_large()
+    }
+
+    /// The preference list of a slice in the previous epoch; empty unless a layout change is open.
+    pub fn former_list(&self, partition: PartitionId, keyspace: Keyspace) -> &[NodeId] {
+        self.former.as_ref().map_or(&[], |lists| lists.of(partition, keyspace).0)
     }
 
     /// The owners of a slice in the newest epoch.

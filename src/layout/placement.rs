@@ -12,7 +12,7 @@ pub type PreferenceList = Arc<[NodeId]>;
 /// fallbacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// All members: the owners, followed by the fallbacks.
+    /// The owners, followed by the fallbacks.
     pub nodes: PreferenceList,
     /// The number of owners that a read is sent to. These owners come first in `nodes`.
     readers: u8,

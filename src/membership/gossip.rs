@@ -2,13 +2,14 @@
 //!
 //! The node's actor calls [`Gossip::round`] once per round, and exchanges digests with each contact.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::MemberState;
 use super::heartbeats::{Beat, Heartbeats, PHI_DOWN, Presence, Wakefulness};
 use super::list::{MemberList, MemberVersions};
 use super::member::{Life, Member, Profile, ProfileVersion, PublishedProfile};
+use super::reachability::Reachability;
 use crate::cluster::Progress;
 use crate::entropy::Entropy;
 use crate::failure::Distances;
@@ -16,6 +17,7 @@ use crate::limits::GOSSIP_LEN_MAX;
 use crate::node::{IncarnationId, NodeId};
 use crate::store::{DiskPressure, DiskUsage};
 use crate::time::Moment;
+use crate::version::Generation;
 
 /// The phi at which a member counts as silent. In simulated clusters of 50 nodes, no live member exceeded phi 2. A
 /// false positive is harmless, since gossip contacts silent members too.
@@ -29,6 +31,10 @@ const ROUNDS_PER_OUTAGE: u32 = 10;
 
 /// A gap of this many rounds between two gossip events means that this node was paused, since each round is an event.
 const ROUNDS_PER_PAUSE: u32 = 3;
+
+/// For this many rounds after its last call, a peer that accepts no connection is published as a connected neighbour. It
+/// calls each of its eight neighbours once in eight rounds.
+const ROUNDS_ONE_WAY: u64 = 30;
 
 /// The parameters of a node's gossip.
 #[derive(Clone, Debug)]
@@ -50,8 +56,27 @@ pub struct Gossip {
     own: Beat,
     /// The heartbeats received from each other member.
     heard: BTreeMap<NodeId, Heartbeats>,
+    /// Replaces the heartbeats in a large cluster.
+    reachability: Reachability,
+    /// Whether the last round was that of a large cluster.
+    is_large: bool,
+    /// The peers that have begun a round with this node since its own last round.
+    callers: BTreeSet<NodeId>,
+    /// The peers that have begun a round while this node's link to them was down, each with the number of that round.
+    one_way: BTreeMap<NodeId, u64>,
     wakefulness: Wakefulness,
     rounds: u64,
+}
+
+/// What a node of a large cluster knows of itself at the start of a round.
+#[derive(Clone, Debug)]
+pub struct LargeRound {
+    /// The neighbours to which its links are up.
+    pub neighbours: BTreeSet<NodeId>,
+    /// The [detached](Gossip::detached) members to which its links are up.
+    pub detached: BTreeSet<NodeId>,
+    pub generation: Generation,
+    pub released_epoch: Option<u64>,
 }
 
 /// The error for a command that names a node that is not in the member list.
@@ -71,6 +96,10 @@ impl Gossip {
             list: MemberList::default(),
             own: Beat { life, count: 0 },
             heard: BTreeMap::new(),
+            reachability: Reachability::default(),
+            is_large: false,
+            callers: BTreeSet::new(),
+            one_way: BTreeMap::new(),
             wakefulness: Wakefulness::new(pause_min, now),
             rounds: 0,
             options,
@@ -94,7 +123,8 @@ impl Gossip {
         let expected = self.options.round * ROUNDS_PER_BEAT;
         let awake = self.wakefulness.at(now);
         let heard = self.heard.get(&node);
-        heard.map_or(f64::INFINITY, |heard| heard.phi(awake, expected))
+        let phi = heard.map_or(f64::INFINITY, |heard| heard.phi(awake, expected));
+        phi.min(self.reachability.phi(node, awake, self.options.round))
     }
 
     /// Whether a member that does not reply to this node is down, or only silent.
@@ -102,7 +132,15 @@ impl Gossip {
         let expected = self.options.round * ROUNDS_PER_BEAT;
         let awake = self.wakefulness.at(now);
         let heard = self.heard.get(&node);
-        heard.and_then(|heard| heard.silence_until(PHI_DOWN, awake, expected)).map_or(Presence::Down, Presence::Silent)
+        let unheard = heard.and_then(|heard| heard.silence_until(PHI_DOWN, awake, expected));
+        let unreached = self.reachability.silence(node, awake, self.options.round);
+        unheard.into_iter().chain(unreached).max_by_key(|silence| silence.left).map_or(Presence::Down, Presence::Silent)
+    }
+
+    /// The members of a large cluster to which no neighbour has had a path for long. A node keeps a link to each of them.
+    pub fn detached(&self, now: Moment) -> impl Iterator<Item = NodeId> {
+        let detached = self.reachability.detached(self.wakefulness.at(now), self.options.round);
+        detached.filter(|node| *node != self.options.node && !self.list.is_lost(*node))
     }
 
     /// The newest heartbeat that is known of a node.
@@ -114,7 +152,8 @@ impl Gossip {
     /// override only after a heartbeat: the operator may have changed that list since the profile was saved.
     pub fn addressed(&self, node: NodeId) -> Option<&Profile> {
         let profile = &self.list.get(node)?.published.as_ref()?.profile;
-        (profile.own_bridge || self.beat(node).is_some()).then_some(profile)
+        let was_reached = self.reachability.phi(node, Duration::ZERO, self.options.round).is_finite();
+        (profile.own_bridge || self.beat(node).is_some() || was_reached).then_some(profile)
     }
 
     /// The number of gossip rounds since the node's start.
@@ -124,12 +163,10 @@ impl Gossip {
 
     /// Begins a round. Returns the nodes to send the digest to.
     pub fn round(&mut self, now: Moment, entropy: &mut dyn Entropy) -> Vec<Contact> {
-        self.wakefulness.wake(now);
-        self.rounds += 1;
-        self.own.count += 1;
-        // The member list may have dropped members when it reached its size limit.
-        let list = &self.list;
-        self.heard.retain(|node, _| list.get(*node).is_some());
+        self.begin_round(now);
+        if std::mem::take(&mut self.is_large) {
+            self.reachability.forget_detached();
+        }
         let others =
             self.list.iter().filter(|member| member.node != self.options.node && !self.list.is_lost(member.node));
         let is_live = |node: &NodeId| self.phi(*node, now) < PHI_SILENT;
@@ -139,13 +176,56 @@ impl Gossip {
         candidates.choose(entropy)
     }
 
+    /// Begins a round in a large cluster. Returns the peer to send the checksum of the member list to.
+    pub fn large_round(&mut self, own: LargeRound, now: Moment, entropy: &mut dyn Entropy) -> Option<NodeId> {
+        self.begin_round(now);
+        self.is_large = true;
+        let LargeRound { mut neighbours, detached, generation, released_epoch } = own;
+        let contact = pick(&Vec::from_iter(neighbours.union(&detached).copied()), entropy).copied();
+        // Such a peer still coordinates writes, so it must not count as down, and then be force-removed.
+        let rounds = self.rounds;
+        self.one_way.retain(|peer, round| {
+            rounds - *round <= ROUNDS_ONE_WAY && !neighbours.contains(peer) && !detached.contains(peer)
+        });
+        neighbours.extend(self.one_way.keys());
+        let others = &detached | &std::mem::take(&mut self.callers);
+        let profile =
+            Profile { neighbours, generation: Some(generation), released_epoch, ..self.options.profile.clone() };
+        if profile != self.options.profile {
+            self.publish(profile);
+        }
+        self.reachability.look(&self.list, &self.options.profile.neighbours, &others, self.wakefulness.at(now));
+        contact
+    }
+
+    fn begin_round(&mut self, now: Moment) {
+        self.wakefulness.wake(now);
+        self.rounds += 1;
+        self.own.count += 1;
+        // The member list may have dropped members when it reached its size limit.
+        let list = &self.list;
+        self.heard.retain(|node, _| list.get(*node).is_some());
+    }
+
+    /// Notes that a peer has begun a round with this node. Returns whether the member list has the peer's checksum.
+    pub fn check(&mut self, peer: NodeId, is_link_up: bool, checksum: u64) -> bool {
+        if self.list.get(peer).is_some() {
+            self.callers.insert(peer);
+            if !is_link_up {
+                self.one_way.insert(peer, self.rounds);
+            }
+        }
+        self.list.checksum() == checksum
+    }
+
     /// The gossip digest: the versions of all entries in this node's member list.
     pub fn digest(&self) -> Vec<MemberVersions> {
         let versions = self.list.iter().map(|member| MemberVersions {
             node: member.node,
             command: member.command.clone(),
             profile: member.published.as_ref().map(|own| own.version),
-            beat: self.beat(member.node),
+            // The other heartbeats that a node of a large cluster knows are old.
+            beat: self.beat(member.node).filter(|_| !self.is_large || member.node == self.options.node),
         });
         versions.collect()
     }
@@ -227,7 +307,7 @@ impl Gossip {
         if node == self.options.node {
             self.outlive(versions.profile.map(|version| version.life));
             self.outlive(versions.beat.map(|beat| beat.life));
-        } else if let Some(beat) = versions.beat.filter(|_| self.list.get(node).is_some()) {
+        } else if let Some(beat) = versions.beat.filter(|_| !self.is_large && self.list.get(node).is_some()) {
             let awake = self.wakefulness.at(now);
             let outage = self.options.round * ROUNDS_PER_OUTAGE;
             let heard = self.heard.entry(node);

@@ -1,6 +1,6 @@
 //! The peers that a node keeps links to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::list::MemberList;
 use super::member::Profile;
@@ -21,13 +21,16 @@ pub fn linked_peers<'a>(
     named: &'a NamedBySeeds,
 ) -> BTreeMap<NodeId, Vec<&'a str>> {
     let listed = members.iter().map(|member| member.node).filter(|node| !members.is_lost(*node));
+    let mut named_by_node = BTreeMap::<NodeId, Vec<&str>>::new();
+    for (node, address) in named.values().flatten() {
+        named_by_node.entry(*node).or_default().push(address);
+    }
     let mut peers = BTreeMap::new();
-    for node in listed.chain(owners.keys().copied()) {
+    for node in BTreeSet::from_iter(listed.chain(owners.keys().copied())) {
         let published = members.get(node).and_then(|member| member.published.as_ref());
-        let named = named.values().flatten().filter(|(peer, _)| *peer == node);
         let known = addresses(
             published.map(|published| &published.profile),
-            named.map(|(_, address)| address.as_str()),
+            named_by_node.get(&node).into_iter().flatten().copied(),
             configured.get(&node).map(String::as_str),
             owners.get(&node).copied(),
         );

@@ -1,16 +1,18 @@
 //! The member list: a CRDT that nodes compare by versions and send in parts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::MemberState;
 use super::heartbeats::Beat;
 use super::member::{Member, ProfileVersion, StateCommand};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::MEMBERS_MAX;
-use crate::message::{DecodeError, decode_stored, encode_stored};
+use crate::message::{DecodeError, decode_stored, encode, encode_stored};
 use crate::node::NodeId;
 
 /// Every member that a node knows, including removed members.
@@ -19,7 +21,8 @@ use crate::node::NodeId;
 /// that limit, since every node drops the same entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberList {
-    members: BTreeMap<NodeId, Member>,
+    /// Copied on a change, since each gossip round publishes a clone of the list.
+    members: Arc<BTreeMap<NodeId, Member>>,
     /// The members that the layout has force-removed. This set is not gossiped: two halves of a cluster may have
     /// force-removed each other, and a node that knows both must not tell either half that it is removed.
     force_removed: BTreeSet<NodeId>,
@@ -58,6 +61,13 @@ impl MemberList {
         self.members.values()
     }
 
+    /// A hash of the versions of all entries.
+    pub fn checksum(&self) -> u64 {
+        let versions =
+            self.iter().map(|member| (member.node, &member.command, member.published.as_ref().map(|own| own.version)));
+        xxh3_64(&encode(&Vec::from_iter(versions)))
+    }
+
     /// The members that own data, or will own data in the next layout.
     pub fn active(&self) -> impl Iterator<Item = &Member> {
         let active = |member: &&Member| member.command.state == MemberState::Active;
@@ -78,18 +88,19 @@ impl MemberList {
     /// Merges an entry. Returns whether the list changed.
     pub fn merge(&mut self, member: Member) -> bool {
         let node = member.node;
-        let news = match self.members.get_mut(&node) {
+        let members = Arc::make_mut(&mut self.members);
+        let news = match members.get_mut(&node) {
             Some(known) => known.merge(member),
-            None => self.members.insert(node, member).is_none(),
+            None => members.insert(node, member).is_none(),
         };
-        if self.members.len() > MEMBERS_MAX {
-            self.members.pop_last();
+        if members.len() > MEMBERS_MAX {
+            members.pop_last();
         }
         if failpoints::is_planted(PlantedBug::DropMemberTombstone) {
             let is_kept = |member: &Member| member.command.state != MemberState::Removed;
-            self.members.retain(|_, member| is_kept(member));
+            members.retain(|_, member| is_kept(member));
         }
-        news && self.members.contains_key(&node)
+        news && members.contains_key(&node)
     }
 
     /// The entries that are newer than in `digest` (sorted by id), up to `budget` bytes. The selection starts at a

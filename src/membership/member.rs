@@ -4,6 +4,7 @@
 //! idempotent.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,7 @@ use crate::failure::Distances;
 use crate::message::hello::VersionRange;
 use crate::node::{IncarnationId, NodeId};
 use crate::store::DiskUsage;
+use crate::version::Generation;
 
 /// An entry of the member list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +50,10 @@ impl Member {
         let decided = self.command.settings.zone.as_ref().map(String::len);
         let zones = profile.into_iter().flat_map(|own| own.distances.0.keys());
         let distances: usize = zones.map(|zone| DISTANCE_LEN + zone.len()).sum();
-        NUMBERS_LEN + texts.unwrap_or(0) + decided.unwrap_or(0) + distances
+        let is_large =
+            |own: &&Profile| own.generation.is_some() || own.released_epoch.is_some() || !own.neighbours.is_empty();
+        let neighbours = profile.filter(is_large).map_or(0, |own| LARGE_CLUSTER_LEN + 9 * own.neighbours.len());
+        NUMBERS_LEN + texts.unwrap_or(0) + decided.unwrap_or(0) + distances + neighbours
     }
 
     /// The member's share of the data, relative to the other members.
@@ -90,6 +95,9 @@ const NUMBERS_LEN: usize = 560;
 
 /// The same for one distance, including the name and header of the field.
 const DISTANCE_LEN: usize = 24;
+
+/// The same for the three fields of a large cluster, not counting the ids of the neighbours.
+const LARGE_CLUSTER_LEN: usize = 56;
 
 /// An operator's latest command on a member. Of two concurrent commands, the command with the later [`MemberState`]
 /// wins. Removal wins over every other command: the member's writes may be abandoned already.
@@ -166,6 +174,15 @@ pub struct Profile {
     /// The node's round trips to the other zones. Since cluster version 2.
     #[serde(default, skip_serializing_if = "Distances::is_empty")] // Only in maps.
     pub distances: Distances,
+    /// In a large cluster: the neighbours to which the node is connected, in either direction.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")] // Only in maps.
+    pub neighbours: BTreeSet<NodeId>,
+    /// In a large cluster: the generation of the node's new origins.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub generation: Option<Generation>,
+    /// In a large cluster: the newest epoch in which the node had no record of a preference list that it has left.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub released_epoch: Option<u64>,
 }
 
 /// The version of a profile.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::layout::paxos::Ballot;
-use crate::layout::{Epoch, LayoutState, Revision};
+use crate::layout::{Epoch, LayoutMark, LayoutState, MetadataDelta, Revision};
 use crate::node::NodeId;
 use crate::store::DiskUsage;
 use crate::time::WallTime;
@@ -11,6 +11,27 @@ use crate::time::WallTime;
 /// Requests the newest layout that a node has saved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayoutPull {}
+
+/// Requests what the receiver's layout has beyond the sender's layout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LayoutSince {
+    pub known: LayoutMark,
+}
+
+/// Like [`LayoutPush`], for the layout `mark` that `delta` leads to. The reply is false if the receiver needs the whole
+/// layout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LayoutPushDelta {
+    pub mark: LayoutMark,
+    pub delta: MetadataDelta,
+}
+
+/// Like [`LayoutAccept`], for the epoch that `delta` leads to. The reply is `None` if the receiver needs the whole epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LayoutAcceptDelta {
+    pub delta: MetadataDelta,
+    pub ballot: Ballot,
+}
 
 /// Announces a new layout to a node, ahead of gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

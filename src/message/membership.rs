@@ -3,6 +3,16 @@
 use serde::{Deserialize, Serialize};
 
 use crate::membership::{Member, MemberVersions};
+use crate::node::NodeId;
+
+/// Begins a round of gossip in a large cluster. The reply tells whether the receiver's member list has this checksum; if
+/// not, a [`MembersPull`] follows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MembersCheck {
+    /// The sender.
+    pub node: NodeId,
+    pub checksum: u64,
+}
 
 /// Pulls the entries of a peer's member list that the sender lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,6 +9,7 @@ pub mod register;
 pub mod replica;
 pub mod tree;
 
+use bytes::Bytes;
 use clock::*;
 use feed::*;
 use layout::*;
@@ -18,9 +19,10 @@ use register::*;
 use replica::*;
 use tree::*;
 
-use self::client::ClusterDescription;
+use self::client::{BucketSize, ClusterDescription};
+use crate::key::BucketId;
 use crate::layout::paxos::{Ballot, Promise, Refused};
-use crate::layout::{Epoch, LayoutState};
+use crate::layout::{Epoch, LayoutNews, LayoutState};
 
 pub use cartwheel_wire::message::{
     Access, DecodeError, Encoding, Kind, Message, Path, Permission, Sender, TABLE, TableEntry, client, decode,

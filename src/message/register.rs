@@ -86,6 +86,11 @@ pub enum AcceptorReply {
 }
 
 impl AcceptorRequest {
+    /// The record of an Accept.
+    pub fn record_mut(&mut self) -> Option<&mut Bytes> {
+        if let Self::Accept(record, _) = self { Some(record) } else { None }
+    }
+
     /// The bytes of the record in the request.
     pub fn record_len(&self) -> usize {
         if let Self::Accept(record, _) = self { record.len() } else { 0 }

@@ -222,6 +222,23 @@ pub struct HintPull {
     pub requests: (u64, u64),
 }
 
+/// Tells an owner that the sender has hints for it. The owner then sends a [`HintPull`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HintsWaiting {
+    /// The sender.
+    pub holder: NodeId,
+}
+
+/// Fetches records that a coordinator has sent to a remote zone only once. The reply has each record as it was sent,
+/// or empty bytes if the receiver lacks the record.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RelayedRecords {
+    /// The node of the coordinator.
+    pub sender: NodeId,
+    /// The numbers that the sender has given the records.
+    pub numbers: Vec<u64>,
+}
+
 /// The outcome of a [`HintPull`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HintsPulled {

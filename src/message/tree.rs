@@ -145,3 +145,7 @@ pub struct SizesRead {
     /// The sum over these slices, for each bucket with keys.
     pub sizes: Vec<(BucketId, Size)>,
 }
+
+/// Reads the sizes of the buckets in the whole cluster, as the receiver has last surveyed them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SizesShared {}

@@ -113,6 +113,10 @@ impl Descent {
         deferred.len() as u64
     }
 
+    pub(super) fn differing_slices(&self) -> BTreeSet<SliceId> {
+        self.differing.iter().map(|node| node.slice).collect()
+    }
+
     fn leave(&mut self, nodes: &[TreeNode]) {
         for node in nodes {
             self.incomplete.insert(node.slice);

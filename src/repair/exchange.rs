@@ -85,6 +85,11 @@ pub struct Exchanged {
 }
 
 impl Exchanged {
+    /// Whether the peer owns the slice too, and may have records of it that this node still lacks.
+    pub fn is_incomplete(&self, slice: SliceId) -> bool {
+        self.clocks.contains_key(&slice) && !self.complete.contains_key(&slice)
+    }
+
     /// Whether the exchange covered all slices that the two nodes share, given this node's layout `view`. If the peer
     /// has a newer layout, this node may own slices that it does not know of yet.
     pub fn has_seen_all_slices(&self, view: View) -> bool {
@@ -143,6 +148,11 @@ impl Exchange {
         let wanted =
             self.records.iter().filter(|(slice, (own, theirs))| slices.contains(slice) && lacks(*own, *theirs));
         wanted.map(|(slice, _)| *slice).collect()
+    }
+
+    /// The slices whose Merkle roots differ. Call this before the first comparison.
+    pub fn differing(&self) -> BTreeSet<SliceId> {
+        self.descent.differing_slices()
     }
 
     /// Limits the exchange to `slices`. All other slices that differ count as incomplete.

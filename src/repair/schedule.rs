@@ -44,10 +44,15 @@ impl ExchangeStats {
     }
 }
 
+/// The most rounds between two exchanges with the same co-owner, and with the same other peer.
+const CO_OWNER_ROUNDS_MAX: usize = 6;
+const OTHER_ROUNDS_MAX: usize = 12;
+
 /// The exchanges since the node's start.
 ///
-/// Each round has an exchange with one co-owner, so the time to repair a replica does not grow with the cluster, and one
-/// with another peer, which tells tombstone GC what that peer holds as a fallback.
+/// Each round has an exchange with a co-owner, and one with another peer, which tells tombstone GC what that peer holds as
+/// a fallback. A node with many peers has more of both, so that the time to repair a replica or to purge a tombstone does
+/// not grow with the cluster.
 #[derive(Debug)]
 pub struct RepairSchedule {
     node: NodeId,
@@ -117,10 +122,14 @@ impl RepairSchedule {
         if self.due.is_empty() {
             let (co_owners, others): (Vec<_>, Vec<_>) =
                 self.peers.keys().partition(|peer| self.co_owners.contains(peer));
-            self.last_co_owner = next_after(&co_owners, self.last_co_owner);
-            self.last_other = next_after(&others, self.last_other);
-            self.due.extend(self.last_co_owner);
-            self.due.extend(self.last_other);
+            for _ in 0..co_owners.len().div_ceil(CO_OWNER_ROUNDS_MAX) {
+                self.last_co_owner = next_after(&co_owners, self.last_co_owner);
+                self.due.extend(self.last_co_owner);
+            }
+            for _ in 0..others.len().div_ceil(OTHER_ROUNDS_MAX) {
+                self.last_other = next_after(&others, self.last_other);
+                self.due.extend(self.last_other);
+            }
         }
         self.due.pop_front()
     }
@@ -207,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rounds_to_visit_every_co_owner_do_not_grow_with_the_cluster() {
+    fn the_rounds_to_visit_every_peer_do_not_grow_with_the_cluster() {
         for members in [30, 300] {
             let mut schedule = RepairSchedule::new(NodeId(1), ROUND, (2..=members).map(NodeId));
             let co_owners = BTreeSet::from([2, 3, members - 1, members].map(NodeId));
@@ -221,7 +230,7 @@ mod tests {
                 waited
             };
             assert_eq!(visit(&co_owners), ROUND * 4);
-            assert_eq!(visit(&(2..=members).map(NodeId).collect()), ROUND * (members as u32 - 5));
+            assert!(visit(&(2..=members).map(NodeId).collect()) <= ROUND * 12);
         }
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::counters::ScrubCounters;
 use crate::gc::SliceClocks;
 use crate::limits::{COUNTERS_KEPT_MAX, RANGE_BYTES_MAX};
-use crate::store::{Range, RangeRead, StoredKey, successor};
+use crate::store::{Range, RangeRead, SliceId, StoredKey, successor};
 use crate::version::{Origin, Record};
 
 /// The bytes that the scrub reads per step under client load: a megabyte of small records would occupy a core for
@@ -34,7 +34,7 @@ pub struct Scrubbed {
     /// Keys whose tombstone can be purged, or whose dedup ids can be pruned.
     pub purgeable: Vec<StoredKey>,
     /// The origins that must be closed before tombstones can be purged, or dedup ids and long histories pruned.
-    pub awaited: BTreeSet<Origin>,
+    pub awaited: BTreeSet<(SliceId, Origin)>,
     /// Whether the range was the last range of the pass.
     pub is_last: bool,
 }
@@ -69,7 +69,7 @@ impl Scrubbed {
             self.purgeable.push(key);
         } else if is_tombstone || !dedup_ids.is_empty() || record.history().len() > COUNTERS_KEPT_MAX {
             let beyond = record.history().beyond(covers);
-            self.awaited.extend(beyond.map(|dot| dot.origin));
+            self.awaited.extend(beyond.map(|dot| (key.slice(), dot.origin)));
         }
     }
 }
@@ -174,7 +174,7 @@ mod tests {
         assert_eq!(scrubbed.purgeable, keys[..1]);
         assert_eq!((scrubbed.counters.records, scrubbed.counters.tombstones), (4, 3));
         assert_eq!(scrubbed.corrupt, keys[2..3]);
-        assert_eq!(scrubbed.awaited, BTreeSet::from([Origin(1)]));
+        assert_eq!(scrubbed.awaited, BTreeSet::from([(keys[0].slice(), Origin(1))]));
         assert!(scrub.range(false).from > *keys[3].as_bytes(), "it goes on");
         let nothing = RangeRead { entries: Vec::new(), whole: true };
         scrub.read(&nothing, &gc_watermark);

@@ -96,6 +96,11 @@ impl<A: Clone> Replica<A> {
         }
     }
 
+    /// Draws a new origin, so that the owners of slices that this node has left may close the previous origin.
+    pub fn retire_origin(&mut self, entropy: &mut dyn Entropy) {
+        self.policy.renew_origin(entropy);
+    }
+
     /// The sums of these Merkle tree nodes, in order, including uncommitted records; `None` for an unknown node.
     pub fn sums(&self, nodes: &[TreeNode]) -> Vec<Option<Sum>> {
         nodes.iter().map(|node| self.pipeline.trees.sum(*node)).collect()

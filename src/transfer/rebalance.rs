@@ -176,6 +176,8 @@ mod tests {
             growths: Vec::new(),
             keyspaces: Default::default(),
             staged_replication: Default::default(),
+            fallbacks: Default::default(),
+            former_holders: Default::default(),
         };
         let state = LayoutState { epoch, phase: Phase::Copying, former: Some(former) };
         Ring::new(Arc::new(Layout::new(state)), [Bucket::default_bucket(3)])

@@ -42,6 +42,9 @@ pub struct StoreState {
     replaced: Vec<StoreId>,
     /// The last known age of each peer's store.
     peers: BTreeMap<NodeId, StoreAge>,
+    /// In a large cluster: the newest epoch in which the store had no record of a preference list that the node has left.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub released_epoch: Option<u64>,
 }
 
 impl StoreState {

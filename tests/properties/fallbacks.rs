@@ -164,8 +164,8 @@ fn missed(owner: NodeId, target: Target) -> Missed {
     Missed { owner, target, known: None }
 }
 
-/// The owners that a former owner sends the record of a key, if the current ones have processed so many writes of
-/// its origin.
+/// The owners that a former owner sends the record of a key, if the first owner has processed so many writes of
+/// its origin, and the others have the record.
 fn puts_of_a_drain(counter: u64, epoch: u64) -> usize {
     let (ring, own) = (ring(5, ConflictRule::Siblings), record(1));
     let (former, mut effects) = (outsider(&ring), Vec::new());
@@ -173,7 +173,11 @@ fn puts_of_a_drain(counter: u64, epoch: u64) -> usize {
     let target = ring.locate("default", &KEY).expect("the default bucket");
     let mut clock = SliceClock::default();
     clock.cover(Dot { origin: Origin(1), counter });
-    let known = Known { view: View { epoch, ..ring.layout().view() }, clock: clock.into() };
+    let clocks = |clock: &SliceClock| [(target.stored.slice(), clock.clone().into())].into();
+    let mut all = SliceClock::default();
+    all.cover(Dot { origin: Origin(1), counter: 1 });
+    let clocks = target.owners().iter().copied().zip([clocks(&clock), clocks(&all), clocks(&all)]);
+    let known = Known { view: View { epoch, ..ring.layout().view() }, clocks: Arc::new(clocks.collect()) };
     let missed = Missed { known: Some(known), ..missed(former, target) };
     let deadline = START.after(Duration::from_secs(1));
     machine.hand_off((), missed, START, deadline, &mut effects);
@@ -194,7 +198,7 @@ fn puts_of_a_drain(counter: u64, epoch: u64) -> usize {
 fn cleanup_hands_off_only_records_that_a_current_owner_may_lack() {
     let epoch = ring(5, ConflictRule::Siblings).layout().view().epoch;
     assert_eq!(puts_of_a_drain(1, epoch), 0, "all have processed the write");
-    assert_eq!(puts_of_a_drain(0, epoch), 3, "one has not");
+    assert_eq!(puts_of_a_drain(0, epoch), 1, "one has not");
     assert_eq!(puts_of_a_drain(1, epoch + 1), 3, "others may be owners");
 }
 

@@ -79,6 +79,9 @@ macro_rules! with_messages {
                 77 SizesQuery => SizesRead: Node Cold Map Read Peer 1;
                 78 Probe => Probe: Node Cold Map Read Peer 2;
                 79 ReplicaLists => ReplicaListsRead: Node Cold Map Read Peer 2;
+                80 HintsWaiting => (): Node Cold Map Read Peer 2;
+                81 RelayedRecords => Vec<Bytes>: Node Cold Map Read Peer 2;
+                82 SizesShared => Vec<(BucketId, BucketSize)>: Node Cold Map Read Peer 2;
                 83 ClockQuery => ClockReading: Node Cold Map Read Peer 1;
                 84 MembersPull => MembersPulled: Node Cold Map Read Peer 1;
                 85 MembersPush => (): Node Cold Map Write Peer 1;
@@ -90,6 +93,10 @@ macro_rules! with_messages {
                 91 LayoutRemove => ClusterDescription: Node Cold Map Write Peer 1;
                 92 CancelVote => Option<LayoutState>: Node Cold Map Write Peer 1;
                 93 ReadinessQuery => Readiness: Node Cold Map Read Peer 1;
+                94 MembersCheck => bool: Node Cold Map Read Peer 2;
+                95 LayoutSince => LayoutNews: Node Cold Map Read Peer 2;
+                96 LayoutAcceptDelta => Option<Result<Ballot, Refused>>: Node Cold Map Write Peer 2;
+                97 LayoutPushDelta => bool: Node Cold Map Write Peer 2;
             }
         }
     };

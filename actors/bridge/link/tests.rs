@@ -31,16 +31,12 @@ fn link() -> Arc<Link> {
         reconnect_min: Duration::from_secs(1),
         reconnect_max: Duration::from_secs(1),
     };
-    Link::new(PEER, &["nowhere"], 0, identity, options)
+    Link::new((PEER, Upkeep::Watched), &["nowhere"], 0, identity, options)
 }
 
 fn connect(link: &Link) {
-    *link.connected() = Some(Connected {
-        outbox: Arc::new(Outbox::between_nodes()),
-        calls: PendingCalls::default(),
-        incarnation: IncarnationId(2),
-        version: 1,
-    });
+    let process = Some(PeerProcess { incarnation: IncarnationId(2), version: 1 });
+    *link.connected() = Some(Connected { process, ..Connected::closed() });
 }
 
 fn ask(link: &Link) -> Result<Answer, CallError> {

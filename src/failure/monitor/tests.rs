@@ -218,3 +218,16 @@ fn a_longer_round_trip_becomes_the_baseline_only_if_all_links_have_it() {
     assert_eq!(cluster.sicknesses(), [None; 3]);
     assert!(cluster.ranking(B).can_relay(id(C), id(A)));
 }
+
+#[test]
+fn members_behind_closed_links_count_as_up_unless_every_open_link_is_down() {
+    let sickness = |open: u64, down: u64| {
+        let mut monitor = Monitor::new(NodeId(0), Duration::from_millis(50));
+        let link = |node| (NodeId(node), (1..=open).contains(&node).then_some(IncarnationId(1)));
+        monitor.set_members(&(0..=open + down).map(link).collect());
+        monitor.set_closed(25);
+        monitor.tick(Delays::default(), Moment::default());
+        monitor.ranking(Moment::default()).sickness
+    };
+    assert_eq!([sickness(14, 20), sickness(0, 14)], [None, Some(Sickness::NoQuorum)]);
+}

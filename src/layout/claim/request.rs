@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::limits::{MEMBERS_MAX, N_MAX};
+use crate::limits::{LAYOUT_MEMBERS_MAX, N_MAX};
 use crate::node::NodeId;
 
 /// The largest number of partitions, since a partition id has 16 bits.
@@ -51,7 +51,7 @@ pub enum ClaimError {
     #[error("{node} is named twice: each node has one capacity and one zone")]
     Duplicate { node: NodeId },
     /// There are more candidates than a layout can have.
-    #[error("{candidates} nodes: a cluster has at most {MEMBERS_MAX}")]
+    #[error("{candidates} nodes: a cluster has at most {LAYOUT_MEMBERS_MAX}")]
     TooManyNodes { candidates: usize },
     /// All candidates have capacity 0.
     #[error("none of {candidates} nodes has a capacity above 0: give one to a node that stays")]
@@ -76,7 +76,7 @@ pub fn check(request: &ClaimRequest<'_>) -> Result<(), ClaimError> {
 
 fn check_candidates(all: &[Candidate]) -> Result<(), ClaimError> {
     let candidates = all.len();
-    if candidates > MEMBERS_MAX {
+    if candidates > LAYOUT_MEMBERS_MAX {
         return Err(ClaimError::TooManyNodes { candidates });
     }
     let mut seen = BTreeSet::new();

@@ -7,7 +7,8 @@ use cartwheel::layout::KeyspaceLayout;
 use cartwheel::layout::claim::Candidate;
 use cartwheel::layout::paxos::{Accepted, Ballot, Promise, Refused};
 use cartwheel::layout::{
-    Epoch, EpochRecord, FormerMember, LayoutMember, LayoutState, Lineage, MemberEvent, Metadata, Phase, Revision, View,
+    Epoch, EpochRecord, FormerHolder, FormerMember, LayoutMember, LayoutNews, LayoutState, Lineage, MemberEvent,
+    Metadata, MetadataDelta, Phase, Revision, View,
 };
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{BucketQuorums, ClusterUpgrade, KeyspaceDescription, ReplicationChange};
@@ -16,8 +17,8 @@ use cartwheel::message::client::{
     LayoutHistory, LayoutPlan, LayoutStage, MemberChange, MemberShare, PlanWarning, PlannedLayout, StagedChange,
 };
 use cartwheel::message::layout::{
-    CancelVote, LayoutAccept, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutRemove, Readiness,
-    ReadinessQuery, Removal,
+    CancelVote, LayoutAccept, LayoutAcceptDelta, LayoutPrepare, LayoutPropose, LayoutPull, LayoutPush, LayoutPushDelta,
+    LayoutRemove, LayoutSince, Readiness, ReadinessQuery, Removal,
 };
 use cartwheel::node::NodeId;
 use cartwheel::store::DiskUsage;
@@ -31,6 +32,7 @@ pub fn examples() -> Vec<Example> {
     examples.extend(removals());
     examples.extend(around_commits());
     examples.extend(keyspaces());
+    examples.extend(deltas());
     examples
 }
 
@@ -106,6 +108,27 @@ fn keyspaces() -> Vec<Example> {
         reply::<LayoutStage>("a staged replication", ClusterDescription { keyspaces: vec![described], ..cluster() }),
         reply::<LayoutPlan>("a second data centre", plan),
         reply::<LayoutPull>("a changed keyspace", LayoutState { epoch, phase: Phase::Stable, former: None }),
+    ]
+}
+
+/// The fields and messages of large clusters.
+fn deltas() -> Vec<Example> {
+    let former = FormerHolder { node: NodeId(1), since: 2, partitions: vec![1].into() };
+    let base = Epoch { fallbacks: Some(5), former_holders: vec![former], ..epoch() };
+    let next = base.revised(|metadata| metadata.deleted.push(cartwheel::key::BucketId(10)));
+    let delta = MetadataDelta::between(&base, &next).expect("only the metadata differs");
+    let (phase, ballot) = (Phase::Stable, ballot(1));
+    let state = LayoutState { epoch: next, phase, former: None };
+    vec![
+        request("a mark", LayoutSince { known: state.mark() }),
+        reply::<LayoutSince>("nothing", LayoutNews::Nothing),
+        reply::<LayoutSince>("one revision", LayoutNews::Revised { phase, deltas: vec![delta.clone()] }),
+        reply::<LayoutSince>("a large cluster", LayoutNews::Whole(Box::new(state.clone()))),
+        request("a deletion", LayoutAcceptDelta { delta: delta.clone(), ballot }),
+        reply::<LayoutAcceptDelta>("accepted", Some(Ok(ballot))),
+        reply::<LayoutAcceptDelta>("another base", None),
+        request("a deletion", LayoutPushDelta { mark: state.mark(), delta }),
+        reply::<LayoutPushDelta>("followed", true),
     ]
 }
 
@@ -266,6 +289,8 @@ fn epoch() -> Epoch {
         },
         keyspaces: Default::default(),
         staged_replication: Default::default(),
+        fallbacks: None,
+        former_holders: Vec::new(),
     }
 }
 

@@ -5,7 +5,7 @@ use cartwheel::layout::{Phase, View};
 use cartwheel::membership::{
     Beat, Life, Member, MemberState, MemberVersions, Profile, ProfileVersion, PublishedProfile, StateCommand,
 };
-use cartwheel::message::membership::{MembersPull, MembersPulled, MembersPush};
+use cartwheel::message::membership::{MembersCheck, MembersPull, MembersPulled, MembersPush};
 use cartwheel::node::{IncarnationId, NodeId};
 
 use super::{Example, ONLY_VERSION_1, reply, request};
@@ -17,6 +17,9 @@ pub fn examples() -> Vec<Example> {
     vec![
         request("a member that is heard, and one that never started", pull),
         reply::<MembersPull>("a member in each state", pulled),
+        request("a checksum", MembersCheck { node: NodeId(1), checksum: 0x0102_0304_0506_0708 }),
+        reply::<MembersCheck>("the same list", true),
+        request("of a large cluster", MembersPush { newer: vec![of_a_large_cluster()] }),
         request("a member in each state", push),
         reply::<MembersPush>("done", ()),
     ]
@@ -54,6 +57,9 @@ fn published() -> PublishedProfile {
         },
         versions: ONLY_VERSION_1,
         distances: Default::default(),
+        neighbours: Default::default(),
+        generation: None,
+        released_epoch: None,
     };
     let version = ProfileVersion { life: life(), change: 0 };
     PublishedProfile { version, profile }
@@ -71,6 +77,16 @@ fn versions() -> MemberVersions {
 fn unknown() -> MemberVersions {
     let (number, state) = (0, MemberState::Active);
     MemberVersions { node: NodeId(2), command: StateCommand::new(number, state), profile: None, beat: None }
+}
+
+fn of_a_large_cluster() -> Member {
+    let mut member = members().into_iter().find(|member| member.published.is_some()).expect("one has started");
+    if let Some(published) = &mut member.published {
+        published.profile.neighbours = [NodeId(4), NodeId(9)].into();
+        published.profile.generation = Some(cartwheel::version::Generation(3));
+        published.profile.released_epoch = Some(2);
+    }
+    member
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@ use cartwheel::merkle::LeafSum;
 use cartwheel::message::Kind;
 use cartwheel::message::client::RequestError;
 use cartwheel::message::replica::{
-    Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, PutReason, ReplicaGet,
-    ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead, ReplicaPut, ReplicaPutItem,
-    ReplicaScan, ReplicaScanned, ReplicaStored,
+    Address, Forward, ForwardItem, Forwarded, ForwardedItem, HintPull, HintsPulled, HintsWaiting, PutReason,
+    RelayedRecords, ReplicaGet, ReplicaGetItem, ReplicaGot, ReplicaList, ReplicaListed, ReplicaLists, ReplicaListsRead,
+    ReplicaPut, ReplicaPutItem, ReplicaScan, ReplicaScanned, ReplicaStored,
 };
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{RecordReply, ReplicaError, Summary};
@@ -153,7 +153,14 @@ fn hints() -> Vec<Example> {
     let hint = Bytes::from_static(b"a hint");
     let pull = HintPull { owner: NodeId(3), after: hint.clone(), requests: (1000, 3) };
     let pulled = HintsPulled { tried: 128, delivered: 128, through: hint };
-    vec![request("behind a hint", pull), reply::<HintPull>("with more behind", pulled)]
+    vec![
+        request("behind a hint", pull),
+        reply::<HintPull>("with more behind", pulled),
+        request("from a fallback", HintsWaiting { holder: NodeId(4) }),
+        reply::<HintsWaiting>("noted", ()),
+        request("two records", RelayedRecords { sender: NodeId(1), numbers: vec![7, 8] }),
+        reply::<RelayedRecords>("the second is missing", vec![Bytes::from_static(b"record"), Bytes::new()]),
+    ]
 }
 
 const VIEW: View = View { epoch: 1, phase: Phase::Stable };

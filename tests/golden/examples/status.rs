@@ -204,6 +204,7 @@ fn coordinators() -> CoordinatorCounters {
         overloads: OverloadCounters { client: 3, replica: 4, forward: 5, background: 6 },
         handed_off: 7,
         compression_saved_bytes: 0,
+        relay_saved_bytes: 0,
     }
 }
 

@@ -6,10 +6,11 @@ use cartwheel::key::{BucketId, PartitionId};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::layout::{Phase, View};
 use cartwheel::merkle::TreeNode;
+use cartwheel::message::client::BucketSize;
 use cartwheel::message::hello::RebuildState;
 use cartwheel::message::tree::{
-    NodeContents, RecordsPull, RecordsPulled, SizesQuery, SizesRead, SliceClocksQuery, SliceClocksRead, TreeChildren,
-    TreeChildrenRead, TreeRoots, TreeRootsRead,
+    NodeContents, RecordsPull, RecordsPulled, SizesQuery, SizesRead, SizesShared, SliceClocksQuery, SliceClocksRead,
+    TreeChildren, TreeChildrenRead, TreeRoots, TreeRootsRead,
 };
 use cartwheel::node::{IncarnationId, NodeId, StoreId};
 use cartwheel::repair::SetSums;
@@ -48,6 +49,11 @@ pub fn examples() -> Vec<Example> {
                 slices: vec![(SLICE, Some((u64::MAX, 7)), 0), (SLICE, None, 0)],
                 stands_in: vec![SLICE],
             },
+        ),
+        request("without fields", SizesShared {}),
+        reply::<SizesShared>(
+            "one bucket",
+            vec![(BucketId(7), BucketSize { name: "carts".to_owned(), keys: 3, bytes: 900 })],
         ),
         request("of one slice", SizesQuery { slices: vec![SLICE] }),
         reply::<SizesQuery>(

@@ -66,11 +66,13 @@ impl World {
         self.nodes[node].replica.exchanged(id(peer), began, exchanged.readable.iter().copied());
         let ring = self.ring(node);
         if self.nodes[node].collector.follow(&ring, &self.members) {
-            self.nodes[node].publish(Arc::default());
+            let watermark = self.nodes[node].collector.watermark().clone();
+            self.nodes[node].publish(Arc::new(watermark));
         }
-        if let Some(round) = self.nodes[node].collector.exchanged(&ring, id(peer), began, exchanged) {
+        if let Some(round) = self.nodes[node].collector.exchanged((&ring, &self.members), id(peer), began, exchanged) {
             self.join_clocks(node, round.own_origins[0], &round.closed);
-            self.nodes[node].publish(Arc::new(round.watermark));
+            let watermark = self.nodes[node].collector.watermark().clone();
+            self.nodes[node].publish(Arc::new(watermark));
         }
         self.scrub(node);
     }
