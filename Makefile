@@ -74,8 +74,11 @@ test-python: setup ## run the tests in Python: client, console, documents, OpenA
 	cargo build --profile test $(TESTED) --bin cartwheel
 	@scripts/python test
 
-sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause, WITH=Feeds or WITHOUT=Panics
-	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(ONLY),--only $(ONLY)) $(if $(WITH),--with $(WITH)) $(if $(WITHOUT),--without $(WITHOUT))
+sim: ## simulate the random mix: RUNS=1000 FROM=101, or SEED=7 with its trace; ONLY=Sets,Pause, WITH=Feeds, WITHOUT=Panics or NODES=100
+	cargo run --quiet --profile simulation -p cartwheel-simulation --bin campaign -- $(if $(SEED),--seed $(SEED),--runs $(or $(RUNS),100) --from $(or $(FROM),1)) $(if $(ONLY),--only $(ONLY)) $(if $(WITH),--with $(WITH)) $(if $(WITHOUT),--without $(WITHOUT)) $(if $(NODES),--nodes $(NODES))
+
+scale: ## count the costs of a node in simulated clusters of 30 and 300 nodes; NODES="30 100" for other sizes
+	cargo run --quiet --profile simulation -p cartwheel-simulation --bin scale -- $(NODES)
 
 sim-cases: setup ## run the directed scenarios with more seeds: RUNS=5; ONLY=hints filters by test name
 	CARTWHEEL_SEEDS=$(or $(RUNS),5) cargo test $(TESTED) --test simulation --test simulated $(ONLY)

@@ -18,6 +18,7 @@
 //! | [`checker`] | what no history may show |
 //! | `cluster/`, `disk/`, `network/` | the nodes, and what is simulated around them |
 //! | [`campaign`], [`Feature`] | the random mix of all workloads, commands and faults: `make sim` |
+//! | [`scale`] | the costs of a node among hundreds: `make scale` |
 //!
 //! # Faults
 //!
@@ -54,6 +55,7 @@ mod panics;
 mod progress;
 mod report;
 mod run;
+pub mod scale;
 mod settling;
 mod simulation;
 mod time;
