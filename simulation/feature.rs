@@ -57,6 +57,9 @@ pub enum Feature {
     Cancel,
     /// Four or five founding members instead of three, so that there are fallbacks.
     Fallbacks,
+    /// Nine to twelve founding members. From cluster version 2 on, so many make a large cluster, with bounded fallbacks
+    /// and links on demand.
+    ManyNodes,
     /// One founding member instead of three. With layout changes, a second node replaces or joins the first.
     SingleNode,
     /// With `SingleNode`: the cluster grows to three, and the founder then starts from a snapshot of its time alone.
@@ -155,7 +158,7 @@ impl Feature {
     pub fn all() -> impl Iterator<Item = Self> {
         let drawn = CHANCES.into_iter().chain(LATER_CHANCES).chain(SNAPSHOT_CHANCES).map(|(feature, _)| feature);
         let faults = FaultKind::ALL.into_iter().chain(FaultKind::LATER.iter().map(|(kind, _)| *kind));
-        drawn.chain([Recovery, Idle, NewestVersion, Hedging]).chain(ALONE).chain(faults.map(Fault))
+        drawn.chain([Recovery, Idle, NewestVersion, Hedging, ManyNodes]).chain(ALONE).chain(faults.map(Fault))
     }
 }
 
@@ -202,7 +205,7 @@ impl Features {
         }
         // Most runs with `Upgrade` keep their old nodes.
         let newest_chance = if own.has(Upgrade) { 30 } else { 90 };
-        for (feature, chance) in [(NewestVersion, newest_chance), (Hedging, 75)] {
+        for (feature, chance) in [(NewestVersion, newest_chance), (Hedging, 75), (ManyNodes, 10)] {
             if Dice::new(seed, &feature.to_string()).below(100) < chance {
                 own.0.insert(feature);
             }
@@ -257,7 +260,7 @@ impl Features {
         self.0.retain(|feature| match feature {
             Fault(ClockJump | ClockDrift | LongClockError | PausedVm) => !needs_right_time,
             Fault(FailWrite | FailSync) => true,
-            Fault(StartDuplicate) | Fallbacks | TailLatency => false,
+            Fault(StartDuplicate) | Fallbacks | ManyNodes | TailLatency => false,
             Fault(kind) => !kind.destroys(),
             _ => true,
         });

@@ -183,15 +183,15 @@ fn fault_injector(simulation: &Simulation, cluster: &Cluster, clients: &[(String
 
 /// Where keys are kept in a cluster that is configured so.
 fn placement(simulation: &Simulation, trace: &Trace) -> Placement {
-    let bits = config(1, simulation.nodes).map(|mut config| {
+    let founding = config(1, simulation.nodes).map(|mut config| {
         (simulation.configure)(&mut config);
-        config.ring.partition_bits()
+        (config.ring.partition_bits(), config.cluster.founding_version)
     });
-    let bits = bits.unwrap_or_else(|error| {
+    let (bits, version) = founding.unwrap_or_else(|error| {
         trace.fail(format!("no node can be configured: {error}"));
-        0
+        (0, 1)
     });
-    Placement::new(simulation.nodes, bits)
+    Placement::new(simulation.nodes, bits, version)
 }
 
 fn nodes(sim: &mut Sim<'static>, simulation: &Simulation, fault_injector: &mut FaultInjector) {

@@ -14,7 +14,7 @@ use std::thread;
 use crate::report::Report;
 use crate::simulation::Simulation;
 
-pub use swarm::{simulation, simulation_with};
+pub use swarm::{simulation, simulation_of, simulation_with};
 pub use totals::Totals;
 
 /// Runs the simulation of each seed, on so many threads. `done` sees the reports in any order.

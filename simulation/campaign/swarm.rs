@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use cartwheel::bucket::{Bucket, BucketDurability};
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
 use cartwheel::version::ConflictRule;
 use futures::future::{OptionFuture, join, try_join};
 
@@ -49,13 +50,18 @@ pub fn simulation(seed: u64) -> Simulation {
 /// The run of a seed with these features, without commands that would have no bucket, and with
 /// `Values` if disks are destroyed and no other workload writes.
 pub fn simulation_with(seed: u64, features: &Features) -> Simulation {
+    simulation_of(seed, features, None)
+}
+
+/// Like [`simulation_with`]. `nodes` overrides the number of founding members that the seed draws.
+pub fn simulation_of(seed: u64, features: &Features, nodes: Option<u64>) -> Simulation {
     let features = &mut features.clone();
     features.prepare_snapshots();
     features.spare_a_single_node();
     features.need_buckets();
     features.need_keys();
     let longer = long_run(features).unwrap_or_default();
-    let simulation = cluster(seed, features).named("mix").at_most(secs(300) + longer);
+    let simulation = cluster(seed, features, nodes).named("mix").at_most(secs(300) + longer);
     let mix = faults(seed, features, simulation.all_nodes()).zones(simulation.zones);
     let (until, founding) = (mix.ends(), simulation.nodes);
     let mut simulation = simulation.faults(mix);
@@ -100,7 +106,7 @@ fn long_run(features: &Features) -> Option<Duration> {
     features.has(Feature::Generations).then_some(LONG_RUN * factor)
 }
 
-fn cluster(seed: u64, features: &Features) -> Simulation {
+fn cluster(seed: u64, features: &Features, wanted_nodes: Option<u64>) -> Simulation {
     let mut dice = Dice::new(seed, "cluster");
     let alone = [
         (Feature::HintsAlone, Alone::Hints),
@@ -110,6 +116,10 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
     let alone = alone.into_iter().find_map(|(feature, alone)| features.has(feature).then_some(alone));
     let fewest = if features.has(Feature::SingleNode) { 1 } else { 3 };
     let nodes = if features.has(Feature::Fallbacks) { 4 + dice.below(2) } else { fewest };
+    let mut many = Dice::new(seed, "many nodes");
+    let nodes = wanted_nodes.unwrap_or(if features.has(Feature::ManyNodes) { many.between(9, 13) } else { nodes });
+    // The other clusters become large by an upgrade and a layout change, if they have both.
+    let is_founded_large = nodes >= 9 && features.has(Feature::NewestVersion) && !many.one_in(4);
     let needs_a_spare = features.has(Feature::LayoutChanges) || features.has(Feature::Fault(FaultKind::Destroy));
     let joining = if features.has(Feature::SnapshotBeforeGrowth) { 2 } else { u64::from(needs_a_spare) };
     // With few partitions, some hold several keys, and a listing takes no more than its share of a run.
@@ -128,6 +138,9 @@ fn cluster(seed: u64, features: &Features) -> Simulation {
         .step(millis(2 << dice.below(3)))
         .configure(move |config| {
             config.ring.partitions = partitions;
+            if is_founded_large {
+                config.cluster.founding_version = PROTOCOL_VERSIONS.max;
+            }
             if has_http {
                 config.listen.http = format!("0.0.0.0:{HTTP_PORT}");
             }

@@ -185,6 +185,12 @@ impl Cluster {
         self.members.agree()
     }
 
+    /// The bytes that some nodes have sent to some other nodes since the run began.
+    pub fn bytes_sent(&self, from: &[u64], to: &[u64]) -> u64 {
+        let pairs = crate::faults::links(from, to);
+        pairs.iter().map(|(from, to)| self.wires.bytes_sent(from, to)).sum()
+    }
+
     /// The simulated time since the run began.
     pub fn now(&self) -> Duration {
         now()

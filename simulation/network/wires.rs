@@ -43,6 +43,8 @@ struct Shared {
     ends: Mutex<Ends>,
     /// The pairs of a host and another host to which it can't connect.
     blocked: Mutex<BTreeSet<(String, String)>>,
+    /// The bytes that each host has sent to each other host.
+    sent: Mutex<BTreeMap<(String, String), Arc<AtomicU64>>>,
     outages: Outages,
     backlogs: Backlogs,
     counts: Counts,
@@ -68,6 +70,7 @@ struct Cut {
     is_accepted: bool,
     /// Whether what has arrived stays unread.
     is_stalled: AtomicBool,
+    sent: Arc<AtomicU64>,
     reader: AtomicWaker,
     writer: AtomicWaker,
     shared: Arc<Shared>,
@@ -85,6 +88,7 @@ impl Wires {
             left: AtomicUsize::new(WHOLE),
             is_accepted,
             is_stalled: AtomicBool::new(false),
+            sent: Arc::clone(self.shared.sent().entry(ends.clone()).or_default()),
             reader: AtomicWaker::new(),
             writer: AtomicWaker::new(),
             shared: Arc::clone(&self.shared),
@@ -94,6 +98,10 @@ impl Wires {
         cuts.retain(|cut| cut.strong_count() > 0);
         cuts.push(Arc::downgrade(&cut));
         Ok(Wire { stream, cut })
+    }
+
+    pub(crate) fn bytes_sent(&self, from: &str, to: &str) -> u64 {
+        self.shared.sent().get(&(from.to_owned(), to.to_owned())).map_or(0, |sent| sent.load(Ordering::Relaxed))
     }
 
     /// The hosts on which no node runs.
@@ -170,6 +178,10 @@ fn host(address: SocketAddr) -> io::Result<String> {
 }
 
 impl Shared {
+    fn sent(&self) -> MutexGuard<'_, BTreeMap<(String, String), Arc<AtomicU64>>> {
+        self.sent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn blocked(&self) -> MutexGuard<'_, BTreeSet<(String, String)>> {
         self.blocked.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -210,6 +222,7 @@ impl Cut {
     }
 
     fn has_written(&self, bytes: usize) {
+        self.sent.fetch_add(bytes as u64, Ordering::Relaxed);
         match self.left() {
             WHOLE => {}
             left if left <= bytes => {

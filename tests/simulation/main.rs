@@ -20,6 +20,7 @@ mod growing;
 mod hints;
 mod jobs;
 mod joining;
+mod large_clusters;
 mod layout_changes;
 mod link_faults;
 mod lost_majorities;

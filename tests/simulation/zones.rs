@@ -47,3 +47,23 @@ fn no_owner_of_a_remote_zone_proposes_while_the_near_ones_are_up() {
 fn values_are_compressed_between_zones_and_arrive_unchanged() {
     assert_clean(distant_zones::large_values);
 }
+
+#[test]
+fn the_first_write_of_a_slice_finds_its_round_prepared() {
+    assert_clean(distant_zones::first_writes);
+}
+
+#[test]
+fn a_record_goes_to_a_remote_zone_once_unless_its_relay_fails() {
+    assert_clean(distant_zones::relays);
+}
+
+#[test]
+fn an_owner_with_hints_in_a_remote_zone_catches_up_from_its_own_zone() {
+    assert_clean(distant_zones::hints_from_the_own_zone);
+}
+
+#[test]
+fn anti_entropy_takes_missed_writes_from_the_own_zone() {
+    assert_clean(distant_zones::repair_from_the_own_zone);
+}

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::thread::available_parallelism;
 
 use cartwheel::failpoints::{PlantedBug, plant};
-use cartwheel_simulation::campaign::{campaign, simulation_with};
+use cartwheel_simulation::campaign::{campaign, simulation_of};
 use cartwheel_simulation::{Feature, Features, Report, Simulation};
 use clap::Parser;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -38,6 +38,9 @@ struct Arguments {
     /// Features to leave out, such as those that a failed seed may not need.
     #[arg(long, value_delimiter = ',')]
     without: Vec<Feature>,
+    /// How many founding members every run has, instead of the 1 to 12 that its seed draws.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(3..=512))]
+    nodes: Option<u64>,
     /// A bug to plant in all runs, such as `skip-the-sync`.
     #[arg(long, value_parser = planted_bug)]
     bug: Option<PlantedBug>,
@@ -68,14 +71,18 @@ impl Arguments {
     fn simulation(&self, seed: u64) -> Simulation {
         let features = if self.only.is_empty() { Features::draw(seed) } else { self.only.iter().copied().collect() };
         let features = features.iter().chain(self.with.iter().copied());
-        simulation_with(seed, &features.filter(|feature| !self.without.contains(feature)).collect())
+        let is_wanted = |feature: &Feature| {
+            !self.without.contains(feature) && (self.nodes.is_none() || *feature != Feature::SingleNode)
+        };
+        simulation_of(seed, &features.filter(is_wanted).collect(), self.nodes)
     }
 
     /// The command that repeats one run of this campaign.
     fn replay(&self, seed: u64) -> String {
         let lists = [("ONLY", &self.only), ("WITH", &self.with), ("WITHOUT", &self.without)];
         let lists = lists.into_iter().filter(|(_, features)| !features.is_empty());
-        lists.fold(format!("make sim SEED={seed}"), |command, (name, features)| {
+        let nodes = self.nodes.map(|nodes| format!(" NODES={nodes}")).unwrap_or_default();
+        lists.fold(format!("make sim SEED={seed}{nodes}"), |command, (name, features)| {
             let features: Vec<_> = features.iter().map(Feature::to_string).collect();
             format!("{command} {name}={}", features.join(","))
         })

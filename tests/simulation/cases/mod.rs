@@ -25,6 +25,7 @@ pub mod hints;
 pub mod interleavings;
 pub mod interrupted_transfers;
 pub mod keys;
+pub mod large_clusters;
 pub mod last_writers;
 pub mod late_answers;
 pub mod late_read_repair;

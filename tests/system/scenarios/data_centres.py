@@ -36,6 +36,9 @@ ROUND_TRIPS_MAX = {"local": 0, "quorum": 2}
 # The bytes between the zones for JSON, as a share of those for random bytes. Headers and replies don't shrink,
 # and a linearizable put has more of them.
 JSON_SHARE_MAX = {"ordinary": 0.25, "linearizable": 0.32}
+# How often a value crosses between the zones, headers included: once for the three owners of the other zone, and once
+# more for a linearizable key whose proposer is in that zone.
+COPIES_MAX = {"ordinary": 1.4, "linearizable": 2.4}
 
 
 def arguments(add: Callable[..., object]) -> None:
@@ -119,6 +122,8 @@ class DataCentres:
                 rows.append([name, f"{small / 1000:.1f}", f"{large / 1000:.1f}", f"{small / large:.2f}"])
                 share_max = JSON_SHARE_MAX[name]
                 expect(small <= share_max * large, f"{name}: JSON takes over {share_max} of the bytes")
+                copies_max = COPIES_MAX[name]
+                expect(large <= copies_max * VALUE_BYTES, f"{name}: a value crosses over {copies_max} times")
         ratio = VALUE_BYTES / len(zlib.compress(documents[0]))
         headings = ["kB between the zones for a put of 10 kB", f"JSON that deflates {ratio:.1f} times", "random bytes"]
         note("\n".join(table([*headings, "share"], rows)))
