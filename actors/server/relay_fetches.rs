@@ -37,6 +37,9 @@ async fn fetch(services: &Services, sender: NodeId, relay: NodeId, mut wanted: V
         let request =
             RelayedRecords { sender, numbers: wanted.iter().map(|(reference, _)| reference.number).collect() };
         let fetched = if source == sender {
+            if failpoints::is_planted(PlantedBug::TrustTheRelay) {
+                return;
+            }
             services.peers.call(sender, request).await
         } else if services.shards.monitor.ranking.read().is_healthy(relay) {
             services.peers.call_within(relay, request, RELAY_WAIT + RELAY_WAIT / 4).await
@@ -51,7 +54,7 @@ async fn fetch(services: &Services, sender: NodeId, relay: NodeId, mut wanted: V
             }
             _ => true,
         });
-        if wanted.is_empty() || failpoints::is_planted(PlantedBug::TrustTheRelay) {
+        if wanted.is_empty() {
             return;
         }
     }

@@ -206,8 +206,9 @@ pub fn relays(seed: u64) -> Simulation {
             }
         }
         let crossed = || cluster.bytes_sent(&NEAR, &FAR) + cluster.bytes_sent(&FAR, &NEAR);
-        // A linearizable write crosses once more if its proposer is in the other zone.
-        for (name, copies_max) in [("values", 1.3), ("registers", 2.3)] {
+        // A linearizable write crosses twice if its proposer is in the other zone. Without relays, each write sends three
+        // copies or more.
+        for (name, copies_max) in [("values", 1.3), ("registers", 2.0 * 1.3)] {
             let before = crossed();
             for key in 8..28 {
                 client.bucket(name).put(key.to_string(), random_value(&mut dice)).await?;
