@@ -229,6 +229,8 @@ impl Run {
         let before = Vec::from_iter(missed.iter().map(|key| self.nodes[stale].disk.found(&key.stored)));
         try_join_all(missed.iter().map(|key| bucket.put(key.key.clone(), "again").into_future())).await?;
         drop((client, bucket));
+        // A node that returned at once would get the writes that are still on their way.
+        sleep(secs(10)).await;
         self.nodes[stale].start(&self.network, self.clock);
         let repaired = times_until(missed.len(), Instant::now(), |key| {
             self.nodes[stale].disk.found(&missed[key].stored) != before[key]
