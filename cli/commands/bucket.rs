@@ -48,7 +48,8 @@ enum Action {
 struct Create {
     /// Name: up to 64 letters, digits, `-`, `_` or `.`
     name: String,
-    /// Replication factor: owners of each key, at most 3 or the number of members, whichever is more [default: 3]
+    /// Replication factor: owners of each key, at most 3 or the number of members, whichever is more; in a large
+    /// cluster at most the length of a preference list [default: 3]
     ///
     /// Buckets with the same n share a keyspace. If `cluster set replication` has changed that keyspace, the new bucket
     /// gets its replicas too.

@@ -14,7 +14,7 @@ use crate::error::failure::Failure;
 use crate::output::{self, Format};
 use crate::tokens;
 
-/// Show the ring: the members and their partitions, or a key's preference list
+/// Show the ring: the members and their partitions, or the owners of a key
 #[derive(Debug, Args)]
 pub struct Ring {
     /// Bucket of the key
