@@ -27,8 +27,8 @@ from validation.trends import Series, plot
 from validation.violations import until
 
 NODES, PATIENCE, MIB = 5, 300, 1 << 20
-# Small caches are full before the second half. Each layout change restarts tombstone GC and version vector pruning,
-# which take about 20 minutes by default. The soak leaves 4 minutes, so its GC rounds are ten times shorter.
+# Small caches are full before the second half. A layout change restarts tombstone GC and version vector pruning in the
+# slices that move. Both take about 20 minutes by default. The soak leaves 4, so its GC rounds are ten times shorter.
 SETTINGS = ("memory.budget=128MiB", "repair.max_write_age_ms=18000", "repair.interval_ms=1000")
 # A shorter run ends while caches and logs still fill.
 JUDGED_MINUTES = 30
