@@ -1,7 +1,7 @@
 //! Counts what one node costs in a cluster of any size: `make scale`.
 //!
 //! The nodes are real, have the default settings, and run in simulated time, so the counts repeat. They run without
-//! turmoil, which visits every host and every link in each step.
+//! turmoil, each of whose steps takes time by the cube of the hosts (`findings/`).
 
 mod network;
 mod node;
