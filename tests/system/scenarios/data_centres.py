@@ -33,11 +33,10 @@ OLD_KEYS, LISTED_KEYS, LISTINGS = 500, 9, 5
 PUTS, VALUE_BYTES, IDLE_SECONDS, WARM_UP_KEYS = 40, 10_000, 5, 1500
 # By the bucket's r. The time of a listing includes the work of the nodes, so it is rounded.
 ROUND_TRIPS_MAX = {"local": 0, "quorum": 2}
-# The bytes between the zones for JSON, as a share of those for random bytes. Headers and replies don't shrink,
-# and a linearizable put has more of them.
-JSON_SHARE_MAX = {"ordinary": 0.25, "linearizable": 0.32}
-# How often a value crosses between the zones, headers included: once for the three owners of the other zone, and once
-# more for a linearizable key whose proposer is in that zone.
+# The bytes between the zones for JSON: a quarter of what a put takes with neither compression nor relays.
+JSON_BYTES_MAX = {"ordinary": 35_900 // 4, "linearizable": 48_300 // 4}
+# How often a value crosses between the zones, IP headers included: once for the three owners of the other zone, and
+# once more for a linearizable key whose proposer is in that zone.
 COPIES_MAX = {"ordinary": 1.4, "linearizable": 2.4}
 
 
@@ -114,19 +113,19 @@ class DataCentres:
         idle_rate = (bytes_between_zones() - before) / IDLE_SECONDS
         documents = [json_document() for _ in range(PUTS)]
         noise = [random.randbytes(VALUE_BYTES) for _ in range(PUTS)]
-        rows = []
+        rows, deflated = [], len(zlib.compress(documents[0]))
         with self.client(NEAR) as client:
             for name in ("ordinary", "linearizable"):
                 small = bytes_per_put(client.bucket(name), documents, idle_rate)
                 large = bytes_per_put(client.bucket(name), noise, idle_rate)
-                rows.append([name, f"{small / 1000:.1f}", f"{large / 1000:.1f}", f"{small / large:.2f}"])
-                share_max = JSON_SHARE_MAX[name]
-                expect(small <= share_max * large, f"{name}: JSON takes over {share_max} of the bytes")
-                copies_max = COPIES_MAX[name]
-                expect(large <= copies_max * VALUE_BYTES, f"{name}: a value crosses over {copies_max} times")
-        ratio = VALUE_BYTES / len(zlib.compress(documents[0]))
+                # The difference leaves out the requests and replies that don't carry the value.
+                copies = (large - small) / (VALUE_BYTES - deflated)
+                rows.append([name, f"{small / 1000:.1f}", f"{large / 1000:.1f}", f"{copies:.1f}"])
+                expect(small <= JSON_BYTES_MAX[name], f"{name}: JSON takes over {JSON_BYTES_MAX[name]} bytes")
+                expect(copies <= COPIES_MAX[name], f"{name}: a value crosses over {COPIES_MAX[name]} times")
+        ratio = VALUE_BYTES / deflated
         headings = ["kB between the zones for a put of 10 kB", f"JSON that deflates {ratio:.1f} times", "random bytes"]
-        note("\n".join(table([*headings, "share"], rows)))
+        note("\n".join(table([*headings, "copies of the value"], rows)))
 
     def cut_and_heal(self) -> None:
         with without_failures("cut and heal", *self.local.values()):

@@ -18,7 +18,9 @@ from driver.results import note, table
 from traffic.checked_load import SessionLoad
 from validation.violations import expect, until
 
-PATIENCE, SETTLING_SECONDS, IDLE_SECONDS = 300, 10, 10
+PATIENCE, IDLE_SECONDS = 300, 10
+# The links on demand that the start has opened close after an idle minute.
+SETTLING_SECONDS = 70
 HEADINGS = ["nodes", "sockets", "kB sent a second", "% of a core", "MiB", "`status -o json`, kB"]
 
 
