@@ -206,7 +206,7 @@ impl Run {
         Ok((keys, of_puts.map(|(_, count)| count).sum::<u64>() as f64 / count as f64))
     }
 
-    /// Kills one node for good, and deletes keys. While their tombstones age, a second node misses some writes. Returns
+    /// Kills one node permanently, and deletes keys. Before tombstone GC, a second node misses some writes. Returns
     /// the times until the failure is known, until a tombstone is purged, and until a missed write is repaired.
     async fn fail_and_repair(&mut self, keys: &[Target]) -> Outcome<(Duration, Duration, Duration)> {
         let (dead, stale) = (self.nodes.len() / 2, self.nodes.len() - 1);

@@ -1,7 +1,7 @@
 //! The *neighbours* of a node in a large cluster: the few peers with which it gossips and compares clocks.
 //!
 //! The members form several rings, each ordered by another hash of their ids. The union of random rings is an expander,
-//! so news reaches all members in a logarithmic number of rounds, and few failures disconnect nobody (Law and Siu:
+//! so gossip converges in a logarithmic number of rounds, and a few failures cause no partition (Law and Siu:
 //! "Distributed Construction of Random Expander Networks", INFOCOM 2003).
 
 use std::collections::BTreeSet;
