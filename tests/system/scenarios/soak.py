@@ -23,15 +23,15 @@ from background import in_background
 from faults.nemesis import Nemesis
 from nodes import Nodes, founded
 from traffic.checked_load import MixedLoad
-from validation.trends import Series, plot
+from validation.trends import CYCLES, Series, plot
 from validation.violations import until
 
 NODES, PATIENCE, MIB = 5, 300, 1 << 20
-# Small caches are full before the second half. A layout change restarts tombstone GC and version vector pruning in the
-# slices that move. Both take about 20 minutes by default. The soak leaves 4, so its GC rounds are ten times shorter.
-SETTINGS = ("memory.budget=128MiB", "repair.max_write_age_ms=18000", "repair.interval_ms=1000")
-# A shorter run ends while caches and logs still fill.
-JUDGED_MINUTES = 30
+# Small caches are full after the first cycle.
+SETTINGS = ("memory.budget=128MiB",)
+# A cycle is a burst of faults and then a calm. Closing an origin takes about five GC rounds in a row, or 22 minutes,
+# and starts over when its node restarts or a fallback has records. A shorter run has no calm of that length.
+CALM_SHARE, JUDGED_MINUTES = 5 / 7, 140
 KINDS = ["kill", "pause", "cut", "cut_link", "wipe", "restart", "join_or_leave", "change_capacity"]
 
 
@@ -122,7 +122,7 @@ class Samples:
 
     def judge(self, minutes: int) -> None:
         for series in self.series:
-            note(f"{series.name}, in the second half: {', '.join(f'{level:.0f}' for level in series.levels())}")
+            note(f"{series.name}, after the first cycle: {', '.join(f'{level:.0f}' for level in series.levels())}")
         if minutes < JUDGED_MINUTES:
             note(f"growth is not judged in a run below {JUDGED_MINUTES} minutes")
         elif growing := [series.name for series in self.series if series.keeps_growing()]:
@@ -140,9 +140,11 @@ def soak(cluster: Nodes, options: Namespace) -> None:
             cluster.run("bucket", "truncate", "ordered", "--yes")
             load.check()
         while (began := time.monotonic()) < samples.began + 60 * options.minutes:
-            fault = next(faults)
-            note(f"{time.strftime('%T')} {fault}; so far {load.report()}")
-            nemesis.inject(fault)
+            cycles_done = (began - samples.began) * CYCLES / (60 * options.minutes)
+            if cycles_done % 1 < 1 - CALM_SHARE:
+                fault = next(faults)
+                note(f"{time.strftime('%T')} {fault}; so far {load.report()}")
+                nemesis.inject(fault)
             admin.wait_for_rebuilds(cluster, PATIENCE)
             until(partial(cluster.run, "health"), PATIENCE)
             load.check()
@@ -153,8 +155,8 @@ def soak(cluster: Nodes, options: Namespace) -> None:
 
 
 def arguments(add: Callable[..., object]) -> None:
-    add("--minutes", type=positive, default=120, metavar="N", help="length of the load")
-    add("--interval", type=positive, default=60, metavar="SECONDS", help="from one fault to the next")
+    add("--minutes", type=positive, default=JUDGED_MINUTES, metavar="N", help="length of the load")
+    add("--interval", type=positive, default=30, metavar="SECONDS", help="from one fault to the next")
     add("--rate", type=positive, default=200, metavar="N", help="most writes per second")
     add("--faults", nargs="+", choices=KINDS, help="only these faults, in this order")
     add("--lose-writes", action="store_true", help="a planted loss, which must turn the check red")

@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 
 GROWTH_MAX = 0.1
+# The first cycle of faults fills the caches, and the others are judged.
+CYCLES = 4
 WIDTH, HEIGHT, MARGIN = 400, 110, 50
 
 
@@ -14,9 +16,9 @@ class Series:
     points: list[tuple[float, float]] = field(default_factory=list)
 
     def levels(self, quantile: float = 0.5) -> list[float]:
-        """A quantile of each third of the second half, which ignores the peaks that faults cause."""
+        """A quantile of each cycle but the first, which ignores the peaks that faults cause."""
         values = [value for _, value in self.points]
-        parts = [values[len(values) * sixth // 6 : len(values) * (sixth + 1) // 6] for sixth in (3, 4, 5)]
+        parts = [values[len(values) * n // CYCLES : len(values) * (n + 1) // CYCLES] for n in range(1, CYCLES)]
         return [sorted(part or [0])[int(quantile * len(part))] for part in parts]
 
     def keeps_growing(self) -> bool:
@@ -33,7 +35,7 @@ class Series:
         line = " ".join(f"{WIDTH * x / end:.1f},{HEIGHT * (1 - y / peak):.1f}" for x, y in self.points)
         return f"""<g transform="translate({left},{top})">
 <text y="-8" font-weight="bold">{self.name}{": keeps growing" * self.keeps_growing()}</text>
-<rect x="{WIDTH / 2}" width="{WIDTH / 2}" height="{HEIGHT}" fill="#f2f2f2"/>
+<rect x="{WIDTH / CYCLES}" width="{WIDTH - WIDTH / CYCLES}" height="{HEIGHT}" fill="#f2f2f2"/>
 <path d="M0,0V{HEIGHT}H{WIDTH}" fill="none" stroke="#888"/>
 <polyline points="{line}" fill="none" stroke="{"#c22" if self.keeps_growing() else "#26a"}"/>
 <g text-anchor="end"><text x="-5" y="10">{peak:.0f}</text><text x="-5" y="{HEIGHT}">0</text>
