@@ -13,11 +13,15 @@ use cartwheel::message::frame::{Begun, Frame, FrameError, Parsed};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{Instant, timeout_at};
 
-use super::input_buffer::{grow_input, shrink_input};
+use super::input_buffer::{KEPT_BUFFER_LEN, grow_input, shrink_input};
 use crate::runtime::{Account, Reservation};
 
-/// The size of one read from a peer: enough for a burst of small frames, or for some chunks.
+/// The size of one read from a busy peer: enough for a burst of small frames, or for some chunks.
 const READ_LEN: usize = 64 * 1024;
+
+/// A link counts as busy after a read of this length. The buffers of the other links stay small, or they would be half
+/// of an idle node's heap.
+const BUSY_READ_LEN: usize = KEPT_BUFFER_LEN / 2;
 
 /// The most frames returned per call. After a large frame the buffer may hold megabytes of small frames, and the caller
 /// checks its credits only between calls.
@@ -35,6 +39,7 @@ pub struct FrameReader<R> {
     source: R,
     buffer: BytesMut,
     peak_len: usize,
+    last_read_len: usize,
     limit: u32,
     chunks: Option<Chunks>,
     received: u64,
@@ -124,6 +129,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             source,
             buffer: BytesMut::new(),
             peak_len: 0,
+            last_read_len: 0,
             limit,
             chunks,
             received: 0,
@@ -219,12 +225,17 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     async fn read(&mut self) -> Result<(), ReadError> {
         // The buffer grows by received bytes, never by an announced length.
-        if self.chunks.is_some() {
+        let is_link = self.chunks.is_some();
+        if is_link && self.last_read_len >= BUSY_READ_LEN {
             self.buffer.reserve(READ_LEN);
         } else {
+            if is_link && self.buffer.is_empty() && self.buffer.capacity() > 2 * KEPT_BUFFER_LEN {
+                self.buffer = BytesMut::new();
+            }
             grow_input(&mut self.buffer);
         }
         let read = self.source.read_buf(&mut self.buffer).await?;
+        self.last_read_len = read;
         self.received += read as u64;
         let dropped = self.dropping.min(self.buffer.len());
         self.buffer.advance(dropped);
