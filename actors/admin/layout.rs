@@ -226,6 +226,7 @@ impl LayoutAdmin {
             restoring: ring.restoring().cloned(),
             version: ring.active_version(),
             keyspaces: ring.describe_keyspaces(),
+            fallbacks: ring.layout().state().epoch.fallbacks,
             moving: ring.moving(),
             waits_for: ring.awaited(&reports).into_iter().collect(),
             draining: ring.decommissioned(gossip.list()).map(|own| own.node).collect(),

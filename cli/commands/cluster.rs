@@ -346,6 +346,9 @@ fn cluster_as_text(cluster: &ClusterDescription) -> String {
     for KeyspaceDescription { keyspace, replication, staged } in &cluster.keyspaces {
         text += &format!("\nreplicas of keyspace {keyspace}: {}", with_staged(replication, staged.as_ref()));
     }
+    if let Some(fallbacks) = cluster.fallbacks {
+        text += &format!("\nlarge cluster: each key has {fallbacks} fallbacks");
+    }
     if cluster.members.iter().any(is_newer) {
         text += &format!(
             "\nVersion {} is active. Once all nodes are upgraded, run `cartwheel cluster upgrade`.",

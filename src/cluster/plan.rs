@@ -226,6 +226,7 @@ impl Ring {
             partition_bytes: None,
             warnings,
             replication,
+            fallbacks: next.fallbacks,
             shares,
         }
     }

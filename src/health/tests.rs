@@ -34,6 +34,7 @@ impl World {
                 members: (1..=nodes).map(member).collect(),
                 version: 1,
                 keyspaces: Vec::new(),
+                fallbacks: None,
             },
             ring: RingDescription {
                 epoch: VIEW.epoch,

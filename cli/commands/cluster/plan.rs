@@ -122,6 +122,9 @@ fn plan_as_text(plan: &PlannedLayout, pace: Pace) -> String {
         ));
     }
     lines.extend(plan.replication.iter().map(|change| replication_change(change, *partitions)));
+    if let Some(fallbacks) = plan.fallbacks {
+        lines.push(format!("large cluster: each key will have {fallbacks} fallbacks, instead of all other members"));
+    }
     lines.extend(estimate(plan, pace));
     lines.push(shares(plan));
     lines.extend(plan.warnings.iter().map(|own| output::wrapped(&warning(own, plan.n))));

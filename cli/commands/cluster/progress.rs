@@ -178,6 +178,7 @@ pub(super) mod tests {
             members: vec![member(1, true), member(2, false)],
             version: 1,
             keyspaces: Vec::new(),
+            fallbacks: None,
         }
     }
 

@@ -95,6 +95,7 @@ fn keyspaces() -> Vec<Example> {
             moved: 768,
             bytes: Some(3_000_000),
         }],
+        fallbacks: Some(5),
         ..planned()
     };
     let epoch = Epoch {
@@ -105,7 +106,7 @@ fn keyspaces() -> Vec<Example> {
     };
     vec![
         request("replicas by zone", LayoutStage { change }),
-        reply::<LayoutStage>("a staged replication", ClusterDescription { keyspaces: vec![described], ..cluster() }),
+        reply::<LayoutStage>("a staged replication", ClusterDescription { keyspaces: vec![described], fallbacks: Some(5), ..cluster() }),
         reply::<LayoutPlan>("a second data centre", plan),
         reply::<LayoutPull>("a changed keyspace", LayoutState { epoch, phase: Phase::Stable, former: None }),
     ]
@@ -224,6 +225,7 @@ fn cluster() -> ClusterDescription {
         members: vec![member],
         version: 1,
         keyspaces: Vec::new(),
+        fallbacks: None,
     }
 }
 
@@ -249,6 +251,7 @@ fn planned() -> PlannedLayout {
             PlanWarning::Unbalanced { node: NodeId(2), partitions: 128, fair: 64 },
         ],
         replication: Vec::new(),
+        fallbacks: None,
     }
 }
 

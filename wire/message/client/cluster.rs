@@ -86,6 +86,9 @@ pub struct ClusterDescription {
     /// The keyspaces that have buckets. Left out while each keyspace has the replicas of its number, and no staged change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub keyspaces: Vec<KeyspaceDescription>,
+    /// The fallbacks of each slice in a large cluster; `None` in a small cluster, where all other members are fallbacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub fallbacks: Option<u8>,
 }
 
 /// A group of buckets with one replication.
@@ -190,6 +193,9 @@ pub struct PlannedLayout {
     /// The keyspaces whose replication changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
     pub replication: Vec<ReplicationChange>,
+    /// The fallbacks of each slice, if the cluster is large after the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub fallbacks: Option<u8>,
 }
 
 /// The planned change of one keyspace's replication.
