@@ -304,7 +304,9 @@ impl Handler<Report> for GossipActor {
         self.gossip.report(progress);
         self.share();
         // The next phase waits for this report, so the peers get it before the next round.
-        self.parts.peers.watched().into_iter().for_each(|peer| self.pull(peer, context));
+        for peer in self.parts.peers.watched() {
+            self.pull(peer, context);
+        }
     }
 }
 

@@ -170,7 +170,7 @@ impl MonitorActor {
         let (mut members, mut closed) = (BTreeMap::new(), 0);
         let links = self.parts.peers.links();
         for member in ring.layout().members().iter().filter(|member| !ring.layout().lineage().has_lost(member.node)) {
-            let link = links.get(&member.node).filter(|_| member.node != own);
+            let link = if member.node == own { None } else { links.get(&member.node) };
             let incarnation = link.and_then(|link| link.incarnation());
             if incarnation.is_none() && link.is_some_and(|link| link.is_up()) {
                 closed += 1;

@@ -64,7 +64,9 @@ impl PeerBatches {
         // The copies of one record share their buffer. Its address differs between runs, so it must not decide any order.
         let (mut groups, mut group_of) = (Vec::<Vec<(NodeId, &mut Bytes)>>::new(), BTreeMap::new());
         for (peer, batch) in self.peers.iter_mut().filter(|(peer, _)| ranking.is_remote(layout, node, **peer)) {
-            batch.forwards.iter_mut().for_each(|item| compressor.request(&mut item.body));
+            for item in &mut batch.forwards {
+                compressor.request(&mut item.body);
+            }
             let accepts = batch.acceptor.iter_mut().filter_map(|item| item.request.record_mut());
             for record in batch.puts.iter_mut().map(|item| &mut item.record).chain(accepts) {
                 compressor.record(record);

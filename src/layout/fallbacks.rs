@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::claim::Candidate;
 use super::epoch::{Epoch, LayoutMember};
 use super::placement::PreferenceList;
 use crate::limits::N_DEFAULT;
@@ -74,10 +73,10 @@ impl Epoch {
 
     /// The zone of each member; empty if all are in one zone.
     fn zones(&self) -> BTreeMap<NodeId, &str> {
-        let zones = self.candidates.iter().map(|own| (own.node, &*own.zone));
-        let differs = |pair: &[Candidate]| pair[0].zone != pair[1].zone;
-        let are_several = self.candidates.windows(2).any(differs);
-        zones.filter(|_| are_several).collect()
+        if self.candidates.windows(2).all(|pair| pair[0].zone == pair[1].zone) {
+            return BTreeMap::new();
+        }
+        self.candidates.iter().map(|own| (own.node, &*own.zone)).collect()
     }
 
     fn zone_members(&self) -> ZoneMembers<'_> {
@@ -131,5 +130,7 @@ fn spread(list: &mut [NodeId], owners: usize, zones: &BTreeMap<NodeId, &str>) {
         ranked.push((*count, *node));
     }
     ranked[owners..].sort_by_key(|(rank, _)| *rank);
-    list.iter_mut().zip(ranked).for_each(|(place, (_, node))| *place = node);
+    for (place, (_, node)) in list.iter_mut().zip(ranked) {
+        *place = node;
+    }
 }

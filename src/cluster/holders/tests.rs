@@ -108,7 +108,9 @@ fn a_change_stays_announced_until_each_list_that_gets_a_node_knows_of_it() {
         ..Reports::default()
     };
     let mut gaining = BTreeSet::new();
-    ring.moves().for_each(|moved| gaining.extend(moved.gaining()));
+    for moved in ring.moves() {
+        gaining.extend(moved.gaining());
+    }
     assert!(!ring.awaited(&known_to(gaining.iter().copied().collect())).is_empty());
     assert!(ring.awaited(&known_to(gaining.into_iter().chain((1..=40).step_by(8).map(NodeId)).collect())).is_empty());
 }
