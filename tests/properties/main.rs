@@ -54,6 +54,7 @@ mod rings;
 mod set_sums;
 mod siblings;
 mod spread;
+mod transactions;
 mod world;
 mod wrong_clocks;
 mod zones;
