@@ -9,7 +9,7 @@ use crate::message::client::{QuorumOptions, RequestError};
 use crate::quorum::{Quorum, QuorumKind, majority};
 use crate::version::ConflictRule;
 
-/// The policy of one bucket. Its keyspace, conflict rule, durability, type and order never change.
+/// The policy of one bucket. Its keyspace, conflict rule, durability, type, order and partitioning never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Bucket {
@@ -70,7 +70,14 @@ pub struct Bucket {
     /// cluster version 2.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub keyspace: Option<Keyspace>,
+    /// Whether each key is a partition key, `/` and a sort key, and the keys of one partition key are stored together.
+    /// Needs cluster version 2.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub partitioned: bool,
 }
+
+/// The start of the name of a bucket of transaction records. No other bucket can have an `@` in its name.
+const TRANSACTIONS_PREFIX: &str = "@transactions.";
 
 /// What the keys of a bucket hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,7 +151,23 @@ impl Bucket {
             quota_bytes: 0,
             rate_limit: 0,
             redis_database: None,
+            partitioned: false,
         }
+    }
+
+    /// The bucket for the transaction records of a keyspace. The first transaction that needs it creates it.
+    pub fn of_transactions(keyspace: Keyspace) -> Self {
+        let n = keyspace.initial_n();
+        Self {
+            name: format!("{TRANSACTIONS_PREFIX}{}", keyspace.0),
+            keyspace: keyspace.unless_named_by(n),
+            conflict: ConflictRule::Linearizable,
+            ..Self::default_bucket(n)
+        }
+    }
+
+    pub fn holds_transactions(&self) -> bool {
+        self.name.starts_with(TRANSACTIONS_PREFIX)
     }
 
     /// The keyspace whose replication the bucket follows.
@@ -204,6 +227,13 @@ impl Bucket {
 
     /// Checks a policy against the limits and the number of members. A small cluster is assumed to grow.
     pub fn check(&self, members: usize) -> Result<(), BucketError> {
+        if self.holds_transactions()
+            && self.keyspace().is_valid()
+            && (1..=limits::N_MAX).contains(&self.n)
+            && Self::of_transactions(self.keyspace()).with_n(self.n).is_policy_of(self)
+        {
+            return Ok(());
+        }
         self.check_name()?;
         let most = u8::try_from(members).unwrap_or(limits::N_MAX).clamp(limits::N_DEFAULT, limits::N_MAX);
         if self.n == 0 || self.n > most {
@@ -226,6 +256,9 @@ impl Bucket {
         }
         if self.redis_database.is_some() && !self.conflict.keeps_greatest_stamp() {
             return Err(BucketError::DatabaseWithSiblings);
+        }
+        if self.redis_database.is_some() && self.partitioned {
+            return Err(BucketError::PartitionedDatabase);
         }
         check_range("key_len_max", self.key_len_max, limits::KEY_LEN_CEILING)?;
         check_range("value_len_max", self.value_len_max, limits::VALUE_LEN_CEILING)?;
@@ -384,6 +417,8 @@ pub enum BucketError {
         "a Redis database can't keep siblings; the conflict rule is fixed when a bucket is created, so create a linearizable or last-writer-wins bucket"
     )]
     DatabaseWithSiblings,
+    #[error("a Redis database can't be partitioned, since Redis keys have no partition key: use another bucket")]
+    PartitionedDatabase,
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit { name: &'static str, value: u32, limit: u32 },

@@ -58,7 +58,27 @@ pub struct ConsensusCounters {
     pub pulls: u64,
 }
 
-fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+/// The transactions that a node coordinates, and those that it resolves for other coordinators.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TransactionCounters {
+    /// Transactions by outcome. One that has failed a condition counts as refused.
+    pub transactions: OutcomeCounters,
+    /// Snapshot reads by outcome.
+    pub snapshots: OutcomeCounters,
+    /// Attempts that have met the intent of another transaction or were aborted, and were started again.
+    pub restarts: u64,
+    /// Transactions that this node has resolved because their coordinator was gone or made no progress.
+    pub abandoned: u64,
+    /// The steps that this node has sent to keys and transaction records.
+    pub steps: u64,
+    /// A gauge: the steps without a reply.
+    pub steps_in_flight: u64,
+    /// A gauge: the abandoned transactions that this node can't resolve.
+    pub stuck: u64,
+}
+
+pub(crate) fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
     *count == T::default()
 }
 

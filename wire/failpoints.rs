@@ -428,6 +428,44 @@ planted_bugs! {
     JoinASentBatch,
     /// A transfer is complete after an exchange with one old owner.
     TransferFromOneOwner,
+    /// A query takes the record of one owner, whatever the other owners have.
+    QueryOneOwner,
+    /// An owner leaves its tombstones out of its reply to a query, and a key that no reply has counts as absent.
+    QueryWithoutTombstones,
+    /// A query ends its page after one round trip.
+    EndAQueryPageEarly,
+    /// A transaction prepares its keys before its record exists.
+    PrepareBeforeBegin,
+    /// An item that only checks a condition takes no intent.
+    CheckWithoutAnIntent,
+    /// A prepare replaces the intent of another transaction.
+    PrepareOverAnIntent,
+    /// A transaction commits whichever `Begin` has made its record pending.
+    CommitAnyBegin,
+    /// Any intent of a committed attempt is applied, also one that a late copy of a prepare has left.
+    ApplyAnyIntent,
+    /// The resolution of one attempt discards the intent of another.
+    ResolveAnyAttempt,
+    /// An intent is discarded while its transaction record stays pending.
+    DiscardBeforeAbort,
+    /// A committed transaction record is removed although some of its intents are unresolved.
+    DropACommittedRecord,
+    /// A transaction record is removed as soon as its intents are resolved.
+    ForgetTheOutcome,
+    /// A failed condition is not kept in the transaction record.
+    ForgetAFailedTransaction,
+    /// A transaction with a reused request id gets the outcome of the earlier transaction.
+    IgnoreTheDigest,
+    /// A get returns the old value of a key that has an intent.
+    ReadPastAnIntent,
+    /// A write or an expiry changes the value of a key that has an intent.
+    WritePastAnIntent,
+    /// Tombstone GC purges a key that has an intent and no value.
+    PurgeAnIntent,
+    /// A snapshot read reads each key once.
+    ReadASnapshotOnce,
+    /// A snapshot read compares versions, and no ballots.
+    CompareOnlyVersions,
 }
 
 #[cfg(feature = "failpoints")]

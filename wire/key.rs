@@ -1,8 +1,8 @@
 //! Key hashing: maps bucket and key to a partition.
 //!
 //! The hash is xxh3 (64 bits, seed 0) over the bucket id as four big-endian bytes and then the key; the partition is
-//! the top bits of the hash. Neither rule may ever change, since the rules decide the partition of every record. Test
-//! vectors are at the end of this file and in `docs/PROTOCOL.md`.
+//! the top bits of the hash. In a partitioned bucket only the partition key is hashed. No rule may ever change, since the
+//! rules decide the partition of every record. Test vectors are at the end of this file and in `docs/PROTOCOL.md`.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -15,13 +15,30 @@ use crate::node::ShardId;
 #[serde(transparent)]
 pub struct BucketId(pub u32);
 
-/// The top four bits of the id of an ordered bucket.
+/// The top four bits of the id of a bucket that is ordered, partitioned, both or neither.
 const ORDERED_TAG: u32 = 0xA;
+const PARTITIONED_TAG: u32 = 0xC;
+const ORDERED_AND_PARTITIONED_TAG: u32 = 0xB;
+const PLAIN_TAG: u32 = 0x1;
+
+/// In a partitioned bucket, the first of these bytes in a key ends the partition key. The sort key follows.
+pub const SORT_KEY_SEPARATOR: u8 = b'/';
+
+/// The partition key and the sort key of a key; `None` if the key has no separator.
+pub fn split_key(key: &[u8]) -> Option<(&[u8], &[u8])> {
+    let at = key.iter().position(|byte| *byte == SORT_KEY_SEPARATOR)?;
+    Some((&key[..at], &key[at + 1..]))
+}
 
 impl BucketId {
     /// Whether the bucket keeps an index of its keys. The id says so, because a replica knows only a record's key.
     pub fn is_ordered(self) -> bool {
-        self.0 >> 28 == ORDERED_TAG
+        matches!(self.0 >> 28, ORDERED_TAG | ORDERED_AND_PARTITIONED_TAG)
+    }
+
+    /// Whether the bucket's keys are placed by their partition keys.
+    pub fn is_partitioned(self) -> bool {
+        matches!(self.0 >> 28, PARTITIONED_TAG | ORDERED_AND_PARTITIONED_TAG)
     }
 
     /// The bucket's bit in a Merkle leaf's set of buckets. Buckets share a bit only if there are more than 32.
@@ -29,9 +46,14 @@ impl BucketId {
         1 << (self.0 % u32::BITS)
     }
 
-    /// An id from random bits, with this order and the bit at this position.
-    pub fn drawn(random: u32, is_ordered: bool, position: u32) -> Self {
-        let tag = if is_ordered { ORDERED_TAG } else { 0x1 };
+    /// An id from random bits, for this kind of bucket and with the bit at this position.
+    pub fn drawn(random: u32, (is_ordered, is_partitioned): (bool, bool), position: u32) -> Self {
+        let tag = match (is_ordered, is_partitioned) {
+            (false, false) => PLAIN_TAG,
+            (true, false) => ORDERED_TAG,
+            (false, true) => PARTITIONED_TAG,
+            (true, true) => ORDERED_AND_PARTITIONED_TAG,
+        };
         Self(tag << 28 | random & 0x0fff_ffe0 | (position % u32::BITS))
     }
 }
@@ -52,8 +74,13 @@ const BUCKET_LEN: usize = 4;
 const SHORT_LEN: usize = 128;
 
 impl KeyHash {
-    /// Hashes a key of a bucket.
-    pub fn of(bucket: BucketId, key: &[u8]) -> Self {
+    /// Hashes a key of a bucket. All keys of one partition key have the same hash, and so are stored side by side.
+    pub fn of(bucket: BucketId, mut key: &[u8]) -> Self {
+        if bucket.is_partitioned()
+            && let Some((partition_key, _)) = split_key(key)
+        {
+            key = partition_key;
+        }
         let mut whole = [0; SHORT_LEN];
         let len = BUCKET_LEN + key.len();
         match whole.get_mut(..len) {

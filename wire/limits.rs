@@ -393,3 +393,27 @@ pub const REDIS_COLLECTION_LEN_MAX: usize = 1024 * 1024;
 
 /// The replies to the Redis commands on one key in one batch, after which no further command runs.
 pub const REDIS_REPLY_LEN_MAX: usize = 32 * 1024 * 1024;
+
+/// The bytes of keys and values at which the page of a query is full, as in DynamoDB. The last item may exceed them.
+pub const QUERY_PAGE_BYTES: usize = 1024 * 1024;
+
+/// The calls in flight on one link for queries and for probes of transactions. The memory of clients bounds their bytes.
+pub const QUERY_CREDITS: u32 = 1024;
+
+/// The keys of a transaction or a snapshot read, as in DynamoDB. Each key is blocked until the last is prepared.
+pub const TRANSACTION_KEYS_MAX: usize = 100;
+
+/// The bytes of the keys and values of a transaction or a snapshot read: twice DynamoDB's limit, and within one frame.
+pub const TRANSACTION_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The keys of all transactions that one node coordinates at once: as many as a shard has operations.
+pub const TRANSACTION_KEYS_IN_FLIGHT_MAX: usize = OPERATIONS_MAX;
+
+/// The time for which a transaction record keeps the outcome for retries, as DynamoDB keeps a client token.
+pub const TRANSACTION_OUTCOME_KEPT: Duration = Duration::from_secs(600);
+
+/// A transaction that has made no progress for this long is aborted by whoever meets one of its intents.
+pub const TRANSACTION_PATIENCE: Duration = Duration::from_secs(2);
+
+/// The records from which a Merkle leaf is compared in parts, as the leaf of a large partition key is.
+pub const LEAF_PART_RECORDS: usize = 4096;

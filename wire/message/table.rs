@@ -27,6 +27,9 @@ macro_rules! with_messages {
                 24 Watch => Watched: Client Cold Array Read Read 1;
                 25 HotKeys => HotKeysDescription: Client Cold Map Read Read 1;
                 26 Ping => Pong: Client Cold Map Read Monitor 2;
+                27 Query => Queried: Client Cold Array Read Read 2;
+                28 Transact => Transacted: Client Cold Array Write OfItems 2;
+                29 GetSnapshot => GotSnapshot: Client Cold Array Read OfItems 2;
                 30 ClusterUpgrade => ClusterDescription: Client Cold Map Write Admin 1;
                 31 Survey => Vec<MemberStatus>: Client Cold Map Read Monitor 1;
                 32 BucketCreate => BucketDescription: Client Cold Map Write Admin 1;
@@ -97,6 +100,8 @@ macro_rules! with_messages {
                 95 LayoutSince => LayoutNews: Node Cold Map Read Peer 2;
                 96 LayoutAcceptDelta => Option<Result<Ballot, Refused>>: Node Cold Map Write Peer 2;
                 97 LayoutPushDelta => bool: Node Cold Map Write Peer 2;
+                98 ReplicaQuery => ReplicaQueried: Node Cold Array Read Peer 2;
+                99 AttemptProbe => bool: Node Cold Map Read Peer 2;
             }
         }
     };
@@ -224,6 +229,8 @@ pub enum Permission {
     Monitor,
     Read,
     Write,
+    /// Each item of the message needs a role on its own bucket: `write` if it changes its key, and otherwise `read`.
+    OfItems,
     Backup,
     Admin,
     /// A node that joins, or an admin.

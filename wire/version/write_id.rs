@@ -20,7 +20,7 @@ pub fn of_put(mut given: RequestId, put: &Put) -> RequestId {
             parts.extend(attributes.as_deref().into_iter().flat_map(texts));
         }
         Operation::Add(elements) => parts.extend(elements.iter().map(|element| &element[..])),
-        Operation::MergeIncrements(increments) => parts.push(increments),
+        Operation::MergeIncrements(bytes) | Operation::TransactionStep(bytes) => parts.push(bytes),
         Operation::Commands { calls, version } => {
             given = with_condition(given, version.map(Condition::Version).as_ref());
             parts.push(calls);

@@ -41,6 +41,10 @@ pub struct RestoreBegin {
     /// The buckets with their original ids, which the key hashes include.
     pub buckets: Vec<Bucket>,
     pub users: Vec<ExportedUser>,
+    /// The ids of buckets that the backup lacks, and that its intents or transaction records may name. They count as
+    /// deleted. Needs cluster version 2.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub omitted: Vec<BucketId>,
 }
 
 /// Ends the restore of a backup.

@@ -72,6 +72,8 @@ pub enum Part {
     Elements(#[serde(deserialize_with = "crate::message::short_list")] Vec<Bytes>),
     /// All values, as an event of a watch has them: a majority of the owners holds them, whatever the bucket's quorums.
     Settled,
+    /// For the snapshot reads of nodes: the value of a register, with the register's ballot in place of the context.
+    Ballot,
 }
 
 /// One value of a key.
@@ -139,6 +141,8 @@ pub enum Operation {
     IncrementWithin { delta: i64, bound: i64 },
     /// Runs encoded Redis commands on a key of a linearizable bucket as one operation; with a version, only if the key has it.
     Commands { calls: Bytes, version: Option<u64> },
+    /// An encoded step of a transaction, as its coordinator sends it to a register. Needs the role `admin`.
+    TransactionStep(Bytes),
 }
 
 /// A value, and the values that it replaces.
@@ -168,7 +172,9 @@ impl Operation {
             }
             Self::Add(elements) => elements.iter().map(Bytes::len).sum(),
             Self::Increment(_) | Self::IncrementWithin { .. } => 0,
-            Self::MergeIncrements(bytes) | Self::Commands { calls: bytes, .. } => bytes.len(),
+            Self::MergeIncrements(bytes) | Self::Commands { calls: bytes, .. } | Self::TransactionStep(bytes) => {
+                bytes.len()
+            }
         }
     }
 }
@@ -236,7 +242,7 @@ pub struct PutDone {
     /// In a linearizable bucket, the new version, which is above all earlier versions of the key.
     #[serde(default)]
     pub version: Option<u64>,
-    /// The encoded replies to [`Operation::Commands`].
+    /// The encoded replies to [`Operation::Commands`] or [`Operation::TransactionStep`].
     #[serde(default)]
     pub replies: Option<Bytes>,
 }

@@ -2,9 +2,9 @@
 
 use super::watch::Watch;
 use super::{
-    BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Get, GetBatch, JobsChange,
-    LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, RecordMerge,
-    RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, UserChange,
+    BackupEnd, BucketChange, BucketCreate, ClusterUpgrade, Delete, DeleteBatch, Get, GetBatch, GetSnapshot, JobsChange,
+    LayoutCancel, LayoutCommit, LayoutPlan, LayoutStage, List, Locate, MemberChange, Put, PutBatch, Query, RecordMerge,
+    RequestError, RestoreBegin, RestoreEnd, Scan, SliceLeaves, SliceRead, SliceWrite, Tombstone, Transact, UserChange,
 };
 use crate::message::hello::Hello;
 use crate::message::{Kind, Message};
@@ -19,10 +19,14 @@ impl RequestError {
             RestoreEnd::KIND | BackupEnd::KIND | ClusterUpgrade::KIND => self.ends(JobsChange::KIND),
             Watch::KIND => is_of_watches(self) || self.ends(kind),
             RecordMerge::KIND => is_of_merges(self) || self.ends(kind),
+            Query::KIND => is_of_queries(self) || self.ends(Get::KIND),
+            Transact::KIND => is_of_transactions(self) || self.ends(Put::KIND) && !is_of_single_keys(self),
+            GetSnapshot::KIND => is_of_snapshots(self) || self.ends(Get::KIND),
             _ => self.ends(kind),
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "a table with a row for each error")]
     fn ends(&self, kind: Kind) -> bool {
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
@@ -41,7 +45,8 @@ impl RequestError {
                     || lists(kind)
                     || matches!(kind, BucketChange::KIND | LayoutStage::KIND | SliceWrite::KIND)
             }
-            Self::KeyLength { .. } => names_a_key(kind),
+            Self::KeyLength { .. } | Self::BadPartitionKey { .. } => names_a_key(kind),
+            Self::BadTransaction { .. } => writes(kind),
             Self::Restoring { .. } => writes(kind) || lists(kind) || matches!(kind, Get::KIND | BucketChange::KIND),
             Self::BadQuorum { .. } | Self::BadContext(_) | Self::WrongType { .. } | Self::TimeUnverified => {
                 kind == Get::KIND || writes(kind)
@@ -84,6 +89,10 @@ impl RequestError {
             Self::BadUser { .. } => kind == UserChange::KIND,
             Self::BucketExists { .. } => kind == BucketCreate::KIND,
             Self::BadBucket { .. } => matches!(kind, BucketCreate::KIND | BucketChange::KIND),
+            Self::NotPartitioned { .. } => kind == Query::KIND,
+            Self::TransactionFailed { .. } | Self::TransactionAborted { .. } | Self::RequestIdReused => {
+                kind == Transact::KIND
+            }
             // These errors end a connection, an item of a batch, or a request of a node or an extension.
             Self::BadFrame { .. }
             | Self::AnswerTooLarge { .. }
@@ -97,6 +106,36 @@ impl RequestError {
             | Self::CallLost { .. } => false,
         }
     }
+}
+
+fn is_of_queries(error: &RequestError) -> bool {
+    matches!(error, RequestError::NotPartitioned { .. } | RequestError::BadCursor(_))
+}
+
+fn is_of_transactions(error: &RequestError) -> bool {
+    use RequestError::{RequestIdReused, TransactionAborted, TransactionFailed};
+    matches!(error, TransactionFailed { .. } | TransactionAborted { .. } | RequestIdReused)
+}
+
+/// The errors of puts that no transaction has.
+fn is_of_single_keys(error: &RequestError) -> bool {
+    use RequestError::{
+        BadContext, BadQuorum, BatchTooLong, BoundExceeded, ConditionFailed, ContextRequired, CounterOverflow,
+        IncrementInDoubt, NotAnInteger, Outranked, RetryTooLate, SetFull, TooManySiblings, WrongStamp, WrongType,
+    };
+    matches!(error, ConditionFailed { .. } | BoundExceeded { .. } | NotAnInteger | RetryTooLate | WrongStamp { .. })
+        || matches!(error, BadContext(_) | BadQuorum { .. } | BatchTooLong { .. } | ContextRequired | WrongType { .. })
+        || matches!(error, CounterOverflow { .. } | IncrementInDoubt | Outranked { .. })
+        || matches!(error, SetFull { .. } | TooManySiblings { .. })
+}
+
+/// A snapshot of keys that keep changing is read by a transaction.
+fn is_of_snapshots(error: &RequestError) -> bool {
+    use RequestError::{
+        AnswerTooLarge, BadTransaction, ClockOff, DiskFull, NotLinearizable, NotStored, TransactionAborted,
+    };
+    matches!(error, AnswerTooLarge { .. } | BadTransaction { .. } | NotLinearizable { .. })
+        || matches!(error, ClockOff { .. } | DiskFull { .. } | NotStored { .. } | TransactionAborted { .. })
 }
 
 fn is_of_merges(error: &RequestError) -> bool {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::users::{ALL_BUCKETS, Role};
-use super::{ErrorKind, Sibling};
+use super::{ErrorKind, ItemFailure, Sibling};
 use crate::bucket::ValueType;
 use crate::fixed_settings::SettingConflict;
 use crate::limits::RETRY_AFTER_MS;
@@ -372,6 +372,30 @@ pub enum RequestError {
         "the bucket {name:?} has about {bytes} bytes, over its quota of {quota_bytes}: delete keys, or raise the quota"
     )]
     QuotaExceeded { name: String, bytes: u64, quota_bytes: u64 },
+    /// Only a partitioned bucket has queries.
+    #[error("the bucket {name:?} is not partitioned: a query needs a bucket that was created with `--partitioned`")]
+    NotPartitioned { name: String },
+    /// A key of a partitioned bucket has no `/`, or the partition key of a query has one.
+    #[error(
+        "a key of the bucket {name:?} is a partition key without '/', then '/', and a sort key, such as \"alice/order-7\""
+    )]
+    BadPartitionKey { name: String },
+    /// A transaction or a snapshot read has no key, too many keys or bytes, or one key twice.
+    #[error("invalid transaction: {cause}")]
+    BadTransaction { cause: String },
+    /// An item has failed, so the transaction has had no effect, and no retry with its request id will have one.
+    #[error("the transaction has changed nothing because of its item {item}: {failure}")]
+    TransactionFailed {
+        /// The index of the item, from 0.
+        item: u32,
+        failure: ItemFailure,
+    },
+    /// This attempt of a transaction has ended before its commit, and has had no effect.
+    #[error("the transaction was aborted before its commit ({cause}): send it again")]
+    TransactionAborted { cause: String },
+    /// The user has sent a transaction with this request id and other items within the last ten minutes.
+    #[error("the request id belongs to another transaction of the last ten minutes: give each transaction its own id")]
+    RequestIdReused,
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

@@ -25,6 +25,7 @@ pub enum ErrorKind {
 }
 
 impl RequestError {
+    #[expect(clippy::too_many_lines, reason = "a table with a row for each error")]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Overloaded { .. } | Self::RateLimited { .. } | Self::NotCaughtUp { .. } | Self::Restoring { .. } => {
@@ -36,6 +37,7 @@ impl RequestError {
             | Self::TimeUnverified
             | Self::NotServing { .. }
             | Self::NotStored { .. }
+            | Self::TransactionAborted { .. }
             | Self::OwnersDown { .. }
             | Self::NoOwnerReplied { .. } => ErrorKind::RetryElsewhere,
             Self::QuorumUnreachable { .. }
@@ -66,6 +68,10 @@ impl RequestError {
             | Self::BadBucket { .. }
             | Self::WrongType { .. }
             | Self::NotOrdered { .. }
+            | Self::NotPartitioned { .. }
+            | Self::BadPartitionKey { .. }
+            | Self::BadTransaction { .. }
+            | Self::RequestIdReused
             | Self::NoFeed { .. }
             | Self::StaleCursor { .. }
             | Self::NotLinearizable { .. }
@@ -78,6 +84,7 @@ impl RequestError {
             | Self::BoundExceeded { .. }
             | Self::NotAnInteger
             | Self::SetFull { .. }
+            | Self::TransactionFailed { .. }
             | Self::BucketExists { .. } => ErrorKind::Conflict,
             Self::WrongCluster { .. }
             | Self::UnsupportedVersion { .. }
@@ -114,7 +121,13 @@ impl RequestError {
 
     /// Whether a linearizable bucket has decided against the write, so that no attempt of it was or will be applied.
     pub fn settles_all_attempts(&self) -> bool {
-        matches!(self, Self::ConditionFailed { version: Some(_), .. } | Self::BoundExceeded { .. } | Self::NotAnInteger)
+        matches!(
+            self,
+            Self::ConditionFailed { version: Some(_), .. }
+                | Self::BoundExceeded { .. }
+                | Self::NotAnInteger
+                | Self::TransactionFailed { .. }
+        )
     }
 
     /// Whether a write that ends with this error may still be stored on some owners, and be seen by a later read.

@@ -10,8 +10,10 @@ mod error_kind;
 mod explain;
 mod jobs;
 mod list;
+mod query;
 mod repair;
 mod status;
+mod transaction;
 mod usage;
 mod users;
 mod watch;
@@ -37,6 +39,7 @@ pub use error_kind::ErrorKind;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
 pub use jobs::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, Listed, Scan, Scanned};
+pub use query::{Queried, QueriedItem, Query};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use repair::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use status::{
@@ -45,6 +48,10 @@ pub use status::{
 };
 pub use status::{Counters, CountersDescription, KeyspaceOwners, Ping, Pong};
 pub use status::{Hints, HintsDescription, HintsForOwner};
+pub use transaction::{
+    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, Transact, TransactItem,
+    Transacted,
+};
 pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
 pub use users::{
     ALL_BUCKETS, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit, UserList,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::usage::BucketUsage;
-use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
+use crate::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters, TransactionCounters};
 use crate::failure::{PeerState, Sickness};
 use crate::keyspace::Keyspace;
 use crate::node::{NodeId, StoreId};
@@ -75,6 +75,9 @@ pub struct StatusDescription {
     /// its peers. Since cluster version 2.
     #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
     pub sickness: Option<Sickness>,
+    /// Left out until the node has had a part in a transaction or a snapshot read.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub transactions: TransactionCounters,
 }
 
 /// The state of a node's TLS files.
@@ -352,4 +355,7 @@ pub struct CountersDescription {
     pub hints: Vec<HintsForOwner>,
     /// One entry per peer.
     pub peers: Vec<PeerStatus>,
+    /// Left out until the node has had a part in a transaction or a snapshot read.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub transactions: TransactionCounters,
 }

@@ -1,0 +1,135 @@
+//! Transactions and snapshot reads across the keys of linearizable buckets (docs/TRANSACTIONS.md).
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{Expiry, Got};
+use crate::extensible;
+use crate::version::{Attributes, RequestId};
+
+/// Applies all items, or none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Transact {
+    /// 1 to [`TRANSACTION_KEYS_MAX`](crate::limits::TRANSACTION_KEYS_MAX) items with distinct keys.
+    #[serde(deserialize_with = "crate::message::short_list")]
+    pub items: Vec<TransactItem>,
+    /// The same for every attempt. Within ten minutes, a retry gets the outcome of the attempt that was decided.
+    pub request: RequestId,
+}
+
+impl Transact {
+    /// The cluster version that has added transactions.
+    pub const SINCE: u16 = 2;
+}
+
+/// What a transaction requires of one key, and does to it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct TransactItem {
+    pub bucket: String,
+    pub key: Bytes,
+    pub condition: Option<ItemCondition>,
+    pub action: ItemAction,
+    /// The expiry of a stored value or a new counter; `None` for the bucket's time to live.
+    pub expiry: Option<Expiry>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ItemCondition {
+    /// The key has a value.
+    Exists,
+    /// The key has this version; 0 stands for no value.
+    Version(u64),
+    Value(Bytes),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ItemAction {
+    /// Changes nothing. The item's condition holds at the instant of the commit.
+    Check,
+    Store {
+        value: Bytes,
+        attributes: Option<Box<Attributes>>,
+    },
+    Delete,
+    /// Adds a number to decimal text, unless the total would pass the bound: a maximum, or a minimum for a negative
+    /// `delta`.
+    Increment {
+        delta: i64,
+        bound: Option<i64>,
+    },
+}
+
+impl TransactItem {
+    /// The bytes of the key, the values and the attributes.
+    pub fn bytes(&self) -> usize {
+        let mut bytes = self.key.len();
+        if let Some(ItemCondition::Value(value)) = &self.condition {
+            bytes += value.len();
+        }
+        if let ItemAction::Store { value, attributes } = &self.action {
+            bytes += value.len() + attributes.as_deref().map_or(0, Attributes::len);
+        }
+        bytes
+    }
+}
+
+/// The reply to a committed transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Transacted {
+    /// One result for each item, in order.
+    pub items: Vec<ItemResult>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct ItemResult {
+    /// The version of the key after the transaction; 0 without a value.
+    pub version: u64,
+    /// The total after an increment.
+    pub total: Option<i64>,
+}
+
+/// Why an item has failed its transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum ItemFailure {
+    /// `version` is the version that the key has; 0 for no value.
+    #[error("its condition has failed: the key has {}", found(*version))]
+    ConditionFailed { version: u64 },
+    #[error("its increment would take the total of {total} beyond the bound")]
+    BoundExceeded { total: i64 },
+    #[error("its value is not the decimal text of a signed 64-bit number")]
+    NotAnInteger,
+}
+
+fn found(version: u64) -> String {
+    if version == 0 { "no value".to_owned() } else { format!("the version {version}") }
+}
+
+/// Reads keys as they all were at one instant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct GetSnapshot {
+    /// 1 to [`TRANSACTION_KEYS_MAX`](crate::limits::TRANSACTION_KEYS_MAX) distinct keys.
+    #[serde(deserialize_with = "crate::message::short_list")]
+    pub keys: Vec<BucketKey>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct BucketKey {
+    pub bucket: String,
+    pub key: Bytes,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct GotSnapshot {
+    /// What a get of each key returns, in order.
+    pub items: Vec<Got>,
+}
+
+extensible!(Refused: Transact, TransactItem, GetSnapshot, BucketKey);
+extensible!(Skipped: Transacted, ItemResult, GotSnapshot);
