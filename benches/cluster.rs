@@ -189,7 +189,7 @@ impl Cluster {
                 Wish::Get(to, item) => self.mail.push_back((from, to, Mail::Get(item))),
                 Wish::Acceptor(to, item) => self.mail.push_back((from, to, Mail::Acceptor(item))),
                 Wish::Reply(_, outcome) => self.answered += usize::from(outcome.is_ok()),
-                Wish::Forward(..) | Wish::HandedOff(..) => {}
+                Wish::Forward(..) | Wish::HandedOff(..) | Wish::Resolve(..) => {}
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::auth::Users;
 use crate::background::JobSettings;
 use crate::bucket::Bucket;
 use crate::failpoints::{self, PlantedBug};
-use crate::key::{BucketId, KeyHash, PartitionId, shard_of};
+use crate::key::{BucketId, KeyHash, PartitionId, shard_of, split_key};
 use crate::keyspace::Keyspace;
 use crate::layout::{Layout, LayoutMark, LayoutNews, MetadataDelta, Phase, Placement, SharedLayout};
 use crate::message::client::{QuorumOptions, RequestError};
@@ -238,6 +238,9 @@ impl Ring {
         if len == 0 || len > limit {
             return Err(RequestError::KeyLength { len, limit });
         }
+        if bucket.partitioned && split_key(key).is_none() {
+            return Err(RequestError::BadPartitionKey { name: bucket.name.clone() });
+        }
         Ok(self.target(bucket, key))
     }
 
@@ -270,6 +273,11 @@ impl Ring {
             partition: PartitionId((index / keyspaces.len()) as u16),
             keyspace: keyspaces[index % keyspaces.len()],
         })
+    }
+
+    /// Whether a Merkle leaf may be very large, since it has all keys of a partition key.
+    pub fn has_partitioned_buckets(&self) -> bool {
+        self.buckets().any(|bucket| bucket.partitioned)
     }
 
     /// The keyspaces that have buckets.

@@ -7,7 +7,7 @@ use crate::message::client::{
     BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
     RequestError, RestoreBegin, Scan, Tombstone, UserChange,
 };
-use crate::message::client::{MetadataExport, UserEdit, Watch};
+use crate::message::client::{MetadataExport, Query, Transact, UserEdit, Watch};
 use crate::message::{Access, Kind, Message, decode};
 
 /// The most characters of a command in the audit log: enough for a user with the most grants.
@@ -31,6 +31,7 @@ pub fn bucket_of(kind: Kind, body: &[u8]) -> Result<Option<String>, RequestError
             decoded => decoded.map(|change| change.name),
         },
         Scan::KIND => decode(kind, body).map(|Scan { bucket, .. }| bucket),
+        Query::KIND => decode(kind, body).map(|Query { bucket, .. }| bucket),
         Watch::KIND => decode(kind, body).map(|Watch { bucket, .. }| bucket),
         _ => return Ok(None),
     };
@@ -45,8 +46,11 @@ pub struct Audited {
     pub arguments: String,
 }
 
-/// `None` for a query, except for the export of the password hashes.
+/// `None` for a transaction, and for a read other than the export of the password hashes.
 pub fn audited(kind: Kind, body: &[u8]) -> Option<Audited> {
+    if kind == Transact::KIND {
+        return None;
+    }
     let entry = kind.entry().filter(|entry| entry.access == Access::Write || kind == MetadataExport::KIND)?;
     let arguments = match kind {
         BucketCreate::KIND => shown::<BucketCreate>(body),
@@ -64,7 +68,7 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<Audited> {
 
 /// The policies of many buckets would push the users off the line.
 fn shown_restore(body: &[u8]) -> Option<String> {
-    let RestoreBegin { backup, buckets, users } = decode(RestoreBegin::KIND, body).ok()?;
+    let RestoreBegin { backup, buckets, users, .. } = decode(RestoreBegin::KIND, body).ok()?;
     let cut = |text: &str, len| String::from_iter(text.chars().take(len));
     let users = Vec::from_iter(users.iter().take(USERS_MAX).map(|user| cut(&user.name, BUCKET_NAME_LEN_MAX)));
     Some(json!({ "backup": cut(&backup, AUDITED_LEN_MAX), "buckets": buckets.len(), "users": users }).to_string())

@@ -102,7 +102,8 @@ impl Users {
         };
         // An extension can read and write every bucket.
         let role = match kind.entry().map_or(Permission::Write, |entry| entry.permission) {
-            Permission::Open | Permission::Monitor => return Ok(()),
+            // The handler authorizes each item.
+            Permission::Open | Permission::Monitor | Permission::OfItems => return Ok(()),
             Permission::Join if user.is_none() => return Ok(()),
             Permission::Peer => return Err(RequestError::UnknownKind { kind: kind.0 }),
             Permission::Read => Role::Read,

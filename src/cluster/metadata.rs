@@ -8,7 +8,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX, DELETED_BUCKETS_MAX};
-use crate::message::client::{BucketEdit, JobsChange, RequestError};
+use crate::message::client::{BucketEdit, JobsChange, Query, RequestError, Transact};
 use crate::node::NodeId;
 use crate::ring::Ring;
 use crate::time::WallTime;
@@ -86,11 +86,12 @@ impl Ring {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
         self.check_database(&bucket)?;
+        self.require_version_of(&bucket)?;
         let keyspace = self.keyspace_for(&bucket)?;
         bucket.keyspace = keyspace.unless_named_by(bucket.n);
         self.check_overlap(&bucket)?;
         self.check_list_length(&bucket)?;
-        bucket.id = self.fresh_id(bucket.ordered, entropy);
+        bucket.id = self.fresh_id(&bucket, entropy);
         let next = epoch.revised(|metadata| {
             metadata.renumber(None, bucket.redis_database);
             metadata.buckets.push(bucket);
@@ -152,12 +153,15 @@ impl Ring {
                 Err(RequestError::UnknownBucket { name: name.chars().take(BUCKET_NAME_LEN_MAX).collect() })
             };
         };
+        if bucket.holds_transactions() {
+            self.check_edit_of_transactions(bucket, change)?;
+        }
         // New levels count the replicas that the bucket has now. Any other edit keeps the levels as they were set.
         let sets_levels = matches!(&change, BucketEdit::Update(update) if update.sets_levels());
         let bucket = if sets_levels { bucket } else { self.set_policy(bucket) };
         let next = match change {
             BucketEdit::Update(update) => Some(update.applied_to(bucket)),
-            BucketEdit::Truncate => Some(Bucket { id: self.fresh_id(bucket.ordered, entropy), ..bucket.clone() }),
+            BucketEdit::Truncate => Some(Bucket { id: self.fresh_id(bucket, entropy), ..bucket.clone() }),
             BucketEdit::Delete if name == "default" => {
                 return Err(bad("every cluster has the bucket `default`: truncate it instead".to_owned()));
             }
@@ -202,6 +206,29 @@ impl Ring {
         })))
     }
 
+    pub(super) fn require_version_of(&self, bucket: &Bucket) -> Result<(), RequestError> {
+        if bucket.partitioned {
+            self.require_version(Query::SINCE, "a partitioned bucket")?;
+        }
+        if bucket.holds_transactions() {
+            self.require_version(Transact::SINCE, "a bucket of transaction records")?;
+        }
+        Ok(())
+    }
+
+    /// An intent without its transaction record is discarded, and a record can decide intents in any keyspace.
+    fn check_edit_of_transactions(&self, bucket: &Bucket, change: BucketEdit) -> Result<(), RequestError> {
+        let is_needed = self.buckets().any(|other| other.is_linearizable() && !other.holds_transactions());
+        if change == BucketEdit::RaiseVersions || change == BucketEdit::Delete && !is_needed {
+            return Ok(());
+        }
+        let cause = format!(
+            "the nodes keep their transaction records in {}: it can't be updated or truncated, and can be deleted only after all other linearizable buckets",
+            bucket.name
+        );
+        Err(RequestError::BadBucket { cause })
+    }
+
     /// `next` with a round floor above all rounds so far, if `next` has a new linearizable bucket or asks for a higher
     /// floor (CONSENSUS.md, "Versions and expiry"). `latest` is a time that no node's clock has reached.
     ///
@@ -222,7 +249,7 @@ impl Ring {
     }
 
     /// An id that no bucket has or had, with the bit that the fewest buckets have.
-    fn fresh_id(&self, is_ordered: bool, entropy: &mut dyn Entropy) -> BucketId {
+    fn fresh_id(&self, bucket: &Bucket, entropy: &mut dyn Entropy) -> BucketId {
         if let Some(id) = self.last_deleted().filter(|_| failpoints::is_planted(PlantedBug::ReuseDeletedBucketId)) {
             return id;
         }
@@ -231,7 +258,11 @@ impl Ring {
         let ids: Vec<_> = self.buckets().flat_map(|bucket| [bucket.id; 2]).chain(deleted.rev().take(16)).collect();
         let position = (0..u32::BITS).min_by_key(|position| ids.iter().filter(|id| id.bit() == 1 << position).count());
         loop {
-            let id = BucketId::drawn((entropy.next_u64() >> 32) as u32, is_ordered, position.unwrap_or(0));
+            let id = BucketId::drawn(
+                (entropy.next_u64() >> 32) as u32,
+                (bucket.ordered, bucket.partitioned),
+                position.unwrap_or(0),
+            );
             if self.bucket_of(id).is_none() && !self.is_deleted(id) {
                 return id;
             }

@@ -1,13 +1,13 @@
 //! The cluster metadata in a backup, and the metadata revisions that begin and end a restore (decision 80).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::{Bucket, is_plain_name};
 use crate::gc::closable_before;
 use crate::keyspace::{Keyspace, Replication};
 use crate::layout::{Epoch, KeyspaceLayout, Metadata};
-use crate::limits::{BUCKETS_MAX, N_MAX};
-use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin};
+use crate::limits::{BUCKETS_MAX, DELETED_BUCKETS_MAX, N_MAX};
+use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin, Transact};
 use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::Generation;
@@ -88,12 +88,30 @@ impl Ring {
                 next.buckets.push(bucket.clone());
             }
         }
+        self.add_omitted(begin, &mut next)?;
         next.users.import(&begin.users, next.revision.saturating_add(1))?;
 
         if next == epoch.metadata && keyspaces == epoch.keyspaces {
             return Ok(None);
         }
         Ok(Some(Epoch { keyspaces, ..epoch.revised(|metadata| *metadata = next) }))
+    }
+
+    /// A resolver waits for a bucket that it does not know, unless that bucket is deleted.
+    fn add_omitted(&self, begin: &RestoreBegin, next: &mut Metadata) -> Result<(), RequestError> {
+        if begin.omitted.is_empty() {
+            return Ok(());
+        }
+        self.require_version(Transact::SINCE, "a backup with intents")?;
+        let mut known = BTreeSet::from_iter(next.deleted.iter().copied());
+        known.extend(self.buckets().map(|bucket| bucket.id));
+        known.extend(next.buckets.iter().map(|bucket| bucket.id));
+        for id in &begin.omitted {
+            if next.deleted.len() < DELETED_BUCKETS_MAX && known.insert(*id) {
+                next.deleted.push(*id);
+            }
+        }
+        Ok(())
     }
 
     /// The changed keyspaces after a restore. A keyspace gets the n that it had in the backup, unless an operator has
@@ -128,7 +146,12 @@ impl Ring {
             let is_same = **known == bucket.with_n(known.n);
             return is_same.then_some(false).ok_or(RequestError::BucketExists { name });
         }
+        self.require_version_of(bucket)?;
         let bad = |cause| RequestError::BadBucket { cause };
+        if bucket.id.is_partitioned() != bucket.partitioned {
+            let name = &bucket.name;
+            return Err(bad(format!("{name} is partitioned, and its backup is by a program that does not know that")));
+        }
         // The new cluster may have fewer members than n, as a cluster that has shrunk may.
         bucket.check(N_MAX.into()).map_err(|error| bad(error.to_string()))?;
         if self.buckets().count() >= BUCKETS_MAX {
@@ -168,6 +191,7 @@ mod tests {
             backup: backup.to_owned(),
             buckets: vec![Bucket::default_bucket(3), carts],
             users: vec![user("admin"), user("shop")],
+            omitted: Vec::new(),
         }
     }
 
@@ -183,6 +207,16 @@ mod tests {
         assert_eq!(ring.without_restore("other"), None);
         let ring = after(&ring, ring.without_restore("one"));
         assert_eq!(ring.check_not_restoring(), Ok(()));
+    }
+
+    #[test]
+    fn a_cluster_of_version_1_refuses_partitioned_buckets_and_intents() {
+        let mut partitioned = begin("one", 7);
+        partitioned.buckets[1].partitioned = true;
+        for begin in [partitioned, RestoreBegin { omitted: vec![BucketId(8)], ..begin("one", 7) }] {
+            let refusal = new_cluster().with_restore(&begin, Generation(1)).unwrap_err();
+            assert!(matches!(refusal, RequestError::VersionInactive { .. }), "{refusal}");
+        }
     }
 
     #[test]

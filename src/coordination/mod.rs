@@ -46,9 +46,11 @@ mod step;
 mod write;
 
 pub use handoff::{Known, Missed};
+pub(crate) use linearizable::check_item;
 pub use machine::Coordinator;
 pub use options::CoordinatorOptions;
 pub use peers::PeerCredits;
 pub use plan::{check_forwarded_write, time_to_answer};
+pub(crate) use read_reply::values_of;
 pub use request::{ClientRequest, EncodedRequest, KeyRequest};
 pub use step::Effect;

@@ -207,6 +207,9 @@ impl<C> Coordinator<C> {
     ) -> Result<Work, RequestError> {
         let open = |context: &[u8]| Ok(Context::open(context, &self.secret, target.bucket.id, &target.key)?);
         if let KeyRequest::Get(get) = &request.key_request {
+            if get.part == Some(Part::Ballot) {
+                return Err(RequestError::NotLinearizable { name: get.bucket.clone() });
+            }
             if let Some(Part::Elements(elements)) = &get.part {
                 check_elements(Get::KIND, elements, &target.bucket, "on elements")?;
             }

@@ -107,10 +107,12 @@ impl KeyRequest {
     }
 
     /// The kind of message whose role the request needs, and the bucket of that role; `None` for all buckets. Raw
-    /// increments could hide the later increments of others.
+    /// increments could hide the later increments of others, and a step of a transaction could break any transaction.
     pub fn needed_role(&self) -> (Kind, Option<&str>) {
         match self {
-            Self::Put(Put { operation: Operation::MergeIncrements(_), .. }) => (RecordMerge::KIND, None),
+            Self::Put(Put { operation: Operation::MergeIncrements(_) | Operation::TransactionStep(_), .. }) => {
+                (RecordMerge::KIND, None)
+            }
             _ => (self.kind(), Some(self.bucket())),
         }
     }

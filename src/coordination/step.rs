@@ -26,6 +26,7 @@ use crate::replica::{Action, Command, RecordReply, ReplicaError, ReplicaReply, S
 use crate::ring::Target;
 use crate::store::Durability;
 use crate::time::{Moment, WallTime};
+use crate::transaction::UnresolvedTransaction;
 use crate::version::{Context, ContextSecret};
 
 /// State common to reads, writes, forwards and repairs.
@@ -427,4 +428,6 @@ pub enum Effect<C> {
     Reply(C, Result<ClientReply, RequestError>),
     /// Tell the task that requested a hinted handoff whether the owner now has the record.
     HandedOff(C, Result<usize, ReplicaError>),
+    /// Resolve a transaction whose intent blocks requests, unless its coordinator is making progress.
+    Resolve(Box<UnresolvedTransaction>),
 }

@@ -39,7 +39,7 @@ pub(super) fn skip_logs_ms(retention_ms: u64) -> u64 {
 pub fn tombstone_wait(ring: &Ring, key: &StoredKey, record: &Bytes, now: WallTime) -> Option<u64> {
     let written = u64::from(Record::feed_dot(record)?.time.seconds) * 1000;
     let bucket = ring.bucket_of(key.bucket()).filter(|bucket| bucket.has_feed())?;
-    let is_tombstone = Record::decode(record).ok()?.siblings() == 0;
+    let is_tombstone = Record::decode(record).ok()?.is_tombstone();
     if !is_tombstone {
         return None;
     }

@@ -79,6 +79,8 @@ pub enum Cause {
     UpgradePending { active: u16, newest: u16 },
     /// A notice: a member lacks an extension that other members run.
     ExtensionMissing { node: NodeId, extension: String },
+    /// A node can't resolve abandoned transactions, whose keys stay blocked.
+    StuckTransactions { node: NodeId, transactions: u64 },
     /// A notice: a bucket refuses puts.
     OverQuota { bucket: String },
     /// A notice: a node with TLS still admits clients without a login.
@@ -142,6 +144,9 @@ impl Cause {
                 format!("cluster version {active} is active, and upgraded nodes speak version {newest}")
             }
             Self::ExtensionMissing { node, extension } => format!("{node} lacks the extension {extension}"),
+            Self::StuckTransactions { node, transactions } => {
+                format!("{node} can't resolve {transactions} abandoned transaction(s), whose keys are blocked")
+            }
             Self::OverQuota { bucket } => format!("the bucket {bucket} is over its quota, and refuses puts"),
             Self::AcceptsPlaintext { node } => format!("{node} still accepts plaintext clients, as admins"),
             Self::FewPartitions { partitions, members } => {
@@ -199,6 +204,9 @@ impl Cause {
                 "If the extension consumes a feed, run it on this node too: no other node takes this node's shares."
             }
             Self::OverQuota { .. } => "Delete keys, or run `cartwheel bucket update NAME --quota SIZE`.",
+            Self::StuckTransactions { .. } => {
+                "Start the nodes that are down: a transaction needs a majority of the owners of its record and its keys."
+            }
             Self::AcceptsPlaintext { .. } => "Finish the move to TLS: its last step sets tls.mode to required.",
             Self::FewPartitions { .. } => {
                 "Grow by larger nodes, or restore a backup into a cluster from `cluster init --expected-nodes`."

@@ -99,6 +99,9 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
     if status.shards.iter().any(|shard| shard.reported_ms >= BLOCKED_MS) {
         causes.push(Cause::Blocked { node });
     }
+    if status.transactions.stuck > 0 {
+        causes.push(Cause::StuckTransactions { node, transactions: status.transactions.stuck });
+    }
     causes.extend(status.extensions.iter().cloned().filter_map(
         |ExtensionStatus { name: extension, state, .. }| match state {
             ExtensionState::BackingOff { cause, .. } | ExtensionState::Ended { cause } => {

@@ -152,6 +152,7 @@ fn status(node: u64) -> StatusDescription {
         tls: None,
         shared_settings: Vec::new(),
         sickness: None,
+        transactions: Default::default(),
     }
 }
 

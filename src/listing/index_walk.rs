@@ -122,7 +122,7 @@ impl ReplicaScan {
 }
 
 /// The least key after all keys with a prefix; `None` if there is none.
-pub(super) fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
+pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
     Some([&prefix[..last], &[prefix[last] + 1]].concat().into())
 }

@@ -56,7 +56,8 @@ impl OwnerScan {
             if self.is_of_bucket(&key) || failpoints::is_planted(PlantedBug::ListOtherBuckets) {
                 // A corrupt record is listed: the key exists, and a read of the key reports the error.
                 let live = Record::is_plain(&record)
-                    || Record::decode(&record).map_or(true, |record| record.visible(now).next().is_some());
+                    || Record::decode(&record)
+                        .map_or(true, |record| record.visible(now).next().is_some() || record.intends_a_value());
                 listed.keys.push((key.clone(), live));
             }
             listed.through = key;

@@ -11,16 +11,16 @@ use crate::store::SliceId;
 /// A partition is complete with r of its owners. With r = `local`, a majority of the owners in the listing node's zone is
 /// enough, and so is a majority of all owners if that zone has too few up.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ListingQuorum {
+pub(crate) struct ListingQuorum {
     /// The owners that serve reads, those in the listing node's zone first.
-    pub(super) owners: Vec<NodeId>,
+    pub(crate) owners: Vec<NodeId>,
     r: usize,
     /// For r = `local`: the owners in the zone, and how many of them are a majority.
     local: Option<(Vec<NodeId>, usize)>,
 }
 
 impl ListingQuorum {
-    pub(super) fn new(layout: &Layout, bucket: &Bucket, partition: PartitionId, node: NodeId) -> Self {
+    pub(crate) fn new(layout: &Layout, bucket: &Bucket, partition: PartitionId, node: NodeId) -> Self {
         let slice = SliceId { partition, keyspace: bucket.keyspace() };
         let placement = layout.placement(partition, slice.keyspace);
         let readers = placement.readers();
@@ -42,7 +42,7 @@ impl ListingQuorum {
     }
 
     /// Whether the replies of these distinct nodes complete the partition.
-    pub(super) fn is_met_by(&self, nodes: impl Iterator<Item = NodeId> + Clone) -> bool {
+    pub(crate) fn is_met_by(&self, nodes: impl Iterator<Item = NodeId> + Clone) -> bool {
         if let Some((owners, majority)) = &self.local
             && nodes.clone().filter(|node| owners.contains(node)).count() >= *majority
         {

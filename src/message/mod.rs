@@ -5,8 +5,10 @@ pub mod feed;
 pub mod layout;
 pub mod membership;
 pub mod probe;
+pub mod query;
 pub mod register;
 pub mod replica;
+pub mod transaction;
 pub mod tree;
 
 use bytes::Bytes;
@@ -15,8 +17,10 @@ use feed::*;
 use layout::*;
 use membership::*;
 use probe::*;
+use query::*;
 use register::*;
 use replica::*;
+use transaction::*;
 use tree::*;
 
 use self::client::{BucketSize, ClusterDescription};

@@ -1,15 +1,21 @@
 //! A batch: all waiting operations on one key, applied in order and chosen by one Accept (CONSENSUS.md, "Writes").
 
+use std::time::Duration;
+
 use bytes::{Buf, Bytes};
 
 use super::ballot::{Ballot, Round};
 use super::dedup::DedupEntries;
-use super::operation::{Applied, Operation, Outcome, Verdict};
+use super::intent::{IntendedWrite, Intent};
+use super::operation::{Applied, Change, Operation, Outcome, TransactionChange, Verdict};
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{RequestError, Sibling};
+use crate::limits::{TRANSACTION_OUTCOME_KEPT, TRANSACTION_PATIENCE};
+use crate::message::client::{ItemFailure, RequestError, Sibling};
+use crate::message::encode;
+use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep, StepReply, TransactionRecord};
 use crate::time::WallTime;
 use crate::usage::{Growth, Shortage};
-use crate::version::{Dot, Extras, Record, RequestId, Stamp, Value, Version};
+use crate::version::{Attributes, Dot, Extras, Record, RequestId, Stamp, Unresolved, Value, Version};
 
 /// A batch, as the proposer gives it to its own replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +58,9 @@ pub(crate) struct Register {
     /// The ballot of the operation that has written the value; 0 without a value.
     version: u64,
     entries: DedupEntries,
+    intent: Option<Box<Intent>>,
+    /// When the job `gc` looks at an intent or at an unfinished transaction record; `None` for any other register.
+    due_ms: Option<u64>,
     /// The round of the stored record; `None` without a record.
     round: Option<Round>,
     /// Whether the state differs from its record.
@@ -79,11 +88,22 @@ impl Register {
         };
         let version = state.try_get_u64().ok()?;
         let round = Some(Ballot(stored.stamp.0).round());
-        Some(Self { value, version, round, entries: DedupEntries::parse(state)?, ..Self::default() })
+        let mut register = Self { value, version, round, entries: DedupEntries::parse(state)?, ..Self::default() };
+        if let Some(unresolved) = &stored.extras.unresolved {
+            register.due_ms = Some(unresolved.due_ms);
+            if !unresolved.intent.is_empty() {
+                register.intent = Some(Box::new(Intent::decode(&unresolved.intent)?));
+            }
+        }
+        Some(register)
     }
 
-    /// The outcome of a get at any owner; `None` if the value may have expired, which only the proposer decides.
+    /// The outcome of a get at any owner; `None` if the key has an intent, or if the value may have expired, which only
+    /// the proposer decides.
     pub(crate) fn read(self, now: WallTime) -> Option<Outcome> {
+        if self.intent.is_some() && !failpoints::is_planted(PlantedBug::ReadPastAnIntent) {
+            return None;
+        }
         let is_due = self.expires_ms().is_some_and(|expires_ms| now == WallTime::UNKNOWN || expires_ms <= now.0);
         if is_due && failpoints::is_planted(PlantedBug::ExpireAtTheReader) {
             return Self::default().read(now);
@@ -104,11 +124,34 @@ impl Register {
             repeated: false,
             request: RequestId::new(0),
             stamp: Stamp(ballot.0),
-            extras: Extras { expires_ms: self.expires_ms().unwrap_or(0), value_type: 0, register },
+            extras: Extras {
+                expires_ms: self.expires_ms().unwrap_or(0),
+                value_type: 0,
+                register,
+                unresolved: self.unresolved(),
+            },
             value: self
                 .value
                 .map_or(Value::Tombstone, |live| Value::Live { bytes: live.value, attributes: live.attributes }),
         }
+    }
+
+    fn unresolved(&self) -> Option<Box<Unresolved>> {
+        let mut unresolved = Unresolved { due_ms: self.due_ms?, intended_len: None, intent: Bytes::new() };
+        if let Some(intent) = &self.intent {
+            if let IntendedWrite::Store(Sibling { value, attributes, .. }) = &intent.write {
+                unresolved.intended_len = Some(value.len() + attributes.as_deref().map_or(0, Attributes::len));
+            }
+            unresolved.intent = intent.encode();
+        }
+        Some(Box::new(unresolved))
+    }
+
+    /// The intent for which an operation has to wait.
+    fn blocking_intent(&self, is_write: bool) -> Option<&Intent> {
+        let intent = self.intent.as_deref()?;
+        let passes = if is_write { PlantedBug::WritePastAnIntent } else { PlantedBug::ReadPastAnIntent };
+        (!failpoints::is_planted(passes)).then_some(intent)
     }
 
     fn expires_ms(&self) -> Option<u64> {
@@ -116,6 +159,10 @@ impl Register {
     }
 
     fn expire(&mut self, proposal: &Proposal) {
+        // The transaction's condition has found the value, and must hold until the commit.
+        if self.blocking_intent(true).is_some() {
+            return;
+        }
         // Another proposer has granted the lease by its own clock, and a lease must never end early.
         let skew_ms = if Ballot(self.version).round() == proposal.round { 0 } else { proposal.skew_ms };
         if self.expires_ms().is_some_and(|expires_ms| expires_ms.saturating_add(skew_ms) < proposal.time.0) {
@@ -126,10 +173,16 @@ impl Register {
     }
 
     fn attempt(&mut self, operation: &Operation, ballot: Ballot, proposal: &Proposal) -> Result<Outcome, RequestError> {
+        if let Change::Transaction(step) = &operation.change {
+            return self.take_step(operation, step, ballot, proposal);
+        }
         let earlier = operation.is_write().then(|| self.entries.find(operation)).flatten();
         let (verdict, version, replies) = match earlier {
             Some(earlier) => earlier,
             None => {
+                if let Some(intent) = self.blocking_intent(operation.is_write()) {
+                    return Ok(blocked_by(&intent.owner));
+                }
                 self.check(operation, proposal.time)?;
                 self.execute(operation, ballot, proposal)?
             }
@@ -168,22 +221,162 @@ impl Register {
             }
             return Ok((verdict, self.version, replies));
         }
-        let growth = Growth::of_values(self.value.as_ref(), value.as_ref());
-        if let Some(shortage) = &proposal.shortage {
-            shortage.check(growth)?;
-        }
-        self.growth = self.growth.max(growth);
-        let old_expiry = self.expires_ms();
+        self.admit(value.as_ref(), operation, proposal)?;
         self.value = value;
-        if self.expires_ms().is_some() && self.expires_ms() != old_expiry && !operation.is_blind() {
-            self.starts_lease = true;
-        }
         let version = if failpoints::is_planted(PlantedBug::CountVersions) { self.version + 1 } else { ballot.0 };
         self.version = if self.value.is_some() { version } else { 0 };
         self.entries.add(operation, verdict, version, replies.as_ref());
         self.is_changed = true;
         Ok((verdict, version, replies))
     }
+
+    /// Checks that there is space for the next value, and notes whether that value starts a lease.
+    fn admit(
+        &mut self,
+        next: Option<&Sibling>,
+        operation: &Operation,
+        proposal: &Proposal,
+    ) -> Result<(), RequestError> {
+        let growth = Growth::of_values(self.value.as_ref(), next);
+        if let Some(shortage) = &proposal.shortage {
+            shortage.check(growth)?;
+        }
+        self.growth = self.growth.max(growth);
+        let expires_ms = next.and_then(|next| next.expires_ms);
+        if expires_ms.is_some() && expires_ms != self.expires_ms() && !operation.is_blind() {
+            self.starts_lease = true;
+        }
+        Ok(())
+    }
+
+    fn take_step(
+        &mut self,
+        operation: &Operation,
+        step: &TransactionChange,
+        ballot: Ballot,
+        proposal: &Proposal,
+    ) -> Result<Outcome, RequestError> {
+        let reply = match step {
+            TransactionChange::Prepare { owner, change, on_conflict, returns_value } => {
+                let prepared = Operation { change: change.clone(), ..operation.clone() };
+                let replaces = failpoints::is_planted(PlantedBug::PrepareOverAnIntent);
+                let mut reply = match self.intent.as_deref() {
+                    Some(intent) if intent.is_of(owner.attempt) => intent.prepared(self.version, None),
+                    Some(intent) if *on_conflict == OnConflict::Wait => return Ok(blocked_by(&intent.owner)),
+                    Some(_) if !replaces => StepReply::Conflict,
+                    _ => self.prepare(owner, &prepared, ballot, proposal)?,
+                };
+                if let StepReply::Prepared { value, .. } = &mut reply
+                    && *returns_value
+                {
+                    value.clone_from(&self.value);
+                }
+                reply
+            }
+            TransactionChange::Resolve { attempt, committed } => self.resolve(*attempt, *committed),
+            TransactionChange::Record(attempt, step) => {
+                self.step_record(*attempt, step, operation, ballot, proposal)?
+            }
+        };
+        Ok(Outcome { verdict: Verdict::Replies, version: self.version, value: None, replies: Some(encode(&reply)) })
+    }
+
+    fn prepare(
+        &mut self,
+        owner: &IntentOwner,
+        operation: &Operation,
+        ballot: Ballot,
+        proposal: &Proposal,
+    ) -> Result<StepReply, RequestError> {
+        if proposal.time == WallTime::UNKNOWN && operation.needs_time(self.value.as_ref()) {
+            return Err(RequestError::TimeUnverified);
+        }
+        let mut next = self.value.clone();
+        let Applied { verdict, has_changed, .. } = operation.apply(&mut next, self.version, proposal.lease_start);
+        let total = match verdict {
+            Verdict::ConditionFailed => {
+                return Ok(StepReply::Failed(ItemFailure::ConditionFailed { version: self.version }));
+            }
+            Verdict::OutOfRange(total) => return Ok(StepReply::Failed(ItemFailure::BoundExceeded { total })),
+            Verdict::NotAnInteger => return Ok(StepReply::Failed(ItemFailure::NotAnInteger)),
+            Verdict::Changed(total) if matches!(operation.change, Change::Increment { .. }) => Some(total),
+            _ => None,
+        };
+        let mut write = IntendedWrite::Keep;
+        if has_changed {
+            self.admit(next.as_ref(), operation, proposal)?;
+            write = next.map_or(IntendedWrite::Delete, IntendedWrite::Store);
+        }
+        let intent = Intent { owner: owner.clone(), version: ballot.0, write, total };
+        let reply = intent.prepared(self.version, None);
+        if has_changed || !failpoints::is_planted(PlantedBug::CheckWithoutAnIntent) {
+            self.intent = Some(Box::new(intent));
+            self.due_ms = Some(time_after(operation, TRANSACTION_PATIENCE));
+            self.is_changed = true;
+        }
+        Ok(reply)
+    }
+
+    fn resolve(&mut self, attempt: AttemptId, committed: Option<u64>) -> StepReply {
+        let takes_any = failpoints::is_planted(PlantedBug::ResolveAnyAttempt);
+        let Some(intent) = self.intent.take_if(|intent| intent.is_of(attempt) || takes_any) else {
+            return StepReply::Resolved;
+        };
+        // A late copy of the prepare leaves an intent with another version.
+        if committed == Some(intent.version)
+            || committed.is_some() && failpoints::is_planted(PlantedBug::ApplyAnyIntent)
+        {
+            match intent.write {
+                IntendedWrite::Keep => {}
+                IntendedWrite::Store(value) => (self.value, self.version) = (Some(value), intent.version),
+                IntendedWrite::Delete => (self.value, self.version) = (None, 0),
+            }
+        }
+        self.due_ms = None;
+        self.is_changed = true;
+        StepReply::Resolved
+    }
+
+    fn step_record(
+        &mut self,
+        attempt: AttemptId,
+        step: &RecordStep,
+        operation: &Operation,
+        ballot: Ballot,
+        proposal: &Proposal,
+    ) -> Result<StepReply, RequestError> {
+        let before = self.value.as_ref().and_then(|sibling| TransactionRecord::decode(&sibling.value));
+        let after = TransactionRecord::after(before.as_ref(), self.version, attempt, step);
+        if after == before {
+            return Ok(StepReply::Record(after, self.version));
+        }
+        let mut next =
+            after.as_ref().map(|record| Sibling { value: encode(record), attributes: None, expires_ms: None });
+        if !operation.ends_transaction() {
+            self.admit(next.as_ref(), operation, proposal)?;
+        }
+        self.due_ms = None;
+        if let Some((sibling, record)) = next.as_mut().zip(after.as_ref()) {
+            if record.is_finished() {
+                sibling.expires_ms = Some(time_after(operation, TRANSACTION_OUTCOME_KEPT));
+            } else {
+                self.due_ms = Some(time_after(operation, TRANSACTION_PATIENCE));
+            }
+        }
+        self.version = if next.is_some() { ballot.0 } else { 0 };
+        self.value = next;
+        self.is_changed = true;
+        Ok(StepReply::Record(after, self.version))
+    }
+}
+
+fn blocked_by(owner: &IntentOwner) -> Outcome {
+    Outcome { verdict: Verdict::Blocked, version: 0, value: None, replies: Some(encode(owner)) }
+}
+
+/// A time after the stamp of an operation, which needs no verified time at the proposer.
+fn time_after(operation: &Operation, wait: Duration) -> u64 {
+    operation.stamp.time().0.saturating_add(wait.as_millis() as u64)
 }
 
 /// The version of a verified record's value, or 0 without a value; `None` if the record is not that of a register.

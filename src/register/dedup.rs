@@ -137,7 +137,7 @@ impl DedupEntries {
             Verdict::Integer(number) => (5, number),
             Verdict::Ok => (6, 0),
             Verdict::Nil => (7, 0),
-            Verdict::Replies => (8, 0),
+            Verdict::Replies | Verdict::Blocked => (8, 0),
         };
         let mut entry = [0; ENTRY_LEN];
         let mut rest = &mut entry[..];

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 use crate::failpoints::{self, PlantedBug};
-use crate::message::client::{Expiry, RequestError, Sibling};
-use crate::message::encode;
+use crate::message::client::{Expiry, RequestError, Sibling, Transact};
+use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep};
+use crate::message::{Kind, decode, encode};
 use crate::redis::{Call, Effect, Environment, Failure, Key, Reply, integer};
 use crate::ring::Ring;
 use crate::time::WallTime;
@@ -45,6 +46,24 @@ pub enum Change {
     },
     /// Redis commands, whose environment gets its time from the proposer.
     Commands(Arc<(Vec<Call>, Environment)>),
+    Transaction(Arc<TransactionChange>),
+}
+
+/// A step of a transaction (TRANSACTIONS.md). Its outcome has an encoded `StepReply`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransactionChange {
+    /// Stores the result of `change` as an intent, if the operation's guard holds.
+    Prepare {
+        owner: IntentOwner,
+        change: Change,
+        on_conflict: OnConflict,
+        returns_value: bool,
+    },
+    Resolve {
+        attempt: AttemptId,
+        committed: Option<u64>,
+    },
+    Record(AttemptId, RecordStep),
 }
 
 /// The condition of a change.
@@ -72,8 +91,10 @@ pub enum Verdict {
     Integer(i64),
     Ok,
     Nil,
-    /// Redis commands have other replies.
+    /// Redis commands have other replies, or the operation is a step of a transaction.
     Replies,
+    /// The key has an intent, whose encoded owner is in place of the replies. The operation has had no effect.
+    Blocked,
 }
 
 /// What the client of an operation is told.
@@ -88,6 +109,16 @@ pub struct Outcome {
     pub replies: Option<Bytes>,
 }
 
+impl Outcome {
+    /// The owner of the intent for which the operation has to wait.
+    pub fn blocked_by(&self) -> Option<IntentOwner> {
+        if self.verdict != Verdict::Blocked {
+            return None;
+        }
+        decode(Kind(0), self.replies.as_ref()?).ok()
+    }
+}
+
 impl Operation {
     pub fn get() -> Self {
         let request = RequestId::new(0);
@@ -98,6 +129,18 @@ impl Operation {
         self.change != Change::Nothing
     }
 
+    pub fn resolves_intent(&self) -> bool {
+        matches!(&self.change, Change::Transaction(step) if matches!(**step, TransactionChange::Resolve { .. }))
+    }
+
+    /// Whether the operation is a step that a full disk or a quota must not refuse, since intents would stay.
+    pub fn ends_transaction(&self) -> bool {
+        let Change::Transaction(step) = &self.change else {
+            return false;
+        };
+        !matches!(**step, TransactionChange::Prepare { .. } | TransactionChange::Record(_, RecordStep::Begin { .. }))
+    }
+
     /// Whether the operation stores a value whatever the key holds, as a session does, and no lock.
     pub(super) fn is_blind(&self) -> bool {
         if self.guard != Guard::Always {
@@ -106,16 +149,20 @@ impl Operation {
         match &self.change {
             Change::Commands(commands) => commands.0.iter().all(|call| call.effect() != Effect::Update),
             Change::Store { .. } => true,
-            Change::Nothing | Change::Delete | Change::Increment { .. } => false,
+            Change::Nothing | Change::Delete | Change::Increment { .. } | Change::Transaction(_) => false,
         }
     }
 
-    /// Refuses Redis commands of a cluster version that is not active, with `VersionInactive`.
+    /// Refuses transactions and Redis commands of a cluster version that is not active, with `VersionInactive`.
     pub fn require_version(&self, ring: &Ring) -> Result<(), RequestError> {
-        if let Change::Commands(commands) = &self.change {
-            for call in &commands.0 {
-                ring.require_version(call.since(), call.name())?;
+        match &self.change {
+            Change::Commands(commands) => {
+                for call in &commands.0 {
+                    ring.require_version(call.since(), call.name())?;
+                }
             }
+            Change::Transaction(_) => ring.require_version(Transact::SINCE, "a transaction")?,
+            _ => {}
         }
         Ok(())
     }
@@ -132,7 +179,7 @@ impl Operation {
             return true;
         }
         match &self.change {
-            Change::Nothing | Change::Delete => false,
+            Change::Nothing | Change::Delete | Change::Transaction(_) => false,
             Change::Store { expiry, .. } => *expiry != Expiry::Never,
             Change::Increment { expiry, .. } => value.is_none() && *expiry != Expiry::Never,
             Change::Commands(commands) => {
@@ -153,7 +200,8 @@ impl Operation {
         let verdict = match &self.change {
             _ if !self.guard.holds(current.as_ref(), version) => Verdict::ConditionFailed,
             Change::Commands(commands) => return run(current, &commands.0, Environment { now, ..commands.1 }),
-            Change::Nothing => Verdict::Unchanged,
+            // The register runs the steps of transactions itself.
+            Change::Nothing | Change::Transaction(_) => Verdict::Unchanged,
             Change::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
             Change::Store { value, attributes, expiry } => {
                 let expires_ms = expiry.time_from(now);

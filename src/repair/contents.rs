@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{Doubtful, SetSums};
 use crate::gc::SliceClock;
-use crate::limits::RANGE_BYTES_MAX;
+use crate::limits::{LEAF_PART_RECORDS, RANGE_BYTES_MAX};
 use crate::merkle::{Fingerprint, TreeNode};
 use crate::store::{Range, RangeRead, StoredKey, successor};
 use crate::version::Record;
@@ -31,6 +31,9 @@ pub struct ContentsRead {
     bytes: usize,
     /// The peer's slice clock.
     theirs: Arc<SliceClock>,
+    /// The key after which the part begins; `None` to read the tree node whole, however large it is.
+    part_after: Option<Bytes>,
+    records: usize,
     after: Bytes,
     fingerprints: Vec<u64>,
     /// The fingerprints of the records whose writes are all covered by the local slice clock.
@@ -52,6 +55,17 @@ pub struct Contents {
     pub clock: Option<Arc<SliceClock>>,
     /// Local records with a write that the peer has processed. If the peer lacks such a key, the write is obsolete.
     pub doubtful: Vec<(u64, StoredKey)>,
+    /// The key after which these records begin; empty at the start of the tree node.
+    pub after: Bytes,
+    /// The last key of a part that further parts follow.
+    pub through: Option<Bytes>,
+}
+
+impl Contents {
+    /// Whether the tree node is large, and these are only some of its records.
+    pub fn is_part(&self) -> bool {
+        !self.after.is_empty() || self.through.is_some()
+    }
 }
 
 impl ContentsRead {
@@ -64,6 +78,8 @@ impl ContentsRead {
             sums: false,
             bytes: 0,
             theirs,
+            part_after: None,
+            records: 0,
             after: Bytes::new(),
             fingerprints: Vec::new(),
             implied: Vec::new(),
@@ -80,6 +96,13 @@ impl ContentsRead {
         Self { own, sums, ..self }
     }
 
+    /// Reads only the part that follows a key, or the first part if the key is empty. The fingerprints of a part fit into
+    /// each of its requests.
+    #[must_use]
+    pub fn part_after(self, key: Bytes) -> Self {
+        Self { sums: self.sums && key.is_empty(), after: key.clone(), part_after: Some(key), ..self }
+    }
+
     /// The next range to read.
     pub fn range(&self) -> Range {
         range(self.node, self.partition_bits, &self.after)
@@ -94,9 +117,14 @@ impl ContentsRead {
                 None => self.is_whole = false,
             }
         }
+        self.records += read.entries.len();
+        let mut through = None;
         if let Some((last, _)) = read.entries.last().filter(|_| !read.whole) {
-            self.after = last.clone();
-            return None;
+            if self.part_after.is_none() || self.records < LEAF_PART_RECORDS {
+                self.after = last.clone();
+                return None;
+            }
+            (through, self.sums) = (Some(last.clone()), false);
         }
         // After a corrupt record, send no clock: the clock may cover writes that were lost with the record.
         let clock = self.own.take().filter(|_| self.is_whole);
@@ -115,6 +143,8 @@ impl ContentsRead {
             sums,
             clock,
             doubtful: std::mem::take(&mut self.doubtful),
+            after: self.part_after.take().unwrap_or_default(),
+            through,
         })
     }
 

@@ -45,6 +45,8 @@ pub struct Exchange {
     pub own_origins: Vec<Origin>,
     /// Whether the peer stored its queued writes before replying. A peer does that when the sender is rebuilding.
     pub includes_queued: bool,
+    /// Whether the exchange leaves out the Merkle leaves of large partition keys, and so completes none of their slices.
+    pub skips_large_leaves: bool,
     origins: Vec<Origin>,
     own: SliceClocks,
     clocks: SliceClocks,
@@ -122,6 +124,7 @@ impl Exchange {
             origins_digest: there.origins_digest,
             own_origins,
             includes_queued: false,
+            skips_large_leaves: false,
             origins: there.origins,
             descent: Descent::new(&roots, &own, &theirs).with_records(most),
             records,

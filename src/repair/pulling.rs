@@ -13,7 +13,7 @@ use crate::limits::FINGERPRINTS_LEN_MAX;
 use crate::merkle::TreeNode;
 use crate::merkle::node::leaf_of;
 use crate::message::tree::{NodeContents, RecordsPull, RecordsPulled, SliceClocksRead};
-use crate::store::{SliceId, StoredKey};
+use crate::store::{SliceId, StoredKey, successor};
 
 #[derive(Debug)]
 pub struct Pulling {
@@ -23,6 +23,7 @@ pub struct Pulling {
     holds_back: bool,
     nodes: Vec<Contents>,
     after: Bytes,
+    until: Option<Bytes>,
     /// Local records with a write that the peer has processed, by fingerprint. So far the peer has neither confirmed
     /// these records nor sent other records for their keys.
     doubtful: BTreeMap<u64, StoredKey>,
@@ -70,9 +71,18 @@ impl Pulling {
             holds_back: false,
             nodes: Vec::new(),
             after: Bytes::new(),
+            until: None,
             doubtful: BTreeMap::new(),
             unclear: BTreeSet::new(),
         }
+    }
+
+    /// A pull of one part of a large tree node, and of nothing else.
+    pub fn of_part(origins_digest: u64, part: Contents) -> Self {
+        let until = part.through.as_deref().map(successor);
+        let mut pulling = Self { after: part.after.clone(), until, ..Self::new(origins_digest) };
+        pulling.add(part);
+        pulling
     }
 
     pub fn add(&mut self, mut contents: Contents) {
@@ -100,7 +110,12 @@ impl Pulling {
         });
         let nodes: Vec<_> = nodes.collect();
         let clocks = clocks.iter().map(|clock| SliceClock::clone(clock));
-        (!nodes.is_empty()).then(|| RecordsPull { nodes, clocks: clocks.collect(), after: self.after.clone() })
+        (!nodes.is_empty()).then(|| RecordsPull {
+            nodes,
+            clocks: clocks.collect(),
+            after: self.after.clone(),
+            until: self.until.clone(),
+        })
     }
 
     /// Processes the peer's reply. After an error, the caller must not merge any record of the reply.

@@ -26,6 +26,7 @@ pub struct RecordsReply {
     partition_bits: u8,
     /// The last key that was read.
     after: Bytes,
+    until: Option<Bytes>,
     records: Vec<(Bytes, Bytes)>,
     /// Bytes of the records to send.
     bytes: usize,
@@ -75,6 +76,7 @@ impl RecordsReply {
             nodes,
             partition_bits,
             after: pull.after,
+            until: pull.until,
             records: Vec::new(),
             bytes: 0,
             read: 0,
@@ -93,7 +95,11 @@ impl RecordsReply {
         let _has_time = COMPARED_BYTES_MAX.checked_sub(self.read)?;
         // A tree node that was requested with sums must be read whole. The reply has at most one of its records.
         let bytes_max = next.sums.map_or(left + 1, |_| BYTES_MAX);
-        Some(Range { bytes_max, ..range(next.node, self.partition_bits, &self.after) })
+        let mut range = Range { bytes_max, ..range(next.node, self.partition_bits, &self.after) };
+        if let Some(until) = &self.until {
+            range.until = range.until.min(until.clone()).max(range.from.clone());
+        }
+        Some(range)
     }
 
     /// Adds the records of one range read. Corrupt records are left out, so that corruption does not spread.

@@ -57,7 +57,7 @@ impl Scrubbed {
     }
 
     fn add_decoded(&mut self, key: StoredKey, record: &Record, gc_watermark: &SliceClocks) {
-        let (is_tombstone, dedup_ids) = (record.siblings() == 0, record.dedup_ids());
+        let (is_tombstone, dedup_ids) = (record.is_tombstone(), record.dedup_ids());
         self.counters.tombstones += u64::from(is_tombstone);
         self.counters.dedup_ids += dedup_ids.len() as u64;
         self.counters.dedup_id_bytes += dedup_ids.encoded_len() as u64;

@@ -37,7 +37,7 @@ impl<A: Clone> Command<A> {
     }
 }
 
-fn check_stage(ring: &Ring, node: NodeId, slice: SliceId, stage: Stage) -> Result<(), AcceptorReply> {
+pub(super) fn check_stage(ring: &Ring, node: NodeId, slice: SliceId, stage: Stage) -> Result<(), AcceptorReply> {
     let served = Stage::served_in(ring.layout().view());
     if stage < *served.start() && !failpoints::is_planted(PlantedBug::ServeEarlierStages) {
         return Err(AcceptorReply::Refused(Round(0)));
@@ -191,11 +191,16 @@ impl<A: Clone> Replica<A> {
     /// Reports the local record, and includes it if it is newer than `known`.
     fn holds(&self, slice: SliceId, found: &Found, known: Option<Ballot>, time: WallTime) -> AcceptorReply {
         let ballot = found.ballot();
-        let is_vote = found.is_vote() && self.promises().counts_vote(slice, ballot)
-            || self.promises().is_tentative_vote(slice, ballot)
-            || failpoints::is_planted(PlantedBug::CountCopiesAsVotes);
+        let is_vote = self.counts_as_vote(slice, ballot, found.is_vote());
         let record = found.record().filter(|_| known.is_some_and(|known| ballot > known)).cloned().unwrap_or_default();
         AcceptorReply::Holds { standing: self.promises().standing(slice), ballot, is_vote, record, time }
+    }
+
+    /// Whether a stored register counts as a vote in a read. `is_marked` says that an Accept has stored it.
+    pub(super) fn counts_as_vote(&self, slice: SliceId, ballot: Ballot, is_marked: bool) -> bool {
+        is_marked && self.promises().counts_vote(slice, ballot)
+            || self.promises().is_tentative_vote(slice, ballot)
+            || failpoints::is_planted(PlantedBug::CountCopiesAsVotes)
     }
 
     fn accept(

@@ -36,10 +36,10 @@ impl Found {
         }
     }
 
-    /// The first expiry of the record.
+    /// The time of the record's entry in the index of expiries.
     pub(super) fn expiry(&self) -> Option<WallTime> {
         match self {
-            Self::Record(record) => Record::first_expiry_of(record),
+            Self::Record(record) => Record::due_time_of(record),
             Self::Nothing | Self::Corrupt => None,
         }
     }

@@ -34,6 +34,7 @@ mod overlay;
 mod pipeline;
 mod policy;
 mod pruning;
+mod queries;
 mod reply;
 mod shown_siblings;
 mod sizes;
@@ -44,6 +45,7 @@ pub use command::{
     WriteResult,
 };
 pub use machine::Replica;
+pub use queries::OwnerQuery;
 pub use reply::Summary;
 pub use reply::{RecordReply, ReplicaError};
 pub(crate) use shown_siblings::{ShownSiblings, siblings_of};

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   1 u8 | bucket u32 | key …             → partition u16 | last expiry u64     a live key of an ordered bucket
-//!   2 u8 | first expiry u64 | stored key  → empty                               a record with a version that expires
+//!   2 u8 | first expiry u64 | stored key  → empty                               a record that expires, or is unresolved
 //!   3 u8 | …                                                                    the change log: `feed/block.rs`
 //! ```
 
@@ -20,7 +20,7 @@ const EXPIRIES: u8 = 2;
 
 /// Indexes the new record of a key; `None` if the record is removed. `expiry` is the first expiry of the old record.
 pub fn update(batch: &mut Batch, key: &StoredKey, expiry: Option<WallTime>, record: Option<&Bytes>) {
-    let next = record.and_then(Record::first_expiry_of);
+    let next = record.and_then(Record::due_time_of);
     if expiry != next {
         if let Some(expiry) = expiry {
             batch.delete(Family::Index, expiry_entry(expiry, key.as_bytes()));
@@ -45,6 +45,9 @@ pub fn update(batch: &mut Batch, key: &StoredKey, expiry: Option<WallTime>, reco
 /// The time from which a record has no visible value; `None` for a tombstone.
 fn last_expiry(record: &Bytes) -> Option<u64> {
     let record = Record::decode_unchecked(record).ok()?;
+    if record.intends_a_value() {
+        return Some(u64::MAX);
+    }
     record.live().map(|version| version.expiry().map_or(u64::MAX, |expiry| expiry.0)).max()
 }
 

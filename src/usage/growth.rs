@@ -62,11 +62,11 @@ impl Growth {
 
     /// The effect of a write or a merge on a record.
     pub(crate) fn of_records(before: &Record, after: &Record) -> Self {
-        if after.live().all(|version| before.history().contains(version.dot)) {
+        let has_new_intent = after.intends_a_value() && !before.history().includes(after.history());
+        if !has_new_intent && after.live().all(|version| before.history().contains(version.dot)) {
             return Self::Frees;
         }
-        let size = |record: &Record| record.live().map(|version| size_of(version.len())).sum();
-        Self::of_sizes(size(before), size(after))
+        Self::of_sizes(size_of_record(before), size_of_record(after))
     }
 
     fn of_sizes(before: usize, after: usize) -> Self {
@@ -95,6 +95,13 @@ impl Growth {
         };
         DiskUsage::reaches(disk, pressure)
     }
+}
+
+/// A value counts from its intent on, since an owner that has stored the intent must store its commit too.
+fn size_of_record(record: &Record) -> usize {
+    let live: usize = record.live().map(|version| size_of(version.len())).sum();
+    let intended = record.unresolved().and_then(|unresolved| unresolved.intended_len);
+    live.max(intended.map_or(0, size_of))
 }
 
 /// An empty value counts as a byte, since it keeps its key on the disk.

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bucket::Bucket;
-use crate::key::KeyHash;
 use crate::message::client::HotKey;
 
 /// A key's count is too low by at most this part of all requests.
@@ -18,7 +18,7 @@ const REPORTED_MAX: usize = 100;
 pub struct HotKeySketch {
     /// The only bucket that counts, if any.
     bucket: Option<String>,
-    /// By key hash: the weight that keeps the key in the sketch, and its requests since it has entered.
+    /// By a hash of the whole key: the weight that keeps the key in the sketch, and its requests since it has entered.
     keys: BTreeMap<u64, (u64, HotKey)>,
 }
 
@@ -32,7 +32,7 @@ impl HotKeySketch {
             return;
         }
         let new = || (0, HotKey { bucket: bucket.name.clone(), key: Bytes::copy_from_slice(key), reads: 0, writes: 0 });
-        let (weight, hot) = self.keys.entry(KeyHash::of(bucket.id, key).0).or_insert_with(new);
+        let (weight, hot) = self.keys.entry(xxh3_64_with_seed(key, bucket.id.0.into())).or_insert_with(new);
         *weight += 1;
         hot.reads += u64::from(!is_write);
         hot.writes += u64::from(is_write);

@@ -14,8 +14,9 @@ pub struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Takes a token, or fails with `RateLimited`. A refused request takes none.
-    pub fn admit(&mut self, bucket: &Bucket, now: Moment) -> Result<(), RequestError> {
+    /// Takes tokens if one is left, or fails with `RateLimited`. A refused request takes none, and later requests wait
+    /// for the tokens that were lacking.
+    pub fn admit(&mut self, bucket: &Bucket, tokens: u64, now: Moment) -> Result<(), RequestError> {
         let now_ns = now.as_micros().saturating_mul(1000);
         let cost_ns = SECOND_NS.checked_div(bucket.rate_limit.into()).unwrap_or(0);
         let debt_ns = self.refilled_ns.saturating_sub(now_ns) + cost_ns;
@@ -27,7 +28,7 @@ impl RateLimiter {
                 retry_after_ms,
             });
         }
-        self.refilled_ns = now_ns.saturating_add(debt_ns);
+        self.refilled_ns = now_ns.saturating_add(debt_ns + tokens.saturating_sub(1) * cost_ns);
         Ok(())
     }
 }
@@ -43,9 +44,19 @@ mod tests {
         let bucket = Bucket { rate_limit: 10, ..Bucket::default_bucket(3) };
         let mut limiter = RateLimiter::default();
         let at = |ms| Moment::default().after(Duration::from_millis(ms));
-        let admitted = [0, 99, 100, 600, 60_000].map(|ms| (0..50).flat_map(|_| limiter.admit(&bucket, at(ms))).count());
+        let admitted =
+            [0, 99, 100, 600, 60_000].map(|ms| (0..50).flat_map(|_| limiter.admit(&bucket, 1, at(ms))).count());
         assert_eq!(admitted, [10, 0, 1, 5, 10]);
         let refusal = RequestError::RateLimited { name: "default".to_owned(), limit: 10, retry_after_ms: 70 };
-        assert_eq!(limiter.admit(&bucket, at(60_030)), Err(refusal));
+        assert_eq!(limiter.admit(&bucket, 1, at(60_030)), Err(refusal));
+    }
+
+    #[test]
+    fn a_request_above_the_burst_is_admitted_and_later_requests_wait_for_its_tokens() {
+        let bucket = Bucket { rate_limit: 10, ..Bucket::default_bucket(3) };
+        let mut limiter = RateLimiter::default();
+        let at = |ms| Moment::default().after(Duration::from_millis(ms));
+        assert_eq!(limiter.admit(&bucket, 30, at(0)), Ok(()));
+        assert_eq!([2099, 2100].map(|ms| limiter.admit(&bucket, 1, at(ms)).is_ok()), [false, true]);
     }
 }

@@ -2,18 +2,20 @@
 
 use bytes::Bytes;
 
-use super::{Record, RecordError, Version};
+use super::{Record, RecordError, Value, Version};
 
 impl Record {
-    /// Whether an encoded record, whose checksum was verified before, has a live value.
-    pub fn is_live_unchecked(bytes: &Bytes) -> Result<bool, RecordError> {
-        Ok(Self::decode_unchecked(bytes)?.siblings() > 0)
+    /// Whether an encoded record, whose checksum was verified before, has neither a value nor an intent.
+    pub fn is_tombstone_unchecked(bytes: &Bytes) -> Result<bool, RecordError> {
+        Ok(Self::decode_unchecked(bytes)?.is_tombstone())
     }
 
-    /// One record for each live value, whose merge has all these values. The history of replaced values is dropped,
+    /// One record for each live value or intent, whose merge has all these values. The history of replaced values is dropped,
     /// which is safe only in a cluster that has never had the replaced values.
     pub fn split(&self) -> impl Iterator<Item = Self> {
-        self.live().map(|version: &Version| {
+        let has_data =
+            |version: &&Version| matches!(version.value, Value::Live { .. }) || version.extras.unresolved.is_some();
+        self.versions.iter().filter(has_data).map(|version| {
             let mut part = Self::new();
             version.dots().for_each(|dot| part.history.insert(dot));
             part.versions.push(version.clone());
@@ -24,7 +26,7 @@ impl Record {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{ConflictRule, Dot, Extras, Origin, RequestId, Stamp, Value};
+    use super::super::{ConflictRule, Dot, Extras, Origin, RequestId, Stamp};
     use super::*;
 
     #[test]

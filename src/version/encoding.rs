@@ -8,7 +8,8 @@
 //!     [[tag, dot, request, stamp, attributes | nil, value, aliases, repeated], …],
 //!                                         tag 1: a live value; tag 2: a tombstone; tag 3: a counter's reset;
 //!                                         expiry and type follow, unless both are zero; a register has them
-//!                                         always, and then its version and dedup entries
+//!                                         always, and then its version and dedup entries; an unresolved
+//!                                         register ends with [due time, intended length + 1 or 0, intent]
 //!     dedup ids,                          8 bytes each
 //!     feed dot ]                          only in a bucket with a change feed; decoding drops it
 //! ```
@@ -23,14 +24,14 @@ use bytes::{Bytes, BytesMut};
 
 use super::feed_dot::FeedDot;
 use super::fields::{DOT_LEN_MAX, FieldReader, FieldWriter};
-use super::{DedupIds, Digest, Extras, Record, Stamp, Value, Version};
+use super::{DedupIds, Digest, Extras, Record, Stamp, Unresolved, Value, Version};
 use crate::limits::DEDUP_IDS_MAX;
 use crate::message::messagepack::Malformed;
 
 pub(super) const FORMAT: u8 = 1;
 
 // The checksum omits the format, so each flag has two bits: no flip of one bit gives another valid format.
-/// A version of the record expires.
+/// A version of the record expires, or is unresolved.
 pub(super) const EXPIRES: u8 = 0b110;
 /// The record belongs to a linearizable bucket.
 const REGISTER: u8 = 0b1_1000;
@@ -49,6 +50,8 @@ pub(super) const RECORD_FIELDS: u32 = 4;
 pub(super) const VERSION_FIELDS: u32 = 8;
 const FIELDS_WITH_EXTRAS: u32 = 10;
 const FIELDS_OF_REGISTER: u32 = 11;
+pub(super) const FIELDS_OF_UNRESOLVED: u32 = 12;
+const UNRESOLVED_FIELDS: u32 = 3;
 
 /// MessagePack's markers of a list of five fields, and of the bytes of a feed dot.
 const FIELDS_WITH_FEED_DOT: u8 = 0x95;
@@ -83,7 +86,8 @@ impl Record {
     pub fn encode(&self) -> Bytes {
         let values_len = self.values_len();
         let mut header = Vec::with_capacity(self.overhead_max() + values_len);
-        let expires = self.versions.iter().any(|version| version.extras.expires_ms > 0);
+        let expires =
+            self.versions.iter().any(|version| version.extras.expires_ms > 0 || version.extras.unresolved.is_some());
         header.push(FORMAT | if expires { EXPIRES } else { 0 } | self.register().map_or(0, |_| REGISTER));
         header.extend_from_slice(&[0; DIGEST_AT - CRC_AT]);
         header.extend_from_slice(&self.digest().0);
@@ -279,7 +283,8 @@ impl Version {
             Value::Reset(bytes) => (TAG_RESET, None, &bytes[..]),
         };
         let count = match self.extras {
-            Extras { register: Some(_), .. } => FIELDS_OF_REGISTER,
+            Extras { register: Some(_), unresolved: None, .. } => FIELDS_OF_REGISTER,
+            Extras { register: Some(_), .. } => FIELDS_OF_UNRESOLVED,
             Extras { expires_ms: 0, value_type: 0, .. } => VERSION_FIELDS,
             _ => FIELDS_WITH_EXTRAS,
         };
@@ -296,12 +301,20 @@ impl Version {
             fields.number(self.extras.expires_ms);
             fields.number(self.extras.value_type);
             self.extras.register.iter().for_each(|register| fields.bytes(register));
+            if count == FIELDS_OF_UNRESOLVED
+                && let Some(unresolved) = &self.extras.unresolved
+            {
+                fields.tuple(UNRESOLVED_FIELDS);
+                fields.number(unresolved.due_ms);
+                fields.number(unresolved.intended_len.map_or(0, |len| len as u64 + 1));
+                fields.bytes(&unresolved.intent);
+            }
         }
     }
 
     fn read_fields(fields: &mut FieldReader<'_>, bytes: &Bytes) -> Result<Self, Cause> {
         let count = fields.clone().list()?;
-        fields.tuple(if count < FIELDS_WITH_EXTRAS { VERSION_FIELDS } else { count.min(FIELDS_OF_REGISTER) })?;
+        fields.tuple(if count < FIELDS_WITH_EXTRAS { VERSION_FIELDS } else { count.min(FIELDS_OF_UNRESOLVED) })?;
         let tag = fields.number()?;
         let (dot, request, stamp) = (fields.dot()?, fields.request()?, Stamp(fields.number()?));
         let (attributes, value) = (fields.attributes()?, fields.bytes()?);
@@ -318,8 +331,15 @@ impl Version {
         let (repeated, mut extras) = (fields.flag()?, Extras::default());
         if count > VERSION_FIELDS {
             (extras.expires_ms, extras.value_type) = (fields.number()?, fields.number()?);
-            if count == FIELDS_OF_REGISTER {
+            if count >= FIELDS_OF_REGISTER {
                 extras.register = Some(Box::new(bytes.slice_ref(fields.bytes()?)));
+            }
+            if count == FIELDS_OF_UNRESOLVED {
+                fields.tuple(UNRESOLVED_FIELDS)?;
+                let due_ms = fields.number()?;
+                let intended_len = (fields.number()? as usize).checked_sub(1);
+                let intent = bytes.slice_ref(fields.bytes()?);
+                extras.unresolved = Some(Box::new(Unresolved { due_ms, intended_len, intent }));
             }
         }
         Ok(Self { dot, aliases, repeated, extras, request, stamp, value })

@@ -43,6 +43,15 @@ impl Record {
         Self::decode_unchecked(record).ok()?.live().filter_map(Version::expiry).min()
     }
 
+    /// The time at which the job `gc` has to look at a verified record: its first expiry, unless it is unresolved.
+    pub fn due_time_of(record: &Bytes) -> Option<WallTime> {
+        record.first().filter(|format| **format & EXPIRES != 0)?;
+        if Self::is_unresolved(record) {
+            return Some(WallTime(Self::decode_unchecked(record).ok()?.unresolved()?.due_ms));
+        }
+        Self::first_expiry_of(record)
+    }
+
     /// Deletes the expired versions. Their dots stay in the history, so every owner gets the same versions, and no
     /// concurrent write is touched. Returns whether a version was deleted.
     pub fn expire(&mut self, now: WallTime, rule: ConflictRule) -> bool {

@@ -42,4 +42,4 @@ pub use feed_dot::{FeedDot, FeedTime, LogId};
 pub use history::History;
 pub(crate) use history::VersionVector;
 pub use merge::Losses;
-pub use record::{Extras, Record, Value, Version};
+pub use record::{Extras, Record, Unresolved, Value, Version};

@@ -34,6 +34,19 @@ pub struct Extras {
     pub value_type: u64,
     /// In a linearizable bucket, the version of the value and the dedup entries. The box keeps other versions small.
     pub register: Option<Box<Bytes>>,
+    /// Only in a register, from cluster version 2.
+    pub unresolved: Option<Box<Unresolved>>,
+}
+
+/// The mark of a register that has an intent, or that is the record of an unfinished transaction (TRANSACTIONS.md).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unresolved {
+    /// The time at which the job `gc` looks at the register, in milliseconds since 1970.
+    pub due_ms: u64,
+    /// The bytes of the value that the intent stores, with its attributes; `None` if it stores none.
+    pub intended_len: Option<usize>,
+    /// The encoded intent; empty for a transaction record.
+    pub intent: Bytes,
 }
 
 impl Version {
@@ -183,7 +196,21 @@ impl Record {
     /// Whether the record is a tombstone whose dots all pass `covers`, and so adds nothing to the slice clock.
     pub fn is_purgeable(&self, covers: impl Fn(Dot) -> bool) -> bool {
         let by_time = failpoints::is_planted(PlantedBug::PurgeTombstonesByTime);
-        self.siblings() == 0 && (by_time || self.history.is_within(covers))
+        self.is_tombstone() && (by_time || self.history.is_within(covers))
+    }
+
+    /// Whether the record has neither a value nor an intent.
+    pub fn is_tombstone(&self) -> bool {
+        self.siblings() == 0 && (self.unresolved().is_none() || failpoints::is_planted(PlantedBug::PurgeAnIntent))
+    }
+
+    pub fn unresolved(&self) -> Option<&Unresolved> {
+        self.versions.first()?.extras.unresolved.as_deref()
+    }
+
+    /// Whether an intent gives the key a value. Its transaction may have been acknowledged, so listings include the key.
+    pub fn intends_a_value(&self) -> bool {
+        self.unresolved().is_some_and(|unresolved| unresolved.intended_len.is_some())
     }
 
     /// Whether the record has dedup ids, and all its dots pass `covers`.

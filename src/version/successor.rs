@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::encoding::{BODY_AT, TAG_LIVE, VERSION_FIELDS, has_feed_dot};
+use super::encoding::{BODY_AT, FIELDS_OF_UNRESOLVED, TAG_LIVE, VERSION_FIELDS, has_feed_dot};
 use super::fields::FieldReader;
 use super::{DedupIds, Dot, Losses, Origin, Record, RequestId, Stamp, planted};
 use crate::limits::COUNTERS_KEPT_MAX;
@@ -41,6 +41,11 @@ impl Record {
         let _repeated = fields.flag().ok()?;
         let expires_ms = fields.number().ok()?;
         (expires_ms > 0).then_some(WallTime(expires_ms))
+    }
+
+    /// Whether an encoded register is [`Unresolved`](super::Unresolved), without decoding it.
+    pub fn is_unresolved(record: &[u8]) -> bool {
+        RegisterOutline::of(record).is_some_and(|outline| outline.is_unresolved)
     }
 
     /// Like [`Self::succeeds`], for two registers.
@@ -79,6 +84,7 @@ struct RegisterOutline<'record> {
     covered: Covered<'record>,
     dot: Dot,
     stamp: Stamp,
+    is_unresolved: bool,
     /// The fields after the stamp; `None` unless the only version is live.
     value: Option<FieldReader<'record>>,
 }
@@ -90,12 +96,12 @@ impl<'record> RegisterOutline<'record> {
             fields.dot().ok()?;
         }
         let versions = fields.list().ok()?;
-        let _fields = fields.list().ok()?;
+        let is_unresolved = fields.list().ok()? == FIELDS_OF_UNRESOLVED;
         let tag = fields.number().ok()?;
         let dot = fields.dot().ok()?;
         let _request = fields.request().ok()?;
         let stamp = Stamp(fields.number().ok()?);
-        Some(Self { covered, dot, stamp, value: (versions == 1 && tag == TAG_LIVE).then_some(fields) })
+        Some(Self { covered, dot, stamp, is_unresolved, value: (versions == 1 && tag == TAG_LIVE).then_some(fields) })
     }
 }
 

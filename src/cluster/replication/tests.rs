@@ -165,7 +165,7 @@ fn keyspaces_need_cluster_version_2() {
 #[test]
 fn a_restored_bucket_gets_the_replicas_that_it_had() {
     let grown = Bucket { id: BucketId(7), ..bucket("grown", 1, 1, 1) }.with_n(3);
-    let begin = RestoreBegin { backup: "1-a".to_owned(), buckets: vec![grown], users: Vec::new() };
+    let begin = RestoreBegin { backup: "1-a".to_owned(), buckets: vec![grown], users: Vec::new(), omitted: Vec::new() };
     let restored = after(&ring(3), ring(3).with_restore(&begin, Generation(0)).unwrap().unwrap());
     assert_eq!(levels(&restored, "grown"), (3, 2, 2));
     assert_eq!(restored.with_restore(&begin, Generation(0)), Ok(None));

@@ -23,6 +23,7 @@
 //!   by its *dedup entries*: the ids and outcomes of its recent writes.
 
 mod ahead;
+mod blocked;
 mod dispatch;
 mod poll;
 mod polling;
@@ -32,4 +33,5 @@ mod request;
 mod routing;
 mod state;
 
+pub(crate) use request::check_item;
 pub(super) use state::Linearizable;

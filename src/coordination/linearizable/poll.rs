@@ -86,6 +86,14 @@ impl Poll {
         matches!(self.request, Some(AcceptorRequest::Read))
     }
 
+    /// The ballot that a quorum has voted for in a successful read or Accept.
+    pub(super) fn chosen_ballot(&self) -> Ballot {
+        match &self.request {
+            Some(AcceptorRequest::Accept(record, _)) => Ballot::of(record),
+            _ => self.newest,
+        }
+    }
+
     pub(super) fn agreeing(&self) -> Places {
         self.agreeing
     }

@@ -286,6 +286,7 @@ impl<C> Proposer<'_, C> {
             self.update_poll(id, Self::sweep_poll);
             self.sweep_forward(id);
         }
+        self.sweep_blocked();
         for request in std::mem::take(&mut self.state().waiting).into_values().flatten() {
             self.dispatch(request);
         }

@@ -208,6 +208,7 @@ impl<C> Proposer<'_, C> {
     /// Sends a batch, without its timed-out requests, to the local replica, which applies the operations to the key's
     /// record. The peers are asked only after the local replica has replied.
     fn propose(&mut self, target: Target, voters: Voters, mut batch: Batch<C>) {
+        self.unblock(&target.stored, &mut batch.requests, BATCH_MAX);
         batch.requests.retain_mut(|request| self.is_pending(request));
         if batch.requests.is_empty() {
             return self.next_batch(&target);
@@ -292,7 +293,8 @@ impl<C> Proposer<'_, C> {
     /// proposer instead, because:
     ///
     /// - the record can't be decoded;
-    /// - the value may have expired, which only the proposer may decide; or
+    /// - the value may have expired, which only the proposer may decide;
+    /// - the key has an intent, for which requests wait at the proposer; or
     /// - the get is for the change feed, which has logged a write with a higher ballot than the record's.
     fn read(&self, record: &Bytes, request: &Request<C>) -> Option<Outcome> {
         let record = if record.is_empty() { Record::new() } else { Record::decode_unchecked(record).ok()? };
@@ -348,7 +350,13 @@ impl<C> Proposer<'_, C> {
 
     fn batch_succeeded(&mut self, poll: &Poll, batch: Batch<C>) {
         for (mut request, outcome) in batch.requests.into_iter().zip(batch.outcomes) {
-            self.finish(&mut request, outcome, poll);
+            if let Ok(outcome) = &outcome
+                && let Some(owner) = outcome.blocked_by()
+            {
+                self.block(request, owner);
+            } else {
+                self.finish(&mut request, outcome, poll);
+            }
         }
         if failpoints::is_planted(PlantedBug::JoinASentBatch) {
             self.answer_queued_gets(poll);
@@ -415,7 +423,7 @@ impl<C> Proposer<'_, C> {
             }
         }
         let reply = match outcome {
-            Ok(outcome) => request.reply_to(outcome, &self.machine.secret),
+            Ok(outcome) => request.reply_to(outcome, poll, &self.machine.secret),
             // The write's timestamp is too old for deduplication. But this is the first attempt, and a client that
             // still waits for this reply has sent no retry with an effect, so nothing has been applied. `WrongStamp` tells
             // the client to resend with a new timestamp.

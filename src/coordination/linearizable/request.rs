@@ -7,16 +7,19 @@
 use bytes::Bytes;
 use std::sync::Arc;
 
+use super::poll::Poll;
 use crate::bucket::Bucket;
 use crate::coordination::client_write::{check_store, check_value, wrong_type};
 use crate::coordination::request::KeyRequest;
 use crate::message::client::{
-    self, ClientReply, Condition, Deleted, Expiry, Explain, Get, Got, Part, Put, PutDone, RequestError, Sibling,
+    self, ClientReply, Condition, Deleted, Expiry, Explain, Get, Got, ItemAction, ItemCondition, Part, Put, PutDone,
+    RequestError, Sibling, Store,
 };
-use crate::message::{Kind, Message, encode};
+use crate::message::transaction::{AddressedStep, Step};
+use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
 use crate::redis::{Call, Environment, Reply};
-use crate::register::{Change, Guard, Operation, Outcome, Verdict};
+use crate::register::{Change, Guard, Operation, Outcome, TransactionChange, Verdict};
 use crate::ring::Target;
 use crate::time::Moment;
 use crate::version::{Context, ContextSecret, Stamp};
@@ -60,22 +63,39 @@ impl<C> Request<C> {
     }
 
     /// Translates the outcome of the operation into the reply for the client.
-    pub(super) fn reply_to(&mut self, outcome: Outcome, secret: &ContextSecret) -> Result<ClientReply, RequestError> {
+    pub(super) fn reply_to(
+        &mut self,
+        outcome: Outcome,
+        poll: &Poll,
+        secret: &ContextSecret,
+    ) -> Result<ClientReply, RequestError> {
         let Outcome { verdict, version, value, replies } = outcome;
         match verdict {
+            Verdict::Unchanged if matches!(self.message, KeyRequest::Get(Get { part: Some(Part::Ballot), .. })) => {
+                let (values, context) = (Vec::from_iter(value), poll.chosen_ballot().0.to_be_bytes().to_vec().into());
+                Ok(ClientReply::Got(Got {
+                    values,
+                    context,
+                    explain: None,
+                    from_fallbacks: false,
+                    version: Some(version),
+                }))
+            }
             Verdict::Changed(total) => Ok(self.success(version, value, Some(total), secret)),
             Verdict::Unchanged => Ok(self.success(version, value, None, secret)),
-            Verdict::Integer(number) => Ok(redis_reply(version, encode(&[Reply::Integer(number)]))),
-            Verdict::Ok => Ok(redis_reply(version, encode(&[Reply::Ok]))),
-            Verdict::Nil => Ok(redis_reply(version, encode(&[Reply::Nil]))),
+            Verdict::Integer(number) => Ok(encoded_reply(version, encode(&[Reply::Integer(number)]))),
+            Verdict::Ok => Ok(encoded_reply(version, encode(&[Reply::Ok]))),
+            Verdict::Nil => Ok(encoded_reply(version, encode(&[Reply::Nil]))),
             // `replies` is `None` for a retry whose Redis commands have already run, if their replies were not kept.
-            Verdict::Replies => Ok(redis_reply(version, replies.ok_or(RequestError::RetryTooLate)?)),
+            Verdict::Replies => Ok(encoded_reply(version, replies.ok_or(RequestError::RetryTooLate)?)),
             Verdict::ConditionFailed => {
                 let value = value.map(|found| found.value);
                 Err(RequestError::ConditionFailed { exists: version > 0, version: Some(version), value })
             }
             Verdict::OutOfRange(total) => Err(out_of_range(&self.operation.change, total)),
             Verdict::NotAnInteger => Err(RequestError::NotAnInteger),
+            // The proposer keeps a blocked request, unless the intent's owner does not decode.
+            Verdict::Blocked => Err(RequestError::overloaded()),
         }
     }
 
@@ -118,8 +138,8 @@ impl<C> Request<C> {
     }
 }
 
-/// The reply to a put of Redis commands, with the commands' encoded `replies`.
-fn redis_reply(version: u64, replies: Bytes) -> ClientReply {
+/// The reply to a put of Redis commands or of a transaction's step, with their encoded `replies`.
+fn encoded_reply(version: u64, replies: Bytes) -> ClientReply {
     ClientReply::Put(PutDone {
         context: Bytes::new(),
         explain: None,
@@ -157,6 +177,8 @@ pub(super) fn operation_of(
             Ok(Operation { stamp, ..Operation::get() })
         }
         KeyRequest::Get(_) => Ok(Operation::get()),
+        KeyRequest::Put(Put { operation: client::Operation::TransactionStep(step), .. }) => step_of(step, bucket),
+        _ if bucket.holds_transactions() => Err(written_only_by_nodes(bucket)),
         KeyRequest::Delete(delete) => {
             let guard = guard_of(message, &delete.context, target, secret)?;
             Ok(Operation { change: Change::Delete, guard, request: delete.request, ..Operation::get() })
@@ -172,6 +194,63 @@ pub(super) fn operation_of(
             Ok(Operation { change, guard, request: put.request, ..Operation::get() })
         }
     }
+}
+
+fn step_of(encoded: &[u8], bucket: &Bucket) -> Result<Operation, RequestError> {
+    let AddressedStep { bucket: id, step } = decode(Put::KIND, encoded).map_err(RequestError::malformed)?;
+    // The sender or this node has not heard of a truncation yet.
+    if id != bucket.id {
+        return Err(RequestError::UnknownBucket { name: bucket.name.clone() });
+    }
+    if matches!(step, Step::Record(..)) != bucket.holds_transactions() {
+        return Err(written_only_by_nodes(bucket));
+    }
+    let (change, guard) = match step {
+        Step::Prepare(prepare) => {
+            check_item(prepare.condition.as_ref(), &prepare.action, bucket)?;
+            let expiry = Expiry::or_ttl(prepare.expiry, bucket.ttl_ms);
+            let change = match prepare.action {
+                ItemAction::Check => Change::Nothing,
+                ItemAction::Store { value, attributes } => Change::Store { value, attributes, expiry },
+                ItemAction::Delete => Change::Delete,
+                ItemAction::Increment { delta, bound } => Change::Increment { delta, bound, expiry },
+            };
+            let guard = match prepare.condition {
+                None => Guard::Always,
+                Some(ItemCondition::Exists) => Guard::Exists,
+                Some(ItemCondition::Version(version)) => Guard::Version(version),
+                Some(ItemCondition::Value(value)) => Guard::Value(value),
+            };
+            let (owner, on_conflict, returns_value) = (prepare.owner, prepare.on_conflict, prepare.returns_value);
+            (TransactionChange::Prepare { owner, change, on_conflict, returns_value }, guard)
+        }
+        Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
+        Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),
+    };
+    Ok(Operation { change: Change::Transaction(Arc::new(change)), guard, ..Operation::get() })
+}
+
+/// Checks the item of a transaction against the limits of its bucket.
+pub(crate) fn check_item(
+    condition: Option<&ItemCondition>,
+    action: &ItemAction,
+    bucket: &Bucket,
+) -> Result<(), RequestError> {
+    if bucket.holds_transactions() {
+        return Err(written_only_by_nodes(bucket));
+    }
+    if let Some(ItemCondition::Value(value)) = condition {
+        check_value(value, bucket)?;
+    }
+    if let ItemAction::Store { value, attributes } = action {
+        check_store(&Store { value: value.clone(), attributes: attributes.clone(), ..Store::default() }, bucket)?;
+    }
+    Ok(())
+}
+
+fn written_only_by_nodes(bucket: &Bucket) -> RequestError {
+    let cause = format!("only transaction records belong into {}, and only nodes write them", bucket.name);
+    RequestError::BadTransaction { cause }
 }
 
 /// The precondition of a write. `sealed` is the context from the client's earlier read, or empty for a blind write.
@@ -229,5 +308,6 @@ fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
         }
         client::Operation::Add(_) => Err(wrong_type(bucket, "add")),
         client::Operation::MergeIncrements(_) => Err(wrong_type(bucket, "merge increments")),
+        client::Operation::TransactionStep(_) => Err(written_only_by_nodes(bucket)),
     }
 }

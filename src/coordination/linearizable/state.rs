@@ -15,6 +15,7 @@ use super::request::Request;
 use crate::coordination::slab::Slab;
 use crate::message::client::RequestError;
 use crate::message::register::AcceptReason;
+use crate::message::transaction::IntentOwner;
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::register::{LeaseClock, Outcome, Round, Stage};
 use crate::store::{SliceId, StoredKey};
@@ -32,6 +33,8 @@ pub(in crate::coordination) struct Linearizable<C> {
     pub(super) queues: BTreeMap<StoredKey, Vec<Box<Request<C>>>>,
     /// The requests that wait to be dispatched again, as after a Prepare or at the end of a backoff.
     pub(super) waiting: BTreeMap<SliceId, Vec<Box<Request<C>>>>,
+    /// The requests that wait until the intent of their key is resolved.
+    pub(super) blocked: BTreeMap<StoredKey, Blocked<C>>,
     pub(super) rounds: BTreeMap<SliceId, OwnRound>,
     pub(super) probes: Probes,
     /// The operation id that all probes share. No task has this id.
@@ -52,6 +55,7 @@ impl<C> Linearizable<C> {
             tasks: Slab::new(shard, start),
             queues: BTreeMap::new(),
             waiting: BTreeMap::new(),
+            blocked: BTreeMap::new(),
             rounds: BTreeMap::new(),
             probes: Probes::default(),
             probe_id: OperationId { shard: shard.0, start, slot: u32::MAX, reuses: 0 },
@@ -70,6 +74,15 @@ impl<C> Linearizable<C> {
     pub(in crate::coordination) fn operations(&self) -> usize {
         self.requests.max(self.tasks.len())
     }
+}
+
+/// The requests for one key that have met an intent, in the order of their arrival.
+#[derive(Debug)]
+pub(super) struct Blocked<C> {
+    pub(super) owner: IntentOwner,
+    pub(super) since: Moment,
+    pub(super) bytes: usize,
+    pub(super) requests: Vec<Box<Request<C>>>,
 }
 
 /// Work that waits for replies.
@@ -143,11 +156,11 @@ impl<C> Batch<C> {
     }
 
     /// The reason that the batch's Accept gives to the acceptors: `Write` if the batch has a new write, and `WriteBack`
-    /// if it has only gets and retried writes. An acceptor that is short of disk space still stores a write-back, so
+    /// if it has only gets, retried writes and the last steps of transactions. An acceptor that is short of disk space still stores a write-back, so
     /// that earlier writes can be completed and read.
     pub(super) fn accept_reason(&self) -> AcceptReason {
         let mut operations = self.requests.iter().map(|request| &request.operation);
-        if operations.any(|operation| operation.is_write() && !operation.is_repeat) {
+        if operations.any(|operation| operation.is_write() && !operation.is_repeat && !operation.ends_transaction()) {
             AcceptReason::Write
         } else {
             AcceptReason::WriteBack

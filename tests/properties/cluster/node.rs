@@ -255,7 +255,7 @@ impl Node {
                     continue;
                 }
                 // These clusters deliver no hints.
-                Wish::HandedOff(..) | Wish::Acceptor(..) => continue,
+                Wish::HandedOff(..) | Wish::Acceptor(..) | Wish::Resolve(..) => continue,
                 Wish::Put(to, item) => (to, Body::Put(item)),
                 Wish::Get(to, item) => (to, Body::Get(item)),
                 Wish::Forward(to, item) => (to, Body::Forward(item)),

@@ -1,0 +1,130 @@
+//! The steps of a transaction, which travel inside puts, and the probe of its coordinator (TRANSACTIONS.md).
+//!
+//! Intents and transaction records are stored in these forms too, so no field may change its place.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::client::{Expiry, ItemAction, ItemCondition, ItemFailure, ItemResult, Sibling};
+use crate::key::BucketId;
+use crate::node::NodeId;
+
+/// One attempt of a transaction to commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct AttemptId {
+    pub coordinator: NodeId,
+    /// A random number.
+    pub number: u64,
+}
+
+/// A register. The bucket is named by its id, which a truncation changes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct KeyAddress {
+    pub bucket: BucketId,
+    pub key: Bytes,
+}
+
+/// The attempt that an intent belongs to, and the transaction record that decides it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct IntentOwner {
+    pub record: KeyAddress,
+    pub attempt: AttemptId,
+}
+
+/// A step with the id of the bucket that it is for. Every step is idempotent, and so needs no dedup entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddressedStep {
+    pub bucket: BucketId,
+    pub step: Step,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// Checks the condition, and stores the key's next value as an intent.
+    Prepare(Prepare),
+    /// Removes the intent of an attempt. The intent is applied if it has the version that the commit names.
+    Resolve { attempt: AttemptId, committed: Option<u64> },
+    /// A step for the transaction record.
+    Record(AttemptId, RecordStep),
+}
+
+impl Step {
+    /// Whether the transaction is certain to have no effect if this step fails.
+    pub fn precedes_the_decision(&self) -> bool {
+        matches!(self, Self::Prepare(_) | Self::Record(_, RecordStep::Begin { .. }))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prepare {
+    pub owner: IntentOwner,
+    pub condition: Option<ItemCondition>,
+    pub action: ItemAction,
+    pub expiry: Option<Expiry>,
+    pub on_conflict: OnConflict,
+    pub returns_value: bool,
+}
+
+/// What a prepare does if the key has the intent of another attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OnConflict {
+    Reply,
+    Wait,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RecordStep {
+    /// Makes an undecided record pending for this attempt, which aborts any other attempt. `digest` is a hash of the items.
+    Begin { digest: u64 },
+    /// Decides the transaction, if the record still has the version that `Begin` has returned.
+    Decide { begun: u64, decision: Decision },
+    /// Removes the record if it is pending for this attempt.
+    Abort,
+    /// Notes that all intents are resolved.
+    Finish,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Decision {
+    Committed {
+        results: Vec<ItemResult>,
+        /// The keys and the versions of their intents, until all are resolved.
+        intents: Vec<(KeyAddress, u64)>,
+    },
+    Failed {
+        item: u32,
+        failure: ItemFailure,
+    },
+}
+
+/// The value of a register in a bucket of transaction records. An attempt that no record names is aborted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionRecord {
+    pub attempt: AttemptId,
+    pub digest: u64,
+    /// `None` while the attempt is pending.
+    pub decision: Option<Decision>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StepReply {
+    /// The key has the attempt's intent with this version. `value` is the key's value, if the prepare has asked for it.
+    Prepared {
+        intent: u64,
+        result: ItemResult,
+        value: Option<Sibling>,
+    },
+    /// The key has the intent of another attempt.
+    Conflict,
+    Failed(ItemFailure),
+    /// The key has no intent of the attempt.
+    Resolved,
+    /// The transaction record after the step, and its version.
+    Record(Option<TransactionRecord>, u64),
+}
+
+/// Asks a coordinator whether it is making progress with an attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttemptProbe {
+    pub number: u64,
+}

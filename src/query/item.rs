@@ -1,0 +1,37 @@
+//! The reply for a key whose record a quorum has.
+
+use bytes::Bytes;
+
+use crate::bucket::{Bucket, ValueType};
+use crate::coordination::values_of;
+use crate::crdt::counter;
+use crate::message::client::Got;
+use crate::register::Register;
+use crate::time::WallTime;
+use crate::version::{Context, ContextSecret, Record, Stamp};
+
+/// What a get would return; `None` if only a get can tell, as for a register that has an intent or may have expired.
+pub(super) fn got_of(
+    bucket: &Bucket,
+    key: &[u8],
+    record: &Bytes,
+    now: WallTime,
+    secret: &ContextSecret,
+) -> Option<Got> {
+    let record = Record::decode(record).ok()?;
+    let (values, context, version) = if bucket.is_linearizable() {
+        let outcome = Register::of(&record)?.read(now)?;
+        let context = Context { stamp: Stamp(outcome.version), ..Context::default() };
+        (Vec::from_iter(outcome.value), context, Some(outcome.version))
+    } else {
+        record.check_time(now).ok()?;
+        // The quorum may be too small to have seen every retry of a write.
+        let mut context = record.context_with_ids();
+        if bucket.value_type == ValueType::Counter {
+            context.observed = Some(counter::observed(&record));
+        }
+        (values_of(&record, bucket.value_type, now), context, None)
+    };
+    let context = if values.is_empty() { Bytes::new() } else { context.seal(secret, bucket.id, key) };
+    Some(Got { values, context, explain: None, from_fallbacks: false, version })
+}

@@ -1,0 +1,13 @@
+//! Queries: a range of one partition key, from the owners of its slice (docs/TRANSACTIONS.md, "Queries").
+//!
+//! ```text
+//!   QueryPage ── ReplicaQuery ──► a quorum of the owners: keys with their ballots or digests; one owner adds the records
+//!             ── Get ───────────► each key on which the quorum does not agree
+//! ```
+
+mod item;
+mod page;
+mod round;
+
+pub use page::QueryPage;
+pub use round::{Found, QueryRound};

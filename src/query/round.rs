@@ -1,0 +1,204 @@
+//! One round of a query: which owners to ask, and what their replies say of each key.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::item::got_of;
+use crate::bucket::Bucket;
+use crate::failpoints::{self, PlantedBug};
+use crate::failure::Ranking;
+use crate::layout::View;
+use crate::listing::ListingQuorum;
+use crate::message::client::{Got, RequestError};
+use crate::message::query::{QueryEntry, ReplicaQueried, ReplicaQuery};
+use crate::node::NodeId;
+use crate::register::{Standing, Voters};
+use crate::ring::Ring;
+use crate::time::WallTime;
+use crate::version::{ContextSecret, Record};
+
+#[derive(Debug)]
+pub struct QueryRound {
+    bucket: Arc<Bucket>,
+    node: NodeId,
+    view: View,
+    request: ReplicaQuery,
+    quorum: Quorum,
+    owners: usize,
+    unasked: Vec<NodeId>,
+    in_flight: Vec<NodeId>,
+    replies: Vec<(NodeId, ReplicaQueried)>,
+    /// Whether an owner that is up has refused, and so may have a record that no reply has.
+    is_opposed: bool,
+}
+
+#[derive(Debug)]
+enum Quorum {
+    Registers(Voters),
+    Replicas(ListingQuorum),
+}
+
+impl Quorum {
+    fn is_met_by(&self, nodes: &[NodeId]) -> bool {
+        match self {
+            Self::Registers(voters) => voters.is_quorum(voters.places(|owner| nodes.contains(&owner))),
+            Self::Replicas(quorum) => quorum.is_met_by(nodes.iter().copied()),
+        }
+    }
+}
+
+/// The keys of a round, in the order of the query.
+#[derive(Debug)]
+pub struct Found {
+    /// Each key that has a record, with what a get would return; `None` if the key needs a get.
+    pub keys: Vec<(Bytes, Option<Got>)>,
+    /// The last key that all replies cover; `None` if they cover the whole range.
+    pub reached: Option<Bytes>,
+}
+
+impl QueryRound {
+    pub(super) fn new(ring: &Ring, bucket: &Arc<Bucket>, node: NodeId, request: ReplicaQuery) -> Self {
+        let (layout, slice) = (ring.layout(), ring.target(bucket, &request.from).stored.slice());
+        let (quorum, mut owners) = if bucket.is_linearizable() {
+            let voters = Voters::of(layout, slice);
+            let owners = Vec::from_iter(voters.all().iter().map(|place| voters.node(place)));
+            (Quorum::Registers(voters), owners)
+        } else {
+            let quorum = ListingQuorum::new(layout, bucket, slice.partition, node);
+            let owners = quorum.owners.clone();
+            (Quorum::Replicas(quorum), owners)
+        };
+        owners.sort_by_key(|owner| (*owner != node, layout.are_in_different_zones(node, *owner)));
+        Self {
+            bucket: Arc::clone(bucket),
+            node,
+            view: layout.view(),
+            request,
+            quorum,
+            owners: owners.len(),
+            unasked: owners,
+            in_flight: Vec::new(),
+            replies: Vec::new(),
+            is_opposed: false,
+        }
+    }
+
+    /// The requests to send now: as many as a quorum needs, healthy owners first, or all that are left if the round is late.
+    pub fn requests(&mut self, ranking: &Ranking, is_late: bool) -> Vec<(NodeId, ReplicaQuery)> {
+        self.unasked.sort_by_key(|owner| !ranking.is_healthy(*owner));
+        let is_first = self.unasked.len() == self.owners;
+        let mut requests = Vec::new();
+        while !self.unasked.is_empty() {
+            let mut expected = self.nodes_with(Standing::Recovered);
+            expected.extend(&self.in_flight);
+            if !is_late && self.quorum.is_met_by(&expected) {
+                break;
+            }
+            let owner = self.unasked.remove(0);
+            // A later request may stand in for the one that has asked for the values.
+            let wants_values = !is_first || requests.is_empty();
+            self.in_flight.push(owner);
+            requests.push((owner, ReplicaQuery { wants_values, ..self.request.clone() }));
+        }
+        requests
+    }
+
+    pub fn answered(&mut self, owner: NodeId, reply: ReplicaQueried) {
+        // A former owner may lack later writes. The acceptor of a register has checked the stage instead.
+        if !self.bucket.is_linearizable() && !self.view.counts_for_reads(reply.view) {
+            return self.refused(owner);
+        }
+        self.in_flight.retain(|asked| *asked != owner);
+        self.replies.push((owner, reply));
+    }
+
+    /// Notes an owner that is up, and has sent no keys.
+    pub fn refused(&mut self, owner: NodeId) {
+        self.is_opposed = true;
+        self.disconnected(owner);
+    }
+
+    /// Notes an owner that is disconnected.
+    pub fn disconnected(&mut self, owner: NodeId) {
+        self.in_flight.retain(|asked| *asked != owner);
+    }
+
+    /// Takes the owners that have not replied for down, if the others are a quorum. Otherwise a retry would need them too.
+    pub fn stop_awaiting(&mut self) {
+        let mut counted = self.nodes_with(Standing::Recovered);
+        counted.extend(self.nodes_with(Standing::Unrecovered));
+        if self.quorum.is_met_by(&counted) {
+            self.in_flight.clear();
+        }
+    }
+
+    fn nodes_with(&self, standing: Standing) -> Vec<NodeId> {
+        self.replies.iter().filter(|(_, reply)| reply.standing == standing).map(|(node, _)| *node).collect()
+    }
+
+    /// The keys, or the error of a round without a quorum; `None` while replies are awaited. As in a get, a store that has
+    /// not recovered counts only if every owner that is not down has replied (CONSENSUS.md, "Quorums").
+    pub fn decide(&mut self, now: WallTime, secret: &ContextSecret) -> Option<Result<Found, RequestError>> {
+        let mut counted = self.nodes_with(Standing::Recovered);
+        if self.quorum.is_met_by(&counted) {
+            self.replies.retain(|(_, reply)| reply.standing == Standing::Recovered);
+            return Some(Ok(self.found(now, secret)));
+        }
+        if !self.in_flight.is_empty() || !self.unasked.is_empty() {
+            return None;
+        }
+        counted.extend(self.nodes_with(Standing::Unrecovered));
+        if self.is_opposed || !self.quorum.is_met_by(&counted) {
+            let (replied, owners) = (counted.len(), self.owners);
+            let cause =
+                format!("{replied} of the {owners} owners of the partition key have replied, which is no quorum");
+            return Some(Err(RequestError::NotServing { node: self.node, cause }));
+        }
+        Some(Ok(self.found(now, secret)))
+    }
+
+    fn found(&self, now: WallTime, secret: &ContextSecret) -> Found {
+        let reverse = self.request.reverse;
+        let first_of = |one: &'_ Bytes, other: &'_ Bytes| if reverse { other.cmp(one) } else { one.cmp(other) };
+        let cut_replies = self.replies.iter().filter(|(_, reply)| !reply.is_whole);
+        let ends = cut_replies.filter_map(|(_, reply)| Some(&reply.entries.last()?.key));
+        let reached = ends.min_by(|one, other| first_of(one, other)).cloned();
+        let mut rests = Vec::from_iter(self.replies.iter().map(|(_, reply)| &reply.entries[..]));
+        let (mut keys, mut entries) = (Vec::new(), Vec::with_capacity(rests.len()));
+        loop {
+            let heads = rests.iter().filter_map(|rest| Some(&rest.first()?.key));
+            let Some(key) = heads.min_by(|one, other| first_of(one, other)) else {
+                break;
+            };
+            if reached.as_ref().is_some_and(|reached| first_of(key, reached).is_gt()) {
+                break;
+            }
+            entries.clear();
+            for rest in &mut rests {
+                let has_key = rest.first().is_some_and(|entry| entry.key == key);
+                entries.push(if has_key { rest.split_off_first() } else { None });
+            }
+            keys.push((key.clone(), self.got(key, &entries, now, secret)));
+        }
+        Found { keys, reached }
+    }
+
+    /// The result for a key, if all replies agree. `entries` has the key's entry in each reply.
+    fn got(&self, key: &Bytes, entries: &[Option<&QueryEntry>], now: WallTime, secret: &ContextSecret) -> Option<Got> {
+        let full = entries.iter().flatten().find(|entry| !entry.record.is_empty())?;
+        let mut agree = true;
+        for ((_, reply), entry) in self.replies.iter().zip(entries) {
+            agree &= match entry {
+                _ if reply.standing == Standing::Lost => true,
+                Some(entry) => entry.state.is_some() && entry.state == full.state,
+                // This owner has purged the tombstone. A get would write it again, and so keep it for ever.
+                None => Record::decode(&full.record).is_ok_and(|own| own.is_purgeable(|dot| reply.clock.covers(dot))),
+            };
+        }
+        if !agree && !failpoints::is_planted(PlantedBug::QueryOneOwner) {
+            return None;
+        }
+        got_of(&self.bucket, key, &full.record, now, secret)
+    }
+}

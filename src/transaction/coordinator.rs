@@ -1,0 +1,346 @@
+//! The coordinator of one transaction, up to its reply.
+//!
+//! The first attempt prepares all keys at once, and waits for no intent. Later attempts go in the order of the keys: they
+//! prepare a contended key alone, and wait in its queue, and prepare the keys in between at once. So no two transactions
+//! wait for each other (Havender, "Avoiding deadlock in multitasking systems", 1968), and none starves, since all keys
+//! count as contended after the third conflict.
+
+use super::plan::Plan;
+use super::resolution::{KeyStep, Resolution};
+use crate::failpoints::{self, PlantedBug};
+use crate::message::client::{ErrorKind, ItemResult, RequestError, Sibling};
+use crate::message::transaction::{
+    AttemptId, Decision, IntentOwner, KeyAddress, OnConflict, Prepare, RecordStep, Step, StepReply, TransactionRecord,
+};
+
+/// The outcome of a committed transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Committed {
+    pub results: Vec<ItemResult>,
+    /// For a snapshot read, the value of each key.
+    pub values: Vec<Option<Sibling>>,
+}
+
+#[derive(Debug)]
+pub struct Transaction {
+    plan: Plan,
+    owner: IntentOwner,
+    /// For each item, whether its key is prepared alone.
+    is_contended: Vec<bool>,
+    returns_values: bool,
+    /// The indexes of the items, in the order of their keys.
+    order: Vec<usize>,
+    /// The version of the pending transaction record.
+    begun: u64,
+    keys: Vec<KeyState>,
+    /// The steps that discard the intents of the previous attempt.
+    discards: Vec<KeyStep>,
+    phase: Phase,
+    restarts: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum KeyState {
+    /// The key has no intent of this attempt.
+    Untouched,
+    /// The prepare has got an error, and may have stored an intent.
+    InDoubt,
+    Prepared {
+        intent: u64,
+        result: ItemResult,
+        value: Option<Sibling>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Phase {
+    Beginning,
+    Preparing,
+    Deciding(Decision),
+    /// The client has its reply.
+    Ended(Cleanup),
+}
+
+/// What is left to do for the last attempt after the reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Cleanup {
+    Nothing,
+    Withdraw,
+    Apply(Vec<(KeyAddress, u64)>),
+}
+
+type Reply = Result<Committed, RequestError>;
+
+impl Transaction {
+    /// `attempt` has a random number, from which the numbers of later attempts count up.
+    pub fn new(plan: Plan, record: KeyAddress, attempt: AttemptId) -> Self {
+        let mut order = Vec::from_iter(0..plan.items.len());
+        order.sort_by_key(|index| (plan.items[*index].bucket.id, &plan.items[*index].item.key));
+        let is_early = failpoints::is_planted(PlantedBug::PrepareBeforeBegin);
+        Self {
+            keys: vec![KeyState::Untouched; plan.items.len()],
+            is_contended: vec![false; plan.items.len()],
+            plan,
+            owner: IntentOwner { record, attempt },
+            returns_values: false,
+            order,
+            begun: 0,
+            discards: Vec::new(),
+            phase: if is_early { Phase::Preparing } else { Phase::Beginning },
+            restarts: 0,
+        }
+    }
+
+    /// A transaction that reads keys which others keep changing.
+    pub fn reading(plan: Plan, record: KeyAddress, attempt: AttemptId) -> Self {
+        Self { returns_values: true, ..Self::new(plan, record, attempt) }
+    }
+
+    pub fn attempt(&self) -> AttemptId {
+        self.owner.attempt
+    }
+
+    /// The number of attempts before the current one.
+    pub fn restarts(&self) -> u64 {
+        self.restarts
+    }
+
+    /// The steps to send at once.
+    pub fn steps(&self) -> Vec<KeyStep> {
+        let record_step = |step| (self.owner.record.clone(), Step::Record(self.owner.attempt, step));
+        match &self.phase {
+            Phase::Beginning => {
+                let mut steps = self.discards.clone();
+                steps.push(record_step(RecordStep::Begin { digest: self.plan.digest }));
+                steps
+            }
+            Phase::Preparing => {
+                let items = self.next_items();
+                // While it waits for one key, the attempt has intents only on lesser keys.
+                let on_conflict = if items.len() == 1 { OnConflict::Wait } else { OnConflict::Reply };
+                items.into_iter().map(|index| self.prepare(index, on_conflict)).collect()
+            }
+            Phase::Deciding(decision) => {
+                let mut steps = Vec::new();
+                // Other requests need not wait for the record of a failure.
+                if matches!(decision, Decision::Failed { .. }) {
+                    steps = self.discard_steps();
+                    if failpoints::is_planted(PlantedBug::ForgetAFailedTransaction) {
+                        steps.push(record_step(RecordStep::Abort));
+                        return steps;
+                    }
+                }
+                steps.push(record_step(RecordStep::Decide { begun: self.begun, decision: decision.clone() }));
+                steps
+            }
+            Phase::Ended(_) => Vec::new(),
+        }
+    }
+
+    /// The least key without an intent if it is contended, and else all keys up to the next contended one.
+    fn next_items(&self) -> Vec<usize> {
+        let mut items = Vec::new();
+        for &index in self.order.iter().filter(|index| self.keys[**index] == KeyState::Untouched) {
+            if self.is_contended[index] {
+                if items.is_empty() {
+                    items.push(index);
+                }
+                break;
+            }
+            items.push(index);
+        }
+        items
+    }
+
+    fn prepare(&self, index: usize, on_conflict: OnConflict) -> KeyStep {
+        let planned = &self.plan.items[index];
+        let prepare = Prepare {
+            owner: self.owner.clone(),
+            condition: planned.item.condition.clone(),
+            action: planned.item.action.clone(),
+            expiry: planned.item.expiry,
+            on_conflict,
+            returns_value: self.returns_values,
+        };
+        (planned.address(), Step::Prepare(prepare))
+    }
+
+    fn touched_keys(&self) -> Vec<KeyAddress> {
+        let touched = self.plan.items.iter().zip(&self.keys).filter(|(_, state)| **state != KeyState::Untouched);
+        touched.map(|(planned, _)| planned.address()).collect()
+    }
+
+    fn discard_steps(&self) -> Vec<KeyStep> {
+        let discard = Step::Resolve { attempt: self.owner.attempt, committed: None };
+        self.touched_keys().into_iter().map(|key| (key, discard.clone())).collect()
+    }
+
+    /// Takes the replies to all [`steps`](Self::steps), each after its retries. Returns the reply for the client once
+    /// there is one.
+    pub fn advance(&mut self, mut replies: Vec<Result<StepReply, RequestError>>) -> Option<Reply> {
+        if self.phase == Phase::Preparing {
+            return self.prepared(replies);
+        }
+        // An intent whose discard has failed is resolved by whoever meets it.
+        let (record, version) = match replies.pop() {
+            Some(Ok(StepReply::Record(record, version))) => (record, version),
+            Some(Err(error)) => return self.give_up(error),
+            _ => return self.give_up(unexpected_reply()),
+        };
+        let is_own = record.as_ref().is_some_and(|record| record.attempt == self.owner.attempt);
+        let digest = self.plan.digest;
+        match record {
+            Some(record) if record.digest != digest && !failpoints::is_planted(PlantedBug::IgnoreTheDigest) => {
+                self.end(Cleanup::Withdraw, Err(RequestError::RequestIdReused))
+            }
+            Some(TransactionRecord { decision: Some(decision), .. }) => self.decided(decision, is_own),
+            Some(_) if is_own && self.phase == Phase::Beginning => {
+                self.begun = version;
+                self.discards.clear();
+                self.next_phase();
+                None
+            }
+            // Two coordinators that kept beginning again would abort each other.
+            Some(_) if !is_own => {
+                let message = "a retry of the transaction is running at another node: send it again".to_owned();
+                let kind = ErrorKind::OutcomeUnknown;
+                self.end(Cleanup::Withdraw, Err(RequestError::Other { kind, message }))
+            }
+            None if self.phase == Phase::Beginning => self.give_up(unexpected_reply()),
+            _ => {
+                if let Phase::Deciding(decision @ Decision::Failed { .. }) = self.phase.clone()
+                    && failpoints::is_planted(PlantedBug::ForgetAFailedTransaction)
+                {
+                    return self.decided(decision, true);
+                }
+                self.restart();
+                None
+            }
+        }
+    }
+
+    fn prepared(&mut self, replies: Vec<Result<StepReply, RequestError>>) -> Option<Reply> {
+        let mut failed = Vec::new();
+        let mut refusal = None;
+        let mut conflicts = Vec::new();
+        for (index, reply) in self.next_items().into_iter().zip(replies) {
+            match reply {
+                Ok(StepReply::Prepared { intent, result, value }) => {
+                    self.keys[index] = KeyState::Prepared { intent, result, value };
+                }
+                Ok(StepReply::Conflict) => conflicts.push(index),
+                Ok(StepReply::Failed(failure)) => failed.push((index as u32, failure)),
+                Ok(StepReply::Resolved | StepReply::Record(..)) => refusal = Some(unexpected_reply()),
+                Err(error) => {
+                    self.keys[index] = KeyState::InDoubt;
+                    refusal = Some(error);
+                }
+            }
+        }
+        if let Some(error) = refusal {
+            return self.give_up(error);
+        }
+        if let Some((item, failure)) = failed.into_iter().min_by_key(|(item, _)| *item) {
+            self.phase = Phase::Deciding(Decision::Failed { item, failure });
+        } else if !conflicts.is_empty() {
+            self.mark_contended(&conflicts);
+            self.restart();
+        } else if self.begun == 0 {
+            // Only after a planted bug.
+            self.phase = Phase::Beginning;
+        } else {
+            self.next_phase();
+        }
+        None
+    }
+
+    /// Prepares the next keys, or commits once all are prepared.
+    fn next_phase(&mut self) {
+        let (mut results, mut intents) = (Vec::new(), Vec::new());
+        for (planned, state) in self.plan.items.iter().zip(&self.keys) {
+            let KeyState::Prepared { intent, result, .. } = state else {
+                self.phase = Phase::Preparing;
+                return;
+            };
+            results.push(*result);
+            intents.push((planned.address(), *intent));
+        }
+        self.phase = Phase::Deciding(Decision::Committed { results, intents });
+    }
+
+    /// One rival usually has all the conflicting keys, and frees them together.
+    fn mark_contended(&mut self, conflicts: &[usize]) {
+        let marked = match self.restarts {
+            0 => &conflicts[..1],
+            1 => conflicts,
+            _ => &self.order,
+        };
+        for index in marked {
+            self.is_contended[*index] = true;
+        }
+    }
+
+    fn restart(&mut self) {
+        self.discards = self.discard_steps();
+        self.keys.fill(KeyState::Untouched);
+        self.owner.attempt.number = self.owner.attempt.number.wrapping_add(1);
+        self.restarts += 1;
+        self.phase = Phase::Beginning;
+    }
+
+    /// Replies with the decision of this attempt, or of an earlier attempt of the same request.
+    fn decided(&mut self, decision: Decision, is_own: bool) -> Option<Reply> {
+        match decision {
+            Decision::Failed { item, failure } => {
+                let has_discarded = matches!(self.phase, Phase::Deciding(Decision::Failed { .. }));
+                let cleanup = if has_discarded { Cleanup::Nothing } else { Cleanup::Withdraw };
+                self.end(cleanup, Err(RequestError::TransactionFailed { item, failure }))
+            }
+            Decision::Committed { results, intents } => {
+                let mut values = Vec::new();
+                for state in &mut self.keys {
+                    if let KeyState::Prepared { value, .. } = state {
+                        values.push(value.take());
+                    }
+                }
+                let cleanup = if is_own { Cleanup::Apply(intents) } else { Cleanup::Withdraw };
+                self.end(cleanup, Ok(Committed { results, values }))
+            }
+        }
+    }
+
+    fn give_up(&mut self, error: RequestError) -> Option<Reply> {
+        let cause = error.to_string();
+        if matches!(self.phase, Phase::Deciding(Decision::Committed { .. })) {
+            // Any try of the commit may have been applied. Only the transaction record can tell.
+            let message =
+                format!("the transaction may have committed ({cause}): send it again with the same request id");
+            let kind = ErrorKind::OutcomeUnknown;
+            return self.end(Cleanup::Nothing, Err(RequestError::Other { kind, message }));
+        }
+        let is_transient = error.leaves_the_outcome_open()
+            || matches!(error, RequestError::WrongStamp { .. } | RequestError::UnknownBucket { .. });
+        self.end(Cleanup::Withdraw, Err(if is_transient { RequestError::TransactionAborted { cause } } else { error }))
+    }
+
+    fn end(&mut self, cleanup: Cleanup, reply: Reply) -> Option<Reply> {
+        self.phase = Phase::Ended(cleanup);
+        Some(reply)
+    }
+
+    /// The work that is left after the reply.
+    pub fn into_resolution(self) -> Option<Resolution> {
+        let touched = self.touched_keys();
+        match self.phase {
+            Phase::Ended(Cleanup::Apply(intents)) if !intents.is_empty() => {
+                Some(Resolution::applying(self.owner, intents))
+            }
+            Phase::Ended(Cleanup::Withdraw) => Some(Resolution::withdrawing(self.owner, touched)),
+            _ => None,
+        }
+    }
+}
+
+fn unexpected_reply() -> RequestError {
+    RequestError::BadReply { cause: "it is the reply to another step of a transaction".to_owned() }
+}

@@ -1,0 +1,103 @@
+//! The checks of a transaction before it has any effect, and the place of its transaction record.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::auth::Principal;
+use crate::bucket::Bucket;
+use crate::coordination::check_item;
+use crate::keyspace::Keyspace;
+use crate::limits::{N_DEFAULT, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
+use crate::message::client::{GetSnapshot, ItemAction, RequestError, TransactItem};
+use crate::message::encode;
+use crate::message::transaction::KeyAddress;
+use crate::ring::Ring;
+use crate::version::RequestId;
+
+/// The valid items of a transaction.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub items: Vec<PlannedItem>,
+    /// A hash of the items, by which a retry differs from another transaction with the same request id.
+    pub(super) digest: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct PlannedItem {
+    pub bucket: Arc<Bucket>,
+    pub item: TransactItem,
+}
+
+impl PlannedItem {
+    pub fn address(&self) -> KeyAddress {
+        KeyAddress { bucket: self.bucket.id, key: self.item.key.clone() }
+    }
+}
+
+impl Plan {
+    /// Fails with `BadTransaction`, or with the error that an operation on a single key would get.
+    pub fn new(ring: &Ring, items: Vec<TransactItem>) -> Result<Self, RequestError> {
+        ring.check_not_restoring()?;
+        Self::check_len(items.len())?;
+        let bytes: usize = items.iter().map(TransactItem::bytes).sum();
+        if bytes > TRANSACTION_BYTES_MAX {
+            return Err(bad(format!("its {bytes} bytes are over the limit of {TRANSACTION_BYTES_MAX}: split it")));
+        }
+        let digest = xxh3_64(&encode(&items));
+        let (mut planned, mut keys) = (Vec::with_capacity(items.len()), BTreeSet::new());
+        for (index, item) in items.into_iter().enumerate() {
+            let bucket = ring.locate(&item.bucket, &item.key)?.bucket;
+            if !bucket.is_linearizable() {
+                return Err(RequestError::NotLinearizable { name: item.bucket });
+            }
+            check_item(item.condition.as_ref(), &item.action, &bucket)?;
+            if !keys.insert((bucket.id, item.key.clone())) {
+                return Err(bad(format!("item {index} has the key of an earlier item: give each key one item")));
+            }
+            planned.push(PlannedItem { bucket, item });
+        }
+        Ok(Self { items: planned, digest })
+    }
+
+    /// Refuses a transaction without keys, or with too many.
+    pub fn check_len(keys: usize) -> Result<(), RequestError> {
+        if !(1..=TRANSACTION_KEYS_MAX).contains(&keys) {
+            return Err(bad(format!("it has {keys} keys, outside the limits of 1 to {TRANSACTION_KEYS_MAX}")));
+        }
+        Ok(())
+    }
+
+    /// The items of a snapshot read, which check nothing.
+    pub fn items_of(GetSnapshot { keys }: GetSnapshot) -> Vec<TransactItem> {
+        let mut items = Vec::with_capacity(keys.len());
+        for key in keys {
+            let action = ItemAction::Check;
+            items.push(TransactItem { bucket: key.bucket, key: key.key, condition: None, action, expiry: None });
+        }
+        items
+    }
+
+    /// The policy of the bucket for the transaction record: in the keyspace that began with the most replicas. A change
+    /// of replication must not move the record between two attempts.
+    pub fn record_bucket(&self) -> Bucket {
+        let keyspaces = self.items.iter().map(|planned| planned.bucket.keyspace());
+        let keyspace = keyspaces.max_by_key(|keyspace| (keyspace.initial_n(), *keyspace));
+        Bucket::of_transactions(keyspace.unwrap_or(Keyspace(N_DEFAULT)))
+    }
+
+    /// The key of a transaction record. Each user has request ids of their own.
+    pub fn record_key(principal: &Principal, request: RequestId) -> Bytes {
+        let user = match principal {
+            Principal::User { name, .. } => name.as_str(),
+            Principal::Anonymous | Principal::Node(_) => "",
+        };
+        format!("{user}:{:032x}", u128::from_be_bytes(request.0)).into()
+    }
+}
+
+fn bad(cause: String) -> RequestError {
+    RequestError::BadTransaction { cause }
+}

@@ -1,0 +1,25 @@
+//! The attempts that a node coordinates, for the probes of those who meet their intents.
+
+use std::collections::BTreeMap;
+
+use crate::limits::TRANSACTION_PATIENCE;
+use crate::time::Moment;
+
+/// When each attempt has last got the replies to its steps.
+#[derive(Debug, Default)]
+pub struct Progress(BTreeMap<u64, Moment>);
+
+impl Progress {
+    pub fn note(&mut self, attempt: u64, now: Moment) {
+        self.0.insert(attempt, now);
+    }
+
+    pub fn forget(&mut self, attempt: u64) {
+        self.0.remove(&attempt);
+    }
+
+    /// Whether others should wait for an attempt. A coordinator that reaches no quorum must not block keys until its timeout.
+    pub fn is_made_by(&self, attempt: u64, now: Moment) -> bool {
+        self.0.get(&attempt).is_some_and(|last| now.since(*last) < TRANSACTION_PATIENCE)
+    }
+}
