@@ -8,6 +8,7 @@
 //!   ├── clock watch      offsets of the peers' clocks         nothing: it measures again
 //!   ├── monitor          finds sick nodes and slow links      the ranking of peers, until the next stall
 //!   ├── range reader     ranges of the store                  requests in flight, which fail
+//!   ├── resolver         resolves abandoned transactions      resolutions, repeated for the next blocked request
 //!   ├── scheduler        admits and throttles job steps       requests for steps, repeated by the jobs
 //!   ├── transfer         rebuild and rebalance                an exchange, repeated later
 //!   ├── recovery         fences and rebuilds registers        an attempt, repeated later
@@ -39,7 +40,8 @@
 //! | `shard/` | coordinator and replica, and the dispatch to them |
 //! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
 //! | `background/` | the scheduler and its jobs: rebuild, rebalance, hinted handoff, cleanup, anti-entropy, GC, scrub |
-//! | `admin/` | admin requests: status, counters, ring, buckets, key listing, membership and layout changes |
+//! | `admin/` | admin requests: status, counters, ring, buckets, key listing, queries, membership and layout changes |
+//! | `transaction/` | the coordination of transactions, and the resolver |
 //! | `extension/` | actors of other crates |
 //! | `frames/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
 //! | `supervision.rs` | restarts after panics |
@@ -63,6 +65,7 @@ pub mod runtime;
 mod server;
 mod shard;
 pub mod supervision;
+mod transaction;
 
 pub use admin::HostFacts;
 pub use cluster::{Members, reason_of_refusal};

@@ -26,6 +26,7 @@ use crate::runtime::tls::Tls;
 use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardStats};
 use crate::supervision::Supervision;
+use crate::transaction::Steps;
 
 /// The most peers that a node of a large cluster reports beside its neighbours.
 const TROUBLED_PEERS_MAX: usize = 16;
@@ -72,6 +73,7 @@ pub struct StatusAdmin {
     /// Counts list requests by outcome.
     pub lists: Arc<SharedStats<OutcomeCounters>>,
     pub watches: Arc<SharedStats<OutcomeCounters>>,
+    pub transactions: Arc<Steps>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     pub slice_clock_origins: Snapshot<u64>,
@@ -126,6 +128,7 @@ impl StatusAdmin {
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
             shared_settings: self.shared_settings.clone(),
             sickness: self.shards.monitor.ranking.current().lasting_sickness,
+            transactions: *self.transactions.counters.lock(),
         }
     }
 
@@ -251,6 +254,7 @@ impl StatusAdmin {
             disk: self.disk(),
             lists: *self.lists.lock(),
             watches: *self.watches.lock(),
+            transactions: *self.transactions.counters.lock(),
             buckets: self.shards.meter.usage(&self.shards.ring.current()),
             restarts: self.restarts(),
             gossip_rounds: self.members.current().rounds(),

@@ -1,7 +1,8 @@
 //! The job `repair`: owners compare their Merkle trees, and pull missing records (REPLICATION.md, "The Merkle tree").
 //!
 //! A node runs one exchange at a time, round-robin over its peers, and passes the result to `GcActor`. An exchange
-//! pulls in one direction only. A restart of the actor loses the exchange in progress.
+//! pulls in one direction only. While a large partition key may hold an exchange up, further exchanges repair the other
+//! keys. A restart of the actor loses the exchange in progress.
 
 use std::sync::Arc;
 
@@ -35,6 +36,9 @@ pub struct AntiEntropyActor {
     began: Moment,
     /// The number of announcements of the store's age.
     announced: usize,
+    /// The number of exchanges beside an overdue one, and whether the last of them still runs.
+    side_exchanges: usize,
+    has_side_exchange: bool,
 }
 
 impl AntiEntropyActor {
@@ -46,6 +50,8 @@ impl AntiEntropyActor {
             timer: None,
             began: node.now(),
             announced: 0,
+            side_exchanges: 0,
+            has_side_exchange: false,
             node,
             gc,
         }
@@ -101,6 +107,27 @@ impl AntiEntropyActor {
         context.spawn(async move { Exchanges(&node).announce_age(peer).await }.into_actor(self));
     }
 
+    /// The comparison of a large partition key reads all its records on both nodes, which must not delay other keys.
+    fn exchange_beside_overdue(&mut self, context: &mut Context<Self>) {
+        let is_overdue = self.timer.is_none() && self.node.now().since(self.began) > self.node.repair_interval();
+        if !is_overdue || self.has_side_exchange || !self.node.ring().has_partitioned_buckets() {
+            return;
+        }
+        let peers = Vec::from_iter(self.node.ring().co_owners(self.node.node));
+        if peers.is_empty() {
+            return;
+        }
+        self.side_exchanges += 1;
+        self.has_side_exchange = true;
+        let (node, peer) = (Arc::clone(&self.node), peers[self.side_exchanges % peers.len()]);
+        let exchange = async move {
+            if let Err(error) = Exchanges(&node).exchange_small_leaves(peer).await {
+                tracing::debug!(%peer, %error, "an exchange beside an overdue one has failed");
+            }
+        };
+        context.spawn(exchange.into_actor(self).map(|(), actor, _| actor.has_side_exchange = false));
+    }
+
     fn ended(&mut self, peer: NodeId, began: Moment, outcome: Result<(ExchangeStats, Exchanged), ExchangeError>) {
         let view = self.follow();
         let outcome = outcome.map(|(found, exchanged)| {
@@ -152,11 +179,16 @@ impl Actor for AntiEntropyActor {
 
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(self.node.repair_interval(), Self::announce_age);
+        context.run_interval(self.node.repair_interval(), Self::exchange_beside_overdue);
         self.exchange_later(context);
     }
 }
 
-impl Supervised for AntiEntropyActor {}
+impl Supervised for AntiEntropyActor {
+    fn restarting(&mut self, _: &mut Self::Context) {
+        self.has_side_exchange = false;
+    }
+}
 
 impl Handler<Call<Repair>> for AntiEntropyActor {
     type Result = Result<RepairDescription, RequestError>;

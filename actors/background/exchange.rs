@@ -181,6 +181,15 @@ impl Exchanges<'_> {
         Ok(exchanged)
     }
 
+    /// Pulls the records that this node lacks outside large partition keys. The slice clocks stay as they are.
+    pub(super) async fn exchange_small_leaves(self, peer: NodeId) -> Result<(), ExchangeError> {
+        let began_in = self.conditions();
+        let mut exchange = self.begin(peer, None).await?;
+        exchange.skips_large_leaves = true;
+        self.choose_slices(JobKind::Repair, peer, &mut exchange);
+        self.pull_differences(JobKind::Repair, peer, began_in, &mut exchange, &mut ExchangeStats::default()).await
+    }
+
     /// Descends the Merkle trees, and pulls the records that differ.
     async fn pull_differences(
         self,
@@ -199,7 +208,7 @@ impl Exchanges<'_> {
                 Found::Records(nodes) => {
                     self.check_disk(nodes.iter().map(|node| node.slice))?;
                     found.nodes += nodes.len() as u64;
-                    let outcome = RecordPulls(self.0).pull_records(peer, &nodes, exchange).await;
+                    let outcome = RecordPulls(self.0).pull_records((kind, peer), &nodes, exchange).await;
                     let goes_on = exchange.descent.ended(&nodes, end_of(&outcome));
                     match outcome {
                         Ok(pulled) => {

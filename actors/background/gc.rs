@@ -194,7 +194,7 @@ impl Purges<'_> {
         let (node, slice) = (self.0.node, target.stored.slice());
         let stored = self.stored_record(&target.stored).await?;
         let record = Record::decode(&stored).ok();
-        let record = record.filter(|record| record.siblings() == 0 && target.owners().contains(&node));
+        let record = record.filter(|record| record.is_tombstone() && target.owners().contains(&node));
         let read = self.0.shards.read_slices(&[slice]).await?.into_iter();
         let clock = read.flat_map(|read| read.slices).next();
         Ok(record.zip(clock).map(|(record, (.., clock))| KeptTombstone {

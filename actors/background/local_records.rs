@@ -5,21 +5,23 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::background::Delivered;
-use cartwheel::coordination::{ClientRequest, KeyRequest};
+use cartwheel::coordination::KeyRequest;
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{Get, Part, QuorumOptions};
 use cartwheel::message::layout::LayoutPull;
+use cartwheel::message::transaction::{IntentOwner, KeyAddress, TransactionRecord};
 use cartwheel::node::{NodeId, OperationId};
 use cartwheel::replica::{Action, Command, Delivery, ReplicaError};
 use cartwheel::ring::Target;
 use cartwheel::store::{Durability, HintKey, StoredKey};
+use cartwheel::transaction::UnresolvedTransaction;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::NodeContext;
 use super::exchange::REPLY_TIMEOUT;
 use crate::cluster::AskForBuckets;
 use crate::frames::ReplyTo;
-use crate::shard::Requester;
+use crate::shard::{Requester, Resolve};
 
 /// The most concurrent actions on local records: less than half of a shard's limit of concurrent disk loads.
 const ACTIONS_AT_ONCE: usize = 200;
@@ -70,30 +72,29 @@ impl LocalRecords<'_> {
         self.ask(|reply_to| self.0.shards.repair_local(reply_to, target.clone())).await;
     }
 
-    /// Reads a key as a client does, which makes the proposer of a register delete an expired value.
+    /// Reads a register as a client does, which makes its proposer delete an expired value, or have an intent resolved. An
+    /// unfinished transaction record goes to the resolver.
     pub(super) async fn touch(self, Target { bucket, key, .. }: &Target) {
+        let (shards, is_record) = (&self.0.shards, bucket.holds_transactions());
         let get = Get {
             bucket: bucket.name.clone(),
             key: key.clone(),
             context: Bytes::new(),
             options: QuorumOptions::default(),
-            part: Some(Part::Head),
+            part: if is_record { None } else { Some(Part::Head) },
         };
-        let key_request = KeyRequest::Get(get);
-        let deadline = self.0.shards.deadline(0);
-        let send = |client| {
-            let mut requests = self.0.shards.requests();
-            requests.push(ClientRequest {
-                client,
-                key_request,
-                deadline,
-                repeated: false,
-                forwarded_by: None,
-                is_relayed: false,
-            });
-            requests.send();
-        };
-        self.ask(send).await;
+        let reply = shards.ask_all(vec![KeyRequest::Get(get)], shards.deadline(0), None).await.pop();
+        if is_record
+            && let Some(Ok(reply)) = reply
+            && let Ok(got) = reply.into_got()
+            && let Some(record) = got.values.first().and_then(|sibling| TransactionRecord::decode(&sibling.value))
+            && !record.is_finished()
+        {
+            let address = KeyAddress { bucket: bucket.id, key: key.clone() };
+            let owner = IntentOwner { record: address, attempt: record.attempt };
+            // After a restart of the resolver, a later pass finds the record again.
+            let _ = shards.resolver.send(Resolve(Box::new(UnresolvedTransaction { owner, key: None }))).await;
+        }
     }
 
     /// Sends a request to a coordinator, and waits for its end.

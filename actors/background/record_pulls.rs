@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use cartwheel::background::{ClientLoad, Delivered, RemoteLoad, StepReport};
 use cartwheel::failpoints::{self, PlantedBug};
+use cartwheel::limits::LEAF_PART_RECORDS;
 use cartwheel::merkle::TreeNode;
-use cartwheel::message::client::RequestError;
+use cartwheel::message::client::{JobKind, RequestError};
 use cartwheel::message::tree::{RecordsPull, RecordsPulled};
 use cartwheel::node::NodeId;
 use cartwheel::repair::{Contents, ContentsRead, Detail, Doubtful, Exchange, PullRounds, Pulling, RecordsReply};
@@ -13,7 +14,7 @@ use cartwheel::store::StoredKey;
 use cartwheel::version::Record;
 
 use super::NodeContext;
-use super::exchange::{ExchangeError, REPLY_TIMEOUT};
+use super::exchange::{ExchangeError, Exchanges, REPLY_TIMEOUT};
 use super::local_records::LocalRecords;
 use super::trees::Trees;
 
@@ -33,6 +34,10 @@ pub(super) struct Pulled {
 }
 
 impl Pulled {
+    fn nothing() -> Self {
+        Self { merged: Delivered::default(), compared: 0, bytes: 0, requests: None, is_whole: true }
+    }
+
     pub(super) fn report(&self, load: &mut RemoteLoad, delay_factor: u32) -> StepReport {
         StepReport {
             outcome: self.merged,
@@ -72,14 +77,14 @@ impl RecordPulls<'_> {
     /// Pulls and merges the records that this node lacks under the given tree nodes.
     pub(super) async fn pull_records(
         self,
-        peer: NodeId,
+        (kind, peer): (JobKind, NodeId),
         nodes: &[TreeNode],
         exchange: &Exchange,
     ) -> Result<Pulled, ExchangeError> {
-        let mut pulled = Pulled { merged: Delivered::default(), compared: 0, bytes: 0, requests: None, is_whole: true };
+        let mut pulled = Pulled::nothing();
         let mut rounds = PullRounds::new(nodes);
         while let Some((detail, nodes)) = rounds.next_round() {
-            let doubtful = self.pull_all(peer, nodes, detail, exchange, &mut pulled);
+            let doubtful = self.pull_all((kind, peer), nodes, detail, exchange, &mut pulled);
             rounds.ended(doubtful.await?);
         }
         Ok(pulled)
@@ -88,7 +93,7 @@ impl RecordPulls<'_> {
     /// Pulls the records under Merkle tree nodes, in as few messages as possible. Returns the records to pull again.
     async fn pull_all(
         self,
-        peer: NodeId,
+        (kind, peer): (JobKind, NodeId),
         nodes: Vec<TreeNode>,
         detail: Detail,
         exchange: &Exchange,
@@ -97,7 +102,14 @@ impl RecordPulls<'_> {
         let mut doubtful = Doubtful::default();
         let mut pulling = Pulling::new(exchange.origins_digest);
         for node in nodes {
-            pulling.add(self.contents(node, exchange, detail, pulled).await?);
+            let contents = self.contents((node, Bytes::new()), exchange, detail, pulled).await?;
+            if !contents.is_part() {
+                pulling.add(contents);
+            } else if exchange.skips_large_leaves {
+                pulled.is_whole = false;
+            } else {
+                doubtful.add(self.pull_parts((kind, peer), contents, detail, exchange, pulled).await?);
+            }
             if pulling.is_full() {
                 let full = std::mem::replace(&mut pulling, Pulling::new(exchange.origins_digest));
                 doubtful.add(self.pull(peer, full, exchange, pulled).await?);
@@ -107,6 +119,30 @@ impl RecordPulls<'_> {
         Ok(doubtful)
     }
 
+    /// Pulls a large tree node from its first part on. Each part is a step of the job, which the throttle can delay.
+    async fn pull_parts(
+        self,
+        (kind, peer): (JobKind, NodeId),
+        mut part: Contents,
+        detail: Detail,
+        exchange: &Exchange,
+        pulled: &mut Pulled,
+    ) -> Result<Doubtful, ExchangeError> {
+        let (mut doubtful, mut load) = (Doubtful::default(), RemoteLoad::default());
+        loop {
+            let permit = self.0.scheduler.admit(kind).await?;
+            let (node, through, mut step) = (part.node, part.through.clone(), Pulled::nothing());
+            doubtful.add(self.pull(peer, Pulling::of_part(exchange.origins_digest, part), exchange, &mut step).await?);
+            pulled.merged += step.merged;
+            pulled.is_whole &= step.is_whole;
+            let Some(through) = through else {
+                return Ok(doubtful);
+            };
+            part = self.contents((node, through), exchange, detail, pulled).await?;
+            permit.finish(step.report(&mut load, self.0.delay_factor(kind)));
+        }
+    }
+
     async fn pull(
         self,
         peer: NodeId,
@@ -114,9 +150,19 @@ impl RecordPulls<'_> {
         exchange: &Exchange,
         pulled: &mut Pulled,
     ) -> Result<Doubtful, ExchangeError> {
+        let mut received = 0;
         while let Some(pull) = pulling.next() {
+            // A partition key may be large only at the peer.
+            if received >= LEAF_PART_RECORDS {
+                if exchange.skips_large_leaves {
+                    pulled.is_whole = false;
+                    return Ok(Doubtful::default());
+                }
+                Exchanges(self.0).check_disk(pull.nodes.iter().map(|contents| contents.node.slice))?;
+            }
             let call = self.0.peers.call_within(peer, pull, REPLY_TIMEOUT);
             let reply: RecordsPulled = call.await?;
+            received += reply.records.len();
             pulled.requests = Some(reply.requests);
             pulled.bytes += bytes_of(&reply.records);
             pulling.take(&reply, self.0.partition_bits())?;
@@ -132,10 +178,10 @@ impl RecordPulls<'_> {
         Ok(doubtful)
     }
 
-    /// Reads the records under a tree node.
+    /// Reads the records under a tree node, or their part after a key.
     async fn contents(
         self,
-        node: TreeNode,
+        (node, after): (TreeNode, Bytes),
         exchange: &Exchange,
         detail: Detail,
         pulled: &mut Pulled,
@@ -143,6 +189,10 @@ impl RecordPulls<'_> {
         let theirs = exchange.clock(node.slice);
         let contents = ContentsRead::new(node, self.0.partition_bits(), theirs);
         let mut contents = contents.telling(detail, exchange.own_clock(node.slice));
+        // Only then is it certain that the peer knows parts.
+        if self.0.shards.ring.read().has_partitioned_buckets() {
+            contents = contents.part_after(after);
+        }
         loop {
             let read = self.0.reader.read(contents.range()).await?;
             pulled.compared += read.entries.len() as u64;

@@ -8,14 +8,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel::config::Config;
 use cartwheel::fixed_settings::FixedSettings;
-use cartwheel::limits::{BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, MESSAGE_LEN_MAX, RELAY_CREDITS};
+use cartwheel::limits::{
+    BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, MESSAGE_LEN_MAX, QUERY_CREDITS, RELAY_CREDITS,
+};
 use cartwheel::membership::PeerAddresses;
 use cartwheel::message::clock::ClockQuery;
 use cartwheel::message::feed::ChangesRead;
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::hello::VersionRange;
 use cartwheel::message::probe::Probe;
+use cartwheel::message::query::ReplicaQuery;
 use cartwheel::message::replica::RelayedRecords;
+use cartwheel::message::transaction::AttemptProbe;
 use cartwheel::message::{Kind, Message, encode, encode_as};
 use cartwheel::node::{ClusterId, IncarnationId, NodeId, StoreId};
 use tokio::sync::{Notify, oneshot};
@@ -330,15 +334,15 @@ impl Link {
     }
 }
 
-// The calls in flight on one connection, and their credits. Extensions, change feeds, probes and relays have their own
-// credits, so that no class of calls blocks another.
+// The calls in flight on one connection, and their credits. Extensions, change feeds, probes, relays and queries
+// have their own credits, so that no class of calls blocks another.
 //
 // A credit is released when the reply arrives or the connection ends. A caller that stops waiting does not release its
 // credit, because the peer is still working on the call.
 
 /// The credits of each class of calls.
-pub(crate) const CALL_CREDITS: [u32; 5] =
-    [BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, PROBE_CREDITS, RELAY_CREDITS];
+pub(crate) const CALL_CREDITS: [u32; 6] =
+    [BACKGROUND_CREDITS, EXTENSION_CREDITS, FEED_CREDITS, PROBE_CREDITS, RELAY_CREDITS, QUERY_CREDITS];
 
 /// A monitor has one probe in flight, and may have abandoned some in a restart.
 const PROBE_CREDITS: u32 = 4;
@@ -348,6 +352,7 @@ pub(crate) fn class_of(kind: Kind) -> usize {
         ChangesRead::KIND => 2,
         Probe::KIND => 3,
         RelayedRecords::KIND => 4,
+        ReplicaQuery::KIND | AttemptProbe::KIND => 5,
         _ => kind.is_of_extensions().into(),
     }
 }

@@ -21,6 +21,7 @@ use crate::cluster::{
 use crate::runtime::{Mailbox, RangeReader, SharedStats};
 use crate::server::feed::inherit_log_ends;
 use crate::shard::{CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers};
+use crate::transaction::ResolverActor;
 
 impl NodeParts {
     /// Starts all actors except `ClockWatch`.
@@ -49,6 +50,8 @@ impl NodeParts {
         supervision.start("gossip", mailboxes.gossip, self.gossip(links));
         let sync = LayoutSyncActor::new(self.buckets.clone(), self.phases());
         supervision.start("layout sync", mailboxes.layout_sync, sync);
+        let resolver = ResolverActor::new(Arc::clone(&self.transaction_steps), self.peers.clone());
+        supervision.start("resolver", mailboxes.resolver, resolver);
 
         let (node, gc) = (|| Arc::clone(&self.background), mailboxes.gc.address());
         let scrub_rate = self.background.config.scrub_bytes_per_second;
@@ -216,6 +219,7 @@ impl NodeParts {
             replica: mailboxes.replica.address(),
             links: self.links.lane(shard).clone(),
             relayed: Arc::clone(&self.services.shards.relayed),
+            resolver: self.services.shards.resolver.clone(),
         }
     }
 

@@ -35,6 +35,7 @@ use crate::shard::{
     BucketMeter, CoordinatorActor, LargeRecordMap, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets,
 };
 use crate::supervision::Supervision;
+use crate::transaction::{ResolverActor, Steps};
 
 pub struct Mailboxes {
     pub ring: Mailbox<RingActor>,
@@ -46,6 +47,7 @@ pub struct Mailboxes {
     pub layout_sync: Mailbox<LayoutSyncActor>,
     pub gossip: Mailbox<GossipActor>,
     pub monitor: Mailbox<MonitorActor>,
+    pub resolver: Mailbox<ResolverActor>,
     pub shards: Vec<ShardMailboxes>,
 }
 
@@ -67,6 +69,7 @@ impl Mailboxes {
             layout_sync: Mailbox::new(),
             gossip: Mailbox::new(),
             monitor: Mailbox::new(),
+            resolver: Mailbox::new(),
             shards: (0..shards).map(shard).collect(),
         }
     }
@@ -86,6 +89,7 @@ pub struct NodeParts {
     pub buckets: LayoutSource,
     pub services: Arc<Services>,
     pub tails: Arc<Tails>,
+    pub transaction_steps: Arc<Steps>,
 }
 
 impl NodeParts {
@@ -114,6 +118,7 @@ impl NodeParts {
             extensions,
             identity: identity.clone(),
             supervision: supervision(&options),
+            transaction_steps: Arc::new(Steps::new(Arc::clone(&shards))),
             shards,
             links: links.clone(),
             peer_states: Arc::clone(&peer_states),
@@ -150,6 +155,7 @@ impl NodeParts {
             supervision,
             ring,
             tails: routes.tails,
+            transaction_steps: routes.transaction_steps,
             members,
             links,
             peer_states,
@@ -276,6 +282,7 @@ fn dispatcher(
         stats: shards.map(|_| Arc::default()).collect(),
         meter: Arc::new(BucketMeter::new(options.shards)),
         relayed: Arc::new(RelayStore::new(options.config.node.id, incarnation)),
+        resolver: mailboxes.resolver.address().recipient(),
         large_records: Arc::new(LargeRecordMap::new(ring.read().layout().partition_bits())),
     }
 }

@@ -9,11 +9,11 @@ use cartwheel::message::replica::{HintPull, HintsWaiting, RelayedRecords};
 use cartwheel::message::{Path, TABLE};
 use futures::FutureExt;
 
-use super::NodeOptions;
 use super::parts::Mailboxes;
+use super::{NodeOptions, millis};
 use crate::admin::survey_routes;
 use crate::admin::{
-    BackupAdmin, LayoutAdmin, ListAdmin, MetadataAdmin, StatusAdmin, UserAdmin, founding_routes, ring_routes,
+    BackupAdmin, LayoutAdmin, ListAdmin, MetadataAdmin, Queries, StatusAdmin, UserAdmin, founding_routes, ring_routes,
 };
 use crate::background::NodeContext;
 use crate::bridge::{Links, MissingHandler, PeerIdentity, Peers, Router};
@@ -25,6 +25,7 @@ use crate::server::Drain;
 use crate::server::feed::{Tails, Watches};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
+use crate::transaction::{Steps, Transactions};
 
 pub struct Routes<'a> {
     pub options: &'a NodeOptions,
@@ -42,6 +43,7 @@ pub struct Routes<'a> {
     pub members: Members,
     pub cluster_clock: ClusterClock,
     pub background: Arc<NodeContext>,
+    pub transaction_steps: Arc<Steps>,
 }
 
 impl Routes<'_> {
@@ -60,6 +62,9 @@ impl Routes<'_> {
         metadata.routes(&mut router);
         let lists = Arc::default();
         self.lists(&lists).routes(&mut router);
+        let silent_after = millis(self.options.config.coordination.silent_ms);
+        Queries { lists: self.lists(&lists), silent_after }.routes(&mut router);
+        self.transactions().routes(&mut router);
         let watches =
             Watches::new(self.background.clone(), self.tails.clone(), self.drain.clone(), &self.options.config);
         self.status(lists, &watches).routes(&mut router);
@@ -93,6 +98,17 @@ impl Routes<'_> {
         router.to_actor::<Repair, _>(node, &mailboxes.anti_entropy.address());
         router.to_actor::<RepairNow, _>(node, &mailboxes.anti_entropy.address());
         router.to_actor::<Tombstone, _>(node, &mailboxes.gc.address());
+    }
+
+    fn transactions(&self) -> Transactions {
+        let NodeOptions { config, runtime, .. } = self.options;
+        Transactions::new(
+            Arc::clone(&self.transaction_steps),
+            (self.peers.clone(), Arc::clone(&self.auth)),
+            config.cluster.secret.clone(),
+            &*runtime.entropy,
+            millis(config.repair.max_write_age_ms) / 3,
+        )
     }
 
     fn buckets(&self, layouts: LayoutAdmin) -> MetadataAdmin {
@@ -159,6 +175,7 @@ impl Routes<'_> {
             hints: self.background.published.hint_stats.clone(),
             lists,
             watches: Arc::clone(&watches.outcomes),
+            transactions: Arc::clone(&self.transaction_steps),
             is_serving: Box::new(move || drain.is_serving()),
             tls: self.options.runtime.tls.clone(),
             shared_settings: shared_settings(&self.options.config),

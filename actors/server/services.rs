@@ -11,7 +11,7 @@ use cartwheel::auth::{audited, bucket_of};
 use cartwheel::extension::Kinds;
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::limits::{ANSWER_FRAME_LEN_MAX, MESSAGE_LEN_MAX, RANGE_BYTES_MAX};
-use cartwheel::message::client::{Get, List, MetadataExport, Put, RequestError, Role, Scan, UserList, Watch};
+use cartwheel::message::client::{Get, List, MetadataExport, Put, Query, RequestError, Role, Scan, UserList, Watch};
 use cartwheel::message::frame::HEADER_LEN;
 use cartwheel::message::{Kind, Message};
 use cartwheel::node::NodeId;
@@ -99,7 +99,7 @@ impl Services {
                     ..self.envelope(remaining_ms)
                 };
                 let _page = match kind {
-                    List::KIND | Scan::KIND => {
+                    List::KIND | Scan::KIND | Query::KIND => {
                         Some(caller.account().reserve_read(RANGE_BYTES_MAX, envelope.wait / 2, || Ok(())).await?)
                     }
                     _ => None,
@@ -116,10 +116,10 @@ impl Services {
         outcome
     }
 
-    /// A page of a listing counts as one request for the rate limit of its bucket.
+    /// A page of a listing or a query counts as one request for the rate limit of its bucket.
     fn limit_listings(&self, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
         let ShardDispatcher { ring, meter, clock, .. } = &*self.shards;
-        let name = bucket.filter(|_| matches!(kind, List::KIND | Scan::KIND));
+        let name = bucket.filter(|_| matches!(kind, List::KIND | Scan::KIND | Query::KIND));
         name.and_then(|name| Some(meter.take_token(ring.read().bucket(name).ok()?, clock.now()))).unwrap_or(Ok(()))
     }
 

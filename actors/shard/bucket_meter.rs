@@ -48,10 +48,14 @@ impl BucketMeter {
     }
 
     pub fn take_token(&self, bucket: &Bucket, now: Moment) -> Result<(), RequestError> {
+        self.take_tokens(bucket, 1, now)
+    }
+
+    pub fn take_tokens(&self, bucket: &Bucket, tokens: u64, now: Moment) -> Result<(), RequestError> {
         if bucket.rate_limit == 0 {
             return Ok(());
         }
-        self.limiters.lock().entry(bucket.id).or_default().admit(bucket, now)
+        self.limiters.lock().entry(bucket.id).or_default().admit(bucket, tokens, now)
     }
 
     pub(super) fn count_error(&self, shard: ShardId, bucket: BucketId, error: &RequestError) {

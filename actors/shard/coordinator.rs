@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, SpawnHandle, Supervised};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient, SpawnHandle, Supervised};
 use cartwheel::coordination::{ClientRequest, Coordinator, CoordinatorOptions, Effect, Missed};
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel::membership::Gossip;
@@ -22,6 +22,7 @@ use cartwheel::replica::{Command, ReplicaError, ReplicaReply};
 use cartwheel::ring::{Ring, Target};
 use cartwheel::store::StoredKey;
 use cartwheel::time::{Moment, WallTime};
+use cartwheel::transaction::UnresolvedTransaction;
 use cartwheel::usage::{FairQueue, Flow, Quantum, is_too_late_to_start};
 use cartwheel::version::ContextSecret;
 
@@ -74,6 +75,7 @@ pub struct CoordinatorParts {
     pub coordinators: Vec<Addr<CoordinatorActor>>,
     pub links: Snapshot<ShardLinks>,
     pub relayed: Arc<RelayStore>,
+    pub resolver: Recipient<Resolve>,
 }
 
 /// Runs the requests of one shard.
@@ -335,6 +337,10 @@ impl CoordinatorActor {
                     self.quantum.note_reply(outcome.as_ref().map_or(0, values_len));
                     reply_to.reply_in(&mut self.forwarded, outcome);
                 }
+                Effect::Resolve(unresolved) => {
+                    // If the mailbox is full, the blocked requests report the transaction again.
+                    let _ = self.parts.resolver.try_send(Resolve(unresolved));
+                }
                 Effect::HandedOff(reply_to, outcome) => {
                     let node = self.parts.node;
                     reply_to.reply(match outcome {
@@ -435,6 +441,11 @@ impl Handler<Requests> for CoordinatorActor {
         self.start_quantum(Some(requests), context);
     }
 }
+
+/// Asks the resolver to settle a transaction, unless its coordinator is making progress.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct Resolve(pub Box<UnresolvedTransaction>);
 
 /// The other tasks of the thread have run since the last quantum.
 #[derive(Message)]

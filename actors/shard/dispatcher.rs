@@ -4,29 +4,31 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::Addr;
+use actix::{Addr, Recipient};
 use arc_swap::Guard;
 use cartwheel::background::ClientLoad;
 use cartwheel::bucket::Bucket;
 use cartwheel::coordination::{ClientRequest, KeyRequest, Missed, time_to_answer};
 use cartwheel::key::KeyHash;
 use cartwheel::limits::{LONG_REPLY_LEN, REQUEST_TIMEOUT_MAX};
+use cartwheel::message::client::{ClientReply, RequestError};
 use cartwheel::node::{NodeId, ShardId};
 use cartwheel::replica::Command;
 use cartwheel::ring::{Ring, Target};
 use cartwheel::time::Moment;
 use cartwheel::usage::ExpectedLen;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::ReplicaState;
 use super::bucket_meter::BucketMeter;
-use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests};
+use super::coordinator::{CoordinatorActor, HandOff, RepairLocal, Requests, Resolve};
 use super::large_records::{LargeRecordMap, send_once_reserved};
 use super::replica::{Commands, ReplicaActor, Requester};
 use super::stats::ShardStats;
 use super::unknown_buckets::UnknownBuckets;
 use crate::cluster::MonitorHandle;
 use crate::frames::{RelayStore, ReplyTo};
-use crate::runtime::{Clock, SharedStats, Snapshot, post};
+use crate::runtime::{Clock, Reservation, SharedStats, Snapshot, post};
 
 /// The shards of a node, as connections and extensions reach them.
 pub struct ShardDispatcher {
@@ -48,6 +50,7 @@ pub struct ShardDispatcher {
     pub meter: Arc<BucketMeter>,
     pub large_records: Arc<LargeRecordMap>,
     pub relayed: Arc<RelayStore>,
+    pub resolver: Recipient<Resolve>,
 }
 
 impl ShardDispatcher {
@@ -103,6 +106,37 @@ impl ShardDispatcher {
         let partition = KeyHash::of(bucket.id, key).partition(ring.layout().partition_bits());
         let is_owner = ring.layout().placement(partition, bucket.keyspace()).readers().contains(&self.node);
         if is_owner { ExpectedLen::Small } else { ExpectedLen::Unknown }
+    }
+
+    /// Sends first attempts with one message to each shard, and returns their replies in order. The caller bounds the
+    /// requests in flight. With `held`, they count as requests of that client which have passed the rate limit.
+    pub async fn ask_all(
+        &self,
+        all: Vec<KeyRequest>,
+        deadline: Moment,
+        held: Option<&Arc<Reservation>>,
+    ) -> Vec<Result<ClientReply, RequestError>> {
+        let (node, credits) = (self.node, Arc::new(Semaphore::new(all.len())));
+        let (mut requests, mut replies) = (self.requests(), Vec::with_capacity(all.len()));
+        for key_request in all {
+            let (sender, reply) = oneshot::channel();
+            replies.push(reply);
+            let Ok(credit) = Arc::clone(&credits).try_acquire_owned() else {
+                continue;
+            };
+            let mut client = ReplyTo::local(node, sender, credit);
+            if let Some(held) = held {
+                client = client.metered(true, key_request.kind(), held);
+            }
+            let (repeated, forwarded_by, is_relayed) = (false, None, false);
+            requests.push(ClientRequest { client, key_request, deadline, repeated, forwarded_by, is_relayed });
+        }
+        requests.send();
+        let mut outcomes = Vec::with_capacity(replies.len());
+        for reply in replies {
+            outcomes.push(reply.await.unwrap_or(Err(RequestError::Restarted { node })));
+        }
+        outcomes
     }
 
     pub fn requests(&self) -> RequestBatch<'_> {

@@ -13,7 +13,7 @@ mod unknown_buckets;
 
 pub use bucket_meter::BucketMeter;
 pub use coordinator::StartNumbers;
-pub use coordinator::{CoordinatorActor, CoordinatorParts};
+pub use coordinator::{CoordinatorActor, CoordinatorParts, Resolve};
 pub use dispatcher::{CommandBatch, RequestBatch, ShardDispatcher};
 pub use large_records::LargeRecordMap;
 pub use replica::{ReplicaActor, ReplicaParts, Requester};

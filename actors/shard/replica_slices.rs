@@ -54,10 +54,20 @@ pub struct SlicesRead {
 impl ShardDispatcher {
     /// For each Merkle leaf of a slice, the bits of the buckets that may have a record there: all, while a replica starts.
     pub async fn read_buckets(&self, slice: SliceId) -> Vec<u32> {
-        let replica = &self.replicas[shard_of(slice.partition, self.shards()).index()];
-        let read = Run(Box::new(move |at| at.machine.buckets(slice)));
-        replica.send(read).await.ok().flatten().unwrap_or_else(|| vec![u32::MAX; LEAVES.into()])
+        let read = self.at_replica(slice, move |at| at.machine.buckets(slice)).await;
+        read.unwrap_or_else(|_| vec![u32::MAX; LEAVES.into()])
     }
+
+    /// Runs a function on the replica of a slice.
+    pub(crate) async fn at_replica<T: Send + 'static>(
+        &self,
+        slice: SliceId,
+        run: impl FnOnce(AtReplica<'_>) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let replica = &self.replicas[shard_of(slice.partition, self.shards()).index()];
+        replica.send(Run(Box::new(run))).await.ok().flatten().ok_or(RequestError::Restarted { node: self.node })
+    }
+
     /// Runs a function on each shard's replica with the items of that shard's slices, and submits its batch.
     pub(crate) async fn at_replicas<I, T>(
         &self,

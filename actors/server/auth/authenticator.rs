@@ -170,10 +170,19 @@ impl Authenticator {
 
     /// Checks a request against the permission column of the message table. `bucket` is the bucket that it names.
     pub fn authorize(&self, caller: &Caller, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
+        self.authorize_principal(&caller.principal, kind, bucket)
+    }
+
+    pub fn authorize_principal(
+        &self,
+        principal: &Principal,
+        kind: Kind,
+        bucket: Option<&str>,
+    ) -> Result<(), RequestError> {
         if !self.is_on {
             return Ok(());
         }
-        let authorized = self.users.ring().read().users().authorize(&caller.principal, kind, bucket);
+        let authorized = self.users.ring().read().users().authorize(principal, kind, bucket);
         authorized.inspect_err(|_| self.stats.lock().denied_requests += 1)
     }
 
