@@ -4,14 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_wire::message::client::{Expiry, Operation, QuorumOptions};
+use cartwheel_wire::message::client::{
+    Expiry, ItemAction, ItemFailure, Operation, QuorumOptions, RequestError, Transact, TransactItem,
+};
+use cartwheel_wire::version::RequestId;
 
 use crate::error::Error;
 use crate::get::Get;
 use crate::key_call::KeyCall;
-use crate::object::Written;
+use crate::object::{Context, Written};
 use crate::options::{awaited, expiry_options, write_options};
 use crate::shared::Target;
+use crate::transaction::transact;
 
 /// A signed 64-bit counter, whose concurrent increments all count.
 #[derive(Clone, Debug)]
@@ -33,6 +37,7 @@ pub struct Increment {
     expiry: Option<Expiry>,
     options: QuorumOptions,
     timeout: Option<Duration>,
+    request_id: Option<RequestId>,
 }
 
 write_options!(Increment);
@@ -67,7 +72,14 @@ impl Counter {
     }
 
     fn increment(&self, operation: Operation) -> Increment {
-        Increment { counter: self.clone(), operation, expiry: None, options: QuorumOptions::default(), timeout: None }
+        Increment {
+            counter: self.clone(),
+            operation,
+            expiry: None,
+            options: QuorumOptions::default(),
+            timeout: None,
+            request_id: None,
+        }
     }
 
     /// Reads the total; zero if the key does not exist.
@@ -94,8 +106,53 @@ impl Increment {
         self
     }
 
+    /// Sets the id of the increment, so that you can repeat it yourself, even after your process restarts: within ten
+    /// minutes it counts once, and each repeat gets the same total. The bucket must be linearizable.
+    ///
+    /// Such an increment is a [transaction](crate::Client::transact) of one item. It takes three times as long, and its
+    /// result has no context.
+    pub fn request_id(mut self, id: RequestId) -> Self {
+        self.request_id = Some(id);
+        self
+    }
+
+    async fn send_as_transaction(
+        self,
+        request: RequestId,
+        delta: i64,
+        bound: Option<i64>,
+    ) -> Result<Incremented, Error> {
+        let Counter { target, key } = self.counter;
+        let action = ItemAction::Increment { delta, bound };
+        let item =
+            TransactItem { bucket: target.bucket.to_string(), key, condition: None, action, expiry: self.expiry };
+        let mut outcome =
+            transact(&target.shared, Transact { items: vec![item], request }, target.time(self.timeout)).await;
+        if let Err(Error::Refused { refusal, .. }) = &mut outcome {
+            match *refusal {
+                RequestError::TransactionFailed { failure: ItemFailure::BoundExceeded { total }, .. } => {
+                    let bound = bound.unwrap_or(if delta < 0 { i64::MIN } else { i64::MAX });
+                    *refusal = RequestError::BoundExceeded { total, delta, bound };
+                }
+                RequestError::TransactionFailed { .. } => *refusal = RequestError::NotAnInteger,
+                _ => {}
+            }
+        }
+        let result = outcome?.pop();
+        let version = result.map(|result| result.version);
+        let written = Written { context: Context::default(), explain: None, found: 0, in_doubt: false, version };
+        Ok(Incremented { total: result.and_then(|result| result.total).unwrap_or(0), written })
+    }
+
     /// Sends the increment, like `.await` but without its allocation.
     pub async fn send(self) -> Result<Incremented, Error> {
+        match (self.request_id, &self.operation) {
+            (Some(id), &Operation::Increment(delta)) => return self.send_as_transaction(id, delta, None).await,
+            (Some(id), &Operation::IncrementWithin { delta, bound }) => {
+                return self.send_as_transaction(id, delta, Some(bound)).await;
+            }
+            _ => {}
+        }
         let call = KeyCall::begin(self.counter.target, self.counter.key, self.options, self.timeout);
         let (written, total) = call.put(self.operation, self.expiry).await?;
         Ok(Incremented { total: total.unwrap_or(0), written })

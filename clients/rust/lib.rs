@@ -94,6 +94,7 @@ mod object;
 mod options;
 mod pool;
 mod put;
+mod query;
 mod replace;
 mod request_counts;
 mod restamping;
@@ -103,6 +104,7 @@ mod settings;
 mod shared;
 mod time_limit;
 mod tls;
+mod transaction;
 mod typed;
 mod url;
 mod watch;
@@ -120,14 +122,16 @@ pub use delete::Delete;
 pub use error::{Error, UrlError};
 pub use get::Get;
 pub use list::{List, Page};
-pub use lock::{Acquire, Lock};
+pub use lock::{Acquire, Lock, LockHolder};
 pub use mirror::Mirror;
 pub use object::{Conflict, Context, Object, Value, Written};
 pub use put::Put;
+pub use query::{Query, QueryItem, QueryPage};
 pub use replace::{Expire, Replace};
 pub use request_counts::RequestCounts;
 pub use scan::{Scan, ScanPage};
 pub use set::{Add, Remove, Set};
+pub use transaction::{Item, Transaction};
 pub use watch::{Changes, Event, Watch};
 
 pub use bytes::Bytes;
@@ -135,7 +139,7 @@ pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, Value
 pub use cartwheel_wire::counters::{ConsensusCounters, LatencyCounters, RefusalCounters, RequestLatencies};
 pub use cartwheel_wire::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters, ScrubCounters,
-    SiblingCounters,
+    SiblingCounters, TransactionCounters,
 };
 pub use cartwheel_wire::entropy::Entropy;
 pub use cartwheel_wire::failure::PeerState;
@@ -146,8 +150,8 @@ pub use cartwheel_wire::listing::CursorError;
 pub use cartwheel_wire::membership::MemberState;
 pub use cartwheel_wire::message::Message;
 pub use cartwheel_wire::message::client::{
-    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, DatabaseEdit, EventKind, Expiry, Grant, Password, Role,
-    UserDescription, UserEdit,
+    ALL_BUCKETS, BucketSize, BucketUpdate, Condition, DatabaseEdit, EventKind, Expiry, Grant, ItemFailure, ItemResult,
+    Password, Role, UserDescription, UserEdit,
 };
 pub use cartwheel_wire::message::client::{
     ClockStatus, ClusterDescription, ClusterMember, ExtensionState, ExtensionStatus, MemberChange, MemberShare,

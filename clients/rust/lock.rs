@@ -15,6 +15,7 @@ use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::options::awaited;
 use crate::put::Put;
+use crate::transaction::Item;
 use crate::watch::Watch;
 
 const LEASE: Duration = Duration::from_secs(10);
@@ -68,9 +69,28 @@ pub struct Lock {
 struct Claim {
     bucket: Bucket,
     name: Bytes,
-    /// The value of the key, which no other acquisition has.
+    /// The value of the key, which no other acquisition has: a random id, and then a space and the holder's value.
     holder: Bytes,
     lease: Duration,
+}
+
+/// Who holds a lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockHolder {
+    /// A random text, which differs for each acquisition.
+    pub id: Bytes,
+    /// What the holder has passed to [`Acquire::value`].
+    pub value: Bytes,
+}
+
+impl LockHolder {
+    /// The holder in the value of a lock's key, as a get or the event of a watch has it.
+    pub fn of(stored: &Bytes) -> Self {
+        match stored.iter().position(|byte| *byte == b' ') {
+            Some(at) => Self { id: stored.slice(..at), value: stored.slice(at + 1..) },
+            None => Self { id: stored.clone(), value: Bytes::new() },
+        }
+    }
 }
 
 impl Bucket {
@@ -94,9 +114,36 @@ impl Bucket {
         let claim = Claim { bucket: self.clone(), name, holder, lease: LEASE };
         Acquire { claim, wait: Duration::MAX, on_wait: OnWait(Box::new(|_| {})) }
     }
+
+    /// Reads who holds a lock; `None` if it is free.
+    pub async fn lock_holder(&self, name: impl AsRef<[u8]>) -> Result<Option<LockHolder>, Error> {
+        Ok(self.get(name).await?.value()?.map(LockHolder::of))
+    }
+
+    /// Waits until the holder of a lock is no longer `known`, and returns the new holder, also after an outage. It reads the
+    /// lock five times a second, and may miss a holder in between.
+    pub async fn next_lock_holder(
+        &self,
+        name: impl AsRef<[u8]>,
+        known: Option<&LockHolder>,
+    ) -> Result<Option<LockHolder>, Error> {
+        loop {
+            match self.lock_holder(&name).await {
+                Ok(holder) if holder.as_ref() != known => return Ok(holder),
+                Err(error) if !error.is_transient() => return Err(error),
+                _ => sleep(PAUSE_MAX).await,
+            }
+        }
+    }
 }
 
 impl Acquire {
+    /// Sets what [`Bucket::lock_holder`] tells others while this client holds the lock, such as its address.
+    pub fn value(mut self, value: impl AsRef<[u8]>) -> Self {
+        self.claim.holder = [&LockHolder::of(&self.claim.holder).id, &b" "[..], value.as_ref()].concat().into();
+        self
+    }
+
     /// Sets the time for which a dead holder blocks the lock: 500 ms to a day, and 10 s by default.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.claim.lease = lease;
@@ -225,6 +272,11 @@ impl Lock {
     /// The fencing token: above the token of every earlier holder of this lock, and below 2^63. Renewals keep it.
     pub fn token(&self) -> u64 {
         self.token
+    }
+
+    /// The item that makes a [transaction](crate::Client::transact) fail unless this lock is still held at its commit.
+    pub fn still_held(&self) -> Item {
+        self.claim.bucket.item(&self.claim.name).if_value(self.claim.holder.clone())
     }
 
     /// False for ever once a renewal was refused, or none has succeeded for nine tenths of the lease.

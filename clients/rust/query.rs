@@ -1,0 +1,137 @@
+//! Query: the items of one partition key.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel_wire::key::split_key;
+use cartwheel_wire::limits::LIST_LIMIT_MAX;
+use cartwheel_wire::message::client::{Queried, Query as QueryMessage};
+use futures::TryStreamExt;
+use futures::stream::{BoxStream, StreamExt, iter, try_unfold};
+
+use crate::bucket::Bucket;
+use crate::error::Error;
+use crate::object::Object;
+use crate::shared::Target;
+
+/// A paged read of one partition key, in the byte order of the sort keys. A sort key must meet prefix, start and end
+/// together.
+///
+/// Await [`page`](Self::page), or stream [`items`](Self::items). Each item is what a get would return; a page is no snapshot.
+#[derive(Clone, Debug)]
+#[must_use = "nothing is read until a page is awaited"]
+pub struct Query {
+    target: Target,
+    message: QueryMessage,
+    timeout: Option<Duration>,
+}
+
+/// One page of a query. It has as many items as the limit, or 1 MiB, or it is the last.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueryPage {
+    /// The keys that have a value.
+    pub items: Vec<QueryItem>,
+    /// The cursor of the next page, which may be empty; `None` after the last page.
+    pub next: Option<Bytes>,
+}
+
+/// A key of a partitioned bucket, with its values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueryItem {
+    /// The whole key, as gets and puts take it.
+    pub key: Bytes,
+    /// The values, the context and the version.
+    pub object: Object,
+}
+
+impl QueryItem {
+    /// The part of the key after its first `/`.
+    pub fn sort_key(&self) -> &[u8] {
+        split_key(&self.key).map_or(&[], |(_, sort_key)| sort_key)
+    }
+}
+
+impl Bucket {
+    /// Reads the keys of this partitioned bucket that begin with a partition key and `/`.
+    ///
+    /// ```no_run
+    /// # async fn example(orders: cartwheel_client::Bucket) -> Result<(), cartwheel_client::Error> {
+    /// orders.put("alice/2027-01-02", "two towels").await?;
+    /// let newest = orders.query("alice").reverse().limit(10).page().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn query(&self, partition_key: impl AsRef<[u8]>) -> Query {
+        let message = QueryMessage {
+            bucket: self.name().to_owned(),
+            partition_key: Bytes::copy_from_slice(partition_key.as_ref()),
+            limit: LIST_LIMIT_MAX,
+            ..QueryMessage::default()
+        };
+        Query { target: self.target(), message, timeout: None }
+    }
+}
+
+impl Query {
+    /// Reads only the sort keys that begin with a prefix.
+    pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
+        self.message.prefix = Bytes::copy_from_slice(prefix.as_ref());
+        self
+    }
+
+    /// Sets the least sort key of the range.
+    pub fn start(mut self, start: impl AsRef<[u8]>) -> Self {
+        self.message.start = Bytes::copy_from_slice(start.as_ref());
+        self
+    }
+
+    /// Sets the sort key before which the range ends.
+    pub fn end(mut self, end: impl AsRef<[u8]>) -> Self {
+        self.message.end = Bytes::copy_from_slice(end.as_ref());
+        self
+    }
+
+    /// Begins with the greatest sort key of the range.
+    pub fn reverse(mut self) -> Self {
+        self.message.reverse = true;
+        self
+    }
+
+    /// Sets the cursor to start from, which is the `next` field of an earlier page of the same query.
+    pub fn cursor(mut self, cursor: impl Into<Bytes>) -> Self {
+        self.message.cursor = cursor.into();
+        self
+    }
+
+    /// Sets the number of items per page, from 1 to 1000, which is the default.
+    pub fn limit(mut self, limit: u32) -> Self {
+        self.message.limit = limit;
+        self
+    }
+
+    /// Sets the timeout of each page.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    /// Reads one page.
+    pub async fn page(&self) -> Result<QueryPage, Error> {
+        let (exchange, time) = (self.target.exchange(), self.target.time(self.timeout));
+        let owners = exchange.owners(&self.message.bucket, &self.message.partition_key);
+        let (Queried { items, next }, _) = exchange.ask_with_route(&self.message, owners, false, time).await?;
+        let items = items.into_iter().map(|item| QueryItem { key: item.key, object: item.got.into() }).collect();
+        Ok(QueryPage { items, next: Some(next).filter(|next| !next.is_empty()) })
+    }
+
+    /// Streams the items of all pages, each read when the stream is polled. An error ends the stream; the key of the last
+    /// item is the cursor from which to continue.
+    pub fn items(self) -> BoxStream<'static, Result<QueryItem, Error>> {
+        let pages = try_unfold(Some(self), |query| async move {
+            let Some(query) = query else { return Ok::<_, Error>(None) };
+            let QueryPage { items, next } = query.page().await?;
+            Ok(Some((iter(items).map(Ok), next.map(|next| query.cursor(next)))))
+        });
+        pages.try_flatten().boxed()
+    }
+}
