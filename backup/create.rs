@@ -1,6 +1,6 @@
 //! A backup, from the check of the nodes to the finished manifest.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU64;
 use std::pin::pin;
@@ -22,6 +22,7 @@ use crate::prepare::prepare;
 use crate::repository::Listed;
 use crate::slice_index::SliceIndex;
 use crate::slice_reader::SliceReader;
+use crate::transaction_activity::TransactionActivity;
 use crate::{BackupError, Repository};
 
 /// Slices that are read at a time. Each holds up to two segments in memory.
@@ -71,19 +72,29 @@ pub async fn create(
         partition_bits: nodes.partition_bits(),
         is_finished: false,
         is_best_effort,
+        may_split_transactions: false,
+        omitted: Vec::new(),
         saved: 0,
         selection: options.selection.clone(),
         buckets: metadata.buckets,
         users: metadata.users,
         slices: if options.is_full { Vec::new() } else { base },
     };
+    let activity = TransactionActivity::survey(target.client).await;
     if !failpoints::is_planted(PlantedBug::BackUpUnrepaired) {
         prepare(&nodes, host, options.prepare_timeout).await?;
     }
     // This checkpoint keeps `prune` away from the segments that the backup reuses or writes.
     repository.save(&mut manifest, 0).await?;
     let (totals, checkpoints) = read_slices(&nodes, repository, &mut manifest, options.rate).await?;
-    follow_deletions(&nodes, repository, &mut manifest).await?;
+    let has_transactions = follow_deletions(&nodes, repository, &mut manifest).await?;
+    if has_transactions && manifest.buckets.iter().any(Bucket::is_linearizable) {
+        manifest.may_split_transactions |=
+            !TransactionActivity::survey(target.client).await.has_rested_since(&activity);
+    }
+    if let Some(warning) = manifest.transaction_warning() {
+        repository.note(&warning);
+    }
     // A complete backup without a bucket that was asked for would let `prune` delete the backups that have it.
     select(&mut manifest.buckets, &options.selection)?;
     repository.check_files(&manifest).await?;
@@ -109,13 +120,17 @@ fn select(buckets: &mut Vec<Bucket>, selection: &BTreeSet<String>) -> Result<(),
 }
 
 /// The backup has only some records of a bucket that the nodes discarded meanwhile. It takes the bucket's state right
-/// after the truncation or deletion instead.
-async fn follow_deletions(nodes: &Nodes, repository: &Repository, manifest: &mut Manifest) -> Result<(), BackupError> {
+/// after the truncation or deletion instead. Returns whether the cluster may have had a transaction.
+async fn follow_deletions(
+    nodes: &Nodes,
+    repository: &Repository,
+    manifest: &mut Manifest,
+) -> Result<bool, BackupError> {
     let exports = join_all(nodes.up.values().map(|client| client.ask(&MetadataExport {}))).await;
     // A node may have failed during the backup, which then went on with the other owners.
     let newest = exports.into_iter().max_by_key(|export| export.as_ref().ok().map(|own| own.revision));
-    let Some(ExportedMetadata { buckets: current, users, .. }) = newest.transpose()? else {
-        return Ok(());
+    let Some(ExportedMetadata { buckets: current, users, deleted, .. }) = newest.transpose()? else {
+        return Ok(true);
     };
     // The deletion of a bucket revokes its roles, which must not return for a new bucket of the same name.
     manifest.users = users;
@@ -134,7 +149,12 @@ async fn follow_deletions(nodes: &Nodes, repository: &Repository, manifest: &mut
         }
     }
     manifest.slices.retain(|slice| manifest.buckets.iter().any(|bucket| bucket.keyspace() == slice.keyspace));
-    Ok(())
+    if manifest.may_split_transactions {
+        // The newest deletions come first, since a restore may keep only some of these ids.
+        let all = current.iter().map(|bucket| bucket.id).chain(deleted.into_iter().rev());
+        manifest.omitted = all.filter(|id| manifest.buckets.iter().all(|bucket| bucket.id != *id)).collect();
+    }
+    Ok(current.iter().any(Bucket::holds_transactions))
 }
 
 fn check_coverage(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupError> {
@@ -200,6 +220,7 @@ async fn read_slices(
         buckets: manifest.buckets.iter().map(|bucket| bucket.id).collect(),
         files,
         reads: RefCell::default(),
+        has_met_intent: Cell::new(false),
     };
     // A forced layout change can lose a bucket, and with it all slices of its keyspace.
     manifest.slices.retain(|index| slices.binary_search(&index.slice()).is_ok());
@@ -223,6 +244,7 @@ async fn read_slices(
         totals += own;
         reader.meter.step();
     }
+    manifest.may_split_transactions = reader.has_met_intent.get();
     Ok((totals, checkpoint))
 }
 

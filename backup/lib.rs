@@ -25,6 +25,7 @@ mod restore_bucket;
 mod slice_index;
 mod slice_reader;
 mod slice_writer;
+mod transaction_activity;
 mod verify;
 
 pub use create::{BackupOptions, create};

@@ -1,6 +1,7 @@
 //! The manifest of a backup: a line with the format and a checksum, and a line of JSON.
 
 use cartwheel::bucket::Bucket;
+use cartwheel::key::BucketId;
 use cartwheel::message::client::ExportedUser;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -22,6 +23,12 @@ pub struct Manifest {
     pub is_finished: bool,
     /// Whether acknowledged writes may be missing, because too many nodes were unavailable.
     pub is_best_effort: bool,
+    /// Whether the backup may have some writes of a transaction and lack others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub may_split_transactions: bool,
+    /// The ids of the buckets that were deleted or not selected, if the backup has intents, which may name them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub omitted: Vec<BucketId>,
     /// The time of the last save, in seconds since 1970.
     pub saved: i64,
     /// The buckets that the backup was limited to; empty for a backup of all buckets.
@@ -39,6 +46,8 @@ pub struct Summary {
     pub backup: String,
     pub cluster: String,
     pub state: &'static str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")] // Only in maps.
+    pub may_split_transactions: bool,
     pub buckets: usize,
     pub users: usize,
     pub files: usize,
@@ -47,6 +56,16 @@ pub struct Summary {
 }
 
 impl Manifest {
+    /// The warning of the commands that create or restore the backup, if transactions ran during it.
+    pub fn transaction_warning(&self) -> Option<String> {
+        self.may_split_transactions.then(|| {
+            format!(
+                "warning: the backup {} may hold only a part of some transactions, since it was not taken while all nodes were up and transactions paused",
+                self.id
+            )
+        })
+    }
+
     pub fn segments(&self) -> impl Iterator<Item = (&SliceIndex, &Segment)> {
         self.slices.iter().flat_map(|index| index.segments.iter().map(move |segment| (index, segment)))
     }
@@ -87,6 +106,7 @@ impl Manifest {
                 (true, true) => "best-effort",
                 (true, false) => "complete",
             },
+            may_split_transactions: self.may_split_transactions,
             buckets: self.buckets.len(),
             users: self.users.len(),
             files: self.segments().count(),
@@ -156,6 +176,8 @@ mod tests {
             partition_bits: 8,
             is_finished: true,
             is_best_effort: false,
+            may_split_transactions: false,
+            omitted: Vec::new(),
             selection: BTreeSet::new(),
             saved: 0,
             buckets: vec![Bucket::default_bucket(3)],

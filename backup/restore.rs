@@ -135,8 +135,12 @@ async fn check_empty(nodes: &Nodes, buckets: &[Bucket]) -> Result<(), BackupErro
 
 /// Creates the buckets and users, and waits until every node knows of the restore.
 async fn begin(target: &Target<'_>, nodes: &Nodes, manifest: &Manifest) -> Result<(), BackupError> {
-    let begin =
-        RestoreBegin { backup: manifest.id.clone(), buckets: manifest.buckets.clone(), users: manifest.users.clone() };
+    let begin = RestoreBegin {
+        backup: manifest.id.clone(),
+        buckets: manifest.buckets.clone(),
+        users: manifest.users.clone(),
+        omitted: manifest.omitted.clone(),
+    };
     target.client.ask(&begin).await?;
     let began = Instant::now();
     for (node, client) in &nodes.up {

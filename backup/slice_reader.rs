@@ -1,6 +1,6 @@
 //! The backup of one slice: its stale leaves, from one owner, into new segments.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::ops::Range;
@@ -13,7 +13,7 @@ use cartwheel::message::client::{SliceLeaves, SliceRead};
 use cartwheel::node::NodeId;
 use cartwheel::store::StoredKey;
 use cartwheel::transfer::Page;
-use cartwheel::version::Record;
+use cartwheel::version::{Digest, Record};
 use cartwheel_client::Client;
 
 use crate::host::Files;
@@ -37,6 +37,8 @@ pub struct SliceReader<'a> {
     pub files: Files,
     /// The failed and the begun reads of each node. The owner with the fewest is asked first.
     pub reads: RefCell<BTreeMap<NodeId, (u32, u32)>>,
+    /// Whether a record has had an intent, or was that of an unfinished transaction.
+    pub has_met_intent: Cell<bool>,
 }
 
 enum ReadError {
@@ -126,6 +128,9 @@ impl SliceReader<'_> {
                 if !reading.stale.contains(leaf) || !self.buckets.contains(&key.bucket()) {
                     continue;
                 }
+                if Record::is_unresolved(&record) {
+                    self.has_met_intent.set(true);
+                }
                 let len = (key.as_bytes().len() + record.len() + PACKING_LEN) as u64;
                 if reading.len + len > SEGMENT_LEN {
                     self.flush(reading).await?;
@@ -172,7 +177,11 @@ impl Reading {
     fn add(&mut self, leaf: u16, key: &StoredKey, record: Bytes, len: u64) -> Result<(), ReadError> {
         let digest = Record::digest_unchecked(&record).ok_or_else(|| of_owner("a record is too short"))?;
         self.sums[usize::from(leaf)].add(Fingerprint::of(key.hash(), digest));
-        if Record::is_live_unchecked(&record).map_err(of_owner)? {
+        if Record::is_unresolved(&record) {
+            // With a sum that no owner has, the next backup reads the leaf again, and so knows whether it has intents.
+            self.sums[usize::from(leaf)].add(Fingerprint::of(key.hash(), Digest([0; 16])));
+        }
+        if !Record::is_tombstone_unchecked(&record).map_err(of_owner)? {
             self.records.push((key.as_bytes().clone(), record));
             self.leaves.insert(leaf);
             self.len += len;
