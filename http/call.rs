@@ -59,6 +59,11 @@ impl Call<'_> {
 
     /// The JSON object in the body. The content type is required because no HTML form can send it.
     pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+        self.json_within(JSON_LEN_MAX).await
+    }
+
+    /// Like [`Self::json`], for a body of up to `len_max` bytes.
+    pub async fn json_within<T: DeserializeOwned>(&mut self, len_max: usize) -> Result<T, Problem> {
         let media_type = self.header("content-type")?.and_then(|value| value.split(';').next());
         if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(JSON)) {
             return Err(Problem::new(
@@ -67,7 +72,7 @@ impl Call<'_> {
                 "set Content-Type: application/json",
             ));
         }
-        let body = self.bytes(JSON_LEN_MAX).await?;
+        let body = self.bytes(len_max).await?;
         if !body.trim_ascii_start().starts_with(b"{") {
             return Err(Problem::bad_request("the body must be a JSON object"));
         }

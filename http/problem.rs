@@ -23,6 +23,9 @@ pub struct Problem {
     /// After a failed condition in a linearizable bucket, the present value in base64. The header ETag has its version.
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<String>,
+    /// After a failed transaction, the index of the item that has failed, from 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    item: Option<u32>,
     #[serde(skip)]
     version: Option<u64>,
 }
@@ -42,6 +45,7 @@ impl Problem {
             detail: detail.into(),
             kind,
             value: None,
+            item: None,
             version: None,
         }
     }
@@ -85,6 +89,7 @@ impl From<RequestError> for Problem {
         Self {
             version,
             value: value.map(|value| BASE64_STANDARD.encode(value)),
+            item: if let RequestError::TransactionFailed { item, .. } = error { Some(item) } else { None },
             title: name_of(&error),
             status: status_of(&error).as_u16(),
             detail: error.to_string(),

@@ -514,6 +514,17 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="CartwheelProposersDuelling",node="node-1"}', value: 1 }]
 
+  - name: "a transaction stays stuck, but not one that is resolved after a minute"
+    interval: 1m
+    input_series:
+      - { series: 'up{job="cartwheel",instance="db-1:7402"}', values: 1x9 }
+      - { series: 'cartwheel_transactions_stuck{job="cartwheel",node="node-1"}', values: 0 1 1 1 1 }
+      - { series: 'cartwheel_transactions_stuck{job="cartwheel",node="node-2"}', values: 0 1 0 1 1 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: [{ labels: '{alertname="CartwheelTransactionsStuck",node="node-1"}', value: 1 }]
+
   - name: "guessed passwords, but not typing errors"
     interval: 1m
     input_series:

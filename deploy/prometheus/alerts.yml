@@ -137,6 +137,15 @@ groups:
           summary: "The proposer of {{ $labels.node }} is preempted {{ $value | humanize }} times per second."
           runbook: docs/MONITORING.md#cartwheelproposersduelling
 
+      # Several nodes may report the same transaction, so the counts must not be added up.
+      - alert: CartwheelTransactionsStuck
+        expr: cartwheel_transactions_stuck > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} can't resolve {{ $value }} abandoned transactions, whose keys are blocked."
+          runbook: docs/MONITORING.md#cartwheeltransactionsstuck
+
       - alert: CartwheelDiskLow
         expr: |
           cartwheel_disk_free_bytes < 2 * cartwheel_disk_reserve_bytes

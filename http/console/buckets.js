@@ -35,9 +35,9 @@ function feedRetention(me, { name, feed_retention_ms }) {
   return [duration(feed_retention_ms), mayRead(me, name) && [" · ", link]];
 }
 
-function kind({ value_type, ordered, redis_database }) {
+function kind({ value_type, ordered, partitioned, redis_database }) {
   const database = redis_database === undefined ? "" : `, Redis database ${redis_database}`;
-  return value_type + (ordered ? ", ordered" : "") + database;
+  return value_type + (ordered ? ", ordered" : "") + (partitioned ? ", partitioned" : "") + database;
 }
 
 function quota(sizes, { name, quota_bytes }) {

@@ -22,7 +22,7 @@ pub type Sample = (Vec<Label>, u64);
 
 pub type Label = (&'static str, String);
 
-pub const METRICS: [Metric; 34] = [
+pub const METRICS: [Metric; 37] = [
     Metric {
         name: "requests",
         help: "Requests by kind and outcome. A forwarding node also counts the request under its original kind.",
@@ -52,6 +52,24 @@ pub const METRICS: [Metric; 34] = [
         help: "Read repairs: records sent to stale replicas.",
         kind: MetricType::Counter,
         samples: |node| one(node.coordinators.read_repairs),
+    },
+    Metric {
+        name: "transaction_restarts",
+        help: "Attempts of transactions that met another transaction or were aborted, and were started again.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.transactions.restarts),
+    },
+    Metric {
+        name: "transactions_abandoned",
+        help: "Transactions that the node has resolved because their coordinator was gone or made no progress.",
+        kind: MetricType::Counter,
+        samples: |node| one(node.transactions.abandoned),
+    },
+    Metric {
+        name: "transactions_stuck",
+        help: "Abandoned transactions that the node can't resolve. Their keys are blocked.",
+        kind: MetricType::Gauge,
+        samples: |node| one(node.transactions.stuck),
     },
     Metric {
         name: "consensus_prepares",
@@ -257,6 +275,8 @@ fn requests(node: &CountersDescription) -> Vec<Sample> {
         ("delete", requests.delete),
         ("list", node.lists),
         ("watch", node.watches),
+        ("transaction", node.transactions.transactions),
+        ("snapshot", node.transactions.snapshots),
         ("forwarded", requests.forwarded),
     ];
     let samples = kinds.into_iter().flat_map(|(kind, counters)| {

@@ -99,6 +99,7 @@ mod tests {
             buckets: Vec::new(),
             hints: Vec::new(),
             peers: Vec::new(),
+            transactions: Default::default(),
         }
     }
 

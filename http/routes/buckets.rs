@@ -53,7 +53,7 @@ async fn sizes(call: Call<'_>) -> Result<Response, Problem> {
 }
 
 /// The fields of [`NewBucket`] that never change.
-const FIXED_FIELDS: [&str; 6] = ["name", "keyspace", "conflict", "durability", "ordered", "value_type"];
+const FIXED_FIELDS: [&str; 7] = ["name", "keyspace", "conflict", "durability", "ordered", "partitioned", "value_type"];
 
 async fn update(mut call: Call<'_>) -> Result<Response, Problem> {
     let body: serde_json::Value = call.json().await?;
@@ -103,6 +103,7 @@ pub struct NewBucket {
     siblings_max: Option<u32>,
     ttl_ms: Option<u64>,
     ordered: Option<bool>,
+    partitioned: Option<bool>,
     value_type: Option<ValueType>,
     stamp_on_arrival: Option<bool>,
     feed_retention_ms: Option<u64>,
@@ -131,6 +132,7 @@ impl NewBucket {
             siblings_max: self.siblings_max.unwrap_or(default.siblings_max),
             ttl_ms: self.ttl_ms.unwrap_or(default.ttl_ms),
             ordered: self.ordered.unwrap_or(default.ordered),
+            partitioned: self.partitioned.unwrap_or(default.partitioned),
             value_type,
             stamp_on_arrival: self.stamp_on_arrival.unwrap_or(default.stamp_on_arrival),
             feed_retention_ms: self.feed_retention_ms.unwrap_or(default.feed_retention_ms),

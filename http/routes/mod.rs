@@ -11,6 +11,8 @@ mod health;
 mod keys;
 mod listing;
 mod options;
+mod queries;
+mod transactions;
 mod updates;
 mod values;
 mod writes;
@@ -36,6 +38,8 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         writes::routes(),
         updates::routes(),
         listing::routes(),
+        queries::routes(),
+        transactions::routes(),
         changes::routes(),
         health::routes(),
         admin::queries(),

@@ -3,7 +3,7 @@
 use base64::display::Base64Display;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use cartwheel::message::client::{Explain, Sibling};
+use cartwheel::message::client::{Explain, Got, Sibling};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -52,6 +52,28 @@ impl Values {
     }
 }
 
+/// A key with its values.
+#[derive(Serialize, JsonSchema)]
+pub struct VersionedValues {
+    key: JsonKey,
+    #[serde(flatten)]
+    values: Values,
+    /// In a linearizable bucket, the version as decimal text; "0" without a value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
+}
+
+impl VersionedValues {
+    pub fn new(key: &[u8], got: Got) -> Self {
+        let version = got.version.map(|version| version.to_string());
+        Self { key: JsonKey::new(key), values: Values::new(got.values, &got.context, None), version }
+    }
+
+    pub fn values_len(&self) -> usize {
+        self.values.values_len()
+    }
+}
+
 /// The elements of a set, in byte order.
 #[derive(Serialize, JsonSchema)]
 pub struct Elements {
@@ -74,7 +96,7 @@ impl Elements {
     }
 }
 
-/// A key or an element of a set: as text, or in base64 if it is not UTF-8.
+/// A key, a value or an element of a set: as text, or in base64 if it is not UTF-8.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected a string, or an object with the field `base64`")]
 pub enum JsonKey {
@@ -86,7 +108,7 @@ impl JsonKey {
     pub fn into_bytes(self) -> Result<Bytes, Problem> {
         match self {
             Self::Text(text) => Ok(text.into()),
-            Self::Binary { base64 } => decoded(&BASE64_STANDARD, base64.as_bytes(), "the element"),
+            Self::Binary { base64 } => decoded(&BASE64_STANDARD, base64.as_bytes(), "the field `base64`"),
         }
     }
 
