@@ -50,7 +50,8 @@ impl Arguments {
 }
 
 /// The options of `bucket create` that never change.
-const FIXED_OPTIONS: [&str; 6] = ["--keyspace", "--conflict", "--linearizable", "--durability", "--ordered", "--type"];
+const FIXED_OPTIONS: [&str; 7] =
+    ["--keyspace", "--conflict", "--linearizable", "--durability", "--ordered", "--partitioned", "--type"];
 
 /// Replaces the "unexpected argument" of a fixed setting in `bucket update`, which would suggest a typo.
 fn explain_fixed_option(error: clap::Error) -> clap::Error {

@@ -15,7 +15,7 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 21] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 22] {
     let keyspace = match policy.keyspace {
         None => "that of n".to_owned(),
         Some(Keyspace::OWN) => "own".to_owned(),
@@ -37,6 +37,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 21] {
         ("siblings_max", policy.siblings_limit().to_string()),
         ("ttl", Ttl(policy.ttl_ms).to_string()),
         ("ordered", policy.ordered.to_string()),
+        ("partitioned", policy.partitioned.to_string()),
         ("type", policy.value_type.to_string()),
         ("stamp_on_arrival", policy.stamp_on_arrival.to_string()),
         ("feed", if policy.has_feed() { Ttl(policy.feed_retention_ms).to_string() } else { "off".to_owned() }),

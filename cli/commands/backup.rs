@@ -178,7 +178,7 @@ async fn verify(repository: &Repository, id: Option<&str>, format: Option<Format
         output::wrapped(&format!(
             "Backup {} ({}) is intact: {}, {}.",
             own.backup,
-            own.state,
+            state_of(own),
             output::counted(own.files, "file"),
             size(own.size)
         ))
@@ -208,11 +208,16 @@ async fn list(repository: &Repository, format: Option<Format>) -> Result<(), Fai
         let mut table = output::table(&["backup", "state", "buckets", "files", "size"]);
         for own in backups {
             let (buckets, files) = (own.buckets.to_string(), own.files.to_string());
-            table.add_row([&own.backup, own.state, &buckets, &files, &size(own.size)]);
+            table.add_row([&own.backup, &state_of(own), &buckets, &files, &size(own.size)]);
         }
         table.trim_fmt()
     })?;
     outcome
+}
+
+fn state_of(summary: &Summary) -> String {
+    let warning = if summary.may_split_transactions { ", may split transactions" } else { "" };
+    format!("{}{warning}", summary.state)
 }
 
 fn show_pruned(pruned: &Pruned, is_dry_run: bool, format: Option<Format>) -> Result<(), Failure> {

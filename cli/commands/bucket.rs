@@ -104,6 +104,9 @@ struct Create {
     /// Keep an index of the keys, to list them by prefix or range; can't be changed later
     #[arg(long)]
     ordered: bool,
+    /// Store the keys of one partition key together, for `query`: each key is PARTITION_KEY/SORT_KEY; can't be changed later
+    #[arg(long)]
+    partitioned: bool,
     /// Type of the values; can't be changed later
     #[arg(long = "type", value_name = "TYPE", value_enum, default_value_t = Type::Bytes)]
     value_type: Type,
@@ -257,6 +260,7 @@ impl Create {
             siblings_max: self.siblings_max.unwrap_or(0),
             ttl_ms: self.ttl.0,
             ordered: self.ordered,
+            partitioned: self.partitioned,
             value_type: self.value_type.into(),
             stamp_on_arrival: self.stamp_on_arrival,
             feed_retention_ms: self.feed_retention.unwrap_or(if self.feed { FEED_RETENTION_DEFAULT_MS } else { 0 }),

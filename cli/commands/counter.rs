@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 
+use cartwheel_client::RequestId;
 use clap::{Args, Subcommand};
 
 use crate::connection::{self, Target};
@@ -40,6 +41,9 @@ struct Add {
     /// Fail with exit code 3 if the total would rise above this bound, or fall below it. Needs a linearizable bucket
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     bound: Option<i64>,
+    /// Unique text: within ten minutes, a repeat with this text does not count again. Needs a linearizable bucket
+    #[arg(long, value_name = "TEXT")]
+    request_id: Option<String>,
     #[command(flatten)]
     expiry: Expiry,
     #[command(flatten)]
@@ -51,8 +55,13 @@ impl Counter {
         let Action::Add(add) = self.action;
         let counted = connection::block_on(async {
             let bucket = target.connect().await?.bucket(&add.bucket);
-            let request = bucket.counter(tokens::word(add.key.clone())).add(add.number);
-            let request = add.bound.into_iter().fold(request, |request, bound| request.bound(bound));
+            let mut request = bucket.counter(tokens::word(add.key.clone())).add(add.number);
+            if let Some(bound) = add.bound {
+                request = request.bound(bound);
+            }
+            if let Some(text) = &add.request_id {
+                request = request.request_id(RequestId::of_text(text));
+            }
             add.options.increment(with_expiry!(request, add.expiry)).await.map_err(Failure::Write)
         })?;
         Ok(output::show(format, &serde_json::json!({ "total": counted.total }), |_| counted.total.to_string())?)

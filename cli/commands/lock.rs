@@ -36,6 +36,9 @@ pub struct Lock {
     /// Longest wait for the lock; 0s tries once [default: for ever]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     wait: Option<Duration>,
+    /// Text that others read in the key after a random id, such as this machine's name
+    #[arg(long, value_name = "TEXT")]
+    value: Option<OsString>,
     /// Program and its arguments
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
@@ -45,7 +48,10 @@ impl Lock {
     pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
         connection::block_on(async {
             let name = tokens::word(self.name);
-            let acquire = target.connect().await?.bucket(&self.bucket).lock(&name).on_wait(wait_notes(&name));
+            let mut acquire = target.connect().await?.bucket(&self.bucket).lock(&name).on_wait(wait_notes(&name));
+            if let Some(value) = self.value {
+                acquire = acquire.value(tokens::word(value));
+            }
             let lock = match acquire.lease(self.lease).wait(self.wait.unwrap_or(Duration::MAX)).await {
                 Err(error @ Error::LockHeld { .. }) => {
                     output::note(&format!("cartwheel: {error}"));

@@ -22,6 +22,7 @@ mod jobs;
 mod list;
 mod lock;
 mod put;
+mod query;
 mod rebuilds;
 mod repair;
 mod restore;
@@ -31,6 +32,7 @@ mod serve;
 mod set;
 mod status;
 mod top;
+mod transact;
 mod user;
 mod watch;
 
@@ -51,6 +53,8 @@ pub enum Command {
     Delete(OnCluster<delete::Delete>),
     Expire(OnCluster<expire::Expire>),
     List(OnCluster<list::List>),
+    Query(OnCluster<query::Query>),
+    Transact(OnCluster<transact::Transact>),
     Set(OnCluster<set::Set>),
     Counter(OnCluster<counter::Counter>),
     Lock(OnCluster<lock::Lock>),
@@ -88,6 +92,8 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Delete(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Expire(on) => with_rebuilds(on.command.run(&on.target), &on.target),
         Command::List(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Query(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Transact(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Set(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Counter(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
         Command::Lock(on) => on.command.run(&on.target, format),

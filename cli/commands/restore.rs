@@ -66,6 +66,9 @@ impl Restore {
         let report = connection::block_on(async {
             let (began, repository) = (Instant::now(), self.location.open(false)?);
             let manifest = repository.finished(self.backup.as_deref()).await?;
+            if let Some(warning) = manifest.transaction_warning() {
+                output::note(&output::wrapped(&warning));
+            }
             if manifest.is_best_effort {
                 output::note("This is a best-effort backup: it may lack writes and deletes that were acknowledged.");
             }

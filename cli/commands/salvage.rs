@@ -143,6 +143,10 @@ impl Salvage {
         let Some((bucket, key)) = parsed.and_then(locate) else {
             return Some(Line::failed(format!("the store does not know the bucket of {}", output::readable(stored))));
         };
+        // The record of a transaction means nothing without its intents.
+        if bucket.holds_transactions() {
+            return None;
+        }
         let is_other = self.bucket.as_ref().is_some_and(|chosen| *chosen != bucket.name);
         if is_other || !key.starts_with(self.prefix.as_bytes()) {
             return None;

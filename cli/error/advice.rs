@@ -69,6 +69,7 @@ fn on_refusal(refusal: &RequestError) -> Option<String> {
             "A consistency level (r, w) is at most the bucket's replication factor (n), and w at most a majority in a \
              linearizable bucket: see `cartwheel bucket list`."
         }
+        RequestError::BadBucket { cause } if cause.contains("@transactions") => "Leave that bucket to the nodes.",
         RequestError::BadBucket { .. } => "`cartwheel bucket create --help` lists the valid values.",
         RequestError::ClockOff { .. } => "Try another node with --endpoint, and correct the clock of this node (NTP).",
         RequestError::RateLimited { .. } => {
@@ -138,6 +139,10 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
         RequestError::StaleCursor { .. } => "Remove the cursor file, and run the command again.",
         RequestError::NotOrdered { .. } => {
             "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --ordered`, and move the \
+             keys with `export` and `import`."
+        }
+        RequestError::NotPartitioned { .. } => {
+            "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --partitioned`, and move the \
              keys with `export` and `import`."
         }
         RequestError::NotLinearizable { .. } => {

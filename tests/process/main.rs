@@ -65,6 +65,7 @@ mod start_and_stop;
 mod streams;
 mod tls_refusals;
 mod tombstones;
+mod transactions;
 mod transfer;
 mod transfer_edges;
 mod transfer_failures;

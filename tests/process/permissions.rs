@@ -8,8 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 
 use bytes::Bytes;
 use cartwheel::message::client::{
-    BucketChange, BucketCreate, BucketEdit, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, List, Locate, Operation,
-    Outcomes, Put, PutBatch, Scan, Watch,
+    BucketChange, BucketCreate, BucketEdit, BucketKey, BucketUpdate, Delete, DeleteBatch, Get, GetBatch, GetSnapshot,
+    ItemAction, List, Locate, Operation, Outcomes, Put, PutBatch, Query, Scan, Transact, TransactItem, Watch,
 };
 use cartwheel::message::hello::PeerKind;
 use cartwheel::message::{Kind, Path, Sender, TABLE, decode, encode};
@@ -32,8 +32,8 @@ fn first_user_of_message(name: &str) -> &'static str {
     match name {
         "BucketList" | "Status" | "Ring" | "Hints" | "Counters" | "Repair" | "Cluster" | "LayoutHistory" | "Jobs"
         | "BucketSizes" | "Survey" | "Ping" => "monitor",
-        "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" => "reader",
-        "Put" | "PutBatch" | "Delete" | "DeleteBatch" => "writer",
+        "Get" | "GetBatch" | "List" | "Scan" | "Locate" | "Tombstone" | "Watch" | "Query" | "GetSnapshot" => "reader",
+        "Put" | "PutBatch" | "Delete" | "DeleteBatch" | "Transact" => "writer",
         "BucketCreate" | "BucketChange" => "owner",
         _ => "root",
     }
@@ -44,7 +44,8 @@ fn first_user_of_route(method: &str, path: &str) -> Option<&'static str> {
     Some(match (method, path) {
         (_, "/health/live" | "/health/ready" | "/api/v1/openapi.json") => return None,
         ("get", _) if path.contains("{bucket}") => "reader",
-        (_, "/v1/buckets/{bucket}/keys/{key}") => "writer",
+        (_, "/v1/snapshots") => "reader",
+        (_, "/v1/buckets/{bucket}/keys/{key}" | "/v1/transactions") => "writer",
         ("post", _) if path.starts_with("/api/v1/buckets") => "owner",
         (_, "/api/v1/users" | "/api/v1/cluster/plan") => "root",
         ("get", _) => "monitor",
@@ -101,6 +102,15 @@ fn body_without_key(name: &str) -> Bytes {
     match name {
         "Watch" => encode(&Watch { bucket: "default".to_owned(), ..Watch::default() }),
         "Scan" => encode(&Scan { bucket: "default".to_owned(), ..Scan::default() }),
+        "Query" => encode(&Query { bucket: "default".to_owned(), ..Query::default() }),
+        "GetSnapshot" => {
+            encode(&GetSnapshot { keys: vec![BucketKey { bucket: "default".to_owned(), key: Bytes::from("key") }] })
+        }
+        "Transact" => {
+            let (bucket, key) = ("default".to_owned(), Bytes::from("key"));
+            let item = TransactItem { bucket, key, condition: None, action: ItemAction::Delete, expiry: None };
+            encode(&Transact { items: vec![item], request: RequestId::new(1) })
+        }
         "BucketChange" => encode(&BucketChange {
             name: "default".to_owned(),
             id: None,
@@ -179,6 +189,8 @@ async fn check_routes(secure: &Secure) {
                 format!("{} {}", method.to_uppercase(), path.replace("{bucket}", "default").replace("{key}", "key"));
             let body: &[u8] = match (&**method, &**path) {
                 ("post", "/api/v1/buckets") => br#"{"name":"default"}"#,
+                ("post", "/v1/transactions") => br#"{"items":[{"bucket":"default","key":"key","delete":true}]}"#,
+                ("post", "/v1/snapshots") => br#"{"keys":[{"bucket":"default","key":"key"}]}"#,
                 ("post", _) => b"malformed",
                 _ => b"",
             };

@@ -20,6 +20,8 @@ pub enum OfferError {
     NoBucket,
     #[error("the lost bucket had the type {0}, and the cluster's bucket of that name has another")]
     OtherType(ValueType),
+    #[error("the key has the intent of a transaction that may have committed, and its value is not salvaged")]
+    Intent,
     #[error("the cluster's context is invalid: {0}")]
     Context(#[from] ContextError),
     #[error(transparent)]
@@ -104,6 +106,9 @@ impl Offers {
                 }
                 offered.written += 1;
             }
+        }
+        if record.intends_a_value() {
+            return Err(OfferError::Intent);
         }
         Ok(())
     }

@@ -1,0 +1,194 @@
+//! `cartwheel transact -- ITEM + ITEM …`.
+
+use std::ffi::OsString;
+
+use bytes::Bytes;
+use cartwheel_client::{Client, Item, ItemResult, Object, RequestId};
+use clap::error::ErrorKind;
+use clap::{Args, CommandFactory, Parser};
+use serde_json::json;
+
+use crate::connection::{self, Target};
+use crate::error::failure::Failure;
+use crate::output::{self, Format};
+use crate::request_options::{Expiry, with_expiry};
+use crate::tokens::{self, JsonEntry};
+
+const SEPARATOR: &str = "+";
+
+/// Change up to 100 keys of linearizable buckets, all or none; or read them at one instant
+///
+/// The items follow `--`, and are separated by `+`:
+///
+///   put BUCKET KEY VALUE [--ttl DURATION]
+///   add BUCKET KEY NUMBER [--bound NUMBER] [--ttl DURATION]
+///   delete BUCKET KEY
+///   check BUCKET KEY
+///
+/// Each may have one condition: --if-absent, --if-exists, --if-version NUMBER or --if-value TEXT. If a condition is false,
+/// nothing changes, the error names the item by its number from 0, and the exit code is 3.
+///
+/// If all items are `get BUCKET KEY`, the command prints a snapshot of these keys.
+#[derive(Debug, Args)]
+#[command(verbatim_doc_comment)]
+pub struct Transact {
+    /// Unique text: within ten minutes, a repeat of the command with this text has no further effect
+    #[arg(long, value_name = "TEXT")]
+    request_id: Option<String>,
+    /// Items, separated by +
+    #[arg(last = true, required = true)]
+    items: Vec<OsString>,
+}
+
+#[derive(Debug, Parser)]
+#[command(name = "cartwheel transact --", no_binary_name = true, disable_help_subcommand = true)]
+enum ItemWords {
+    /// Store a value
+    Put {
+        #[command(flatten)]
+        key: ConditionalKey,
+        #[arg(allow_hyphen_values = true)]
+        value: OsString,
+        #[command(flatten)]
+        expiry: Expiry,
+    },
+    /// Add a number to decimal text
+    Add {
+        #[command(flatten)]
+        key: ConditionalKey,
+        #[arg(allow_negative_numbers = true)]
+        number: i64,
+        /// Greatest total, or the least for a negative number
+        #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
+        bound: Option<i64>,
+        #[command(flatten)]
+        expiry: Expiry,
+    },
+    /// Delete a key
+    Delete(ConditionalKey),
+    /// Only check a condition
+    Check(ConditionalKey),
+    /// Read a key of a snapshot
+    Get { bucket: String, key: OsString },
+}
+
+#[derive(Debug, Args)]
+struct ConditionalKey {
+    bucket: String,
+    key: OsString,
+    /// The key must have no value
+    #[arg(long, group = "condition")]
+    if_absent: bool,
+    /// The key must have a value
+    #[arg(long, group = "condition")]
+    if_exists: bool,
+    /// The key must have this version
+    #[arg(long, value_name = "NUMBER", group = "condition")]
+    if_version: Option<u64>,
+    /// The key must have this value
+    #[arg(long, value_name = "TEXT", group = "condition", allow_hyphen_values = true)]
+    if_value: Option<OsString>,
+}
+
+impl Transact {
+    pub fn run(self, target: &Target, format: Option<Format>) -> Result<(), Failure> {
+        let all = match parse(&self.items) {
+            Ok(all) => all,
+            Err(error) => {
+                // A closed standard error leaves the exit code.
+                let _ = error.print();
+                return Err(Failure::Exited(u8::try_from(error.exit_code()).unwrap_or(u8::MAX)));
+            }
+        };
+        let is_snapshot = matches!(all[..], [ItemWords::Get { .. }, ..]);
+        connection::block_on(async {
+            let client = target.connect().await?;
+            let (keys, items): (Vec<_>, Vec<_>) = all.into_iter().map(|words| words.into_item(&client)).unzip();
+            if is_snapshot {
+                return show_snapshot(&keys, &client.snapshot(&items).await?, format);
+            }
+            let mut transaction = client.transact(items);
+            if let Some(text) = &self.request_id {
+                transaction = transaction.request_id(RequestId::of_text(text));
+            }
+            show_results(&keys, &transaction.await.map_err(Failure::Write)?, format)
+        })
+    }
+}
+
+fn parse(words: &[OsString]) -> Result<Vec<ItemWords>, clap::Error> {
+    let items = words.split(|word| word == SEPARATOR).map(ItemWords::try_parse_from);
+    let items = items.collect::<Result<Vec<_>, _>>()?;
+    let gets = items.iter().filter(|item| matches!(item, ItemWords::Get { .. })).count();
+    if gets > 0 && gets < items.len() {
+        let message = "`get` can't be mixed with other items: read a snapshot first, and then write with --if-version";
+        return Err(ItemWords::command().error(ErrorKind::ArgumentConflict, message));
+    }
+    Ok(items)
+}
+
+impl ItemWords {
+    /// The key, and its item.
+    fn into_item(self, client: &Client) -> (Bytes, Item) {
+        match self {
+            Self::Put { key, value, expiry } => {
+                let (key, item) = key.into_item(client);
+                (key, with_expiry!(item.put(tokens::word(value)), expiry))
+            }
+            Self::Add { key, number, bound, expiry } => {
+                let (key, item) = key.into_item(client);
+                let item = match bound {
+                    Some(bound) => item.add_within(number, bound),
+                    None => item.add(number),
+                };
+                (key, with_expiry!(item, expiry))
+            }
+            Self::Delete(key) => {
+                let (key, item) = key.into_item(client);
+                (key, item.delete())
+            }
+            Self::Check(key) => key.into_item(client),
+            Self::Get { bucket, key } => {
+                let key = tokens::word(key);
+                (key.clone(), client.bucket(&bucket).item(key))
+            }
+        }
+    }
+}
+
+impl ConditionalKey {
+    fn into_item(self, client: &Client) -> (Bytes, Item) {
+        let key = tokens::word(self.key);
+        let mut item = client.bucket(&self.bucket).item(&key);
+        if self.if_absent {
+            item = item.if_absent();
+        } else if self.if_exists {
+            item = item.if_exists();
+        } else if let Some(version) = self.if_version {
+            item = item.if_version(version);
+        } else if let Some(value) = self.if_value {
+            item = item.if_value(tokens::word(value));
+        }
+        (key, item)
+    }
+}
+
+fn show_snapshot(keys: &[Bytes], objects: &[Object], format: Option<Format>) -> Result<(), Failure> {
+    let items = Vec::from_iter(keys.iter().zip(objects).map(|(key, object)| JsonEntry::new(key, object)));
+    let lines = Vec::from_iter(keys.iter().zip(objects).map(|(key, object)| output::entry(key, object)));
+    Ok(output::show(format, &json!({ "items": items }), |_| lines.join("\n"))?)
+}
+
+fn show_results(keys: &[Bytes], results: &[ItemResult], format: Option<Format>) -> Result<(), Failure> {
+    let mut table = output::table(&["key", "version", "total"]);
+    let mut items = Vec::new();
+    for (key, ItemResult { version, total }) in keys.iter().zip(results) {
+        table.add_row([
+            output::readable(key),
+            version.to_string(),
+            total.map_or(String::new(), |total| total.to_string()),
+        ]);
+        items.push(json!({ "version": version.to_string(), "total": total }));
+    }
+    Ok(output::show(format, &json!({ "items": items }), |_| table.to_string())?)
+}
