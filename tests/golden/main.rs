@@ -7,3 +7,4 @@ mod hex_file;
 mod messages;
 mod protocol;
 mod stored;
+mod transactions;

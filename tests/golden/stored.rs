@@ -20,11 +20,14 @@ const KEY: &[u8] = b"cart:1001";
 fn stored_keys_keep_their_form() {
     let slice = SliceId { partition: PartitionId(513), keyspace: Keyspace(3) };
     let key = StoredKey::new(slice, KeyHash::of(BUCKET, KEY), BUCKET, KEY);
+    let partitioned = BucketId(0xC000_0007);
+    let item = StoredKey::new(slice, KeyHash::of(partitioned, b"alice/order-7"), partitioned, b"alice/order-7");
     let (from, until) = StoredKey::range_of(slice);
     HexFile::new("stored_key", "The key of a record on disk: src/store/stored_key.rs.")
         .section("partition 513, n 3, bucket 7, key \"cart:1001\"", key.as_bytes())
         .section("the first of the slice", &from)
         .section("behind the last of the slice", &until)
+        .section("partition 513, n 3, partitioned bucket 0xc0000007, key \"alice/order-7\"", item.as_bytes())
         .check();
 }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
+use cartwheel::key::BucketId;
 use cartwheel::message::client::BackupEnd;
 use cartwheel::message::client::{
     ExportedMetadata, ExportedUser, Grant, MetadataExport, PasswordHash, RecordMerge, RestoreBegin, RestoreEnd, Role,
@@ -34,8 +35,15 @@ pub fn examples() -> Vec<Example> {
         reply::<BackupEnd>("recorded", ()),
         request("without fields", MetadataExport {}),
         reply::<MetadataExport>("during a restore", exported),
-        request("a bucket and a user", RestoreBegin { backup: backup(), buckets: buckets(), users: users() }),
+        request(
+            "a bucket and a user",
+            RestoreBegin { backup: backup(), buckets: buckets(), users: users(), omitted: Vec::new() },
+        ),
         reply::<RestoreBegin>("done", ()),
+        request(
+            "with omitted buckets",
+            RestoreBegin { backup: backup(), buckets: buckets(), users: Vec::new(), omitted: vec![BucketId(7)] },
+        ),
         request("a backup", RestoreEnd { backup: backup() }),
         reply::<RestoreEnd>("done", ()),
         request("an empty record", merge),

@@ -9,7 +9,7 @@ use cartwheel::message::hello::VersionRange;
 use cartwheel::node::NodeId;
 use cartwheel::version::{ContextError, SecretDigest};
 
-use super::{Example, ONLY_VERSION_1, data_types, error};
+use super::{Example, ONLY_VERSION_1, data_types, error, query, transaction};
 
 pub fn examples() -> Vec<Example> {
     let mut examples: Vec<Example> = [
@@ -21,6 +21,8 @@ pub fn examples() -> Vec<Example> {
         between_nodes(),
         of_users(),
         data_types::errors(),
+        query::errors(),
+        transaction::errors(),
     ]
     .into_iter()
     .flatten()
@@ -211,6 +213,8 @@ mod tests {
             between_nodes(),
             of_users(),
             data_types::errors(),
+            query::errors(),
+            transaction::errors(),
         ];
         let (labels, mut errors): (Vec<_>, Vec<_>) = groups.into_iter().flatten().unzip();
         for (label, error) in labels.iter().zip(&errors) {

@@ -95,7 +95,6 @@ fn keyspaces() -> Vec<Example> {
             moved: 768,
             bytes: Some(3_000_000),
         }],
-        fallbacks: Some(5),
         ..planned()
     };
     let epoch = Epoch {
@@ -106,7 +105,7 @@ fn keyspaces() -> Vec<Example> {
     };
     vec![
         request("replicas by zone", LayoutStage { change }),
-        reply::<LayoutStage>("a staged replication", ClusterDescription { keyspaces: vec![described], fallbacks: Some(5), ..cluster() }),
+        reply::<LayoutStage>("a staged replication", ClusterDescription { keyspaces: vec![described], ..cluster() }),
         reply::<LayoutPlan>("a second data centre", plan),
         reply::<LayoutPull>("a changed keyspace", LayoutState { epoch, phase: Phase::Stable, former: None }),
     ]
@@ -130,6 +129,8 @@ fn deltas() -> Vec<Example> {
         reply::<LayoutAcceptDelta>("another base", None),
         request("a deletion", LayoutPushDelta { mark: state.mark(), delta }),
         reply::<LayoutPushDelta>("followed", true),
+        reply::<Cluster>("a large cluster", ClusterDescription { fallbacks: Some(5), ..cluster() }),
+        reply::<LayoutPlan>("a large cluster", PlannedLayout { fallbacks: Some(5), ..planned() }),
     ]
 }
 

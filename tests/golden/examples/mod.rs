@@ -14,15 +14,17 @@ mod jobs;
 mod layout;
 mod membership;
 mod probe;
+mod query;
 mod register;
 mod replica;
 mod slices;
 mod status;
 mod tombstone;
+mod transaction;
 mod tree;
 mod users;
 #[cfg(test)]
-mod variants;
+pub mod variants;
 
 use bytes::Bytes;
 use cartwheel::message::client::RequestError;
@@ -84,6 +86,8 @@ pub fn all() -> Vec<Example> {
     all.extend(jobs::examples());
     all.extend(users::examples());
     all.extend(slices::examples());
+    all.extend(query::examples());
+    all.extend(transaction::examples());
     all.sort_by_key(|example| example.kind);
     all.extend(errors::examples());
     all

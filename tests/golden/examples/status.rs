@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cartwheel::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters, ScrubCounters,
-    SiblingCounters,
+    SiblingCounters, TransactionCounters,
 };
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
@@ -31,11 +31,13 @@ pub fn examples() -> Vec<Example> {
         ),
         request("of the node that is asked", Status {}),
         reply::<Status>("one shard, one peer, two extensions, one of which did not answer", status()),
+        reply::<Status>("with transactions", StatusDescription { transactions: transactions(), ..status() }),
         request("of the node that is asked", Hints {}),
         reply::<Hints>("a node that counts them", hints(None, vec![])),
         reply::<Hints>("one owner that gets its writes", hints(Some(1200), vec![hints_for_owner()])),
         request("of the node that is asked", Counters {}),
         reply::<Counters>("one owner with hints, one peer", counters()),
+        reply::<Counters>("with transactions", CountersDescription { transactions: transactions(), ..counters() }),
         request("without fields", Repair {}),
         request("without fields", RepairNow {}),
         reply::<RepairNow>("as for a query", repair()),
@@ -129,6 +131,7 @@ fn status() -> StatusDescription {
         sickness: None,
         over_quota: vec!["carts".to_owned()],
         tls: Some(TlsStatus { accepts_plaintext: false, has_expired: false, has_bad_files: true, lacks_host: false }),
+        transactions: TransactionCounters::default(),
     }
 }
 
@@ -178,6 +181,19 @@ fn counters() -> CountersDescription {
         gossip_rounds: 3600,
         hints: vec![hints_for_owner()],
         peers: vec![peer()],
+        transactions: TransactionCounters::default(),
+    }
+}
+
+fn transactions() -> TransactionCounters {
+    TransactionCounters {
+        transactions: outcomes(70),
+        snapshots: outcomes(80),
+        restarts: 5,
+        abandoned: 2,
+        steps: 900,
+        steps_in_flight: 4,
+        stuck: 1,
     }
 }
 

@@ -66,6 +66,10 @@ pub fn examples() -> Vec<Example> {
             TreeChildrenRead { origins_digest: 7, sums: vec![Some(0), Some(1), None, Some(u64::MAX)] },
         ),
         request("of leaves with one record and with three", pull(clock.clone())),
+        request(
+            "of a part of a large leaf",
+            RecordsPull { after: "a key".into(), until: Some("a later key".into()), ..pull(clock.clone()) },
+        ),
         reply::<RecordsPull>("with more behind", pulled()),
         request("of the owned slices", SliceClocksQuery {}),
         reply::<SliceClocksQuery>("of one slice", SliceClocksRead::new([(SLICE, clock)])),
@@ -90,6 +94,7 @@ fn pull(clock: SliceClock) -> RecordsPull {
         ],
         clocks: vec![clock],
         after: Bytes::new(),
+        until: None,
     }
 }
 

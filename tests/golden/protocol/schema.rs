@@ -19,7 +19,7 @@ pub struct Schema {
 pub struct Field {
     pub name: String,
     pub of: String,
-    /// Whether a map may lack the field: the row calls it optional, and it may be nil.
+    /// Whether a map may lack the field: the row calls it optional, and it may be nil or is said to be left out.
     pub may_be_absent: bool,
 }
 
@@ -154,8 +154,9 @@ fn fields(lines: &[&str]) -> Vec<Field> {
     let field = |row: Vec<String>| Field {
         name: row[0].clone(),
         of: row[1].clone(),
-        may_be_absent: row[1].ends_with(" or nil")
-            && row.get(2).is_some_and(|meaning| meaning.starts_with("optional:")),
+        may_be_absent: row.get(2).is_some_and(|meaning| {
+            meaning.starts_with("optional:") && (row[1].ends_with(" or nil") || meaning.contains("left out"))
+        }),
     };
     rows.into_iter().map(field).collect()
 }

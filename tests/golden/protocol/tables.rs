@@ -1,15 +1,15 @@
 //! The tables of the page against those of the code: kinds, errors, limits, hashes.
 
 use cartwheel::key::{BucketId, KeyHash};
-use cartwheel::limits::ELEMENTS_MAX;
 use cartwheel::limits::{
     ANSWER_FRAME_LEN_MAX, ANSWER_VALUES_LEN_MAX, ATTRIBUTES_LEN_MAX, BATCH_ITEMS_MAX, BUCKET_NAME_LEN_MAX, BUCKETS_MAX,
     CLIENT_FRAME_LEN_MAX, CONTEXT_LEN_MAX, HELLO_FRAME_LEN_MAX, KEY_LEN_CEILING, KEY_LEN_MAX, LIST_LIMIT_MAX, N_MAX,
     RECORD_LEN_MAX, SESSION_BYTES_MAX, SESSION_REQUESTS_MAX, SIBLINGS_CEILING, SIBLINGS_MAX, VALUE_LEN_CEILING,
     VALUE_LEN_MAX,
 };
+use cartwheel::limits::{ELEMENTS_MAX, QUERY_PAGE_BYTES, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use cartwheel::message::client::RequestError;
-use cartwheel::message::{Kind, Sender, TABLE, decode};
+use cartwheel::message::{Kind, Permission, Sender, TABLE, decode};
 
 use super::document::Document;
 use super::types::{FIRST_OF_NODES, written};
@@ -24,15 +24,12 @@ fn the_documented_message_kinds_match_the_code() {
             Sender::Client => "clients",
             Sender::Node => "nodes",
         };
+        let permission = match entry.permission {
+            Permission::OfItems => "per item".to_owned(),
+            permission => format!("{permission:?}").to_lowercase(),
+        };
         let kind = entry.kind.0.to_string();
-        [
-            kind,
-            entry.name.to_owned(),
-            written(entry.reply),
-            clients.to_owned(),
-            format!("{:?}", entry.permission).to_lowercase(),
-        ]
-        .to_vec()
+        [kind, entry.name.to_owned(), written(entry.reply), clients.to_owned(), permission].to_vec()
     });
     assert_eq!(rows, known.collect::<Vec<_>>(), "left: page, right: code");
 }
@@ -111,6 +108,9 @@ fn the_documented_limits_match_the_code() {
         BATCH_ITEMS_MAX,
         ELEMENTS_MAX,
         LIST_LIMIT_MAX,
+        QUERY_PAGE_BYTES,
+        TRANSACTION_KEYS_MAX,
+        TRANSACTION_BYTES_MAX,
         BUCKET_NAME_LEN_MAX,
         N_MAX,
         BUCKETS_MAX,
@@ -123,7 +123,7 @@ fn the_documented_limits_match_the_code() {
 #[test]
 fn the_documented_hashes_match_the_code() {
     let rows = Document::read().table("bucket id");
-    assert_eq!(rows.len(), 3);
+    assert_eq!(rows.len(), 8);
     for row in rows {
         let bucket = BucketId(row[0].parse().expect("a number"));
         let hash = KeyHash::of(bucket, row[1].as_bytes());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
 use cartwheel::counters::{
     ConsensusCounters, CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
-    ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters,
+    ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters, TransactionCounters,
 };
 use cartwheel::failure::{PeerState, Sickness};
 use cartwheel::fixed_settings::{FixedSettings, SettingConflict};
@@ -28,6 +28,10 @@ use cartwheel::message::client::{
     Repair, RepairDescription, RepairNow, RequestError, Ring, RingDescription, Role, Scan, Scanned, ShardStatus,
     Sibling, SliceLeaves, SlicePage, SliceProof, SliceRead, SliceSums, SliceWrite, SliceWritten, StagedChange, Status,
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
+};
+use cartwheel::message::client::{
+    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, Queried, QueriedItem,
+    Query, Transact, TransactItem, Transacted,
 };
 use cartwheel::message::client::{BucketQuorums, KeyspaceDescription, KeyspaceOwners, ReplicationChange};
 use cartwheel::message::client::{
@@ -145,6 +149,8 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![BucketChange, BucketSize, BucketSizes, BucketUpdate, Scan, Scanned]);
     shapes.extend(shapes![Watch, WatchedKeys, Watched, Event]);
     shapes.extend(shapes![Growth, Ping, Pong]);
+    shapes.extend(shapes![Query, Queried, QueriedItem]);
+    shapes.extend(shapes![Transact, TransactItem, Transacted, ItemResult, GetSnapshot, BucketKey, GotSnapshot]);
     shapes.extend(shapes![BucketQuorums, KeyspaceDescription, KeyspaceOwners, KeyspaceReplication, ReplicationChange]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
@@ -171,7 +177,8 @@ fn counters() -> Vec<(&'static str, Shape)> {
         LatencyCounters,
         RefusalCounters,
         ConsensusCounters,
-        RequestLatencies
+        RequestLatencies,
+        TransactionCounters
     ]
 }
 
@@ -215,6 +222,9 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         Expiry,
         EventKind,
         Operation,
+        ItemCondition,
+        ItemAction,
+        ItemFailure,
         ValueType
     ];
     shapes.push(("RequestError", shape_of::<ErrorDetail>(), shape_of_variant::<ErrorDetail>));

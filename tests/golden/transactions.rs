@@ -1,0 +1,233 @@
+//! The forms that transactions have inside other bytes: steps in puts, and intents and transaction records on disk.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel::entropy::Entropy;
+use cartwheel::key::{BucketId, KeyHash, PartitionId};
+use cartwheel::keyspace::Keyspace;
+use cartwheel::message::client::{Expiry, ItemAction, ItemCondition, ItemFailure, ItemResult, Sibling};
+use cartwheel::message::register::AcceptorRequest;
+use cartwheel::message::transaction::{
+    AddressedStep, AttemptId, Decision, IntentOwner, KeyAddress, OnConflict, Prepare, RecordStep, Step, StepReply,
+    TransactionRecord,
+};
+use cartwheel::message::{Kind, decode, encode};
+use cartwheel::node::{NodeId, OperationId, ShardId};
+use cartwheel::register::{Ballot, Change, Operation, Proposal, Proposed, Round, Stage, TransactionChange};
+use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
+use cartwheel::store::{Durability, SliceId, StoredKey};
+use cartwheel::time::WallTime;
+use cartwheel::version::{ConflictRule, ContextSecret, Record, Stamp};
+use cartwheel_memory_store::{MemoryMode, MemoryStore};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::examples::variants::assert_all_shown;
+use crate::hex_file::HexFile;
+
+const BUCKET: BucketId = BucketId(7);
+const RECORDS: BucketId = BucketId(0x1000_0009);
+const ATTEMPT: AttemptId = AttemptId { coordinator: NodeId(2), number: 4711 };
+const DIGEST: u64 = 0x0102_0304_0506_0708;
+const RESULT: ItemResult = ItemResult { version: 9, total: Some(3) };
+const NOW: WallTime = WallTime(1_800_000_000_000);
+const ROUND: Round = Round(1);
+
+#[test]
+fn steps_and_their_replies_keep_their_form() {
+    let comment = "The bytes of Operation::TransactionStep and of its reply: src/message/transaction.rs.";
+    let mut file = HexFile::new("transaction_step", comment);
+    for (label, step) in steps() {
+        let bucket = if matches!(step, Step::Record(..)) { RECORDS } else { BUCKET };
+        file = file.section(&format!("step: {label}"), &encoded(&AddressedStep { bucket, step }));
+    }
+    for (label, reply) in replies() {
+        file = file.section(&format!("reply: {label}"), &encoded(&reply));
+    }
+    file.check();
+}
+
+#[test]
+fn every_step_and_every_reply_has_an_example() {
+    assert_all_shown(&steps().into_iter().map(|(_, step)| step).collect::<Vec<_>>());
+    assert_all_shown(&record_steps().map(|(_, step)| step));
+    assert_all_shown(&replies().map(|(_, reply)| reply));
+    assert_all_shown(&[committed(), failed()]);
+}
+
+/// The type of an intent is private, so a replica writes these records.
+#[test]
+fn intents_keep_their_form() {
+    let store = |value: &'static str| Change::Store { value: value.into(), attributes: None, expiry: Expiry::Never };
+    let increment = Change::Increment { delta: 2, bound: Some(10), expiry: Expiry::After(1_800_000) };
+    let forms = [
+        ("a store, on a key without a value", vec![prepare(store("milk"))]),
+        ("an increment, on a key without a value", vec![prepare(increment)]),
+        ("a delete", vec![store("milk"), prepare(Change::Delete)]),
+        ("a check", vec![store("milk"), prepare(Change::Nothing)]),
+    ];
+    let mut file = HexFile::new("intent", "The record of a register that has an intent: src/register/intent.rs.");
+    for (label, changes) in forms {
+        let bytes = written_by(changes);
+        let record = Record::decode(&bytes).unwrap();
+        assert!(record.unresolved().is_some_and(|unresolved| !unresolved.intent.is_empty()), "{label}");
+        file = file.section(label, &bytes);
+    }
+    file.check();
+}
+
+#[test]
+fn transaction_records_keep_their_form() {
+    let begin = || RecordStep::Begin { digest: DIGEST };
+    let decide = |decision| RecordStep::Decide { begun: Ballot::start_of(ROUND).0 + 1, decision };
+    let finished = Decision::Committed { results: vec![RESULT], intents: Vec::new() };
+    let forms = [
+        ("pending", vec![begin()], None),
+        ("committed", vec![begin(), decide(committed())], Some(committed())),
+        ("finished", vec![begin(), decide(committed()), RecordStep::Finish], Some(finished)),
+        ("failed", vec![begin(), decide(failed())], Some(failed())),
+    ];
+    let comment = "The record of a register that holds a transaction record: src/register/transaction_record.rs.";
+    let mut file = HexFile::new("transaction_record", comment);
+    for (label, steps, decision) in forms {
+        let changes =
+            steps.into_iter().map(|step| Change::Transaction(Arc::new(TransactionChange::Record(ATTEMPT, step))));
+        let bytes = written_by(changes.collect());
+        let record = Record::decode(&bytes).unwrap();
+        let stored = TransactionRecord::decode(record.versions()[0].bytes().unwrap());
+        assert_eq!(stored, Some(TransactionRecord { attempt: ATTEMPT, digest: DIGEST, decision }), "{label}");
+        file = file.section(label, &bytes);
+    }
+    file.check();
+}
+
+fn encoded<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -> Bytes {
+    let bytes = encode(value);
+    assert_eq!(decode::<T>(Kind(0), &bytes).as_ref(), Ok(value));
+    bytes
+}
+
+fn steps() -> Vec<(&'static str, Step)> {
+    let write = Prepare {
+        owner: owner(),
+        condition: Some(ItemCondition::Version(7)),
+        action: ItemAction::Store { value: "milk".into(), attributes: None },
+        expiry: Some(Expiry::After(1_800_000)),
+        on_conflict: OnConflict::Reply,
+        returns_value: false,
+    };
+    let read = Prepare {
+        owner: owner(),
+        condition: None,
+        action: ItemAction::Check,
+        expiry: None,
+        on_conflict: OnConflict::Wait,
+        returns_value: true,
+    };
+    let mut steps = vec![
+        ("prepare a write", Step::Prepare(write)),
+        ("prepare a read", Step::Prepare(read)),
+        ("apply an intent", Step::Resolve { attempt: ATTEMPT, committed: Some(9) }),
+        ("discard an intent", Step::Resolve { attempt: ATTEMPT, committed: None }),
+    ];
+    steps.extend(record_steps().map(|(label, step)| (label, Step::Record(ATTEMPT, step))));
+    steps
+}
+
+fn record_steps() -> [(&'static str, RecordStep); 5] {
+    [
+        ("begin", RecordStep::Begin { digest: DIGEST }),
+        ("commit", RecordStep::Decide { begun: 5, decision: committed() }),
+        ("fail", RecordStep::Decide { begun: 5, decision: failed() }),
+        ("abort", RecordStep::Abort),
+        ("finish", RecordStep::Finish),
+    ]
+}
+
+fn replies() -> [(&'static str, StepReply); 6] {
+    let value = Some(Sibling { value: "5".into(), attributes: None, expires_ms: None });
+    let pending = TransactionRecord { attempt: ATTEMPT, digest: DIGEST, decision: None };
+    [
+        ("prepared", StepReply::Prepared { intent: 9, result: RESULT, value }),
+        ("a conflict", StepReply::Conflict),
+        ("failed", StepReply::Failed(ItemFailure::ConditionFailed { version: 7 })),
+        ("resolved", StepReply::Resolved),
+        ("a pending record", StepReply::Record(Some(pending), 5)),
+        ("no record", StepReply::Record(None, 0)),
+    ]
+}
+
+fn owner() -> IntentOwner {
+    let record = KeyAddress { bucket: RECORDS, key: "shop:00112233445566778899aabbccddeeff".into() };
+    IntentOwner { record, attempt: ATTEMPT }
+}
+
+fn committed() -> Decision {
+    Decision::Committed { results: vec![RESULT], intents: vec![(KeyAddress { bucket: BUCKET, key: "milk".into() }, 9)] }
+}
+
+fn failed() -> Decision {
+    Decision::Failed { item: 1, failure: ItemFailure::BoundExceeded { total: 1 } }
+}
+
+fn prepare(change: Change) -> Change {
+    let on_conflict = OnConflict::Reply;
+    let step = TransactionChange::Prepare { owner: owner(), change, on_conflict, returns_value: false };
+    Change::Transaction(Arc::new(step))
+}
+
+/// Gives a replica the same origin in every run.
+struct Constant;
+
+impl Entropy for Constant {
+    fn next_u64(&mut self) -> u64 {
+        7
+    }
+}
+
+/// The record that a new replica proposes for one batch of changes.
+fn written_by(changes: Vec<Change>) -> Bytes {
+    let stamp = Stamp::next(NOW, Stamp::ZERO);
+    let proposal = Proposal {
+        round: ROUND,
+        operations: changes.into_iter().map(|change| Operation { change, stamp, ..Operation::get() }).collect(),
+        pulled: Some(Bytes::new()),
+        must_write: false,
+        time: NOW,
+        lease_start: NOW,
+        skew_ms: 0,
+        attempt_age_ms: 60_000,
+        dedup_window_ms: 0,
+        shortage: None,
+    };
+    let store = MemoryStore::new(MemoryMode::Immediate);
+    let mut replica = Replica::new(ShardId(0), ContextSecret::new([7; 16]), 0, &mut Constant);
+    let mut effects = Vec::new();
+    let begin = Action::Acceptor(Stage(3), AcceptorRequest::Begin(ROUND));
+    for action in [begin, Action::Propose(Stage(3), Box::new(proposal))] {
+        replica.execute(command(action), &store, &mut Constant, &mut effects);
+    }
+    for effect in &effects {
+        if let Effect::Reply { reply: ReplicaReply::Proposed(proposed), .. } = effect
+            && let Proposed::Written(record, _) = &**proposed
+        {
+            return record.clone();
+        }
+    }
+    panic!("the replica has written no record: {effects:?}");
+}
+
+fn command(action: Action) -> Command<()> {
+    let slice = SliceId { partition: PartitionId(0), keyspace: Keyspace(3) };
+    Command {
+        requester: (),
+        operation: OperationId::default(),
+        key: StoredKey::new(slice, KeyHash(0), BUCKET, b"milk"),
+        rule: ConflictRule::Linearizable,
+        durability: Durability::Synced,
+        stands_in_for: None,
+        action,
+    }
+}
