@@ -23,6 +23,9 @@ pub enum Feature {
     Cache,
     /// Gets, compare-and-sets, increments and leases in a linearizable bucket.
     Registers,
+    /// Transactions and snapshot reads of a bank and of lists, and queries; with `Registers`, transactions on these too. They
+    /// are refused until cluster version 2 is active.
+    Transactions,
     /// Readers keep copies of buckets by their change feeds.
     Feeds,
     /// After all client writes, one node is down and another restarts; the watched cluster must stop writing.
@@ -129,7 +132,7 @@ const CHANCES: [(Feature, u64); 21] = [
     (Backups, 35),
 ];
 
-const LATER_CHANCES: [(Feature, u64); 12] = [
+const LATER_CHANCES: [(Feature, u64); 13] = [
     (Http, 50),
     (Upgrade, 30),
     (Registers, 65),
@@ -142,6 +145,7 @@ const LATER_CHANCES: [(Feature, u64); 12] = [
     (Floods, 12),
     (TailLatency, 15),
     (Replication, 60),
+    (Transactions, 50),
 ];
 
 const SNAPSHOT_CHANCES: [(Feature, u64); 2] = [(SnapshotBeforeGrowth, 55), (OldSnapshot, 70)];

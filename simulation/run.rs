@@ -96,6 +96,7 @@ fn cluster(simulation: &Simulation, clients: usize) -> Cluster {
     history.borrow_mut().strict = simulation.strict;
     let alone = simulation.alone;
     history.borrow_mut().without_read_repair = matches!(alone, Some(Alone::Hints | Alone::AntiEntropy));
+    history.borrow_mut().without_anti_entropy = matches!(alone, Some(Alone::Hints | Alone::ReadRepair));
     Cluster {
         name: "nobody".to_owned(),
         host: AUDITOR.to_owned(),

@@ -20,7 +20,8 @@ pub fn settle(sim: &mut Sim<'_>, fault_injector: &mut FaultInjector, within: Dur
     let before: Vec<_> = keys.iter().map(|key| values_of(fault_injector, key)).collect();
     let all = fault_injector.history.borrow().all_keys();
     let left = |fault_injector: &FaultInjector| {
-        all.iter().find_map(|key| left_over(fault_injector, key)).or_else(|| of_deleted_buckets(fault_injector))
+        let left = all.iter().find_map(|key| left_over(fault_injector, key));
+        left.or_else(|| of_deleted_buckets(fault_injector)).or_else(|| unresolved(fault_injector))
     };
     while let Some(left) = left(fault_injector) {
         if sim.elapsed() > until {
@@ -57,6 +58,14 @@ fn of_deleted_buckets(fault_injector: &FaultInjector) -> Option<String> {
         let mut keys = image.entries(Family::Objects).filter_map(|(key, _)| StoredKey::parse(key.clone()).ok());
         let key = keys.find(|key| !placement.has_id(key.bucket()))?;
         Some(format!("node {node} has a record of a deleted bucket: {key:?}"))
+    })
+}
+
+fn unresolved(fault_injector: &FaultInjector) -> Option<String> {
+    (1..).zip(&fault_injector.disks).find_map(|(node, disk): (u64, _)| {
+        let image = disk.store.memory().snapshot();
+        let (key, _) = image.entries(Family::Objects).find(|(_, record)| Record::is_unresolved(record))?;
+        Some(format!("node {node} has an intent or an unfinished transaction record: {key:?}"))
     })
 }
 

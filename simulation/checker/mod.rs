@@ -24,6 +24,7 @@
 //! Where the last writer wins, `lww.rs` has the rule instead.
 //! What a listing may and must show is in `listing.rs`.
 //! Sets, counters, expiry and conditions are in `typed.rs`, and operator commands in `metadata.rs`.
+//! Registers are in `linearizable.rs`, and transactions in `serializable.rs`.
 
 mod bucket_ids;
 mod covering;
@@ -36,6 +37,7 @@ mod metadata;
 mod promise;
 mod repeated;
 mod rollback;
+mod serializable;
 mod typed;
 mod unrecorded;
 mod violation;
@@ -70,6 +72,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     violations.extend(metadata::check(history, &ids));
     violations.extend(typed::check(history, &ids));
     violations.extend(linearizable::check(history, &ids));
+    violations.extend(serializable::check(history));
     violations.extend(listing::check(history, &writes));
     violations.extend(ending::check(history, &writes));
     violations.extend(history.too_few.iter().cloned().map(Violation::QuorumNotMet));

@@ -29,6 +29,9 @@ pub(crate) fn rewind(history: &mut History) -> Vec<Violation> {
             write.context.clear();
         }
     }
+    for transaction in &mut history.list_transactions {
+        doubt(&mut transaction.span, rollback);
+    }
     for command in &mut history.commands {
         doubt(&mut command.span, rollback);
     }

@@ -200,6 +200,11 @@ pub enum Violation {
         /// The first result that is wrong.
         first: String,
     },
+    /// No order of the transactions explains the lists that they have read.
+    NotSerializable {
+        /// The transactions that contradict each other.
+        what: String,
+    },
     /// A request did not end, or not in time.
     PastDeadline {
         /// When it was asked.

@@ -169,6 +169,8 @@ impl Auditor {
             self.count("a tombstone that was purged", purged);
             let settled = counters.replicas.pruned;
             self.count("a record that lost old counters", settled);
+            self.count("a transaction that began again", counters.transactions.restarts);
+            self.count("an abandoned transaction", counters.transactions.abandoned);
             self.count("a proposer that was preempted", counters.coordinators.consensus.preemptions);
             self.count("a linearizable read that had to write", counters.coordinators.consensus.rewrites);
         }

@@ -15,7 +15,9 @@ const PATIENCE: Duration = secs(45);
 pub(super) async fn compare_sizes(cluster: &Cluster, node: u64) {
     let client = cluster.library_client(vec![node], 4, None).await;
     let until = cluster.now() + PATIENCE;
-    while let Some(difference) = first_difference(&client).await.unwrap_or_else(|error| Some(error.to_string())) {
+    while let Some(difference) =
+        first_difference(cluster, &client).await.unwrap_or_else(|error| Some(error.to_string()))
+    {
         if cluster.now() > until {
             return cluster.fail(format!("the sizes at node {node} are wrong: {difference}"));
         }
@@ -24,9 +26,13 @@ pub(super) async fn compare_sizes(cluster: &Cluster, node: u64) {
     cluster.happened("sizes that equal the listings");
 }
 
-async fn first_difference(client: &Client) -> Result<Option<String>, Error> {
+async fn first_difference(cluster: &Cluster, client: &Client) -> Result<Option<String>, Error> {
     let sizes = client.bucket_sizes().await?;
     for bucket in client.buckets().await? {
+        // A size is that of one owner, and only anti-entropy gives an owner the finished records that it has missed.
+        if bucket.holds_transactions() && cluster.history.borrow().without_anti_entropy {
+            continue;
+        }
         let pages: Vec<Page> = client.bucket(&bucket.name).list().pages().try_collect().await?;
         let listed: u64 = pages.iter().map(|page| page.keys.len() as u64).sum();
         let counted = sizes.iter().find(|size| size.name == bucket.name).map(|size| size.keys);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::registers::Registers;
+use super::transactions::read_the_ledger;
 use super::typed_client::TypedClient;
 use crate::history::{BucketKey, Does, Expects, Sees, TypedBucket};
 
@@ -14,10 +15,12 @@ const ATTEMPT_EVERY: Duration = Duration::from_millis(100);
 /// Reads every key of the typed workload from all its owners through one node, and lists its bucket.
 pub(super) async fn final_reads(cluster: &Cluster, node: u64) {
     let keys: Vec<BucketKey> = cluster.history.borrow().existing_typed_keys().collect();
-    if keys.is_empty() {
+    if keys.is_empty() && cluster.history.borrow().partitioned_keys.is_empty() {
         return;
     }
-    let client = TypedClient::new(cluster, cluster.library_client(vec![node], 4, None).await);
+    let client = cluster.library_client(vec![node], 4, None).await;
+    persist(cluster, &BucketKey::new("ledger", ""), async || read_the_ledger(cluster, &client).await).await;
+    let client = TypedClient::new(cluster, client);
     for key in &keys {
         let timeout = Duration::from_secs(5);
         if TypedBucket::of(key) == Some(TypedBucket::Registers) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_client::{Bucket, Context, Error, Written};
+use cartwheel_client::{Bucket, Context, Error, Item, ItemFailure, ItemResult, RequestError, Written};
 
 use super::cluster::Cluster;
 use super::typed_client::Plain;
@@ -52,6 +52,61 @@ impl Registers<'_> {
             }
             _ => self.call(&key, Does::Put(value, self.ttl.filter(|_| kind == "lock")), expects).await,
         };
+    }
+
+    /// Sends a transaction, and records each item as an operation on its key. So intents meet leases, feeds, backups,
+    /// quotas and truncations.
+    pub(super) async fn transact(&self, dice: &mut Dice) {
+        let history = &self.cluster.history;
+        let (first, asked) = (history.borrow().register_calls.len(), self.cluster.now());
+        let mut calls = Vec::new();
+        for kind in ["count", *dice.pick(&["name", "lock"])] {
+            let (generation, known) = self.newest(kind);
+            let version = known.and_then(|told| told.version()).unwrap_or(0);
+            let put = Does::Put(format!("value-{}", first + 1), self.ttl.filter(|_| kind == "lock"));
+            let (does, expects) = match (kind, dice.below(4)) {
+                ("count", _) => {
+                    (Does::Add(dice.between(1, 9).cast_signed(), dice.one_in(3).then_some(40)), Expects::Anything)
+                }
+                (_, 0) if version > 0 => (Does::Delete, Expects::Version(version)),
+                (_, 1) => (put, Expects::Version(version)),
+                _ => (put, Expects::Anything),
+            };
+            let (key, context) = (format!("{kind}-{generation}"), Bytes::new());
+            history.borrow_mut().typed_keys.insert(BucketKey::new(TypedBucket::Registers.name(), &key));
+            calls.push(RegisterCall { key, asked, ended: NEVER, does, expects, told: Told::Unknown, context });
+        }
+        history.borrow_mut().register_calls.extend(calls.clone());
+        let result =
+            self.bucket.client().transact(calls.iter().map(|call| self.item(call))).timeout(self.timeout).await;
+        self.cluster.note(&format!("since {}: transaction {calls:?}: {result:?}", asked.as_micros()));
+        if result.is_ok() {
+            self.cluster.happened("a transaction on registers");
+        }
+        let history = &mut *history.borrow_mut();
+        // As a Redis reply, the reply has no context, so the checker can place it only in the first life of the bucket.
+        let is_first_life = history.commands.iter().all(|command| command.empties != Some(TypedBucket::Registers));
+        for (index, call) in history.register_calls[first..][..calls.len()].iter_mut().enumerate() {
+            call.ended = self.cluster.now();
+            call.told = match told_of_item(index, &call.does, &result) {
+                Told::Written(..) | Told::Applied(_) if !is_first_life => Told::Unknown,
+                told => told,
+            };
+        }
+    }
+
+    fn item(&self, RegisterCall { key, does, expects, .. }: &RegisterCall) -> Item {
+        let mut item = self.bucket.item(key).no_expiry();
+        if let Expects::Version(version) = expects {
+            item = item.if_version(*version);
+        }
+        match does {
+            Does::Put(value, Some(ttl)) => item.put(value.clone()).ttl(*ttl),
+            Does::Put(value, None) => item.put(value.clone()),
+            Does::Add(delta, Some(bound)) => item.add_within(*delta, *bound),
+            Does::Add(delta, None) => item.add(*delta),
+            Does::Delete | Does::Get | Does::Backup => item.delete(),
+        }
     }
 
     /// The first key of a kind that still takes writes, and the last version that any client has seen of it.
@@ -157,6 +212,23 @@ impl Registers<'_> {
             }
             _ => (send!(self.bucket.delete(key)), None),
         })
+    }
+}
+
+fn told_of_item(index: usize, does: &Does, result: &Result<Vec<ItemResult>, Error>) -> Told {
+    let error = match result {
+        Ok(_) if *does == Does::Delete => return Told::Applied(None),
+        Ok(results) => return Told::Written(results[index].version, results[index].total),
+        Err(error) => error,
+    };
+    match error.refusal() {
+        _ if error.outcome_is_unknown() => Told::Unknown,
+        Some(RequestError::TransactionFailed { item, failure }) if *item as usize == index => match failure {
+            ItemFailure::ConditionFailed { version } => Told::Found(*version, None),
+            ItemFailure::BoundExceeded { total } => Told::AtBound(*total),
+            ItemFailure::NotAnInteger => Told::Refused,
+        },
+        _ => Told::Refused,
     }
 }
 

@@ -5,12 +5,13 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cartwheel::message::client::Condition;
 use cartwheel_client::{Context, Error, Written};
-use futures::future::{LocalBoxFuture, join_all};
+use futures::future::{LocalBoxFuture, join, join_all};
 use futures::{FutureExt, TryFutureExt};
 
 use super::cluster::{ClientResult, Cluster};
 use super::http_client;
 use super::registers::Registers;
+use super::transactions::TransactionWorker;
 use super::typed_client::{Done, Plain, TypedClient};
 use super::work::RetryPolicy;
 use crate::dice::Dice;
@@ -40,6 +41,7 @@ pub(super) struct Workload {
     pub(super) has_conditions: bool,
     pub(super) has_http: bool,
     pub(super) has_redis: bool,
+    pub(super) has_transactions: bool,
     pub(super) rest_ms_max: u64,
     pub(super) until: Duration,
 }
@@ -156,9 +158,12 @@ impl TypedWorker<'_> {
             let ttl = self.load.short_ttl.map(|ttl| ttl / *self.dice.pick(&[1, 4, 40]));
             let http = (self.load.has_http && self.dice.one_in(3)).then(|| *self.dice.pick(&self.cluster.serving()));
             let redis = (self.load.has_redis && self.dice.one_in(2)).then(|| *self.dice.pick(&self.cluster.serving()));
-            Registers { cluster: self.cluster, bucket, timeout: self.timeout(), ttl, http, redis }
-                .step(self.dice)
-                .await;
+            let registers = Registers { cluster: self.cluster, bucket, timeout: self.timeout(), ttl, http, redis };
+            if self.load.has_transactions && self.dice.one_in(5) {
+                registers.transact(self.dice).await;
+            } else {
+                registers.step(self.dice).await;
+            }
             if self.cluster.now() >= self.load.until {
                 return;
             }
@@ -395,6 +400,7 @@ impl TypedLoad {
             has_updates: features.has(Feature::BucketUpdates),
             has_http: features.has(Feature::Http),
             has_redis: features.has(Feature::Redis),
+            has_transactions: features.has(Feature::Transactions),
             has_conditions: features.has(Feature::Conditions),
             rest_ms_max: *dice.pick(if features.has(Feature::Generations) { &[1_000] } else { &[30, 100, 300] }),
             until,
@@ -407,7 +413,11 @@ impl TypedLoad {
             let cluster = cluster.named(format!("{}-typed-{number}", cluster.name()));
             TypedWorker::work(cluster, &self.0, retry_policy)
         });
-        join_all(workers).await;
+        let transactions = (0..WORKERS).filter(|_| self.0.has_transactions).map(|number| {
+            let cluster = cluster.named(format!("{}-transactions-{number}", cluster.name()));
+            TransactionWorker::work(cluster, retry_policy, 2 * self.0.rest_ms_max, self.0.until)
+        });
+        join(join_all(workers), join_all(transactions)).await;
         Ok(())
     }
 }

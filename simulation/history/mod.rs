@@ -6,6 +6,7 @@ mod command;
 mod damage;
 mod dropped_ids;
 mod json;
+mod lists;
 mod operation;
 mod probe;
 mod read;
@@ -35,6 +36,7 @@ pub use damage::Damage;
 pub use damage::{LostFact, Rollback, UnsyncedLoss, WrongClock};
 pub use dropped_ids::DroppedIds;
 pub use json::json_lines;
+pub use lists::ListTransaction;
 pub use operation::{Asked, Ended};
 pub use probe::{FailedProbe, WellOwners};
 pub use read::Read;
@@ -67,6 +69,10 @@ pub struct History {
     pub typed_reads: Vec<TypedRead>,
     /// The operations on the linearizable bucket, in the order in which they were asked.
     pub register_calls: Vec<RegisterCall>,
+    /// The appends to lists and the reads of lists, in the order in which they were recorded.
+    pub list_transactions: Vec<ListTransaction>,
+    /// The keys of the workloads of transactions and queries.
+    pub partitioned_keys: BTreeSet<BucketKey>,
     /// The keys of the typed workload.
     pub typed_keys: BTreeSet<BucketKey>,
     /// The commands that change the metadata, in the order in which they were asked.
@@ -89,6 +95,8 @@ pub struct History {
     pub strict: bool,
     /// Whether reads write nothing back: what one has shown the next may miss.
     pub without_read_repair: bool,
+    /// Whether the nodes never compare their data.
+    pub without_anti_entropy: bool,
     /// Every bucket that a client has opened, by its name.
     pub buckets: BTreeMap<String, Arc<Bucket>>,
     /// Every key that was asked for, but for those that no node takes.
@@ -182,9 +190,10 @@ impl History {
         self.typed_keys.iter().filter(|key| self.has_bucket(&key.bucket)).cloned()
     }
 
-    /// The keys of both workloads that have a place in the ring.
+    /// The keys of all workloads that have a place in the ring.
     pub(crate) fn all_keys(&self) -> BTreeSet<BucketKey> {
-        self.keys.iter().cloned().chain(self.existing_typed_keys()).collect()
+        let partitioned = self.partitioned_keys.iter().filter(|key| self.has_bucket(&key.bucket));
+        self.keys.iter().chain(partitioned).cloned().chain(self.existing_typed_keys()).collect()
     }
 
     /// Whether fallbacks count for the quorums of a bucket.

@@ -44,6 +44,7 @@ pub mod retry_quorum;
 pub mod returning_stores;
 pub mod single_nodes;
 pub mod slow_exchanges;
+pub mod transactions;
 pub mod truncations;
 pub mod unsynced_answers;
 pub mod wrong_stamps;

@@ -1,0 +1,330 @@
+//! The executions of the model of transactions (`tests/properties/transactions/`), on real nodes.
+//!
+//! A client plays the coordinator, so that it can stall at any step, and send a late copy of any step. No node knows
+//! its attempts, so a node aborts them as soon as a request meets one of their intents.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel::auth::Principal;
+use cartwheel::bucket::Bucket;
+use cartwheel::key::BucketId;
+use cartwheel::keyspace::Keyspace;
+use cartwheel::layout::{Epoch, Layout, LayoutMember, LayoutState, Phase};
+use cartwheel::message::client::{
+    ItemAction, ItemCondition, Operation, Put, QuorumOptions, RequestError, TransactItem,
+};
+use cartwheel::message::hello::PROTOCOL_VERSIONS;
+use cartwheel::message::transaction::{AddressedStep, AttemptId, KeyAddress, Step, StepReply};
+use cartwheel::message::{Kind, decode, encode};
+use cartwheel::node::NodeId;
+use cartwheel::ring::Ring;
+use cartwheel::time::Moment;
+use cartwheel::transaction::{Committed, Compared, KeyStep, Plan, SnapshotRead, Transaction};
+use cartwheel::version::{ConflictRule, RequestId};
+use cartwheel_client::{Client, Error};
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
+
+use crate::seeds::seeds;
+
+const BANK: &str = "bank";
+
+struct Stage {
+    cluster: Cluster,
+    client: Client,
+    ring: Ring,
+    records: BucketId,
+}
+
+fn add(key: &str) -> TransactItem {
+    let action = ItemAction::Increment { delta: 1, bound: None };
+    TransactItem { bucket: BANK.to_owned(), key: Bytes::from(key.to_owned()), condition: None, action, expiry: None }
+}
+
+fn check_absent(key: &str) -> TransactItem {
+    TransactItem { condition: Some(ItemCondition::Version(0)), action: ItemAction::Check, ..add(key) }
+}
+
+impl Stage {
+    async fn new(cluster: Cluster) -> Result<Self, Error> {
+        let client = cluster.client().await.unrecorded().clone();
+        cluster.until(secs(3)).await;
+        let policy =
+            Bucket { name: BANK.to_owned(), conflict: ConflictRule::Linearizable, ..Bucket::default_bucket(3) };
+        let bank = client.create_bucket(policy).await?;
+        let records = client.create_bucket(Bucket::of_transactions(Keyspace(3))).await?;
+        cluster.sleep(secs(1)).await;
+        // Plans use only the buckets of this ring.
+        let member = LayoutMember { node: NodeId(1), client: String::new(), bridge: String::new() };
+        let epoch = Epoch::founded(vec![member], 3, PROTOCOL_VERSIONS.max);
+        let layout = Layout::new(LayoutState { epoch, phase: Phase::Stable, former: None });
+        let ring = Ring::new(Arc::new(layout), [bank, records.clone()]);
+        Ok(Self { cluster, client, ring, records: records.id })
+    }
+
+    fn plan(&self, items: Vec<TransactItem>) -> Plan {
+        Plan::new(&self.ring, items).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    fn transaction(&self, items: Vec<TransactItem>) -> Transaction {
+        let request = self.client.new_request_id();
+        let record = KeyAddress { bucket: self.records, key: Plan::record_key(&Principal::Anonymous, request) };
+        let attempt = AttemptId { coordinator: NodeId(1), number: u128::from_be_bytes(request.0) as u64 };
+        Transaction::new(self.plan(items), record, attempt)
+    }
+
+    async fn send(&self, steps: &[KeyStep]) -> Result<Vec<StepReply>, Error> {
+        let mut replies = Vec::new();
+        for (key, step) in steps {
+            let put = Put {
+                bucket: self.ring.bucket_of(key.bucket).map(|bucket| bucket.name.clone()).unwrap_or_default(),
+                key: key.key.clone(),
+                operation: Operation::TransactionStep(encode(&AddressedStep {
+                    bucket: key.bucket,
+                    step: step.clone(),
+                })),
+                request: RequestId::new(0),
+                options: QuorumOptions::default(),
+                issued: None,
+                expiry: None,
+            };
+            let reply = self.client.ask(&put).await?.replies.unwrap_or_default();
+            replies.push(decode(Kind(0), &reply).unwrap_or_else(|error| panic!("{error}")));
+        }
+        Ok(replies)
+    }
+
+    /// Sends the next steps. Returns them, and the reply for the client if there is one.
+    async fn advance(
+        &self,
+        own: &mut Transaction,
+    ) -> Result<(Vec<KeyStep>, Option<Result<Committed, RequestError>>), Error> {
+        let steps = own.steps();
+        let reply = own.advance(self.send(&steps).await?.into_iter().map(Ok).collect());
+        Ok((steps, reply))
+    }
+
+    /// Takes a transaction up to its commit, and returns its steps so far.
+    async fn prepared(&self, items: Vec<TransactItem>) -> Result<(Transaction, Vec<KeyStep>), Error> {
+        let mut own = self.transaction(items);
+        let (mut steps, _) = self.advance(&mut own).await?;
+        steps.extend(self.advance(&mut own).await?.0);
+        Ok((own, steps))
+    }
+
+    async fn commits(&self, own: &mut Transaction) -> Result<bool, Error> {
+        Ok(matches!(self.advance(own).await?.1, Some(Ok(_))))
+    }
+
+    async fn total(&self, key: &str) -> Result<i64, Error> {
+        self.client.bucket(BANK).counter(key).get().await
+    }
+
+    async fn expect(&self, what: &str, totals: &[(&str, i64)]) -> Result<(), Error> {
+        for (key, expected) in totals {
+            let total = self.total(key).await?;
+            if total != *expected {
+                self.cluster.fail(format!("{what}: {key} is {total}, not {expected}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// A get aborts the transaction after each of its steps in turn.
+    async fn aborts(&self) -> ClientResult {
+        for steps in 1..3 {
+            let (a, b) = (format!("abort-{steps}-a"), format!("abort-{steps}-b"));
+            let mut own = self.transaction(vec![add(&a), add(&b)]);
+            let mut sent = Vec::new();
+            for _ in 0..steps {
+                sent.extend(self.advance(&mut own).await?.0);
+            }
+            self.total(&a).await?;
+            sent.retain(|(_, step)| matches!(step, Step::Record(..)));
+            self.send(&sent).await?;
+            let mut is_committed = false;
+            for _ in steps..3 {
+                is_committed = self.commits(&mut own).await?;
+            }
+            let total = i64::from(is_committed);
+            self.expect("an abort, and a late copy of Begin", &[(&a, total), (&b, total)]).await?;
+        }
+        Ok(())
+    }
+
+    async fn late_prepare(&self) -> ClientResult {
+        let (mut own, mut steps) = self.prepared(vec![add("late-a"), add("late-b")]).await?;
+        assert!(self.commits(&mut own).await?);
+        self.send(&own.into_resolution().ok_or("nothing to resolve")?.steps()[..1]).await?;
+        steps.retain(|(key, _)| key.key == "late-a");
+        self.send(&steps).await?;
+        Ok(self.expect("a late copy of a prepare", &[("late-a", 1), ("late-b", 1)]).await?)
+    }
+
+    async fn write_skew(&self) -> ClientResult {
+        let (mut one, _) = self.prepared(vec![check_absent("skew-a"), add("skew-b")]).await?;
+        let mut other = self.transaction(vec![add("skew-a"), check_absent("skew-c")]);
+        self.advance(&mut other).await?;
+        if self.send(&other.steps()).await?[0] != StepReply::Conflict && self.commits(&mut one).await? {
+            self.cluster.fail("a key was prepared for a write while a transaction had checked it");
+        }
+        Ok(())
+    }
+
+    /// The commit is acknowledged, and its coordinator stalls. Others prepare, discard, write and read meanwhile.
+    async fn unresolved_commit(&self) -> ClientResult {
+        let keys = ["open-a", "open-b", "open-c"];
+        for key in keys {
+            let (mut own, _) = self.prepared(vec![add(key), add(&format!("{key}-2"))]).await?;
+            assert!(self.commits(&mut own).await?);
+            let total = match key {
+                "open-a" => {
+                    let (mut rival, _) = self.prepared(vec![add(key), add("open-rival")]).await?;
+                    let discard = Step::Resolve { attempt: rival.attempt(), committed: None };
+                    let address = self.plan(vec![add(key)]).items[0].address();
+                    self.send(&[(address, discard)]).await?;
+                    1 + i64::from(self.commits(&mut rival).await?)
+                }
+                "open-b" => self.client.bucket(BANK).counter(key).add(1).await?.total.max(2),
+                _ => {
+                    // The resolution of the second key is lost.
+                    let mut steps = own.into_resolution().ok_or("nothing to resolve")?.steps();
+                    steps.remove(1);
+                    self.send(&steps).await?;
+                    1
+                }
+            };
+            self.expect("an unresolved commit", &[(&format!("{key}-2"), 1), (key, total)]).await?;
+        }
+        Ok(())
+    }
+
+    async fn retries(&self) -> ClientResult {
+        let (bank, client) = (self.client.bucket(BANK), &self.client);
+        let (id, failing_id) = (client.new_request_id(), client.new_request_id());
+        let failing =
+            client.transact([bank.item("retry-a").if_exists(), bank.item("retry-b").add(1)]).request_id(failing_id);
+        for _ in 0..2 {
+            if failing.clone().await.is_ok() {
+                self.cluster.fail("the retry of a failed transaction has committed");
+            }
+            client.transact([bank.item("retry-a").add(1)]).request_id(id).await?;
+            self.cluster.sleep(secs(1)).await;
+        }
+        let reused = client.transact([bank.item("retry-c").add(1)]).request_id(id).await;
+        if reused.as_ref().err().and_then(Error::refusal) != Some(&RequestError::RequestIdReused) {
+            self.cluster.fail(format!("a reused request id has got {reused:?}"));
+        }
+        Ok(self.expect("retries", &[("retry-a", 1), ("retry-b", 0), ("retry-c", 0)]).await?)
+    }
+
+    /// A token moves between two keys, so that each get finds its key without a value.
+    async fn snapshot(&self) -> ClientResult {
+        let bank = self.client.bucket(BANK);
+        let gets = SnapshotRead::gets(&self.plan(vec![add("view-a"), add("view-b")]));
+        let mut read = SnapshotRead::new(secs(60));
+        for _ in 0..2 {
+            let mut round = Vec::new();
+            for (get, other) in gets.iter().zip(["view-b", "view-a"]) {
+                self.client.transact([bank.item(&get.key).delete(), bank.item(other).put("token")]).await?;
+                round.push(self.client.ask(get).await?);
+            }
+            if let Compared::Snapshot(states) = read.compare(round, Moment::default(), Moment::default())? {
+                self.cluster.fail(format!("a snapshot lacks the token: {states:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// No node can resolve an intent whose record is in an ordinary bucket, so the intent outlasts tombstone GC.
+    async fn stuck_intent(&self) -> ClientResult {
+        let mut own = self.transaction(vec![add("stuck")]);
+        self.advance(&mut own).await?;
+        let Some((key, Step::Prepare(mut prepare))) = own.steps().pop() else {
+            return Ok(());
+        };
+        prepare.owner.record.bucket = key.bucket;
+        let [StepReply::Prepared { intent, .. }] = self.send(&[(key.clone(), Step::Prepare(prepare))]).await?[..]
+        else {
+            return Err("the key was not prepared".into());
+        };
+        self.cluster.sleep(secs(60)).await;
+        let stuck = self.client.status().await?.transactions.stuck;
+        self.send(&[(key, Step::Resolve { attempt: own.attempt(), committed: Some(intent) })]).await?;
+        self.expect("an intent that has lasted", &[("stuck", 1)]).await?;
+        if stuck != 1 {
+            self.cluster.fail(format!("an owner reports {stuck} stuck transactions"));
+        }
+        Ok(())
+    }
+}
+
+fn cluster(seed: u64) -> Simulation {
+    Simulation::from_seed(seed).nodes(3).configure(|config| {
+        config.cluster.founding_version = PROTOCOL_VERSIONS.max;
+        config.ring.partitions = 8;
+        config.repair.interval_ms = 400;
+        config.repair.max_write_age_ms = 10_000;
+    })
+}
+
+pub fn executions(seed: u64) -> Simulation {
+    cluster(seed).client("coordinator", async |cluster| {
+        let stage = Stage::new(cluster).await?;
+        stage.aborts().await?;
+        stage.late_prepare().await?;
+        stage.write_skew().await?;
+        stage.unresolved_commit().await?;
+        stage.retries().await?;
+        stage.snapshot().await
+    })
+}
+
+pub fn stuck_intent(seed: u64) -> Simulation {
+    cluster(seed)
+        .step(millis(10))
+        .client("coordinator", async |cluster| Stage::new(cluster).await?.stuck_intent().await)
+}
+
+/// Clients of two nodes transfer all the time, and one of these nodes crashes.
+fn crash_of_a_coordinator(seed: u64) -> Simulation {
+    let transfers = async |cluster: Cluster, node: u64| -> ClientResult {
+        let client = cluster.client_of([node], 4).await.unrecorded().clone();
+        let bank = client.bucket(BANK);
+        cluster.until(secs(8)).await;
+        while cluster.now() < secs(13) {
+            let began = cluster.now();
+            let sent = client.transact([bank.item("a").add(1), bank.item("b").add(-1)]).await;
+            if node == 2 && (sent.is_err() || cluster.now() - began > millis(1500)) {
+                cluster.fail(format!("a transfer has taken {:?}: {sent:?}", cluster.now() - began));
+            }
+        }
+        Ok(())
+    };
+    cluster(seed)
+        .step(millis(1))
+        .client("operator", async |cluster| Ok(Stage::new(cluster).await.map(drop)?))
+        .client("first", async move |cluster| transfers(cluster, 1).await)
+        .client("second", async move |cluster| transfers(cluster, 2).await)
+        .at(secs(10) + millis(seed % 100), Fault::Crash(vec![1]))
+        .at(secs(14), Fault::Restart(vec![1]))
+}
+
+#[test]
+fn the_executions_of_the_model_keep_transactions_atomic() {
+    for seed in seeds() {
+        executions(seed).run().assert_clean();
+    }
+}
+
+#[test]
+fn an_intent_that_no_node_can_resolve_is_reported_and_outlasts_tombstone_gc() {
+    stuck_intent(1).run().assert_clean();
+}
+
+#[test]
+fn the_intents_of_a_crashed_coordinator_block_others_for_less_than_its_patience() {
+    for seed in seeds() {
+        crash_of_a_coordinator(seed).run().assert_clean();
+    }
+}
