@@ -11,6 +11,7 @@ from ._core.durations import seconds
 from ._core.exchange import Exchange
 from ._core.follower import Follower
 from ._core.settings import Settings, cluster_id, endpoint_list
+from ._core.transactions import Transactions
 from ._core.url import DEFAULT, arguments
 from .options import Credentials, Duration
 from .tls import Tls
@@ -76,6 +77,7 @@ class BaseClient:
         )
         self._exchange = Exchange(settings)
         self._follower = Follower(self._exchange)
+        self._transactions = Transactions(self._exchange, self._follower)
         self._create_transport()
 
     @classmethod

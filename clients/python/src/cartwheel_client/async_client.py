@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._base import BaseClient
-from ._core import buckets, update
+from ._core import buckets, transaction_item, update
 from ._core.feed import Feed
 from ._core.mirror import Mirror
 from ._core.operations import Operations
+from ._core.transaction_item import Item
+from ._core.transactions import Action
 from ._io.asynchronous import Transport
 from .async_data_types import AsyncDataTypes
 from .codec import BYTES, Codec
@@ -29,7 +31,7 @@ from .options import (
     WatchOptions,
     WriteOptions,
 )
-from .values import Changes, Deleted, Key, Object, PutItem, Updated, Written
+from .values import Changes, Deleted, ItemResult, Key, Object, PutItem, Updated, Written
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -68,6 +70,51 @@ class AsyncClient(BaseClient):
         """Like `bucket`, after creating it. Raises `BucketExists` if it has another policy."""
         await self._transport.run(buckets.create(self._exchange, name, policy))
         return self.bucket(name, codec)
+
+    async def transact(
+        self,
+        actions: Iterable[Action],
+        *,
+        request_id: str | bytes | None = None,
+        timeout: Duration | None = None,
+    ) -> list[ItemResult]:
+        """Applies actions to up to 100 distinct keys, all or none, and returns a result for each.
+
+        Transactions are strictly serializable with each other, and with the operations on single
+        keys. If a condition is false, `TransactionFailed` names the item.
+
+        Within ten minutes, calls of one user with the same `request_id` get the outcome of the
+        first that was decided, even a failure. A call with other actions raises `RequestIdReused`.
+        """
+        deadline = self._exchange.deadline(timeout)
+        return await self._transport.run(self._transactions.transact(actions, request_id, deadline))
+
+    async def snapshot(
+        self, items: Iterable[Item[T]], *, timeout: Duration | None = None
+    ) -> list[Object[T]]:
+        """Reads up to 100 distinct keys as they all were at one instant."""
+        steps = transaction_item.snapshot(
+            self._transactions, items, self._exchange.deadline(timeout)
+        )
+        return await self._transport.run(steps)
+
+    async def update_all(
+        self,
+        items: Iterable[Item[T]],
+        change: Callable[[list[T | None]], Sequence[T | None]],
+        *,
+        timeout: Duration | None = None,
+    ) -> list[T | None]:
+        """Reads a snapshot, commits the values that `change` makes of it, and returns them.
+
+        `None` stands for no value. A changed value keeps its attributes and its expiry.
+        The update starts over if a key has changed since the snapshot, but never after a commit
+        that may have been applied. It raises `TransactionFailed` once its timeout is used up.
+        An exception of `change` ends the update without a write.
+        """
+        deadline = self._exchange.deadline(timeout)
+        steps = transaction_item.update_all(self._transactions, items, change, deadline)
+        return await self._transport.run(steps)
 
     async def close(self) -> None:
         """Closes the connections; calls in flight fail."""

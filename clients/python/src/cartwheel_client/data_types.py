@@ -1,19 +1,20 @@
 # Generated from async_data_types.py by `scripts/python generate`. Don't edit this file.
-"""Sets, counters, locks and scans of the blocking client."""
+"""Sets, counters, locks, scans and queries of the blocking client."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from ._core import scan
-from ._core.claim import Claim
+from ._core import claim, scan
 from ._core.operations import Operations
+from ._core.transaction_item import Item
 from ._io.blocking import Transport
 from .lock import Lock, holding
 from .options import Duration, ExpiringOptions, ReadOptions, ScanOptions, WriteOptions
-from .values import Key, Object, ScanPage
+from .values import Key, LockHolder, Object, QueryItem, QueryPage, ScanPage
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -67,7 +68,12 @@ class Counter:
         self._run, self._operations, self._key = transport.run, operations, key
 
     def add(
-        self, delta: int = 1, *, bound: int | None = None, **options: Unpack[ExpiringOptions]
+        self,
+        delta: int = 1,
+        *,
+        bound: int | None = None,
+        request_id: str | bytes | None = None,
+        **options: Unpack[ExpiringOptions],
     ) -> int:
         """Adds a number at most once, and returns the total that its read quorum saw.
 
@@ -77,8 +83,14 @@ class Counter:
 
         In a linearizable bucket the total is exact. A total that would pass `bound` raises
         `BoundExceeded`: the bound is a maximum, or a minimum for a negative `delta`.
+
+        Calls with the same `request_id` count once within ten minutes, and return the same total.
+        Such a call is a transaction: it needs a linearizable bucket, and takes three times as long.
         """
-        return self._run(self._operations.increment(self._key, delta, options, bound))
+        operations, key = self._operations, self._key
+        if request_id is None:
+            return self._run(operations.increment(key, delta, options, bound))
+        return self._run(operations.increment_once(key, delta, options, bound, request_id))
 
     def get(self, **options: Unpack[ReadOptions]) -> int:
         """The total; zero if the key does not exist."""
@@ -86,7 +98,7 @@ class Counter:
 
 
 class DataTypes(Generic[T]):
-    """The methods of a bucket that depend on its type or its order."""
+    """The methods of a bucket that depend on its policy."""
 
     def __init__(self, transport: Transport, operations: Operations[T]) -> None:
         self._transport, self._run, self._operations = transport, transport.run, operations
@@ -99,10 +111,15 @@ class DataTypes(Generic[T]):
         """The counter under a key, in a bucket of counters or a linearizable bucket."""
         return Counter(self._transport, self._operations, key)
 
+    def item(self, key: Key) -> Item[T]:
+        """A key of a linearizable bucket, for `transact`, `snapshot` and `update_all`."""
+        return Item(self._operations, key)
+
     def lock(
         self,
         name: Key,
         *,
+        value: str | bytes | None = None,
         lease: Duration = 10,
         wait: Duration | None = None,
         on_lost: Callable[[], object] | None = None,
@@ -112,12 +129,58 @@ class DataTypes(Generic[T]):
         If the lease is lost, the block runs on, and raises `LeaseLost` at its end.
 
         Args:
+            value: What `lock_holder` tells others, such as this client's address. The bucket's
+                codec does not apply.
             lease: The time for which a dead holder blocks the lock: 500 ms to a day.
             wait: The time after which to raise `LockHeld`, or the error of the last try. Zero
                 tries once, and `None` waits for ever, also through outages.
             on_lost: Called once, in another thread, if the lease is lost while the block runs.
         """
-        return holding(self._transport, Claim(self._operations, name, lease, wait), on_lost)
+        own = claim.Claim(self._operations, name, lease, wait, value)
+        return holding(self._transport, own, on_lost)
+
+    def lock_holder(self, name: Key, *, timeout: Duration | None = None) -> LockHolder | None:
+        """Reads who holds a lock; `None` if it is free."""
+        return self._run(claim.holder(self._operations, name, timeout))
+
+    def next_lock_holder(
+        self, name: Key, known: LockHolder | None, *, wait: Duration | None = None
+    ) -> LockHolder | None:
+        """Waits until the holder of a lock is no longer `known`, and returns the new holder.
+
+        This reads the lock five times a second, also through outages, and may miss a holder.
+        After `wait`, it returns `known`, or raises the error of its last read.
+        """
+        return self._run(claim.next_holder(self._operations, name, known, wait))
+
+    def query_page(
+        self,
+        partition_key: Key,
+        *,
+        cursor: bytes = b"",
+        limit: int = scan.KEYS_MAX,
+        **options: Unpack[ScanOptions],
+    ) -> QueryPage[T]:
+        """Reads one page of a `query`, with up to `limit` items: from 1 to 1000."""
+        steps = scan.query_page(self._operations, partition_key, options, cursor, limit)
+        return self._run(steps)
+
+    def query(
+        self, partition_key: Key, *, limit: int | None = None, **options: Unpack[ScanOptions]
+    ) -> Iterator[QueryItem[T]]:
+        """Yields the items of one partition key in the byte order of their sort keys.
+
+        `limit` is the most items of all pages. Each item is what a get would return, but the items
+        are no snapshot.
+        """
+        cursor, left = b"", sys.maxsize if limit is None else limit
+        while left > 0:
+            most = min(left, scan.KEYS_MAX)
+            page = self.query_page(partition_key, cursor=cursor, limit=most, **options)
+            yield from page.items
+            if not (cursor := page.next):
+                return
+            left -= len(page.items)
 
     def scan_page(
         self,

@@ -77,6 +77,10 @@ class IncompleteListing(Unavailable):
     partitions: Sequence[int] = ()
 
 
+class TransactionAborted(Unavailable):
+    """Each attempt of the transaction has ended before its commit."""
+
+
 class InvalidRequest(Error):
     """Nothing was written, and the same request would fail again."""
 
@@ -97,8 +101,24 @@ class NotOrdered(InvalidRequest):
     """Only an ordered bucket can be scanned."""
 
 
+class NotPartitioned(InvalidRequest):
+    """Only a partitioned bucket has queries."""
+
+
+class BadPartitionKey(InvalidRequest):
+    """A key of a partitioned bucket has no "/", or the partition key of a query has one."""
+
+
+class BadTransaction(InvalidRequest):
+    """A transaction or a snapshot read has no key, too many keys or bytes, or one key twice."""
+
+
+class RequestIdReused(InvalidRequest):
+    """The request id belongs to a transaction with other items, within the last ten minutes."""
+
+
 class NotLinearizable(InvalidRequest):
-    """Locks, `bound`, `if_version` and `if_value` need a linearizable bucket."""
+    """Transactions, locks, `bound`, `if_version` and `if_value` need a linearizable bucket."""
 
 
 class NoFeed(InvalidRequest):
@@ -150,6 +170,15 @@ class BoundExceeded(Conflict):
 
 class NotAnInteger(Conflict):
     """An increment in a linearizable bucket has found a value that is not a decimal integer."""
+
+
+class TransactionFailed(Conflict):
+    """An item has failed, so no attempt of the transaction has had or will have an effect."""
+
+    item: int = 0
+    """The index of the item, from 0."""
+    failure: Conflict
+    """`ConditionFailed` with its `version` but no `value`, `BoundExceeded` or `NotAnInteger`."""
 
 
 class LockHeld(Conflict):

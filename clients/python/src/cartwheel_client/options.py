@@ -82,8 +82,28 @@ class PutOptions(ExpiringOptions, _Conditional, total=False):
     """Raise `ConditionFailed` if the key has a value."""
 
 
+class ItemCondition(TypedDict, total=False):
+    """The condition of an item. If it is false, the transaction raises `TransactionFailed`."""
+
+    if_absent: bool
+    if_exists: bool
+    if_version: int | None
+    """The key has this version; 0 stands for no value, and `None` is a `ValueError`."""
+    if_value: Any
+    """The key has the bytes to which the codec encodes this value."""
+
+
+class ItemOptions(ItemCondition, total=False):
+    """Options of the puts and increments of a transaction."""
+
+    ttl: Ttl | None
+    """The time to live; by default that of the bucket."""
+    expires_at: datetime | None
+    """The time of expiry, with a time zone. It overrides `ttl`, and may be in the past."""
+
+
 class ScanOptions(TypedDict, total=False):
-    """The keys of a scan, which must meet `prefix`, `start` and `end` together."""
+    """The keys of a scan, or sort keys of a query: each meets `prefix`, `start` and `end`."""
 
     prefix: str | bytes
     start: str | bytes
@@ -145,6 +165,8 @@ class BucketOptions(TypedDict, total=False):
     durability: Literal["synced", "buffered"]
     ttl: Ttl
     ordered: bool
+    partitioned: bool
+    """Each key is a partition key, "/" and a sort key, for `query`."""
     n: int
     keyspace: int | Literal["own"]
     """The keyspace whose replicas the bucket gets; by default the one with the number n."""

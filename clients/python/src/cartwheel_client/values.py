@@ -121,6 +121,60 @@ class ScanPage:
 
 
 @dataclass(frozen=True)
+class QueryItem(Generic[T]):
+    """A key of a partitioned bucket that has a value."""
+
+    key: bytes
+    """The whole key, as gets and puts take it."""
+    _decode: Callable[[], Object[T]] = field(repr=False)
+
+    @property
+    def sort_key(self) -> bytes:
+        """The part of the key after its first "/"."""
+        return self.key.partition(b"/")[2]
+
+    @cached_property
+    def object(self) -> Object[T]:
+        """The result of a get. `BadValue` is raised here, so one value can't block a query."""
+        return self._decode()
+
+
+@dataclass(frozen=True)
+class QueryPage(Generic[T]):
+    """One page of a query. It has as many items as the limit, or 1 MiB, or it is the last."""
+
+    items: list[QueryItem[T]]
+    next: bytes
+    """The cursor of the next page, which may have no items; empty on the last page."""
+
+
+@dataclass(frozen=True)
+class ItemResult:
+    """The result of one item of a committed transaction."""
+
+    version: int
+    """The version of the key after the transaction; 0 without a value."""
+    total: int | None = None
+    """The total after an increment."""
+
+
+@dataclass(frozen=True)
+class LockHolder:
+    """Who holds a lock."""
+
+    id: bytes
+    """A random text, which differs for each acquisition."""
+    value: bytes
+    """The `value` that the holder has passed to `lock`."""
+
+    @classmethod
+    def of(cls, stored: bytes) -> "LockHolder":
+        """The holder in the value of a lock's key, as a get or the event of a watch has it."""
+        id_, _, value = stored.partition(b" ")
+        return cls(id_, value)
+
+
+@dataclass(frozen=True)
 class Event(Generic[T]):
     """The latest state of a key."""
 

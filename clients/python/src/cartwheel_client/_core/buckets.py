@@ -29,6 +29,9 @@ def _policy(name: str, options: Mapping[str, Any]) -> dict[str, Any]:
     retention_ms = _retention_ms(given.pop("feed", None), given.pop("feed_retention", None))
     if given.get("keyspace") == "own":
         given["keyspace"] = 0
+    # A node of release 1.0 refuses the field.
+    if not given.get("partitioned"):
+        given.pop("partitioned", None)
     majority = given.get("n", 3) // 2 + 1
     return {
         "id": 0,

@@ -9,14 +9,16 @@ from typing import Any
 from ..codec import BYTES
 from ..errors import ConditionFailed, Error, LeaseLost, LockHeld, OutcomeUnknown, Unavailable
 from ..options import Duration
-from ..values import Key, PutItem
+from ..values import Key, LockHolder, PutItem
 from . import durations
 from .feed import Feed
 from .health import jitter
-from .items import WRITE_OPTIONS, quorums
+from .items import WRITE_OPTIONS, key_bytes, quorums
 from .operations import Operations
 from .steps import Sleep, Steps
 from .terms import terms
+from .transaction_item import Item
+from .transactions import Action
 
 # A shorter lease would not survive a failover, and a longer one would block successors for days.
 _LEASE_MIN, _LEASE_MAX = 0.5, 24 * 3600
@@ -29,7 +31,12 @@ class Claim:
     """One acquisition of a lock. Threads share it without a mutex, since no flag is ever reset."""
 
     def __init__(
-        self, bucket: Operations[Any], name: Key, lease: Duration, wait: Duration | None
+        self,
+        bucket: Operations[Any],
+        name: Key,
+        lease: Duration,
+        wait: Duration | None,
+        value: Key | None = None,
     ) -> None:
         self._lease = durations.seconds("lease", lease)
         if not _LEASE_MIN <= self._lease <= _LEASE_MAX:
@@ -38,6 +45,8 @@ class Claim:
         self._bucket, self._name = bucket.with_codec(BYTES), name
         self._feed: Feed[bytes] | None = Feed(self._bucket, {"key": name})
         self._holder = secrets.token_hex(16).encode()
+        if value is not None:
+            self._holder += b" " + key_bytes(value)
         self._turns = itertools.count(secrets.randbits(16))
         self._until = -math.inf
         self._is_released = self.is_lost = False
@@ -60,6 +69,9 @@ class Claim:
         if time.monotonic() >= self._until:
             self.lose()
         return not (self.is_lost or self._is_released)
+
+    def still_held(self) -> Action:
+        return Item(self._bucket, self._name).check(if_value=self._holder)
 
     def lose(self) -> None:
         if not self._is_released:
@@ -159,6 +171,28 @@ class Claim:
         return (yield from self._bucket.write(item, levels, own, deadline, turn)).version or 0
 
 
+def holder(
+    bucket: Operations[Any], name: Key, timeout: Duration | None
+) -> Steps[LockHolder | None]:
+    stored = (yield from bucket.with_codec(BYTES).get(name, b"", {"timeout": timeout})).value()
+    return None if stored is None else LockHolder.of(stored)
+
+
+def next_holder(
+    bucket: Operations[Any], name: Key, known: LockHolder | None, wait: Duration | None
+) -> Steps[LockHolder | None]:
+    end = math.inf if wait is None else time.monotonic() + durations.seconds("wait", wait)
+    while True:
+        try:
+            found = yield from holder(bucket, name, None)
+            if found != known or time.monotonic() >= end:
+                return found
+        except Error as error:
+            if not _is_transient(error) or time.monotonic() >= end:
+                raise
+        yield Sleep(min(max(end - time.monotonic(), 0), _PAUSE_MAX))
+
+
 def _is_transient(error: Error) -> bool:
     is_wrong_stamp = error.refusal is not None and error.refusal.name == "WrongStamp"
     return is_wrong_stamp or isinstance(error, Unavailable | OutcomeUnknown | LockHeld | LeaseLost)
@@ -180,6 +214,10 @@ class BaseLock:
     def is_held(self) -> bool:
         """False for ever once a renewal was refused, or none has succeeded for 90% of the lease."""
         return self._claim.is_held()
+
+    def still_held(self) -> Action:
+        """The action that makes a transaction fail unless this lock is still held at its commit."""
+        return self._claim.still_held()
 
     def check(self) -> None:
         """Raises `LeaseLost` unless the lock is held."""

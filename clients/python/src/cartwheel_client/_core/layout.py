@@ -5,6 +5,9 @@ from typing import Any
 
 from .settings import address
 
+# The top four bits of the id of a partitioned bucket, which is ordered or not.
+_PARTITIONED_TAGS = (0xB, 0xC)
+
 
 def key_hasher() -> Callable[[bytes], int]:
     try:
@@ -56,6 +59,8 @@ class Layout:
             return ()
         prefix, keyspace, is_linearizable = self._buckets[bucket]
         lists, n = self._keyspaces.get(keyspace, (self._preference, keyspace % 16))
+        if prefix[0] >> 4 in _PARTITIONED_TAGS:
+            key = key.partition(b"/")[0]
         # The upper bits of the hash, since the number of partitions is a power of two.
         partition = self._hash(prefix + key) * len(self._preference) >> 64
         # The other owners of a linearizable key forward its writes to the first.

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 import msgpack
 
 from ..errors import ProtocolError, Refusal
-from ..values import Deleted, EventKind, Written
+from ..values import Deleted, EventKind, ItemResult, Written
 from .steps import Failure
 
 T = TypeVar("T")
@@ -15,9 +15,10 @@ HELLO = 1
 GET, PUT, DELETE, LIST = 16, 17, 18, 19
 GET_BATCH, PUT_BATCH, DELETE_BATCH = 20, 21, 22
 SCAN, WATCH, PING = 23, 24, 26
+QUERY, TRANSACT, GET_SNAPSHOT = 27, 28, 29
 BUCKET_CREATE, BUCKET_LIST, RING = 32, 33, 35
 
-WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH, BUCKET_CREATE})
+WRITES = frozenset({PUT, DELETE, PUT_BATCH, DELETE_BATCH, TRANSACT, BUCKET_CREATE})
 
 Stored: TypeAlias = list[list[Any]]
 """Siblings as on the wire: each is a value, its attributes and its expiry."""
@@ -27,6 +28,9 @@ Got: TypeAlias = tuple[Stored, bytes, bool, int | None]
 
 Watched: TypeAlias = tuple[list[tuple[bytes, EventKind, Got]], bytes, bool]
 """Events, their cursor, and whether the watch is caught up."""
+
+Queried: TypeAlias = tuple[list[tuple[bytes, Got]], bytes]
+"""Keys with their values, and the cursor of the next page."""
 
 
 class Page(NamedTuple):
@@ -116,10 +120,27 @@ def watched(reply: Any) -> Watched:
     return events, expect(bytes, reply[1]), expect(bool, reply[2])
 
 
+def queried(reply: Any) -> Queried:
+    return [(expect(bytes, item[0]), got(item[1])) for item in reply[0]], expect(bytes, reply[1])
+
+
+def transacted(count: int, reply: Any) -> list[ItemResult]:
+    items = _items(count, reply)
+    return [ItemResult(expect(int, item[0]), appended(int, item, 1)) for item in items]
+
+
+def snapshot(count: int, reply: Any) -> list[Got]:
+    return [got(item) for item in _items(count, reply)]
+
+
+def _items(count: int, reply: Any) -> Any:
+    if len(reply[0]) != count:
+        raise ValueError(f"{len(reply[0])} outcomes for {count} items")
+    return reply[0]
+
+
 def outcomes(decoder: Callable[[Any], T], count: int, reply: Any) -> list[T | Refusal]:
-    items = reply[0]
-    if len(items) != count:
-        raise ValueError(f"{len(items)} outcomes for {count} items")
+    items = _items(count, reply)
     return [decoder(item["Ok"]) if "Ok" in item else _refusal(item["Err"]) for item in items]
 
 
@@ -136,6 +157,13 @@ def _refusal(reply: Any) -> Refusal:
         return Refusal(kind, message, "Other", None)
 
 
+def item_failure(failure: Any) -> tuple[str, int]:
+    """The name of the reason why an item has failed, and the version or the total in it."""
+    [(name, fields)] = [(failure, None)] if isinstance(failure, str) else failure.items()
+    has_number = name in ("ConditionFailed", "BoundExceeded")
+    return name, expect(int, expect(list, fields)[0]) if has_number else 0
+
+
 # The fields that the client acts on, by their position.
 _FIELDS: dict[str, dict[int, Callable[[Any], object]]] = {
     "BoundExceeded": {0: lambda field: expect(int, field)},
@@ -145,6 +173,7 @@ _FIELDS: dict[str, dict[int, Callable[[Any], object]]] = {
     "Outranked": {0: lambda field: expect(bytes, field), 1: lambda field: expect(int, field)},
     "TooManySiblings": {4: stored, 5: lambda field: expect(bytes, field)},
     "RecordTooLarge": {3: stored, 4: lambda field: expect(bytes, field)},
+    "TransactionFailed": {0: lambda field: expect(int, field), 1: item_failure},
 }
 
 

@@ -13,15 +13,27 @@ from ..errors import (
     Conflict,
     Error,
     IncompleteListing,
+    TransactionFailed,
 )
 from ..options import Duration
 from ..values import Deleted, Key, Object, PutItem, Written
 from . import batch, messages, refusals
 from .exchange import Exchange, Request
 from .follower import Follower
-from .items import READ_OPTIONS, WRITE_OPTIONS, Quorums, Read, Write, as_bytes, key_bytes, quorums
+from .items import (
+    READ_OPTIONS,
+    WRITE_OPTIONS,
+    Attributes,
+    Quorums,
+    Read,
+    Write,
+    as_bytes,
+    key_bytes,
+    quorums,
+)
 from .steps import Steps
 from .terms import DELETE_OPTIONS, EXPIRING_OPTIONS, PLAIN, PUT_OPTIONS, Operation, Terms, terms
+from .transactions import Action, Transactions
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -39,6 +51,10 @@ class Operations(Generic[T]):
     def __init__(self, exchange: Exchange, follower: Follower, name: str, codec: Codec[T]) -> None:
         self._exchange, self._follower, self._name, self._codec = exchange, follower, name, codec
 
+    @property
+    def name(self) -> str:
+        return self._name
+
     def with_codec(self, codec: Codec[R]) -> "Operations[R]":
         return Operations(self._exchange, self._follower, self._name, codec)
 
@@ -52,7 +68,7 @@ class Operations(Generic[T]):
 
     def put(self, item: PutItem[T], options: Options) -> Steps[Written]:
         levels = quorums(options, PUT_OPTIONS)
-        return self.write(item, levels, self._terms(options), self.deadline(options))
+        return self.write(item, levels, self.terms(options), self.deadline(options))
 
     def add(self, key: Key, elements: Iterable[T], options: Options) -> Steps[int]:
         encoded = self._elements(elements)
@@ -70,17 +86,32 @@ class Operations(Generic[T]):
         return len(stored)
 
     def contains(self, key: Key, element: T, options: Options) -> Steps[bool]:
-        levels, part = quorums(options, READ_OPTIONS), {"Elements": [self._encoded(element)]}
+        levels, part = quorums(options, READ_OPTIONS), {"Elements": [self.encoded(element)]}
         stored, *_ = yield from self.fetch(key_bytes(key), levels, self.deadline(options), part)
         return bool(stored)
 
     def increment(
         self, key: Key, delta: int, options: Options, bound: int | None = None
     ) -> Steps[int]:
-        operation: Operation = {"Increment": _signed("an increment", delta)}
+        operation: Operation = {"Increment": signed("an increment", delta)}
         if bound is not None:
-            operation = {"IncrementWithin": (delta, _signed("a bound", bound))}
+            operation = {"IncrementWithin": (delta, signed("a bound", bound))}
         return self._apply(key, operation, messages.total, options)
+
+    def increment_once(
+        self, key: Key, delta: int, options: Options, bound: int | None, request_id: str | bytes
+    ) -> Steps[int]:
+        """A transaction of one item, whose record keeps the total for repeats."""
+        quorums(options, EXPIRING_OPTIONS)
+        limit = None if bound is None else signed("a bound", bound)
+        increment = {"Increment": (signed("an increment", delta), limit)}
+        action = Action(self._name, key_bytes(key), None, increment, terms(options).expiry)
+        transactions = Transactions(self._exchange, self._follower)
+        try:
+            [done] = yield from transactions.transact([action], request_id, self.deadline(options))
+        except TransactionFailed as error:
+            raise error.failure from None
+        return done.total or 0
 
     def total(self, key: Key, options: Options) -> Steps[int]:
         return (yield from self.with_codec(_DECIMAL).get(key, b"", options)).value() or 0
@@ -89,7 +120,7 @@ class Operations(Generic[T]):
         self, key: Key, context: bytes, request_id: str | bytes | None, options: Options
     ) -> Steps[Deleted]:
         levels, deadline = quorums(options, DELETE_OPTIONS), self.deadline(options)
-        return self.erase(key, context, levels, self._terms(options), deadline, request_id)
+        return self.erase(key, context, levels, self.terms(options), deadline, request_id)
 
     def fetch(
         self, key: bytes, levels: Quorums, deadline: float, part: Part = None, context: bytes = b""
@@ -172,22 +203,35 @@ class Operations(Generic[T]):
             raise error
         return page
 
+    def query(
+        self, partition_key: bytes, fields: Sequence[object], timeout: Duration | None
+    ) -> Steps[messages.Queried]:
+        """Requests one page of a query; `fields` follow the partition key."""
+        body = messages.pack((self._name, partition_key, *fields))
+        request = Request(messages.QUERY, lambda: body, messages.queried)
+        return self._ask(request, partition_key, self._exchange.deadline(timeout))
+
     def watch(self, fields: Sequence[object], wait: float, end: float) -> Steps[messages.Watched]:
         """One long poll. The client's timeout counts from the end of `wait`, up to `end`."""
         body = messages.pack((self._name, *fields, math.ceil(wait * 1000)))
         request = Request(messages.WATCH, lambda: body, messages.watched, wait=wait)
         return self._ask(request, None, min(end, self._exchange.deadline(None) + wait))
 
-    def _encoded(self, value: T) -> bytes:
+    def encoded(self, value: T) -> bytes:
         return as_bytes("an encoded value (see `codec`)", self._codec.encode(value))
 
-    def _terms(self, options: Options) -> Terms:
+    def attributes(self, item: PutItem[T]) -> Attributes | None:
+        content_type = self._codec.content_type if item.content_type is None else item.content_type
+        metadata = list((item.metadata or {}).items())
+        return (content_type, metadata) if content_type or metadata else None
+
+    def terms(self, options: Options) -> Terms:
         if "if_value" in options:
-            options = {**options, "if_value": self._encoded(options["if_value"])}
+            options = {**options, "if_value": self.encoded(options["if_value"])}
         return terms(options)
 
     def _elements(self, elements: Iterable[T]) -> list[bytes]:
-        return list(dict.fromkeys(map(self._encoded, elements)))
+        return list(dict.fromkeys(map(self.encoded, elements)))
 
     def _apply(
         self, key: Key, operation: Operation, decode: Callable[[Any], R], options: Options
@@ -198,10 +242,7 @@ class Operations(Generic[T]):
         return self._send(messages.PUT, write, decode, self.deadline(options))
 
     def _put(self, item: PutItem[T], levels: Quorums, own: Terms = PLAIN) -> Write:
-        value = self._encoded(item.value)
-        content_type = self._codec.content_type if item.content_type is None else item.content_type
-        metadata = list((item.metadata or {}).items())
-        attributes = (content_type, metadata) if content_type or metadata else None
+        value, attributes = self.encoded(item.value), self.attributes(item)
         key, clock = key_bytes(item.key), self._exchange.clock
         return Write(
             clock, self._name, key, value, item.context, attributes, levels, item.request_id, own
@@ -307,7 +348,7 @@ class Operations(Generic[T]):
             raise error from cause
 
 
-def _signed(what: str, number: int) -> int:
+def signed(what: str, number: int) -> int:
     if type(number) is not int or not -(2**63) <= number < 2**63:
         raise ValueError(f"{what} is a signed 64-bit integer, not {number!r}")
     return number

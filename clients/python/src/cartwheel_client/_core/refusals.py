@@ -2,11 +2,13 @@
 
 from .. import errors
 from ..errors import Error, Refusal
-from .messages import Stored
+from .messages import Stored, item_failure
 from .steps import Failure
 
 _BY_NAME: dict[str, type[Error]] = {
     "BadContext": errors.BadContext,
+    "BadPartitionKey": errors.BadPartitionKey,
+    "BadTransaction": errors.BadTransaction,
     "BoundExceeded": errors.BoundExceeded,
     "BucketExists": errors.BucketExists,
     "ConditionFailed": errors.ConditionFailed,
@@ -17,16 +19,20 @@ _BY_NAME: dict[str, type[Error]] = {
     "NotAnInteger": errors.NotAnInteger,
     "NotLinearizable": errors.NotLinearizable,
     "NotOrdered": errors.NotOrdered,
+    "NotPartitioned": errors.NotPartitioned,
     "Overloaded": errors.Overloaded,
     "QuotaExceeded": errors.QuotaExceeded,
     "RateLimited": errors.RateLimited,
     "RecordTooLarge": errors.RecordTooLarge,
+    "RequestIdReused": errors.RequestIdReused,
     "RetryTooLate": errors.RetryTooLate,
     "SetFull": errors.SetFull,
     "StaleCursor": errors.StaleCursor,
     "TimedOut": errors.TimedOut,
     "TlsRequired": errors.TlsRequired,
     "TooManySiblings": errors.TooManySiblings,
+    "TransactionAborted": errors.TransactionAborted,
+    "TransactionFailed": errors.TransactionFailed,
     "Unauthenticated": errors.Unauthenticated,
     "UnknownBucket": errors.UnknownBucket,
     "VersionInactive": errors.VersionInactive,
@@ -44,12 +50,30 @@ _BY_KIND: dict[str, type[Error]] = {
     "NotAllowed": errors.NotAllowed,
 }
 
+_BY_ITEM_FAILURE: dict[str, type[errors.Conflict]] = {
+    "BoundExceeded": errors.BoundExceeded,
+    "ConditionFailed": errors.ConditionFailed,
+    "NotAnInteger": errors.NotAnInteger,
+}
+
 _NEVER_RETRIED = ("Outranked", "CallLost", "LayoutUndecided", "IncrementInDoubt", "RetryTooLate")
 
 
 def failure(refusal: Refusal) -> Failure:
     error = _BY_NAME.get(refusal.name) or _BY_KIND.get(refusal.kind, Error)
     return Failure(error, refusal.message, refusal)
+
+
+def add_failure(error: errors.TransactionFailed) -> None:
+    """Adds the index of the item, and the error that the item would have got on its own."""
+    assert error.refusal is not None
+    error.item, (name, number) = error.refusal.details[0], item_failure(error.refusal.details[1])
+    cause = _BY_ITEM_FAILURE.get(name, errors.Conflict)(str(error))
+    if isinstance(cause, errors.ConditionFailed):
+        cause.version = number
+    elif isinstance(cause, errors.BoundExceeded):
+        cause.total = number
+    error.failure, cause.attempts, cause.refusal = cause, error.attempts, error.refusal
 
 
 def leaves_outcome_open(refusal: Refusal) -> bool:
@@ -61,7 +85,7 @@ def settles_all_attempts(refusal: Refusal) -> bool:
     """Whether a linearizable bucket has decided that no attempt of the write is ever applied."""
     if refusal.name == "ConditionFailed":
         return refusal.details[1] is not None
-    return refusal.name in ("BoundExceeded", "NotAnInteger")
+    return refusal.name in ("BoundExceeded", "NotAnInteger", "TransactionFailed")
 
 
 def is_worth_a_retry(refusal: Refusal) -> bool:

@@ -1,10 +1,11 @@
-"""The pages of a scan of an ordered bucket."""
+"""The pages of a scan of an ordered bucket, and of a query of a partitioned bucket."""
 
+import functools
 from collections.abc import Sequence
 from typing import TypeVar
 
 from ..options import ScanOptions
-from ..values import Key, Object, ScanPage
+from ..values import Key, Object, QueryItem, QueryPage, ScanPage
 from . import messages
 from .items import key_bytes
 from .operations import Operations, Options
@@ -20,13 +21,26 @@ ENTRIES_MAX = 100
 def page(
     operations: Operations[T], options: Options, cursor: bytes, limit: int, delimiter: Key = b""
 ) -> Steps[ScanPage]:
-    if unknown := options.keys() - ScanOptions.__optional_keys__:
-        raise TypeError(f"unexpected options {sorted(unknown)}")
-    bounds = [key_bytes(options.get(name, b"")) for name in ("prefix", "start", "end")]
-    fields = (*bounds, bool(options.get("reverse")), key_bytes(delimiter), cursor, limit)
+    fields = (*_range(options), key_bytes(delimiter), cursor, limit)
     timeout = options.get("timeout")
     found = yield from operations.listing(messages.SCAN, fields, messages.scanned, timeout)
     return ScanPage(found.keys, list(found.prefixes), found.next)
+
+
+def query_page(
+    operations: Operations[T], partition_key: Key, options: Options, cursor: bytes, limit: int
+) -> Steps[QueryPage[T]]:
+    fields, timeout = (*_range(options), cursor, limit), options.get("timeout")
+    found, cursor = yield from operations.query(key_bytes(partition_key), fields, timeout)
+    items = [QueryItem(key, functools.partial(operations.decoded, got)) for key, got in found]
+    return QueryPage(items, cursor)
+
+
+def _range(options: Options) -> tuple[bytes | bool, ...]:
+    if unknown := options.keys() - ScanOptions.__optional_keys__:
+        raise TypeError(f"unexpected options {sorted(unknown)}")
+    bounds = [key_bytes(options.get(name, b"")) for name in ("prefix", "start", "end")]
+    return (*bounds, bool(options.get("reverse")))
 
 
 def entries(

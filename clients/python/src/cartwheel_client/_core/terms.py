@@ -18,7 +18,7 @@ Expiry: TypeAlias = str | dict[str, int] | None
 Operation: TypeAlias = dict[str, Any]
 Condition: TypeAlias = str | dict[str, int | bytes] | None
 
-_FLAGS = {"if_absent": "Absent", "if_unchanged": "Unchanged"}
+_FLAGS = {"if_absent": "Absent", "if_unchanged": "Unchanged", "if_exists": "Exists"}
 
 
 class Terms(NamedTuple):
@@ -53,7 +53,7 @@ def _condition(options: Mapping[str, Any]) -> Condition:
     if "if_value" in options:
         given.append({"Value": options["if_value"]})
     if len(given) > 1:
-        raise ValueError("if_absent, if_unchanged, if_version and if_value exclude each other")
+        raise ValueError("the conditions, such as if_absent and if_version, exclude each other")
     return given[0] if given else None
 
 

@@ -26,7 +26,7 @@ _ROUNDS_MAX = 8
 _PAUSE_MIN, _PAUSE_MAX = 0.001, 0.05
 
 
-class _Rounds:
+class Rounds:
     """The rounds of one call, which share one deadline."""
 
     def __init__(self, deadline: float) -> None:
@@ -35,15 +35,19 @@ class _Rounds:
     def start_over(self, error: Conflict) -> Steps[None]:
         """Raises the error if it ends the call. A lost race is repeated until the deadline."""
         if isinstance(error, ConditionFailed):
-            pause, self._pause = self._pause * jitter(), min(self._pause * 2, _PAUSE_MAX)
-            # A write that begins just before the deadline would end with an unknown outcome.
-            if time.monotonic() + pause + _PAUSE_MAX >= self.deadline:
-                raise error
-            yield Sleep(pause)
+            yield from self.pause(error)
         else:
             self._count += 1
             if self._count == _ROUNDS_MAX:
                 raise error
+
+    def pause(self, error: Conflict) -> Steps[None]:
+        """Backs off after a lost race, or raises its error if no time is left for another round."""
+        pause, self._pause = self._pause * jitter(), min(self._pause * 2, _PAUSE_MAX)
+        # A write that begins just before the deadline would end with an unknown outcome.
+        if time.monotonic() + pause + _PAUSE_MAX >= self.deadline:
+            raise error
+        yield Sleep(pause)
 
 
 def replace(bucket: Operations[T], item: PutItem[T], options: Options) -> Steps[Written]:
@@ -66,7 +70,7 @@ def delete(
     if request_id is not None:
         raise ValueError("`request_id` needs a context: a repeat would read, and delete, anew")
     key, levels = key_bytes(key), quorums(options, DELETE_OPTIONS)
-    own, rounds = terms(options), _Rounds(bucket.deadline(options))
+    own, rounds = terms(options), Rounds(bucket.deadline(options))
     while True:
         stored, context, _, version = yield from bucket.fetch(key, levels, rounds.deadline, "Head")
         if not stored:
@@ -83,7 +87,7 @@ def expire(bucket: Operations[T], key: Key, ttl: Ttl, options: Options) -> Steps
     # With a fallback in its quorum, the read could miss the value.
     strict = {**options, "strict": True}
     key, levels = key_bytes(key), quorums(strict, ReadWriteOptions.__optional_keys__)
-    own, rounds = terms({"ttl": ttl, "if_unchanged": True}), _Rounds(bucket.deadline(options))
+    own, rounds = terms({"ttl": ttl, "if_unchanged": True}), Rounds(bucket.deadline(options))
     while True:
         got = yield from bucket.fetch(key, levels, rounds.deadline)
         if not got[0]:
@@ -111,7 +115,7 @@ class Update(Generic[T]):
         self._bucket, self._key, self._resolve = bucket, key_bytes(key), resolve
         self._levels = quorums(options, UpdateOptions.__optional_keys__)
         self._expiry = terms(options).expiry
-        self._rounds = _Rounds(bucket.deadline(options))
+        self._rounds = Rounds(bucket.deadline(options))
 
     def run(self, change: Callable[[T | None], T], is_conditional: bool) -> Steps[Updated[T]]:
         got = yield from self._read()
