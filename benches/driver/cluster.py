@@ -278,9 +278,9 @@ class Cluster:
 
 
 @contextmanager
-def running(build: Build, parent: Path, has_tls: bool = False) -> Iterator[Cluster]:
-    """A new cluster of three nodes with one shard each, which leaves neither processes nor files behind."""
-    with scratch(parent, build.name) as directory, Cluster(build, directory, 3, has_tls) as cluster:
+def running(build: Build, parent: Path, has_tls: bool = False, size: int = 3) -> Iterator[Cluster]:
+    """A new cluster of nodes with one shard each, which leaves neither processes nor files behind."""
+    with scratch(parent, build.name) as directory, Cluster(build, directory, size, has_tls) as cluster:
         cluster.found()
         yield cluster
 
