@@ -44,6 +44,9 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(45);
 /// The longest time for which the hints from a remote zone wait for the exchanges in the own zone.
 const OWN_ZONE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// After a partition, a remote holder may reach this node before its own zone counts as healthy again.
+const OWN_ZONE_RECOVERY: Duration = Duration::from_secs(10);
+
 /// The cluster version from which a node tells the owners of its hints.
 const NOTICES_SINCE: u16 = 2;
 
@@ -119,9 +122,8 @@ impl HintStoreActor {
         }
         let node = Arc::clone(&self.node);
         let from_own_zone = async move {
-            let slices = BTreeSet::from_iter(node.ring().slices_of(node.node, node.node));
             // A throttled repair must not hold up the hints for long.
-            let _ = tokio::time::timeout(OWN_ZONE_TIMEOUT, Exchanges(&node).pull_from_own_zone(&slices)).await;
+            let _ = tokio::time::timeout(OWN_ZONE_TIMEOUT, catch_up_from_own_zone(&node)).await;
         };
         context.spawn(from_own_zone.into_actor(self).map(|(), actor, context| {
             actor.pulled_from_own_zone = Some(actor.node.now());
@@ -255,6 +257,17 @@ async fn clear_stranded_dirty_slices(node: &NodeContext) -> Result<(), RequestEr
         post_removals(&node.shards, stranded.into_iter());
     }
     Ok(())
+}
+
+async fn catch_up_from_own_zone(node: &NodeContext) {
+    let ring = node.ring();
+    let slices = BTreeSet::from_iter(ring.slices_of(node.node, node.node));
+    let is_alone =
+        ring.co_owners(node.node).into_iter().all(|peer| ring.layout().are_in_different_zones(node.node, peer));
+    let until = node.now().after(OWN_ZONE_RECOVERY);
+    while !is_alone && !Exchanges(node).pull_from_own_zone(&slices).await && node.now() < until {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
 }
 
 impl Actor for HintStoreActor {
