@@ -41,7 +41,7 @@
 //! | `cluster/` | state shared by all nodes: ring and buckets, layout sync, Paxos, gossip, clock offsets |
 //! | `background/` | the scheduler and its jobs: rebuild, rebalance, hinted handoff, cleanup, anti-entropy, GC, scrub |
 //! | `admin/` | admin requests: status, counters, ring, buckets, key listing, queries, membership and layout changes |
-//! | `transaction/` | the coordination of transactions, and the resolver |
+//! | `server/transaction/` | the coordination of transactions, and the resolver |
 //! | `extension/` | actors of other crates |
 //! | `frames/` | frame I/O: reading, queueing, writing, reply handles (client messages are in `cartwheel-wire`) |
 //! | `supervision.rs` | restarts after panics |
@@ -65,7 +65,6 @@ pub mod runtime;
 mod server;
 mod shard;
 pub mod supervision;
-mod transaction;
 
 pub use admin::HostFacts;
 pub use cluster::{Members, reason_of_refusal};

@@ -5,7 +5,7 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters};
+use cartwheel::counters::{CoordinatorCounters, OutcomeCounters, ReplicaCounters, ScrubCounters, TransactionCounters};
 use cartwheel::failure::PeerState;
 use cartwheel::hints::HintStats;
 use cartwheel::membership::PHI_DOWN;
@@ -26,7 +26,6 @@ use crate::runtime::tls::Tls;
 use crate::runtime::{SharedStats, Snapshot, StoreRebuild};
 use crate::shard::{PeerStates, ShardDispatcher, ShardStats};
 use crate::supervision::Supervision;
-use crate::transaction::Steps;
 
 /// The most peers that a node of a large cluster reports beside its neighbours.
 const TROUBLED_PEERS_MAX: usize = 16;
@@ -73,7 +72,7 @@ pub struct StatusAdmin {
     /// Counts list requests by outcome.
     pub lists: Arc<SharedStats<OutcomeCounters>>,
     pub watches: Arc<SharedStats<OutcomeCounters>>,
-    pub transactions: Arc<Steps>,
+    pub transactions: Arc<SharedStats<TransactionCounters>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     pub slice_clock_origins: Snapshot<u64>,
@@ -128,7 +127,7 @@ impl StatusAdmin {
             tls: self.tls.as_ref().map(|tls| tls.status(self.shards.clock.wall())),
             shared_settings: self.shared_settings.clone(),
             sickness: self.shards.monitor.ranking.current().lasting_sickness,
-            transactions: *self.transactions.counters.lock(),
+            transactions: *self.transactions.lock(),
         }
     }
 
@@ -254,7 +253,7 @@ impl StatusAdmin {
             disk: self.disk(),
             lists: *self.lists.lock(),
             watches: *self.watches.lock(),
-            transactions: *self.transactions.counters.lock(),
+            transactions: *self.transactions.lock(),
             buckets: self.shards.meter.usage(&self.shards.ring.current()),
             restarts: self.restarts(),
             gossip_rounds: self.members.current().rounds(),

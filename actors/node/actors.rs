@@ -20,8 +20,8 @@ use crate::cluster::{
 };
 use crate::runtime::{Mailbox, RangeReader, SharedStats};
 use crate::server::feed::inherit_log_ends;
+use crate::server::transaction::ResolverActor;
 use crate::shard::{CoordinatorActor, CoordinatorParts, ReplicaActor, ReplicaParts, ShardStats, StartNumbers};
-use crate::transaction::ResolverActor;
 
 impl NodeParts {
     /// Starts all actors except `ClockWatch`.

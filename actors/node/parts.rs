@@ -30,12 +30,12 @@ use crate::extension::{Data, Environment, ExtensionError, ExtensionStore, NodeHa
 use crate::frames::RelayStore;
 use crate::runtime::{ClientMemory, Mailbox, NodeLog, RangeReader, Snapshot, StoreReader, StoreRebuild, read_metadata};
 use crate::server::feed::Tails;
+use crate::server::transaction::{ResolverActor, Steps};
 use crate::server::{Authenticator, Gateway, Services, UserSource, VitalSources};
 use crate::shard::{
     BucketMeter, CoordinatorActor, LargeRecordMap, PeerStates, ReplicaActor, ShardDispatcher, UnknownBuckets,
 };
 use crate::supervision::Supervision;
-use crate::transaction::{ResolverActor, Steps};
 
 pub struct Mailboxes {
     pub ring: Mailbox<RingActor>,

@@ -23,9 +23,9 @@ use crate::runtime::SharedStats;
 use crate::server::Authenticator;
 use crate::server::Drain;
 use crate::server::feed::{Tails, Watches};
+use crate::server::transaction::{Steps, Transactions};
 use crate::shard::{PeerStates, ShardDispatcher};
 use crate::supervision::Supervision;
-use crate::transaction::{Steps, Transactions};
 
 pub struct Routes<'a> {
     pub options: &'a NodeOptions,
@@ -175,7 +175,7 @@ impl Routes<'_> {
             hints: self.background.published.hint_stats.clone(),
             lists,
             watches: Arc::clone(&watches.outcomes),
-            transactions: Arc::clone(&self.transaction_steps),
+            transactions: Arc::clone(&self.transaction_steps.counters),
             is_serving: Box::new(move || drain.is_serving()),
             tls: self.options.runtime.tls.clone(),
             shared_settings: shared_settings(&self.options.config),

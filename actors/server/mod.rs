@@ -13,6 +13,7 @@ mod readiness;
 mod refusals;
 mod relay_fetches;
 mod services;
+pub mod transaction;
 
 pub use accept::ConnectionState;
 pub use accept::{Acceptor, Slot};

@@ -22,7 +22,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
 pub struct Steps {
     pub shards: Arc<ShardDispatcher>,
-    pub counters: SharedStats<TransactionCounters>,
+    pub counters: Arc<SharedStats<TransactionCounters>>,
     /// The attempts that this node coordinates, on any thread.
     pub(super) progress: Locked<Progress>,
 }
@@ -38,7 +38,7 @@ impl Drop for InFlight<'_> {
 
 impl Steps {
     pub fn new(shards: Arc<ShardDispatcher>) -> Self {
-        Self { shards, counters: SharedStats::default(), progress: Locked::default() }
+        Self { shards, counters: Arc::default(), progress: Locked::default() }
     }
 
     /// Takes a resolution to its end. `on_progress` is called after each set of replies.

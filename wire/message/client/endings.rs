@@ -26,7 +26,6 @@ impl RequestError {
         }
     }
 
-    #[expect(clippy::too_many_lines, reason = "a table with a row for each error")]
     fn ends(&self, kind: Kind) -> bool {
         match self {
             // A node of another version may not know the request's kind, or may not decode its body.
@@ -54,13 +53,10 @@ impl RequestError {
             Self::QuorumUnreachable { .. } => writes(kind) || kind == Get::KIND || changes_metadata(kind),
             Self::OwnersDown { .. } => names_a_key(kind) || lists(kind),
             Self::RecordTooLarge { .. } | Self::NotCaughtUp { .. } | Self::NoOwnerReplied { .. } => kind == Get::KIND,
-            Self::ContextRequired
-            | Self::ConditionFailed { .. }
-            | Self::ClockOff { .. }
-            | Self::WrongStamp { .. }
-            | Self::RetryTooLate
-            | Self::NotLinearizable { .. }
-            | Self::Outranked { .. } => writes(kind),
+            Self::ContextRequired | Self::ConditionFailed { .. } | Self::NotLinearizable { .. } => writes(kind),
+            Self::ClockOff { .. } | Self::WrongStamp { .. } | Self::Outranked { .. } | Self::RetryTooLate => {
+                writes(kind)
+            }
             Self::RateLimited { .. } => writes(kind) || lists(kind) || kind == Get::KIND,
             Self::NotStored { .. } => writes(kind) || kind == SliceWrite::KIND,
             Self::DiskFull { .. } => matches!(kind, Put::KIND | SliceWrite::KIND),
@@ -74,15 +70,9 @@ impl RequestError {
             }
             Self::LayoutUndecided { .. } => is_voted_on(kind),
             Self::LayoutRefused { .. } => is_voted_on(kind) || stages(kind),
-            Self::ValueTooLarge { .. }
-            | Self::AttributesTooLarge { .. }
-            | Self::CounterOverflow { .. }
-            | Self::SetFull { .. }
-            | Self::IncrementInDoubt
-            | Self::BoundExceeded { .. }
-            | Self::NotAnInteger
-            | Self::QuotaExceeded { .. }
-            | Self::TooManySiblings { .. } => kind == Put::KIND,
+            Self::ValueTooLarge { .. } | Self::AttributesTooLarge { .. } | Self::SetFull { .. } => kind == Put::KIND,
+            Self::CounterOverflow { .. } | Self::BoundExceeded { .. } | Self::NotAnInteger => kind == Put::KIND,
+            Self::IncrementInDoubt | Self::QuotaExceeded { .. } | Self::TooManySiblings { .. } => kind == Put::KIND,
             Self::BadCursor(_) => lists(kind),
             Self::NotOrdered { .. } => kind == Scan::KIND,
             Self::NoFeed { .. } | Self::StaleCursor { .. } => kind == Watch::KIND,

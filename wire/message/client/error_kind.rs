@@ -25,7 +25,6 @@ pub enum ErrorKind {
 }
 
 impl RequestError {
-    #[expect(clippy::too_many_lines, reason = "a table with a row for each error")]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Overloaded { .. } | Self::RateLimited { .. } | Self::NotCaughtUp { .. } | Self::Restoring { .. } => {
@@ -50,31 +49,21 @@ impl RequestError {
             | Self::RetryTooLate
             | Self::BadReply { .. }
             | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
-            Self::UnknownKind { .. }
-            | Self::Malformed { .. }
-            | Self::BadFrame { .. }
-            | Self::HelloExpected
+            Self::UnknownKind { .. } | Self::Malformed { .. } | Self::BadFrame { .. } => ErrorKind::FixRequest,
+            Self::KeyLength { .. } | Self::ValueTooLarge { .. } | Self::BatchTooLong { .. } => ErrorKind::FixRequest,
+            Self::BadContext(_) | Self::BadCursor(_) | Self::StaleCursor { .. } => ErrorKind::FixRequest,
+            Self::NotOrdered { .. } | Self::NotPartitioned { .. } | Self::NoFeed { .. } => ErrorKind::FixRequest,
+            Self::BadTransaction { .. } | Self::RequestIdReused | Self::NotLinearizable { .. } => ErrorKind::FixRequest,
+            Self::HelloExpected
             | Self::UnknownBucket { .. }
-            | Self::KeyLength { .. }
-            | Self::ValueTooLarge { .. }
             | Self::AttributesTooLarge { .. }
-            | Self::BatchTooLong { .. }
             | Self::AnswerTooLarge { .. }
             | Self::CallTooLarge { .. }
             | Self::BadQuorum { .. }
-            | Self::BadContext(_)
-            | Self::BadCursor(_)
             | Self::WrongStamp { .. }
             | Self::BadBucket { .. }
             | Self::WrongType { .. }
-            | Self::NotOrdered { .. }
-            | Self::NotPartitioned { .. }
             | Self::BadPartitionKey { .. }
-            | Self::BadTransaction { .. }
-            | Self::RequestIdReused
-            | Self::NoFeed { .. }
-            | Self::StaleCursor { .. }
-            | Self::NotLinearizable { .. }
             | Self::BadUser { .. } => ErrorKind::FixRequest,
             Self::ContextRequired
             | Self::TooManySiblings { .. }

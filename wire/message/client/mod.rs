@@ -8,6 +8,7 @@ mod endings;
 mod error;
 mod error_kind;
 mod explain;
+mod item_failure;
 mod jobs;
 mod list;
 mod query;
@@ -37,6 +38,7 @@ pub use data::{
 pub use error::RequestError;
 pub use error_kind::ErrorKind;
 pub use explain::{Explain, ExplainEvent, ExplainStep};
+pub use item_failure::ItemFailure;
 pub use jobs::{JobChange, JobDescription, JobKind, JobState, Jobs, JobsChange, JobsDescription};
 pub use list::{List, Listed, Scan, Scanned};
 pub use query::{Queried, QueriedItem, Query};
@@ -49,8 +51,7 @@ pub use status::{
 pub use status::{Counters, CountersDescription, KeyspaceOwners, Ping, Pong};
 pub use status::{Hints, HintsDescription, HintsForOwner};
 pub use transaction::{
-    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, Transact, TransactItem,
-    Transacted,
+    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemResult, Transact, TransactItem, Transacted,
 };
 pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
 pub use users::{
