@@ -16,17 +16,18 @@ use crate::tokens::{self, JsonEntry};
 
 const SEPARATOR: &str = "+";
 
-/// Change up to 100 keys of linearizable buckets, all or none; or read them at one instant
+/// Change up to 100 keys, all or none; or read them at one instant
 ///
-/// The items follow `--`, and are separated by `+`:
+/// The keys are of linearizable buckets. The items follow `--`, with `+` between:
 ///
 ///   put BUCKET KEY VALUE [--ttl DURATION]
 ///   add BUCKET KEY NUMBER [--bound NUMBER] [--ttl DURATION]
 ///   delete BUCKET KEY
 ///   check BUCKET KEY
 ///
-/// Each may have one condition: --if-absent, --if-exists, --if-version NUMBER or --if-value TEXT. If a condition is false,
-/// nothing changes, the error names the item by its number from 0, and the exit code is 3.
+/// Each may have one condition: --if-absent, --if-exists, --if-version NUMBER or
+/// --if-value TEXT. If a condition is false, nothing changes, the error names the
+/// item by its number from 0, and the exit code is 3.
 ///
 /// If all items are `get BUCKET KEY`, the command prints a snapshot of these keys.
 #[derive(Debug, Args)]

@@ -14,7 +14,10 @@ use crate::secure::{PASSWORD, Secure, eventually};
 
 async fn on(cluster: &Cluster, words: &str) -> Ended {
     let endpoint = cluster.endpoint(1);
-    run(&Vec::from_iter(["--endpoint", &endpoint].into_iter().chain(words.split(' ')))).await
+    let mut words = Vec::from_iter(words.split(' '));
+    let at = words.iter().position(|word| *word == "--").unwrap_or(words.len());
+    words.splice(at..at, ["--endpoint", &endpoint]);
+    run(&words).await
 }
 
 async fn start() -> (Cluster, Bucket) {
@@ -40,10 +43,10 @@ async fn an_order_on_the_command_line_is_placed_whole_and_once() {
     assert_eq!(on(&cluster, &order("first")).await.ok(), placed);
     let refused = on(&cluster, &order("second")).await.failed(3);
     assert!(refused.contains("item 1") && refused.contains("bound"), "{refused}");
-    assert!(on(&cluster, "transact --request-id first -- delete shop alice/first").await.failed(2).contains("own id"));
+    assert!(on(&cluster, "transact --request-id first -- delete shop alice/first").await.failed(3).contains("own id"));
     assert_eq!(on(&cluster, "query shop stock").await.ok(), "stock/soap\t0\nstock/towel\t2\n");
     assert_eq!(on(&cluster, "query shop stock --reverse --limit 1").await.stdout, "stock/towel\t2\n");
-    let snapshot = on(&cluster, "-o json transact -- get shop alice/first + get shop alice/second").await.json();
+    let snapshot = on(&cluster, "transact -o json -- get shop alice/first + get shop alice/second").await.json();
     assert_eq!((&snapshot["items"][0]["values"], &snapshot["items"][1]["values"]), (&json!(["b3Blbg=="]), &json!([])));
 
     for _ in 0..2 {
@@ -114,13 +117,13 @@ async fn contended_updates_all_commit_and_a_backup_says_whether_they_had_paused(
     assert_eq!(text_of(&shop, "b/total").await.unwrap(), "xxxxxxxx");
 
     let place = directory();
-    let create = format!("-o json backup create {}", place.path().join("backups").display());
+    let create = format!("backup create {}", place.path().join("backups").display());
     let busy = async {
         loop {
             client.update_all(&keys, append).await.unwrap();
         }
     };
-    let torn = tokio::select! { ended = on(&cluster, &create) => ended, never = busy => never };
+    let torn = tokio::select! { biased; ended = on(&cluster, &create) => ended, never = busy => never };
     assert!(torn.stderr.contains("a part of some transactions"), "{}", torn.stderr);
     let id = client.new_request_id();
     client.transact([shop.item("c/total").add(1)]).request_id(id).await.unwrap();

@@ -281,9 +281,7 @@ pub fn executions(seed: u64) -> Simulation {
 }
 
 pub fn stuck_intent(seed: u64) -> Simulation {
-    cluster(seed)
-        .step(millis(10))
-        .client("coordinator", async |cluster| Stage::new(cluster).await?.stuck_intent().await)
+    cluster(seed).step(millis(8)).client("coordinator", async |cluster| Stage::new(cluster).await?.stuck_intent().await)
 }
 
 /// Clients of two nodes transfer all the time, and one of these nodes crashes.
@@ -297,6 +295,9 @@ fn crash_of_a_coordinator(seed: u64) -> Simulation {
             let sent = client.transact([bank.item("a").add(1), bank.item("b").add(-1)]).await;
             if node == 2 && (sent.is_err() || cluster.now() - began > millis(1500)) {
                 cluster.fail(format!("a transfer has taken {:?}: {sent:?}", cluster.now() - began));
+            }
+            if sent.is_err() {
+                break;
             }
         }
         Ok(())
