@@ -15,7 +15,6 @@ use crate::key_call::KeyCall;
 use crate::object::{Context, Written};
 use crate::options::{awaited, expiry_options, write_options};
 use crate::shared::Target;
-use crate::transaction::transact;
 
 /// A signed 64-bit counter, whose concurrent increments all count.
 #[derive(Clone, Debug)]
@@ -127,7 +126,7 @@ impl Increment {
         let item =
             TransactItem { bucket: target.bucket.to_string(), key, condition: None, action, expiry: self.expiry };
         let mut outcome =
-            transact(&target.shared, Transact { items: vec![item], request }, target.time(self.timeout)).await;
+            target.shared.transact(Transact { items: vec![item], request }, target.time(self.timeout)).await;
         if let Err(Error::Refused { refusal, .. }) = &mut outcome {
             match *refusal {
                 RequestError::TransactionFailed { failure: ItemFailure::BoundExceeded { total }, .. } => {

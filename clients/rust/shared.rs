@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel_wire::message::client::{ItemResult, Transact};
 use cartwheel_wire::version::RequestId;
 use tokio::task::JoinSet;
 
@@ -42,6 +43,13 @@ impl Shared {
     /// The time limit of a request that starts now.
     pub fn time(&self, timeout: Option<Duration>) -> TimeLimit {
         TimeLimit::start(timeout.unwrap_or_else(|| self.exchange().settings.timeout))
+    }
+
+    /// Sends a transaction, preferably to an owner of its first key.
+    pub async fn transact(&self, message: Transact, time: TimeLimit) -> Result<Vec<ItemResult>, Error> {
+        let exchange = self.exchange();
+        let owners = message.items.first().map_or(&[][..], |item| exchange.owners(&item.bucket, &item.key));
+        Ok(exchange.ask_with_route(&message, owners, false, time).await?.0.items)
     }
 }
 

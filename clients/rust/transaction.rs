@@ -16,7 +16,6 @@ use crate::error::Error;
 use crate::object::Object;
 use crate::options::{at, awaited, expiry_options};
 use crate::put::boxed;
-use crate::shared::Shared;
 use crate::time_limit::TimeLimit;
 
 /// The first and the longest pause of [`Client::update_all`] after another client has changed a key.
@@ -173,14 +172,8 @@ impl Transaction {
     pub async fn send(self) -> Result<Vec<ItemResult>, Error> {
         let request = self.request_id.unwrap_or_else(|| self.client.new_request_id());
         let items = self.items.into_iter().map(Item::into_message).collect();
-        transact(self.client.shared(), Transact { items, request }, self.client.shared().time(self.timeout)).await
+        self.client.shared().transact(Transact { items, request }, self.client.shared().time(self.timeout)).await
     }
-}
-
-pub(crate) async fn transact(shared: &Shared, message: Transact, time: TimeLimit) -> Result<Vec<ItemResult>, Error> {
-    let exchange = shared.exchange();
-    let owners = message.items.first().map_or(&[][..], |item| exchange.owners(&item.bucket, &item.key));
-    Ok(exchange.ask_with_route(&message, owners, false, time).await?.0.items)
 }
 
 impl Client {
@@ -246,7 +239,7 @@ impl Client {
                 return Ok(result);
             }
             let request = self.new_request_id();
-            match transact(self.shared(), Transact { items, request }, time).await {
+            match self.shared().transact(Transact { items, request }, time).await {
                 Ok(_) => return Ok(result),
                 Err(error) if has_lost_a_race(&error) && time.allows(2 * pause) => {}
                 Err(error) => return Err(error.into()),
