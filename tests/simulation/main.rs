@@ -37,5 +37,6 @@ mod same_seed;
 mod scenarios;
 mod seeds;
 mod tombstone_gc;
+mod transactions;
 mod weak_quorums;
 mod zones;

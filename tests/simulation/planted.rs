@@ -35,7 +35,7 @@ macro_rules! kinds_of_violations {
 kinds_of_violations! {
     Lost Resurrected Expired Undone Invented Missed Reappeared FalseSibling DuplicateSibling TwoValues StaleRead WrongStamp
     Unavailable StampBehind StampAhead NotListed WronglyListed ListedTwice ListedOutOfOrder PageTooLong
-    IncompleteElsewhere PagePastDeadline DotReused PastDeadline QuorumNotMet NotLinearizable
+    IncompleteElsewhere PagePastDeadline DotReused PastDeadline QuorumNotMet NotLinearizable NotSerializable
 }
 
 /// One test for all, because what is planted is planted for the whole process.

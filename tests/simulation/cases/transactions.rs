@@ -23,9 +23,8 @@ use cartwheel::time::Moment;
 use cartwheel::transaction::{Committed, Compared, KeyStep, Plan, SnapshotRead, Transaction};
 use cartwheel::version::{ConflictRule, RequestId};
 use cartwheel_client::{Client, Error};
-use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, millis, secs};
-
-use crate::seeds::seeds;
+use cartwheel_simulation::{ClientResult, Cluster, Fault, Simulation, links, millis, secs};
+use futures::future::join_all;
 
 const BANK: &str = "bank";
 
@@ -285,7 +284,7 @@ pub fn stuck_intent(seed: u64) -> Simulation {
 }
 
 /// Clients of two nodes transfer all the time, and one of these nodes crashes.
-fn crash_of_a_coordinator(seed: u64) -> Simulation {
+pub fn crash_of_a_coordinator(seed: u64) -> Simulation {
     let transfers = async |cluster: Cluster, node: u64| -> ClientResult {
         let client = cluster.client_of([node], 4).await.unrecorded().clone();
         let bank = client.bucket(BANK);
@@ -311,21 +310,48 @@ fn crash_of_a_coordinator(seed: u64) -> Simulation {
         .at(secs(14), Fault::Restart(vec![1]))
 }
 
-#[test]
-fn the_executions_of_the_model_keep_transactions_atomic() {
-    for seed in seeds() {
-        executions(seed).run().assert_clean();
-    }
-}
+/// Node 2 misses some puts, and only node 1 accepts their deletes. A query of these two nodes must settle each key.
+pub fn query_beside_unfinished_deletes(seed: u64) -> Simulation {
+    let simulation = Simulation::from_seed(seed).nodes(3).configure(|config| {
+        config.cluster.founding_version = PROTOCOL_VERSIONS.max;
+        super::without_repair(config);
+    });
+    simulation.client("reader", async |cluster| {
+        let mut orders = Vec::new();
+        for node in 1..=2 {
+            orders.push(cluster.client_of([node], 0).await.unrecorded().bucket("orders"));
+        }
+        cluster.until(secs(3)).await;
+        let conflict = ConflictRule::Linearizable;
+        let policy = Bucket { name: "orders".to_owned(), conflict, partitioned: true, ..Bucket::default_bucket(3) };
+        orders[0].client().create_bucket(policy).await?;
+        let keys = Vec::from_iter((0..8).map(|customer| format!("{customer}/order")));
+        cluster.inject(cluster.now(), Fault::Cut(links(&[2], &[1, 3])));
+        cluster.sleep(secs(10)).await;
+        let mut deletes = Vec::new();
+        for key in &keys {
+            let written = orders[0].put(key, "open").await?;
+            deletes.push(orders[0].delete(key).context(&written.context).timeout(secs(1)).send());
+        }
+        cluster.inject(cluster.now(), Fault::Cut(links(&[1], &[3])));
+        cluster.sleep(millis(20)).await;
+        join_all(deletes).await;
+        cluster.sleep(secs(10)).await;
 
-#[test]
-fn an_intent_that_no_node_can_resolve_is_reported_and_outlasts_tombstone_gc() {
-    stuck_intent(1).run().assert_clean();
-}
-
-#[test]
-fn the_intents_of_a_crashed_coordinator_block_others_for_less_than_its_patience() {
-    for seed in seeds() {
-        crash_of_a_coordinator(seed).run().assert_clean();
-    }
+        cluster.inject(cluster.now(), Fault::Mend(links(&[1], &[2])));
+        cluster.sleep(secs(10)).await;
+        let mut queried = Vec::new();
+        for customer in 0..keys.len() {
+            queried.push(orders[1].query(customer.to_string()).page().await?.items.len());
+        }
+        cluster.inject(cluster.now(), Fault::Cut(links(&[1], &[2])));
+        cluster.inject(cluster.now(), Fault::Mend(links(&[2], &[3])));
+        cluster.sleep(secs(10)).await;
+        for (key, items) in keys.iter().zip(queried) {
+            if items == 0 && !orders[1].get(key).await?.is_absent() {
+                cluster.fail(format!("a query has lacked {key}, and a later get finds it"));
+            }
+        }
+        Ok(())
+    })
 }
