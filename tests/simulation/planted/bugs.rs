@@ -71,7 +71,7 @@ pub const BUGS: &[(PlantedBug, Shown)] = &[
     (PlantedBug::QueryWithoutTombstones, In(cases::transactions::query_beside_unfinished_deletes)),
     (PlantedBug::EndAQueryPageEarly, Only(&[Transactions, NewestVersion])),
     (PlantedBug::TrustTheFirstLog, Only(&[Feeds, Fault(Wipe)])),
-    (PlantedBug::ReportWithoutTheWrite, Only(&[Feeds, Fault(Hold)])),
+    (PlantedBug::ReportWithoutTheWrite, Only(&[Feeds, Fault(Cut), Fault(Pause)])),
     (PlantedBug::PurgeWithinRetention, In(cases::feeds::every_disk_is_replaced)),
     (PlantedBug::SkipPrefixBetweenPolls, Only(&[Feeds])),
     (PlantedBug::KeepCursorAfterTruncate, In(cases::feeds::stale_cursors)),
