@@ -105,9 +105,13 @@ def test_an_increment_with_a_request_id_counts_once(exact: Bucket[bytes], key: s
     assert exceeded.value.total == counter.get() == 2
 
 
-def test_the_command_line_derives_the_same_request_id(cartwheel_cluster: LocalCluster, exact: Bucket[bytes]) -> None:
+def test_the_command_line_derives_the_same_request_id(
+    cartwheel_cluster: LocalCluster, exact: Bucket[bytes]
+) -> None:
     assert exact.counter("invoiced").add(120, request_id="Rechnung № 7") == 120
-    repeated = cartwheel_cluster.run("counter", "add", "exact", "invoiced", "120", "--request-id", "Rechnung № 7")
+    repeated = cartwheel_cluster.run(
+        "counter", "add", "exact", "invoiced", "120", "--request-id", "Rechnung № 7"
+    )
     assert int(repeated) == 120
 
 

@@ -74,7 +74,7 @@ def _fields(action: Action) -> tuple[Any, ...]:
 
 
 def _id(given: str | bytes) -> bytes:
-    """FNV-1a of 128 bits, as in the other clients. Without the items, so that the nodes can refuse a reused id."""
+    """FNV-1a, as in the other clients. It leaves out the items, so that nodes notice a reuse."""
     digest = 0x6C62272E07BB014262B821756295C58D
     for byte in key_bytes(given):
         digest = (digest ^ byte) * (1 << 88 | 0x13B) % (1 << 128)
