@@ -46,10 +46,14 @@ impl Record {
     /// The time at which the job `gc` has to look at a verified record: its first expiry, unless it is unresolved.
     pub fn due_time_of(record: &Bytes) -> Option<WallTime> {
         record.first().filter(|format| **format & EXPIRES != 0)?;
-        if Self::is_unresolved(record) {
-            return Some(WallTime(Self::decode_unchecked(record).ok()?.unresolved()?.due_ms));
+        if let Some(expiry) = Self::register_expiry(record) {
+            return Some(expiry);
         }
-        Self::first_expiry_of(record)
+        let record = Self::decode_unchecked(record).ok()?;
+        match record.unresolved() {
+            Some(unresolved) => Some(WallTime(unresolved.due_ms)),
+            None => record.live().filter_map(Version::expiry).min(),
+        }
     }
 
     /// Deletes the expired versions. Their dots stay in the history, so every owner gets the same versions, and no

@@ -30,9 +30,13 @@ impl Record {
     }
 
     /// The expiry of an encoded register's value, without decoding the register; `None` if it has no such expiry, and
-    /// for any other record.
+    /// for an unresolved register or any other record.
     pub(super) fn register_expiry(record: &[u8]) -> Option<WallTime> {
-        let mut fields = RegisterOutline::of(record)?.value?;
+        let outline = RegisterOutline::of(record)?;
+        if outline.is_unresolved {
+            return None;
+        }
+        let mut fields = outline.value?;
         let _attributes = fields.attributes().ok()?;
         let _value = fields.bytes().ok()?;
         for _alias in 0..fields.list().ok()? {
