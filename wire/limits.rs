@@ -412,7 +412,7 @@ pub const TRANSACTION_KEYS_IN_FLIGHT_MAX: usize = OPERATIONS_MAX;
 /// The time for which a transaction record keeps the outcome for retries, as DynamoDB keeps a client token.
 pub const TRANSACTION_OUTCOME_KEPT: Duration = Duration::from_secs(600);
 
-/// A transaction that has made no progress for this long is aborted by whoever meets one of its intents.
+/// A resolver aborts a transaction that has made no progress for this long.
 pub const TRANSACTION_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The records from which a Merkle leaf is compared in parts, as the leaf of a large partition key is.

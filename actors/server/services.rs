@@ -119,8 +119,13 @@ impl Services {
     /// A page of a listing or a query counts as one request for the rate limit of its bucket.
     fn limit_listings(&self, kind: Kind, bucket: Option<&str>) -> Result<(), RequestError> {
         let ShardDispatcher { ring, meter, clock, .. } = &*self.shards;
-        let name = bucket.filter(|_| matches!(kind, List::KIND | Scan::KIND | Query::KIND));
-        name.and_then(|name| Some(meter.take_token(ring.read().bucket(name).ok()?, clock.now()))).unwrap_or(Ok(()))
+        if matches!(kind, List::KIND | Scan::KIND | Query::KIND)
+            && let Some(name) = bucket
+            && let Ok(bucket) = ring.read().bucket(name)
+        {
+            meter.take_token(bucket, clock.now())?;
+        }
+        Ok(())
     }
 
     pub fn envelope(&self, remaining_ms: u32) -> Envelope {

@@ -63,7 +63,8 @@ impl Registers<'_> {
         for kind in ["count", *dice.pick(&["name", "lock"])] {
             let (generation, known) = self.newest(kind);
             let version = known.and_then(|told| told.version()).unwrap_or(0);
-            let put = Does::Put(format!("value-{}", first + 1), self.ttl.filter(|_| kind == "lock"));
+            let ttl = if kind == "lock" { self.ttl } else { None };
+            let put = Does::Put(format!("value-{}", first + 1), ttl);
             let (does, expects) = match (kind, dice.below(4)) {
                 ("count", _) => {
                     (Does::Add(dice.between(1, 9).cast_signed(), dice.one_in(3).then_some(40)), Expects::Anything)

@@ -413,7 +413,8 @@ impl TypedLoad {
             let cluster = cluster.named(format!("{}-typed-{number}", cluster.name()));
             TypedWorker::work(cluster, &self.0, retry_policy)
         });
-        let transactions = (0..WORKERS).filter(|_| self.0.has_transactions).map(|number| {
+        let transaction_workers = if self.0.has_transactions { WORKERS } else { 0 };
+        let transactions = (0..transaction_workers).map(|number| {
             let cluster = cluster.named(format!("{}-transactions-{number}", cluster.name()));
             TransactionWorker::work(cluster, retry_policy, 2 * self.0.rest_ms_max, self.0.until)
         });

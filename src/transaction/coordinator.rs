@@ -181,7 +181,7 @@ impl Transaction {
         if self.phase == Phase::Preparing {
             return self.prepared(replies);
         }
-        // An intent whose discard has failed is resolved by whoever meets it.
+        // A resolver settles an intent whose discard has failed.
         let (record, version) = match replies.pop() {
             Some(Ok(StepReply::Record(record, version))) => (record, version),
             Some(Err(error)) => return self.give_up(error),

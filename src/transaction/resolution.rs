@@ -26,7 +26,7 @@ pub struct Resolution {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Aborting,
-    /// The coordinator gives up. It has sent no commit, so the intents need not wait for the abort.
+    /// The coordinator aborts its own attempt. It has sent no commit, so it discards the intents in parallel.
     Withdrawing,
     Discarding,
     Applying,

@@ -27,7 +27,7 @@ use crate::bridge::{Envelope, Peers, Router};
 use crate::runtime::{EntropySource, Locked, Reservation};
 use crate::server::Authenticator;
 
-/// The time for the steps after the reply. What is left then is resolved by whoever meets it.
+/// The time for the steps after the reply. A resolver settles the intents that remain.
 const CLEANUP_TIME: Duration = Duration::from_secs(5);
 
 pub struct Transactions {

@@ -140,7 +140,7 @@ pub enum Coordinator {
     Ended,
 }
 
-/// Whoever meets an intent. It may take any coordinator for dead.
+/// A resolver may suspect any coordinator, and abort its attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resolver {
     #[default]
