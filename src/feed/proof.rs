@@ -62,7 +62,7 @@ impl Excerpts<'_> {
             let placement = self.scope.ring.placement(slice);
             let readers = placement.readers();
             let required = readers.len() / 2 + 1;
-            let is_majority_lost = self.count_among(&lost, readers, cursor) >= required;
+            let is_majority_lost = count_among(&lost, readers, cursor) >= required;
             // A cursor from before the cluster grew may have too few witnesses for a majority, so a cursor is also
             // stale if all its witnesses are lost.
             if is_majority_lost || lost.len() == cursor.witnesses.len() {
@@ -70,7 +70,12 @@ impl Excerpts<'_> {
                     "is from the future: most owners of a partition were rolled back or have lost their disks",
                 ));
             }
-            let unproven_owners = self.count_among(&unproven, readers, cursor);
+            // Without a sign of a loss, members that are down must not block the partitions of other owners.
+            let unproven_owners = if lost.is_empty() {
+                readers.iter().filter(|owner| unproven.contains(*owner)).count()
+            } else {
+                count_among(&unproven, readers, cursor)
+            };
             if unproven_owners >= required {
                 // Don't return yet: a later partition may show that the cursor is stale, which no retry can fix.
                 let up = (readers.len() - unproven_owners) as u8;
@@ -110,17 +115,18 @@ impl Excerpts<'_> {
     fn is_member(&self, node: NodeId) -> bool {
         self.scope.ring.layout().members().iter().any(|member| member.node == node)
     }
+}
 
-    /// Counts the `owners` of a partition that are among `suspects`, the nodes whose witnesses are lost or unproven.
-    ///
-    /// A suspect may have left the cluster, and the ring does not tell which partitions it owned. The count assumes the
-    /// worst: each owner without a witness in the cursor has replaced one departed suspect, and counts in its place.
-    fn count_among(&self, suspects: &BTreeSet<NodeId>, owners: &[NodeId], cursor: &Cursor) -> usize {
-        let suspect_owners = owners.iter().filter(|owner| suspects.contains(*owner)).count();
-        let owners_without_witness = owners.iter().filter(|owner| !cursor.witnesses.contains_key(*owner)).count();
-        let departed_suspects = suspects.iter().filter(|node| !self.is_member(**node)).count();
-        suspect_owners + owners_without_witness.min(departed_suspects)
-    }
+/// Counts the `owners` of a partition that are among `suspects`, the nodes whose witnesses are lost or unproven.
+///
+/// A suspect may have handed the partition over since its witness, whether or not it is still a member, and the ring
+/// does not tell which partitions it owned. The count assumes the worst: each owner without a witness in the cursor has
+/// replaced one suspect that is no owner, and counts in its place.
+fn count_among(suspects: &BTreeSet<NodeId>, owners: &[NodeId], cursor: &Cursor) -> usize {
+    let suspect_owners = owners.iter().filter(|owner| suspects.contains(*owner)).count();
+    let other_suspects = suspects.len() - suspect_owners;
+    let owners_without_witness = owners.iter().filter(|owner| !cursor.witnesses.contains_key(*owner)).count();
+    suspect_owners + owners_without_witness.min(other_suspects)
 }
 
 #[cfg(test)]
@@ -133,10 +139,15 @@ mod tests {
     use crate::message::feed::{Changes, KnownEnd};
     use crate::version::LogId;
 
-    /// Asks about a cursor with the `witnesses` of some nodes, among the members 1 to 3. The members that are `up`
-    /// know the witnesses of the nodes in `known`, and earlier ends of the other logs.
-    fn ask<T>(witnesses: &[u64], up: &[u64], known: &[u64], question: fn(Excerpts<'_>, Cursor) -> T) -> T {
-        let scope = Scope::example(3);
+    /// Asks about a cursor with the `witnesses` of some nodes. The members that are `up` know the witnesses of the nodes
+    /// in `known`, and earlier ends of the other logs.
+    fn ask<T>(
+        scope: Scope,
+        witnesses: &[u64],
+        up: &[u64],
+        known: &[u64],
+        question: fn(Excerpts<'_>, Cursor) -> T,
+    ) -> T {
         let mut cursor = Cursor::new(&scope, 1, 20);
         let mut ends = Vec::new();
         for node in witnesses {
@@ -159,8 +170,20 @@ mod tests {
         question(Excerpts { scope: &scope, by_member, ranking: Default::default(), now: 20, grace: 0 }, cursor)
     }
 
+    /// The proof among the members 1 to 3.
     fn proof(witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {
-        match ask(witnesses, up, known, |excerpts, cursor| excerpts.prove(&cursor)) {
+        proof_in(Scope::example(3), witnesses, up, known)
+    }
+
+    /// The proof among the members 1 to 5, for a watch of one partition whose owners are 1 to 3.
+    fn proof_of_one_partition(witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {
+        let mut scope = Scope::example(5);
+        scope.keys.share = Some((0, 4));
+        proof_in(scope, witnesses, up, known)
+    }
+
+    fn proof_in(scope: Scope, witnesses: &[u64], up: &[u64], known: &[u64]) -> &'static str {
+        match ask(scope, witnesses, up, known, |excerpts, cursor| excerpts.prove(&cursor)) {
             Ok(()) => "valid",
             Err(RequestError::StaleCursor { .. }) => "stale",
             Err(_) => "undecided",
@@ -169,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_cursor_keeps_the_witness_of_a_member_that_has_not_replied() {
-        let kept = ask(&[1, 2, 3, 4], &[1, 2], &[], |excerpts, mut cursor| {
+        let kept = ask(Scope::example(3), &[1, 2, 3, 4], &[1, 2], &[], |excerpts, mut cursor| {
             excerpts.witness(&mut cursor);
             Vec::from_iter(cursor.witnesses.into_keys())
         });
@@ -196,5 +219,21 @@ mod tests {
         assert_eq!(proof(&[1, 4, 5], &[1, 2, 3], &[1, 4]), "valid");
         assert_eq!(proof(&[1, 4, 5], &[1, 2, 3], &[1]), "stale");
         assert_eq!(proof(&[1, 2, 3, 4, 5], &[1, 2, 3], &[1, 2, 3]), "valid");
+    }
+
+    #[test]
+    fn a_lost_witness_counts_after_its_member_has_handed_the_partition_over() {
+        let all = [1, 2, 3, 4, 5];
+        // Node 3 has no witness, and may have replaced node 4.
+        assert_eq!(proof_of_one_partition(&[1, 2, 4], &all, &[1]), "stale");
+        assert_eq!(proof_of_one_partition(&[1, 2, 4], &[1, 2, 3, 5], &[1]), "undecided");
+        assert_eq!(proof_of_one_partition(&[1, 2, 4], &all, &[1, 2]), "valid");
+        // Nodes 2 and 3 may have replaced nodes 4 and 5.
+        assert_eq!(proof_of_one_partition(&[1, 4, 5], &all, &[1]), "stale");
+    }
+
+    #[test]
+    fn members_that_are_only_down_block_no_partition_of_other_owners() {
+        assert_eq!(proof_of_one_partition(&[1, 4, 5], &[1, 2, 3], &[1]), "valid");
     }
 }
