@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cartwheel::message::client::StatusDescription;
+use cartwheel::message::client::ShardStatus;
 use cartwheel_client::{Error, Page, QuorumKind};
 use futures::future::join_all;
 use futures::stream::TryStreamExt;
@@ -24,6 +24,9 @@ const ATTEMPT_EVERY: Duration = Duration::from_millis(100);
 
 /// The time in which every shard has reported its figures again.
 const REPORTING: Duration = Duration::from_millis(100);
+
+/// How often the auditor looks at a busy shard before it says that work lingers.
+const LOOKS: u32 = 6;
 
 /// The time in which late repairs arrive.
 const SETTLING: Duration = Duration::from_secs(1);
@@ -151,14 +154,24 @@ impl Auditor {
         }
     }
 
-    /// Looks again if records are unwritten: the scrub may just be removing a tombstone. One that is stuck stays.
-    async fn status_at_rest(&self, client: &RecordedClient) -> Result<StatusDescription, Error> {
-        let status = client.unrecorded().status().await?;
-        if status.shards.iter().all(|shard| shard.unwritten == 0 || shard.operations > 0) {
-            return Ok(status);
+    /// The status of each shard at the first look that finds the shard at rest, or else at the last look.
+    ///
+    /// A status is one instant, at which background work may be in flight. An operation that has leaked, or a record that
+    /// is stuck, shows in every look.
+    async fn shards_at_rest(&self, client: &RecordedClient) -> Result<Vec<ShardStatus>, Error> {
+        let mut shards = client.unrecorded().status().await?.shards;
+        for _ in 1..LOOKS {
+            if shards.iter().all(is_at_rest) {
+                break;
+            }
+            self.cluster.sleep(REPORTING).await;
+            for (shard, later) in shards.iter_mut().zip(client.unrecorded().status().await?.shards) {
+                if !is_at_rest(shard) {
+                    *shard = later;
+                }
+            }
         }
-        self.cluster.sleep(5 * REPORTING).await;
-        client.unrecorded().status().await
+        Ok(shards)
     }
 
     /// Nobody waits for anything any more, so nothing may be under way.
@@ -174,11 +187,11 @@ impl Auditor {
             self.count("a proposer that was preempted", counters.coordinators.consensus.preemptions);
             self.count("a linearizable read that had to write", counters.coordinators.consensus.rewrites);
         }
-        match self.status_at_rest(client).await {
-            Ok(status) => {
-                for shard in status.shards {
+        match self.shards_at_rest(client).await {
+            Ok(shards) => {
+                for shard in shards {
                     self.count("a hint that was delivered", shard.handed_off);
-                    if shard.operations + shard.unwritten > 0 {
+                    if !is_at_rest(&shard) {
                         let (operations, unwritten) = (shard.operations, shard.unwritten);
                         self.fail(format!(
                             "node {node} shard {}: {operations} operations and {unwritten} records linger",
@@ -190,6 +203,10 @@ impl Auditor {
             Err(error) => self.fail(format!("node {node} has no status: {error}")),
         }
     }
+}
+
+fn is_at_rest(shard: &ShardStatus) -> bool {
+    shard.operations == 0 && shard.unwritten == 0
 }
 
 fn of_all_owners(client: &RecordedClient, key: &BucketKey) -> Option<RecordedGet> {
