@@ -15,7 +15,7 @@ pub fn default_policy(name: &str) -> Policy {
 }
 
 /// The settings of a policy, each with its value as text.
-pub fn settings(policy: &Policy) -> [(&'static str, String); 22] {
+pub fn settings(policy: &Policy) -> [(&'static str, String); 23] {
     let keyspace = match policy.keyspace {
         None => "that of n".to_owned(),
         Some(Keyspace::OWN) => "own".to_owned(),
@@ -44,6 +44,7 @@ pub fn settings(policy: &Policy) -> [(&'static str, String); 22] {
         ("quota", bytesize::ByteSize(policy.quota_bytes).display().iec().to_string().replace(' ', "")),
         ("rate_limit", policy.rate_limit.to_string()),
         ("redis_database", policy.redis_database.map_or("none".to_owned(), |number| number.to_string())),
+        ("redis_atomicity", policy.redis_atomicity.to_string()),
     ]
 }
 

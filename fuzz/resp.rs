@@ -1,9 +1,9 @@
-//! Any bytes as Redis commands: they parse alike in any pieces, and run on one key without a panic.
+//! Any bytes as Redis commands: they parse alike in any pieces, and run on one key and on several without a panic.
 
 #![no_main]
 
 use bytes::{Bytes, BytesMut};
-use cartwheel::redis::{Call, Environment, Key, KeyCommand};
+use cartwheel::redis::{Call, Environment, Key, KeyCommand, Keys, run_for_script};
 use cartwheel::time::WallTime;
 use cartwheel_resp::Parser;
 
@@ -31,4 +31,9 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         calls.iter().for_each(|call| drop(call.run(&mut key)));
         key.into_value()
     });
+    let mut keys = Keys::new(environment, 8);
+    for words in commands {
+        run_for_script(&mut keys, words, false);
+    }
+    keys.into_items("redis");
 });

@@ -42,7 +42,7 @@ const ANONYMOUS_BYTES_MAX: usize = 16 * 1024;
 /// connection may evict an idle one. A connection over the limit gets only a brief time for its handshake, and then an
 /// error.
 pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot) {
-    let address = arriving.address();
+    let (address, port) = (arriving.address(), arriving.port());
     let opened = async {
         let stream = arriving.attach().await.ok()?;
         let Accepted { stream, security } = match &shared.tls {
@@ -51,7 +51,7 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
             }
             None => Accepted::plaintext(stream),
         };
-        Some((stream, Session::open(&shared, address, security).await))
+        Some((stream, Session::open(&shared, (address, port).into(), security).await))
     };
     let opened = tokio::select! {
         biased;
@@ -61,7 +61,9 @@ pub async fn serve(shared: Arc<Shared>, arriving: Box<dyn Arriving>, slot: Slot)
     let Some((stream, mut session)) = opened else {
         return;
     };
+    shared.stats.lock().connections += 1;
     if !slot.is_admitted() {
+        shared.stats.lock().rejected_connections += 1;
         session.close_with("ERR max number of clients reached".into()).await;
     }
     let mut connection = Connection {
@@ -89,11 +91,12 @@ struct Connection<'a> {
 impl Connection<'_> {
     /// Reads and executes batches until the client, the session or the server ends the connection.
     async fn run(&mut self, state: &ConnectionState) -> io::Result<()> {
-        let shared = self.shared;
+        let (shared, client) = (self.shared, Arc::clone(&self.session.client));
         let mut ending = pin!(async {
             tokio::select! {
                 biased;
                 _ = shared.closed.wait() => {}
+                _ = client.killed.wait() => {}
                 () = state.replaced() => {}
             }
         });
@@ -155,6 +158,7 @@ impl Connection<'_> {
         }
         grow_input(&mut self.input);
         if let Poll::Ready(len) = pin!(self.stream.read_buf(&mut self.input)).poll(task)? {
+            self.session.input_bytes += len as u64;
             return Poll::Ready(Ok(len > 0));
         }
         // Take further notifications only once all output is written, which bounds the memory of a slow subscriber.
@@ -166,11 +170,14 @@ impl Connection<'_> {
     }
 
     fn poll_write(&mut self, task: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let output = &mut self.session.output;
+        let Session { output, output_bytes, .. } = &mut self.session;
         while output.len() > 0 {
             match ready!(Pin::new(&mut self.stream).poll_write(task, output.front()))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                len => output.written(len),
+                len => {
+                    output.written(len);
+                    *output_bytes += len as u64;
+                }
             }
         }
         Pin::new(&mut self.stream).poll_flush(task)
@@ -193,6 +200,7 @@ impl Connection<'_> {
             room = if self.session.output.len() > unread || self.session.is_batch_full() { 0 } else { room - 1 };
         }
         self.session.flush().await;
+        self.session.publish();
         shrink_input(&mut self.input, &mut self.peak_input_len);
         if self.session.has_notifications() {
             // More notifications are pending. Let other connections run first.

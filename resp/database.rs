@@ -6,7 +6,7 @@
 //! - A *piece* is as many groups as may run concurrently within the limits on keys and memory.
 //! - A *large* value has at least `LARGE_RECORD_LEN` bytes. Each client may use only a share of the node's memory, so
 //!   the memory for a large value is reserved before the value is read.
-//! - Database 0 is *unwritten* until its first write creates its bucket.
+//! - A default database is *unwritten* until its first write creates its bucket.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,23 +14,27 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel::bucket::Bucket;
-use cartwheel::cluster::{RedisDatabase, first_database};
+use cartwheel::cluster::{RedisDatabase, default_database};
 use cartwheel::coordination::KeyRequest;
 use cartwheel::limits::{MEMORY_UNIT, SESSION_ANSWER_BYTES_MAX, SESSION_READ_BYTES_MAX};
 use cartwheel::message::client::{Expiry, Get, Put, QuorumOptions, RequestError};
 use cartwheel::message::{Access, Message};
 use cartwheel::redis::{
-    Call, Environment, Failure, Group, GroupOutcome, GroupReplies, Key, LastWriterRun, LastWriterWrite, Reply, Watched,
-    retries,
+    Batch, Call, Environment, Failure, Group, GroupOutcome, GroupReplies, Key, LastWriterRun, LastWriterWrite, Reply,
+    Script, Shape, Watched, retries,
 };
 use cartwheel::usage::{ExpectedLen, Piece, Pieces};
 use cartwheel::version::{Issued, Stamp};
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::{Caller, Gateway};
+use cartwheel_lua::sha1_hex;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
+use crate::atomic::NotCommitted;
 use crate::errors;
+use crate::script_cache::Reach;
+use crate::shared::Shared;
 
 /// The most keys that one connection has in flight.
 const KEYS_AT_ONCE: usize = 256;
@@ -48,13 +52,14 @@ const CREATE_TIMEOUT_MS: u32 = 2500;
 /// The bucket of a Redis database, opened for one batch of one client.
 #[derive(Clone)]
 pub struct Database<'a> {
+    pub shared: &'a Shared,
     pub gateway: &'a Gateway,
     pub caller: &'a Caller,
     pub bucket: Arc<Bucket>,
     /// The memory that is charged to the client for the batch's replies, until they move to the connection's output.
     pub held: Arc<Reservation>,
-    /// Whether the bucket exists. Database 0 has no bucket until its first write; until then, `bucket` holds the
-    /// settings that the bucket will get.
+    /// Whether the bucket exists. A default database has no bucket until its first write; until then, `bucket`
+    /// holds the settings that the bucket will get.
     pub exists: bool,
     pub deadline: Instant,
     pub is_transaction: bool,
@@ -68,12 +73,19 @@ struct Replies {
     all: Vec<Reply>,
     /// The size of the replies so far.
     bytes: usize,
+    /// The lookups that have found a value, and those that have not.
+    hits: u64,
+    misses: u64,
 }
 
 impl Replies {
     fn insert(&mut self, group: &Group, replies: impl IntoIterator<Item = Reply>) {
         for (call, reply) in group.calls.iter().zip(replies) {
             self.bytes += reply.size();
+            if matches!(call.call.name(), "get" | "mget" | "hget") {
+                self.hits += u64::from(matches!(reply, Reply::Bulk(_)));
+                self.misses += u64::from(reply == Reply::Nil);
+            }
             self.all[call.index] = reply;
         }
     }
@@ -83,18 +95,19 @@ impl<'a> Database<'a> {
     /// Opens the database `number` for one batch. Fails if there is no such database, or if the caller may not read it.
     /// With `Access::Write`, creates the bucket of an unwritten database if the caller may write.
     pub async fn open(
-        gateway: &'a Gateway,
+        shared: &'a Shared,
         caller: &'a Caller,
         number: u8,
         access: Access,
         deadline: Instant,
     ) -> Result<Self, Failure> {
+        let gateway = &shared.gateway;
         let mut exists = true;
         let bucket = match gateway.database(number, LOOKUP_TIMEOUT_MS).await.map_err(errors::of_read)? {
             RedisDatabase::Bucket(bucket) => bucket,
             RedisDatabase::Missing => return Err(errors::no_database(number)),
             RedisDatabase::Unwritten => {
-                let policy = first_database();
+                let policy = default_database(number);
                 if access == Access::Write && gateway.authorize(caller, Put::KIND, Some(&policy.name)).is_ok() {
                     Box::pin(gateway.provide(policy, CREATE_TIMEOUT_MS)).await.map_err(errors::of_read)?
                 } else {
@@ -103,14 +116,34 @@ impl<'a> Database<'a> {
                 }
             }
         };
-        // `provide` creates the bucket for database 0 only if its name is free, and otherwise returns the existing one.
+        // `provide` creates the bucket only if its name is free, and otherwise returns the existing one.
         // If an operator has just taken that name, the bucket may serve another Redis database, or no database at all.
         if bucket.redis_database != Some(number) {
             return Err(errors::no_database(number));
         }
         gateway.authorize(caller, Get::KIND, Some(&bucket.name)).map_err(errors::of_read)?;
-        let held = Arc::new(caller.account().hold(0));
-        Ok(Self { gateway, caller, bucket, held, exists, deadline, is_transaction: false, has_token: false })
+        Ok(Self { exists, ..Self::of(shared, caller, bucket, deadline) })
+    }
+
+    /// Opens a bucket that exists.
+    pub fn of(shared: &'a Shared, caller: &'a Caller, bucket: Arc<Bucket>, deadline: Instant) -> Self {
+        let (gateway, held) = (&shared.gateway, Arc::new(caller.account().hold(0)));
+        Self { shared, gateway, caller, bucket, held, exists: true, deadline, is_transaction: false, has_token: false }
+    }
+
+    pub fn environment(&self) -> Environment {
+        let Bucket { ttl_ms, value_len_max, .. } = *self.bucket;
+        // Commands such as `SRANDMEMBER` need a random seed, and a fresh request id serves as one.
+        let seed = u128::from_be_bytes(self.gateway.request_id().0) as u64;
+        Environment { now: self.gateway.time(), ttl_ms, value_len_max, seed }
+    }
+
+    /// Has `health` name a collection of `len` bytes, which is near its limit.
+    pub fn note_large_collection(&self, key: &[u8], len: usize) {
+        if let Some(number) = self.bucket.redis_database {
+            let limit = self.environment().collection_len_max();
+            self.gateway.redis_notices().lock().note_collection(number, key, len, limit);
+        }
     }
 
     /// The milliseconds until the deadline of the batch, at least 1.
@@ -123,7 +156,7 @@ impl<'a> Database<'a> {
     /// If time or memory runs out, the calls that have not run get an error. `watched` is the state of the connection's
     /// `WATCH`, and is updated if the calls show that the watched key may have changed.
     pub async fn run(&self, calls: Vec<(Bytes, Call)>, mut watched: Option<&mut Watched>) -> Vec<Reply> {
-        let mut replies = Replies { all: vec![Reply::Nil; calls.len()], bytes: 0 };
+        let mut replies = Replies { all: vec![Reply::Nil; calls.len()], bytes: 0, hits: 0, misses: 0 };
         let mut waiting = VecDeque::from(Group::of(calls));
         let watched_version = watched.as_deref().and_then(Watched::required_version);
         while !waiting.is_empty() {
@@ -138,6 +171,11 @@ impl<'a> Database<'a> {
                 }
                 break;
             }
+        }
+        if replies.hits + replies.misses > 0 && self.bucket.redis_database.is_some() {
+            let mut stats = self.shared.stats.lock();
+            stats.hits += replies.hits;
+            stats.misses += replies.misses;
         }
         replies.all
     }
@@ -171,7 +209,12 @@ impl<'a> Database<'a> {
         if let Some(database) = &with_reservation {
             charged_bytes += database.held.bytes();
         }
+        let mut scripts = Vec::new();
         for (group, outcome) in groups.into_iter().zip(outcomes) {
+            if retries::needs_transaction(&group, &outcome) {
+                scripts.push(group);
+                continue;
+            }
             // One call can make its whole group fail, as a `SET` over the quota does to a `GET` of the same key. Retry
             // the calls one at a time, so that only the call at fault fails.
             if retries::must_run_singly(&group, &outcome, self.is_transaction) {
@@ -183,16 +226,65 @@ impl<'a> Database<'a> {
             }
             self.add_replies(&group, outcome, replies, charged_bytes);
         }
+        scripts.sort_by_key(|group| group.calls[0].index);
+        for group in scripts {
+            let reply = Box::pin(self.run_declined(&group, watched.as_deref_mut())).await;
+            replies.insert(&group, [reply]);
+        }
         self.held.set(replies.bytes);
         Ok(())
+    }
+
+    /// Runs the one script of a group as a transaction.
+    async fn run_declined(&self, group: &Group, watched: Option<&mut Watched>) -> Reply {
+        let call = &group.calls[0].call;
+        let shapes = vec![Shape::Script { call: call.clone(), is_read_only: false }];
+        let batch = Arc::new(Batch { shapes, ..Batch::default() });
+        let outcome = self.transact(&batch, None).await;
+        let has_other_keys = match &outcome {
+            Ok(committed) => committed.used.iter().any(|key| *key != group.key),
+            Err(error) => matches!(error, NotCommitted::TooLarge(_)),
+        };
+        if has_other_keys
+            && let Ok(script) = Script::of(call, false)
+            && let Some(script) = self.shared.cached_script(&sha1_hex(script.text))
+        {
+            *script.reach.lock() = Reach::SeveralKeys;
+        }
+        match outcome {
+            Ok(mut committed) => {
+                if let Some(watched) = watched {
+                    watched.observe_writes(&committed.written);
+                }
+                committed.replies.pop().unwrap_or_default()
+            }
+            Err(NotCommitted::Touched) => Reply::NilArray,
+            Err(NotCommitted::Failed(failure)) => Reply::Error(failure),
+            Err(NotCommitted::TooLarge(cause)) => {
+                self.gateway.count_refused_command("eval");
+                Reply::Error(
+                    format!("CROSSSLOT the script would not be atomic, and has written nothing: {cause}").into(),
+                )
+            }
+        }
     }
 
     /// Adds the replies of a group. A read-only group gets errors instead if its replies don't fit into the client's
     /// memory. `charged_bytes` is the memory that the client was already charged for this batch.
     fn add_replies(&self, group: &Group, outcome: GroupOutcome, replies: &mut Replies, charged_bytes: usize) {
         let mut added = match outcome {
-            Ok(done) => done.replies,
-            Err(error) if group.writes() => vec![Reply::Error(errors::of_write(error)); group.calls.len()],
+            Ok(done) => {
+                if let Some(len) = done.len_near_limit {
+                    self.note_large_collection(&group.key, len);
+                }
+                done.replies
+            }
+            Err(error) if group.writes() => {
+                if matches!(error, RequestError::VersionInactive { .. }) {
+                    self.gateway.count_refused_command(group.calls[0].call.name());
+                }
+                vec![Reply::Error(errors::of_write(error)); group.calls.len()]
+            }
             Err(error) => vec![Reply::Error(errors::of_read(error)); group.calls.len()],
         };
         if !group.writes() {
@@ -264,10 +356,7 @@ impl<'a> Database<'a> {
         groups: impl Iterator<Item = &Group> + Clone,
         watched_version: Option<u64>,
     ) -> Vec<GroupOutcome> {
-        let Bucket { ttl_ms, value_len_max, .. } = *self.bucket;
-        // Commands such as `SRANDMEMBER` need a random seed, and a fresh request id serves as one.
-        let seed = u128::from_be_bytes(self.gateway.request_id().0) as u64;
-        let environment = Environment { now: self.gateway.time(), ttl_ms, value_len_max, seed };
+        let environment = self.environment();
         // The bytes that read-only calls have processed, over all groups. Calls fail once this count is over its limit.
         let mut processed_bytes = 0;
         if !self.exists {
@@ -321,7 +410,11 @@ impl<'a> Database<'a> {
         }
         let missing_key = Key::new(None, environment);
         // Version 0 stands for a key without a value.
-        Ok(GroupReplies { replies: group.run_reads(missing_key, processed_bytes), version: Some(0) })
+        Ok(GroupReplies {
+            replies: group.run_reads(missing_key, processed_bytes),
+            version: Some(0),
+            len_near_limit: None,
+        })
     }
 
     /// Runs a group in a last-writer-wins bucket: gets the value if the calls need it, evaluates the calls at this
@@ -352,6 +445,6 @@ impl<'a> Database<'a> {
             }
             LastWriterWrite::Nothing => {}
         }
-        Ok(GroupReplies { replies: run.replies, version: None })
+        Ok(GroupReplies { replies: run.replies, version: None, len_near_limit: None })
     }
 }

@@ -7,16 +7,20 @@ use bytes::Bytes;
 use cartwheel::limits::{LIST_LIMIT_MAX, REDIS_REPLY_LEN_MAX};
 use cartwheel::message::Message;
 use cartwheel::message::client::{BucketChange, BucketEdit, BucketSizes, RequestError};
-use cartwheel::redis::{Failure, Glob, Reply, ScanOptions, is, printable, retries};
+use cartwheel::redis::{Call, Failure, Glob, Reply, ScanOptions, is, printable, retries};
 use tokio::time::{sleep, timeout};
 
 use crate::database::{Database, RETRY_PAUSE};
-use crate::{errors, table};
+use crate::errors;
+use crate::shared::DatabaseSize;
 
 /// `DBSIZE` counts exactly by listing up to `LISTED_MAX` keys, for up to `LISTING_TIME`. Beyond either limit, `DBSIZE`
 /// returns the replicas' estimate, which may miss recent writes and include expired keys.
 const LISTED_MAX: usize = 1000;
 const LISTING_TIME: Duration = Duration::from_secs(1);
+
+/// `INFO` looks at this many keys of a database, which are a random sample, since keys are listed by their hashes.
+const SAMPLE_LEN: u32 = 100;
 
 /// A listing of all keys begins another page only if more than this many milliseconds are left.
 const PAGE_MS: u32 = 500;
@@ -30,7 +34,7 @@ impl Database<'_> {
         let key_bytes: usize = keys.iter().map(Bytes::len).sum();
         let _held = self.caller.account().hold(2 * key_bytes);
         // A listing includes a deleted key while any owner lacks the tombstone, so a quorum read checks each key.
-        let check = table::call(if options.of_type.is_some() { "type" } else { "exists" }, Vec::new())?;
+        let check = Call::new(if options.of_type.is_some() { "type" } else { "exists" }, Vec::new())?;
         let calls = keys.iter().map(|key| (key.clone(), check.clone())).collect();
         let watched = None;
         // The listing has already taken a token from the rate limiter, so the checks take none.
@@ -126,6 +130,28 @@ impl Database<'_> {
             return Ok(Reply::count(keys.len()));
         }
         Ok(Reply::count(estimate.ok_or("TRYAGAIN no owner of the database has reported its size")?))
+    }
+
+    /// The size of the database for `INFO`: exact for a small one, and otherwise from a sample and the `estimate` of its keys.
+    pub async fn sample(&self, estimate: u64) -> Result<DatabaseSize, Failure> {
+        let (listed, next) = self.list(0, SAMPLE_LEN).await?;
+        let pttl = Call::new("pttl", Vec::new())?;
+        let calls = listed.into_iter().map(|key| (key, pttl.clone())).collect();
+        let (mut sampled, mut expiring, mut ttl_ms) = (0, 0, 0_u64);
+        for reply in (Self { has_token: true, ..self.clone() }).run(calls, None).await {
+            match reply {
+                Reply::Error(failure) => return Err(failure),
+                Reply::Integer(-1) => sampled += 1,
+                Reply::Integer(left @ 0..) => {
+                    sampled += 1;
+                    expiring += 1;
+                    ttl_ms = ttl_ms.saturating_add(left.cast_unsigned());
+                }
+                _ => {}
+            }
+        }
+        let keys = if next == 0 { sampled } else { estimate.max(sampled) };
+        Ok(DatabaseSize { keys, expiring: keys * expiring / sampled.max(1), mean_ttl_ms: ttl_ms / expiring.max(1) })
     }
 
     /// `FLUSHDB`, which truncates the bucket.

@@ -6,6 +6,8 @@
 //!   connection ◄─ output ◄─ replies in the order of the commands ◄─ database ─► Gateway
 //! ```
 //!
+//! Commands on several keys, and scripts that touch several, run as a transaction instead: `atomic.rs`.
+//!
 //! Terms:
 //!
 //! - The *words* of a command are its name and its arguments.
@@ -14,18 +16,25 @@
 //! - A *database* is a bucket that has a Redis database number.
 //! - A client's *share* is the part of the node's memory that the client may hold. Its *account* tracks the use.
 
-mod batch;
+mod atomic;
+mod clients;
 mod connection;
 mod database;
+mod describe;
 mod errors;
 mod keyspace;
+mod known_scripts;
+mod large_collections;
+mod lua_runner;
 mod notifications;
 mod output;
 mod parser;
-mod scripts;
+mod script_cache;
+mod script_store;
 mod server;
 mod session;
 mod shared;
+mod stats;
 mod table;
 mod unsupported;
 

@@ -9,6 +9,8 @@ use cartwheel::redis::{Failure, Reply, SHARED_LEN};
 #[derive(Default)]
 pub struct Output {
     pub is_resp3: bool,
+    /// The error replies since the last batch.
+    pub errors: u64,
     queued: VecDeque<Bytes>,
     queued_len: usize,
     /// The open buffer, to which new replies are appended. It is written to the socket after the buffers in `queued`.
@@ -42,9 +44,14 @@ impl Output {
         match (reply, self.is_resp3) {
             (Reply::Ok, _) => self.last.put_slice(b"+OK\r\n"),
             (Reply::Status(text), _) => self.line('+', text),
-            (Reply::Error(Failure(text)), _) => self.line('-', text.replace(['\r', '\n'], " ")),
+            (Reply::Error(Failure(text)), _) => {
+                self.errors += 1;
+                self.line('-', text.replace(['\r', '\n'], " "));
+            }
             (Reply::Integer(number), _) => self.line(':', number),
             (Reply::Bulk(bytes), _) => self.bulk(bytes),
+            (Reply::Double(text), true) => self.line(',', text),
+            (Reply::Double(text), false) => self.bulk(text.into()),
             (Reply::Nil | Reply::NilArray, true) => self.last.put_slice(b"_\r\n"),
             (Reply::Nil, false) => self.last.put_slice(b"$-1\r\n"),
             (Reply::NilArray, false) => self.last.put_slice(b"*-1\r\n"),

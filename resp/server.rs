@@ -7,13 +7,14 @@ use std::time::Duration;
 use cartwheel::admission::ConnectionLimits;
 use cartwheel::config::Config;
 use cartwheel::node::ShardId;
-use cartwheel_actors::runtime::Runtime;
+use cartwheel_actors::runtime::{Runtime, lua_interpreter};
 use cartwheel_actors::{Acceptor, Gateway};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::connection;
+use crate::lua_runner::LuaRunner;
 use crate::shared::Shared;
+use crate::{connection, large_collections};
 
 /// How long the commands in flight may take once the listener is closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -50,9 +51,16 @@ impl RespServer {
         let shared = Arc::new(Shared {
             gateway: gateway.with_credits(REQUESTS_PER_SHARD * usize::from(gateway.shards())),
             config: config.redis.clone(),
+            connections_max: config.clients.connections_max,
             tls,
+            lua: LuaRunner { interpreter: lua_interpreter(&clock), shards: Arc::clone(&shards) },
             clock,
-            scripts: Default::default(),
+            started: tokio::time::Instant::now(),
+            script_cache: Default::default(),
+            known_scripts: Default::default(),
+            stats: Default::default(),
+            database_sizes: Default::default(),
+            clients: Default::default(),
             next_id: 1.into(),
             closed: Default::default(),
         });
@@ -67,7 +75,11 @@ impl RespServer {
                 let serve = move || drop(actix_rt::spawn(connection::serve(shared, arriving, slot)));
                 shards.run(ShardId(shard_numbers.next().unwrap_or(0)), Box::new(serve));
             };
-            let _stopped = acceptor.run(listener, stopped, assign_to_shard).await;
+            let _stopped = tokio::select! {
+                biased;
+                stopped = acceptor.run(listener, stopped, assign_to_shard) => stopped,
+                never = large_collections::follow(&shared) => match never {},
+            };
             // The listener has stopped: tell the open connections to close.
             let _ = shared.closed.set(());
             // Wait until all connections have closed: each open connection holds a reference to `shared`.

@@ -37,6 +37,7 @@ pub enum Feature {
     /// Some operations of the typed workload go over HTTP.
     Http,
     /// Some operations on registers go over the Redis protocol, and operators change the number of their database.
+    /// With `Transactions`, scripts and `MULTI` also append to keys of every Redis type.
     Redis,
     /// Nodes restart with an old or a new version, and with either of two secrets; operators run `cluster upgrade`.
     Upgrade,

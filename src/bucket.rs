@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::node::NodeId;
 
-pub use cartwheel_wire::bucket::{Bucket, BucketDurability, BucketError, ValueType, is_plain_name};
+pub use cartwheel_wire::bucket::{
+    Bucket, BucketDurability, BucketError, RedisAtomicity, SCRIPTS_BUCKET, ValueType, is_plain_name,
+};
 // Scheduling of requests for the buckets of a peer.
 //
 // A node that missed the creation of a bucket fetches the bucket from a peer. A node asks for a peer's buckets when

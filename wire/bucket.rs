@@ -74,9 +74,43 @@ pub struct Bucket {
     /// Needs cluster version 2.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] // Only in maps.
     pub partitioned: bool,
+    /// How the Redis port runs a write to several keys. Any but the default needs cluster version 2.
+    #[serde(default, skip_serializing_if = "is_default")] // Only in maps.
+    pub redis_atomicity: RedisAtomicity,
 }
 
-/// The start of the name of a bucket of transaction records. No other bucket can have an `@` in its name.
+fn is_default(atomicity: &RedisAtomicity) -> bool {
+    *atomicity == RedisAtomicity::default()
+}
+
+/// How the Redis port runs the commands on several keys that it can also run key by key, such as `MSET` and `EXEC`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum RedisAtomicity {
+    /// As a transaction within the limits of one, and otherwise key by key.
+    #[default]
+    Transaction,
+    /// As a transaction within the limits of one. Any other write to several keys is refused.
+    Strict,
+    /// Always key by key, which is cheaper.
+    Batch,
+}
+
+impl std::fmt::Display for RedisAtomicity {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(match self {
+            Self::Transaction => "transaction",
+            Self::Strict => "strict",
+            Self::Batch => "batch",
+        })
+    }
+}
+
+/// The name of the bucket that holds the scripts of Redis clients.
+pub const SCRIPTS_BUCKET: &str = "@scripts";
+
+/// The start of the name of a bucket of transaction records. Only the buckets of the nodes have an `@` in their names.
 const TRANSACTIONS_PREFIX: &str = "@transactions.";
 
 /// What the keys of a bucket hold.
@@ -152,6 +186,7 @@ impl Bucket {
             rate_limit: 0,
             redis_database: None,
             partitioned: false,
+            redis_atomicity: RedisAtomicity::Transaction,
         }
     }
 
@@ -164,6 +199,12 @@ impl Bucket {
             conflict: ConflictRule::Linearizable,
             ..Self::default_bucket(n)
         }
+    }
+
+    /// The bucket for the scripts of Redis clients. The first script creates it.
+    pub fn of_scripts() -> Self {
+        let (name, conflict) = (SCRIPTS_BUCKET.to_owned(), ConflictRule::Linearizable);
+        Self { name, conflict, ..Self::default_bucket(limits::N_DEFAULT) }
     }
 
     pub fn holds_transactions(&self) -> bool {
@@ -234,7 +275,9 @@ impl Bucket {
         {
             return Ok(());
         }
-        self.check_name()?;
+        if self.name != SCRIPTS_BUCKET || !self.is_linearizable() {
+            self.check_name()?;
+        }
         let most = u8::try_from(members).unwrap_or(limits::N_MAX).clamp(limits::N_DEFAULT, limits::N_MAX);
         if self.n == 0 || self.n > most {
             let n = self.n;

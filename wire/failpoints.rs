@@ -440,6 +440,14 @@ planted_bugs! {
     CheckWithoutAnIntent,
     /// A prepare replaces the intent of another transaction.
     PrepareOverAnIntent,
+    /// A reservation replaces the intent of another transaction.
+    ReserveOverAnIntent,
+    /// The Redis port commits the result of commands on several keys without checking that these keys are unchanged.
+    CommitAStaleRedisRun,
+    /// `EXEC` on several keys ignores a change of a watched key.
+    IgnoreWatchedKeys,
+    /// A proposer stores the writes of a script that it has stopped at a limit.
+    KeepAStoppedScript,
     /// A transaction commits whichever `Begin` has made its record pending.
     CommitAnyBegin,
     /// Any intent of a committed attempt is applied, also one that a late copy of a prepare has left.

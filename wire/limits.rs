@@ -388,8 +388,11 @@ pub const FEED_CREDITS: u32 = (BUCKETS_MAX + 4 * WATCH_READS_MAX) as u32;
 /// The most words of a Redis command or transaction.
 pub const REDIS_ARGUMENTS_MAX: usize = 128 * 1024;
 
-/// The largest Redis hash or set, with ten bytes for each item. Each change writes the whole record.
+/// The largest Redis hash, set, list or sorted set, with ten bytes for each item. Each change writes the whole record.
 pub const REDIS_COLLECTION_LEN_MAX: usize = 1024 * 1024;
+
+/// The longest Lua script. Each call takes the text to the proposer of its key.
+pub const REDIS_SCRIPT_LEN_MAX: usize = 64 * 1024;
 
 /// The replies to the Redis commands on one key in one batch, after which no further command runs.
 pub const REDIS_REPLY_LEN_MAX: usize = 32 * 1024 * 1024;

@@ -13,6 +13,7 @@ use cartwheel::message::client::{
     ClockStatus, Counters, CountersDescription, ExtensionStatus, Hints, HintsDescription, HotKeys, MemberStatus,
     PeerStatus, ShardStatus, Status, StatusDescription, Survey,
 };
+use cartwheel::redis::Notices;
 use cartwheel::store::{DiskUsage, ReplicaStore};
 use cartwheel::time::Moment;
 use futures::future::join_all;
@@ -73,6 +74,7 @@ pub struct StatusAdmin {
     pub lists: Arc<SharedStats<OutcomeCounters>>,
     pub watches: Arc<SharedStats<OutcomeCounters>>,
     pub transactions: Arc<SharedStats<TransactionCounters>>,
+    pub redis: Arc<SharedStats<Notices>>,
     /// The last complete pass of the scrub.
     pub scrubbed: Snapshot<Option<ScrubCounters>>,
     pub slice_clock_origins: Snapshot<u64>,
@@ -128,6 +130,7 @@ impl StatusAdmin {
             shared_settings: self.shared_settings.clone(),
             sickness: self.shards.monitor.ranking.current().lasting_sickness,
             transactions: *self.transactions.lock(),
+            redis: self.redis.lock().status(self.shards.clock.now()),
         }
     }
 

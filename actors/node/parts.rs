@@ -125,6 +125,7 @@ impl NodeParts {
             peers: peers.clone(),
             members: members.clone(),
             background: Arc::clone(&background),
+            redis: Arc::default(),
         };
         let router = routes.router()?;
 
@@ -148,7 +149,7 @@ impl NodeParts {
             links: links.clone(),
             peer_connections: Arc::new(PeerConnections::default()),
             connections_max: config.clients.connections_max,
-            refused_commands: Default::default(),
+            redis: routes.redis,
         };
         Ok(Self {
             buckets: layout_source(&peers, &ring, mailboxes),

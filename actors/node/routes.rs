@@ -7,6 +7,7 @@ use cartwheel::health::shared_settings;
 use cartwheel::message::client::{Jobs, Repair, RepairNow, Tombstone};
 use cartwheel::message::replica::{HintPull, HintsWaiting, RelayedRecords};
 use cartwheel::message::{Path, TABLE};
+use cartwheel::redis::Notices;
 use futures::FutureExt;
 
 use super::parts::Mailboxes;
@@ -44,6 +45,7 @@ pub struct Routes<'a> {
     pub cluster_clock: ClusterClock,
     pub background: Arc<NodeContext>,
     pub transaction_steps: Arc<Steps>,
+    pub redis: Arc<SharedStats<Notices>>,
 }
 
 impl Routes<'_> {
@@ -176,6 +178,7 @@ impl Routes<'_> {
             lists,
             watches: Arc::clone(&watches.outcomes),
             transactions: Arc::clone(&self.transaction_steps.counters),
+            redis: Arc::clone(&self.redis),
             is_serving: Box::new(move || drain.is_serving()),
             tls: self.options.runtime.tls.clone(),
             shared_settings: shared_settings(&self.options.config),

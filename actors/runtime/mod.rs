@@ -28,7 +28,7 @@ use self::tls::Tls;
 
 pub(crate) use change_log::NodeLog;
 pub use client_memory::{Account, ClientMemory, Reservation};
-pub use clock::{Clock, MonotonicClock};
+pub use clock::{Clock, MonotonicClock, lua_interpreter};
 pub(crate) use delay_gauge::ShardDelays;
 pub use entropy::{EntropySource, OsEntropy, SeededEntropy};
 pub(crate) use mailbox::{Mailbox, post, post_to};
@@ -39,7 +39,7 @@ pub(crate) use range_reader::{Completions, Sink};
 pub(crate) use range_reader::{RangeReader, StoreReader};
 pub use shards::{ArbiterShards, LocalShards, Shards};
 pub(crate) use snapshot::Snapshot;
-pub(crate) use snapshot::{Locked, SharedStats};
+pub use snapshot::{Locked, SharedStats};
 pub(crate) use store_rebuild::StoreRebuild;
 
 /// The parameters of a node.

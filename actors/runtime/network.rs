@@ -59,6 +59,11 @@ pub type HasClosed = Box<dyn Fn() -> bool>;
 pub trait Arriving: Send {
     fn address(&self) -> IpAddr;
 
+    /// The peer's port; 0 if it is not known.
+    fn port(&self) -> u16 {
+        0
+    }
+
     /// Keeps the kernel's queue of unsent bytes short, as a connection between nodes needs.
     fn limit_unsent(&self) {}
 
@@ -141,6 +146,10 @@ fn limit_unsent(socket: SockRef<'_>) {
 fn limit_unsent(_: SockRef<'_>) {}
 
 impl Arriving for std::net::TcpStream {
+    fn port(&self) -> u16 {
+        self.peer_addr().map_or(0, |peer| peer.port())
+    }
+
     fn limit_unsent(&self) {
         limit_unsent(SockRef::from(self));
     }

@@ -18,6 +18,7 @@ use cartwheel::listing::{cursor_at, hash_after};
 use cartwheel::message::client::{ALL_BUCKETS, BucketCreate, ClientReply, Grant, List, Login, RequestError, Role};
 use cartwheel::message::{Kind, Message, decode, encode_as};
 use cartwheel::node::NodeId;
+use cartwheel::redis::Notices;
 use cartwheel::ring::Ring;
 use cartwheel::store::{ReplicaStore, StoreStats};
 use cartwheel::time::{Moment, WallTime};
@@ -30,7 +31,7 @@ use super::{AuthStats, Services};
 use crate::bridge::CallError;
 use crate::frames::ReplyTo;
 use crate::runtime::tls::{Security, TlsStats};
-use crate::runtime::{EntropySource, Reservation, Snapshot};
+use crate::runtime::{EntropySource, Reservation, SharedStats, Snapshot};
 use crate::server::Caller;
 
 #[derive(Clone)]
@@ -161,14 +162,27 @@ impl Gateway {
     /// Counts a Redis command that this node does not run, and logs each name once. Each name is a series of a metric that
     /// all users read, so it must come from a table, and not from the client.
     pub fn count_refused_command(&self, command: &str) {
-        let mut counts = self.services.refused_commands.lock();
-        if !counts.contains_key(command) {
+        if self.services.redis.lock().note_refusal(command, self.services.shards.clock.now()) {
             tracing::warn!(
                 command,
                 "a Redis command is unknown, or not supported with its arguments; later ones are only counted"
             );
         }
-        *counts.entry(command.to_owned()).or_default() += 1;
+    }
+
+    /// What the node's status says about its Redis port.
+    pub fn redis_notices(&self) -> &SharedStats<Notices> {
+        &self.services.redis
+    }
+
+    /// The node itself as a caller, which may read and write every bucket.
+    pub fn own_caller(&self) -> Caller {
+        Caller::of_extension()
+    }
+
+    /// The node's current layout and buckets.
+    pub fn ring(&self) -> Arc<Ring> {
+        self.services.shards.ring.current()
     }
 
     /// Begins an operation on a key. A timeout of zero is the node's default.
@@ -407,7 +421,7 @@ impl Vitals {
             record_cache_bytes: shards.stats.iter().map(|stats| stats.lock().cached_bytes as u64).sum(),
             client_bytes: services.auth.memory.total(),
             auth: *services.auth.stats.lock(),
-            refused_commands: services.refused_commands.lock().clone(),
+            refused_commands: services.redis.lock().refusals(),
             tls: services.tls.as_ref().map(|tls| tls.stats()),
         }
     }

@@ -58,8 +58,7 @@ pub struct Services {
     pub peer_connections: Arc<PeerConnections>,
     /// The limit of client connections.
     pub connections_max: u32,
-    /// The refused Redis commands, by name.
-    pub refused_commands: crate::runtime::SharedStats<std::collections::BTreeMap<String, u64>>,
+    pub redis: Arc<crate::runtime::SharedStats<cartwheel::redis::Notices>>,
 }
 
 impl Services {

@@ -34,7 +34,7 @@ use crate::bridge::{PeerEvent, ShardLinks};
 use crate::cluster::{ClusterClock, MonitorHandle, RanksChanged};
 use crate::failpoints::{Step, step};
 use crate::frames::{ForwardedReplies, RelayStore, ReplyTo, values_len};
-use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, post};
+use crate::runtime::{Clock, SharedStats, Snapshot, StoreRebuild, lua_interpreter, post};
 
 /// After this many idle sweeps the sweep interval grows, because sweeps take half of an idle node's CPU time.
 const IDLE_SWEEPS: u32 = 100;
@@ -404,6 +404,7 @@ fn machine(parts: &CoordinatorParts) -> Coordinator<ReplyTo> {
         parts.options,
     );
     machine.set_awaits_seed(parts.rebuild.awaits_seed());
+    machine.interpreter = Some(lua_interpreter(&parts.clock));
     machine.queue_time = |client| Duration::from_micros(client.queued_us.into());
     // Read the links' states directly: after a restart, no event reports the links that are already up.
     let links = parts.links.current();

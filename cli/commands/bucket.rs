@@ -1,7 +1,7 @@
 //! `cartwheel bucket create|list|update|truncate|delete`.
 
 use bytesize::ByteSize;
-use cartwheel::bucket::{Bucket as Policy, BucketDurability, ValueType};
+use cartwheel::bucket::{Bucket as Policy, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::{FEED_RETENTION_DEFAULT_MS, N_MAX, SIBLINGS_CEILING};
 use cartwheel::message::client::RequestError;
@@ -122,8 +122,31 @@ struct Create {
     /// The number, from 0 to 255, by which Redis clients select the bucket; needs --linearizable or --conflict lww
     #[arg(long, value_name = "NUMBER", value_parser = whole_number::between::<u8>(0, u8::MAX.into()))]
     redis_database: Option<u8>,
+    /// How the Redis port runs MULTI, MSET and DEL on several keys [default: transaction]
+    #[arg(long, value_name = "MODE", value_enum)]
+    redis_atomicity: Option<Atomicity>,
     #[command(flatten)]
     limits: Limits,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Atomicity {
+    /// As a transaction; key by key above 100 keys or 8 MiB
+    Transaction,
+    /// As a transaction; refuse a write that is too large for one
+    Strict,
+    /// Always key by key, which is cheaper
+    Batch,
+}
+
+impl From<Atomicity> for RedisAtomicity {
+    fn from(atomicity: Atomicity) -> Self {
+        match atomicity {
+            Atomicity::Transaction => Self::Transaction,
+            Atomicity::Strict => Self::Strict,
+            Atomicity::Batch => Self::Batch,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -267,6 +290,7 @@ impl Create {
             quota_bytes: self.limits.quota.unwrap_or(0),
             rate_limit: self.limits.rate_limit.unwrap_or(0),
             redis_database: self.redis_database,
+            redis_atomicity: self.redis_atomicity.map_or(default.redis_atomicity, Into::into),
             ..default
         }
         .resolved()
@@ -387,6 +411,9 @@ pub struct Update {
     /// before needs every node up, and its clients then see other keys and locks
     #[arg(long, value_name = "NUMBER", value_parser = database_edit)]
     redis_database: Option<DatabaseEdit>,
+    /// How the Redis port runs MULTI, MSET and DEL on several keys
+    #[arg(long, value_name = "MODE", value_enum)]
+    redis_atomicity: Option<Atomicity>,
     #[command(flatten)]
     limits: Limits,
 }
@@ -412,6 +439,7 @@ impl Update {
             quota_bytes: self.limits.quota,
             rate_limit: self.limits.rate_limit,
             redis_database: self.redis_database,
+            redis_atomicity: self.redis_atomicity.map(Into::into),
         }
     }
 }

@@ -135,7 +135,7 @@ pub use transaction::{Item, Transaction};
 pub use watch::{Changes, Event, Watch};
 
 pub use bytes::Bytes;
-pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, ValueType};
+pub use cartwheel_wire::bucket::{Bucket as BucketPolicy, BucketDurability, RedisAtomicity, ValueType};
 pub use cartwheel_wire::counters::{ConsensusCounters, LatencyCounters, RefusalCounters, RequestLatencies};
 pub use cartwheel_wire::counters::{
     CoordinatorCounters, OutcomeCounters, OverloadCounters, ReplicaCounters, RequestCounters, ScrubCounters,

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_wire::message::client::{
-    BucketKey, Expiry, GetSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, RequestError, Transact,
-    TransactItem,
+    BucketKey, Expiry, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, PlannedUpdate,
+    RequestError, Transact, TransactItem,
 };
 use cartwheel_wire::version::{Attributes, RequestId};
-use tokio::time::sleep;
 
 use crate::bucket::Bucket;
 use crate::client::Client;
@@ -18,9 +17,8 @@ use crate::options::{at, awaited, expiry_options};
 use crate::put::boxed;
 use crate::time_limit::TimeLimit;
 
-/// The first and the longest pause of [`Client::update_all`] after another client has changed a key.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// [`Client::update_all`] starts over only with this much time left, or its commit could end with an unknown outcome.
+const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 
 /// One key of a transaction, from [`Bucket::item`]. Without an action, the item only checks its condition.
 #[derive(Clone, Debug)]
@@ -194,20 +192,27 @@ impl Client {
 
     /// Reads up to 100 distinct keys as they all were at one instant. The actions and conditions of the items are ignored.
     pub async fn snapshot(&self, keys: &[Item]) -> Result<Vec<Object>, Error> {
-        self.snapshot_within(keys, self.shared().time(None)).await
+        let snapshot = self.get_snapshot(keys, None, self.shared().time(None)).await?;
+        Ok(snapshot.items.into_iter().map(Object::from).collect())
     }
 
-    async fn snapshot_within(&self, keys: &[Item], time: TimeLimit) -> Result<Vec<Object>, Error> {
+    async fn get_snapshot(
+        &self,
+        keys: &[Item],
+        update: Option<PlannedUpdate>,
+        time: TimeLimit,
+    ) -> Result<GotSnapshot, Error> {
         let exchange = self.shared().exchange();
         let owners = keys.first().map_or(&[][..], |item| exchange.owners(&item.bucket, &item.key));
         let keys = keys.iter().map(|item| BucketKey { bucket: item.bucket.clone(), key: item.key.clone() }).collect();
-        let (snapshot, _) = exchange.ask_with_route(&GetSnapshot { keys }, owners, false, time).await?;
-        Ok(snapshot.items.into_iter().map(Object::from).collect())
+        let (snapshot, _) = exchange.ask_with_route(&GetSnapshot { keys, update }, owners, false, time).await?;
+        Ok(snapshot)
     }
 
     /// Reads a snapshot of the keys, lets `change` edit their values, and commits the result if no key has changed since.
     /// Otherwise it starts again, until the client's timeout. An error of `change` ends the update without a write.
     ///
+    /// Updates of contended keys take turns, and each then has 250 ms for `change`.
     /// `None` stands for no value. A changed value keeps its attributes and its expiry.
     ///
     /// ```no_run
@@ -226,31 +231,42 @@ impl Client {
         keys: &[Item],
         mut change: impl FnMut(&mut [Option<Bytes>]) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (time, mut pause) = (self.shared().time(None), PAUSE_MIN);
+        let time = self.shared().time(None);
+        let mut has_lost_a_race = false;
         loop {
-            let read = self.snapshot_within(keys, time).await?;
+            let request = self.new_request_id();
+            let snapshot = self.get_snapshot(keys, Some(PlannedUpdate { request, has_lost_a_race }), time).await?;
+            let read = Vec::from_iter(snapshot.items.into_iter().map(Object::from));
             let mut values = Vec::from_iter(read.iter().map(|object| Some(object.values.first()?.bytes.clone())));
-            let result = change(&mut values)?;
+            let result = change(&mut values);
             let mut items = Vec::with_capacity(keys.len());
             for ((key, read), next) in keys.iter().zip(read).zip(values) {
                 items.push(key.clone().replacing(read, next).into_message());
             }
-            if items.iter().all(|item| item.action == ItemAction::Check) {
-                return Ok(result);
+            if result.is_err() || items.iter().all(|item| item.action == ItemAction::Check) {
+                if snapshot.is_reserved {
+                    self.release(items, request, time).await;
+                }
+                return result;
             }
-            let request = self.new_request_id();
             match self.shared().transact(Transact { items, request }, time).await {
-                Ok(_) => return Ok(result),
-                Err(error) if has_lost_a_race(&error) && time.allows(2 * pause) => {}
+                Ok(_) => return result,
+                Err(error) if is_lost_race(&error) && time.allows(ROUND_TIME_MIN) => has_lost_a_race = true,
                 Err(error) => return Err(error.into()),
             }
-            sleep(pause * request.0[0].into() / 256).await;
-            pause = PAUSE_MAX.min(2 * pause);
         }
+    }
+
+    /// Ends the reservations of an update that writes nothing. After a failure, they end a little later.
+    async fn release(&self, mut items: Vec<TransactItem>, request: RequestId, time: TimeLimit) {
+        for item in &mut items {
+            (item.condition, item.action, item.expiry) = (None, ItemAction::Check, None);
+        }
+        let _ = self.shared().transact(Transact { items, request }, time).await;
     }
 }
 
-fn has_lost_a_race(error: &Error) -> bool {
+fn is_lost_race(error: &Error) -> bool {
     matches!(
         error.refusal(),
         Some(RequestError::TransactionFailed { failure: ItemFailure::ConditionFailed { .. }, .. })

@@ -1,6 +1,6 @@
 //! Changes and sizes of buckets.
 
-use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
+use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
 use cartwheel::limits::N_DEFAULT;
@@ -110,6 +110,7 @@ pub struct NewBucket {
     quota_bytes: Option<u64>,
     rate_limit: Option<u32>,
     redis_database: Option<u8>,
+    redis_atomicity: Option<RedisAtomicity>,
 }
 
 impl NewBucket {
@@ -139,6 +140,7 @@ impl NewBucket {
             quota_bytes: self.quota_bytes.unwrap_or(default.quota_bytes),
             rate_limit: self.rate_limit.unwrap_or(default.rate_limit),
             redis_database: self.redis_database,
+            redis_atomicity: self.redis_atomicity.unwrap_or(default.redis_atomicity),
             ..default
         }
     }

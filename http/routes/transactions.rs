@@ -157,7 +157,7 @@ impl TransactionItem {
 
 async fn snapshot(mut call: Call<'_>) -> Result<Response, Problem> {
     let SnapshotKeys { keys } = call.json_within(BODY_LEN_MAX).await?;
-    let mut message = GetSnapshot { keys: Vec::new() };
+    let mut message = GetSnapshot { keys: Vec::new(), update: None };
     for SnapshotKey { bucket, key } in keys {
         message.keys.push(BucketKey { bucket, key: key.into_bytes()? });
     }

@@ -3,16 +3,17 @@
 
 use bytes::Bytes;
 use cartwheel::cluster::RedisDatabase;
+use cartwheel::limits::TRANSACTION_KEYS_MAX;
 use cartwheel::message::Access;
 use cartwheel::message::client::{Login, Password, RequestError};
-use cartwheel::redis::{Failure, Reply, Watched, integer, is, printable};
+use cartwheel::redis::{Call, Failure, Reply, integer, is, printable};
 use cartwheel_actors::runtime::tls::Security;
+use cartwheel_lua::REDIS_VERSION;
 
-use super::local::REDIS_VERSION;
 use super::{NO_LOGIN, Session};
 use crate::database::LOOKUP_TIMEOUT_MS;
+use crate::errors;
 use crate::notifications::Matching;
-use crate::{errors, table};
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
@@ -64,10 +65,11 @@ impl Session<'_> {
             return Err(WRONG.into());
         }
         let login = Login { user: text(user)?, password: Password(text(password)?) };
-        match self.shared.gateway.login(self.address, &self.security, Some(login)).await {
+        match self.shared.gateway.login(self.client.address.ip(), &self.security, Some(login)).await {
             Err(RequestError::Unauthenticated { .. }) => return Err(WRONG.into()),
             caller => self.caller = Some(caller.map_err(errors::of_read)?),
         }
+        self.note_login();
         Ok(())
     }
 
@@ -112,7 +114,7 @@ impl Session<'_> {
             ("server", Reply::text("cartwheel")),
             ("version", Reply::text(REDIS_VERSION)),
             ("proto", Reply::Integer(version)),
-            ("id", Reply::Integer(self.id.cast_signed())),
+            ("id", Reply::Integer(self.client.id.cast_signed())),
             ("mode", Reply::text("standalone")),
             ("role", Reply::text("master")),
             ("modules", Reply::Array(Vec::new())),
@@ -150,30 +152,33 @@ impl Session<'_> {
         }
     }
 
-    /// `WATCH`: reads the version of a key, on which the next transaction is conditional.
+    /// `WATCH`: reads the versions of keys, on which the next transaction is conditional.
     async fn watch(&mut self, keys: &[Bytes]) -> Result<(), Failure> {
-        let key = Bytes::copy_from_slice(&keys[0]);
-        let watches_another = self.watched.as_ref().is_some_and(|watched| watched.key != key);
-        if watches_another || keys.iter().any(|other| *other != key) {
-            self.count_refusal("watch");
-            return Err("CROSSSLOT WATCH takes only one key: atomicity is for one key".into());
-        }
         if !self.database(Access::Read).await?.bucket.is_linearizable() {
             self.count_refusal("watch");
             return Err("ERR WATCH needs a database with a linearizable bucket".into());
         }
-        if self.watched.is_none() {
-            self.watched = Some(Watched::new(key.clone()));
+        let mut watched = self.watched.take().unwrap_or_default();
+        for key in keys {
+            watched.add(key);
         }
-        // The read is only for the key's version, which `run` records in `self.watched`.
+        if watched.keys().len() > TRANSACTION_KEYS_MAX {
+            self.count_refusal("watch");
+            return Err(
+                format!("CROSSSLOT WATCH takes at most the {TRANSACTION_KEYS_MAX} keys of a transaction").into()
+            );
+        }
+        self.watched = Some(watched);
+        // The reads are only for the versions, which `run` records in `self.watched`.
+        let read = Call::new("exists", Vec::new())?;
         let is_transaction = false;
-        match self.run(vec![(key, table::call("exists", Vec::new())?)], is_transaction).await.pop() {
-            Some(Reply::Error(failure)) => {
+        for reply in self.run(keys.iter().map(|key| (key.clone(), read.clone())).collect(), is_transaction).await {
+            if let Reply::Error(failure) = reply {
                 self.watched = None;
-                Err(failure)
+                return Err(failure);
             }
-            _ => Ok(()),
         }
+        Ok(())
     }
 
     /// Subscribes to each channel or pattern in turn, and stops at the first error.

@@ -1,18 +1,20 @@
-//! The commands that a node answers by itself.
+//! The commands that a node answers when they arrive.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel::limits::CLIENT_NAME_LEN_MAX;
-use cartwheel::redis::{Failure, Reply, is, printable};
+use cartwheel::message::client::{ALL_BUCKETS, Role};
+use cartwheel::redis::{Failure, Reply, is, printable, time_reply};
 
-use super::Session;
-use crate::scripts::Loaded;
-
-/// The Redis version that this port reports, as Valkey does. Client libraries decide by it which commands to use.
-pub(super) const REDIS_VERSION: &str = "7.2.4";
+use super::{NO_LOGIN, Session};
+use crate::clients::Client;
+use crate::describe;
+use crate::known_scripts::Loaded;
 
 impl Session<'_> {
     /// Answers a command that reads and writes no key. `name` is in lower case.
-    pub(super) fn local(&mut self, name: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
+    pub(super) async fn local(&mut self, name: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
         Ok(match (name, arguments) {
             // As in Redis, a RESP2 subscriber gets `pong` in an array, the form of all its other messages.
             ("ping", _) if self.is_subscribed() && !self.output.is_resp3 => {
@@ -20,49 +22,103 @@ impl Session<'_> {
             }
             ("ping", []) => Reply::Status("PONG".into()),
             ("ping" | "echo", [text]) => Reply::Bulk(text.clone()),
-            ("time", _) => {
-                let ms = self.shared.gateway.time().0;
-                let seconds = ms / 1000;
-                let micros = ms % 1000 * 1000;
-                Reply::Array(vec![Reply::text(seconds.to_string()), Reply::text(micros.to_string())])
+            ("time", _) => time_reply(self.shared.gateway.time()),
+            // Every node serves reads and writes.
+            ("readonly" | "readwrite", _) => Reply::Ok,
+            ("info", sections) => {
+                self.flush().await;
+                self.count_databases(sections).await;
+                self.info(sections)
             }
-            ("info", sections) => self.info(sections),
             ("unwatch", _) => {
-                // In Redis, a queued UNWATCH runs only after EXEC has checked the key, and so has no effect.
+                // In Redis, a queued UNWATCH runs only after EXEC has checked the keys, and so has no effect.
                 if self.transaction.is_none() {
                     self.unwatch();
                 }
                 Reply::Ok
             }
+            ("command", []) => self.subcommand(name, "info", &[])?,
+            ("script", [subcommand, arguments @ ..]) => self.script(&printable(subcommand), arguments).await?,
             (_, [subcommand, arguments @ ..]) => self.subcommand(name, &printable(subcommand), arguments)?,
             _ => return Err(Failure::arity(name)),
         })
     }
 
-    /// Answers a subcommand of `CLIENT` or `SCRIPT`.
     fn subcommand(&mut self, name: &str, subcommand: &str, arguments: &[Bytes]) -> Result<Reply, Failure> {
-        let scripts = &self.shared.scripts;
         Ok(match (name, &*subcommand.to_lowercase(), arguments) {
-            ("client", "id", []) => Reply::Integer(self.id.cast_signed()),
-            ("client", "getname", []) => self.name.clone().into(),
+            ("client", "id", []) => Reply::Integer(self.client.id.cast_signed()),
+            ("client", "getname", []) => match self.client.state.lock().name.clone() {
+                name if name.is_empty() => Reply::Nil,
+                name => Reply::text(name),
+            },
             ("client", "setname", [name]) => {
                 self.set_name(name)?;
                 Reply::Ok
             }
-            ("client", "setinfo", [_, _]) => Reply::Ok,
-            ("script", "load", [text]) => Reply::text(self.load_script(text)?.sha),
-            ("script", "exists", [_, ..]) => {
-                Reply::Array(arguments.iter().map(|sha| scripts.find(sha).is_ok().into()).collect())
+            ("client", "setinfo", [field, text]) => {
+                let (mut state, text) = (self.client.state.lock(), printable(text).replace(' ', "_"));
+                *(if is(field, "lib-name") { &mut state.library } else { &mut state.library_version }) = text;
+                Reply::Ok
             }
-            (_, lower, _) => {
-                // Most clients try `CLIENT MAINT_NOTIFICATIONS` when they connect, and tolerate the error, so keep that
-                // subcommand out of the metric of refused commands.
-                if lower != "maint_notifications" {
-                    self.count_refusal(name);
-                }
-                return Err(format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'").into());
+            ("client", "info", []) => {
+                self.publish();
+                Reply::text(self.client.line())
             }
+            ("client", "list", filters) => {
+                self.publish();
+                Reply::text(String::from_iter(self.clients(filters)?.iter().map(|client| client.line())))
+            }
+            ("client", "kill", [address]) => match self.kill(&["addr".into(), address.clone()])? {
+                0 => return Err("ERR No such client".into()),
+                _ => Reply::Ok,
+            },
+            ("client", "kill", filters @ [_, _, ..]) => {
+                let has_choice = filters.iter().step_by(2).any(|filter| is(filter, "skipme"));
+                let default: &[Bytes] = if has_choice { &[] } else { &["skipme".into(), "yes".into()] };
+                Reply::count(self.kill(&[filters, default].concat())?)
+            }
+            ("config", "get", [_, ..]) => describe::settings(self.shared, arguments)?,
+            // Both logs are off, as `CONFIG GET` says. The node's own log has the slow requests.
+            ("latency", "latest", []) | ("slowlog", "get", [] | [_]) => Reply::Array(Vec::new()),
+            ("latency", "histogram", _) => Reply::Map(Vec::new()),
+            ("slowlog", "len", []) => Reply::Integer(0),
+            ("command", lower, _) => match describe::commands(lower, arguments) {
+                Some(reply) => reply,
+                None => return Err(self.unknown_subcommand(name, subcommand)),
+            },
+            _ => return Err(self.unknown_subcommand(name, subcommand)),
         })
+    }
+
+    pub(super) fn unknown_subcommand(&self, name: &str, subcommand: &str) -> Failure {
+        // Most clients try one of these when they connect, and tolerate the error, so they don't count as refused.
+        if !["maint_notifications", "docs"].iter().any(|tried| subcommand.eq_ignore_ascii_case(tried)) {
+            self.count_refusal(name);
+        }
+        format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'").into()
+    }
+
+    /// The connections to this node that pass the filters: all for an admin, and otherwise those of the same user.
+    fn clients(&self, filters: &[Bytes]) -> Result<Vec<Arc<Client>>, Failure> {
+        if filters.len() > 16 {
+            return Err(Failure::SYNTAX);
+        }
+        let (user, grants) = self.shared.gateway.identify(self.caller.as_ref().ok_or(NO_LOGIN)?);
+        let is_admin = grants.iter().any(|grant| grant.bucket == ALL_BUCKETS && grant.role == Role::Admin);
+        let all = Vec::from_iter(self.shared.clients.lock().values().cloned());
+        let mut chosen = Vec::new();
+        for client in all {
+            let is_own = user.is_some() && client.state.lock().user == user;
+            if client.passes(filters, self.client.id)? && (is_admin || is_own) {
+                chosen.push(client);
+            }
+        }
+        Ok(chosen)
+    }
+
+    /// Closes connections once they have answered the commands that they have begun. Returns their number.
+    fn kill(&self, filters: &[Bytes]) -> Result<usize, Failure> {
+        Ok(self.clients(filters)?.iter().filter(|client| client.killed.set(()).is_ok()).count())
     }
 
     pub(super) fn set_name(&mut self, name: &[u8]) -> Result<(), Failure> {
@@ -72,36 +128,11 @@ impl Session<'_> {
         if name.len() > CLIENT_NAME_LEN_MAX {
             return Err(format!("ERR a client name has at most {CLIENT_NAME_LEN_MAX} bytes").into());
         }
-        self.name = if name.is_empty() { None } else { Some(Bytes::copy_from_slice(name)) };
+        self.client.state.lock().name = String::from_utf8_lossy(name).into_owned();
         Ok(())
     }
 
-    pub(super) fn load_script(&self, text: &[u8]) -> Result<Loaded, Failure> {
-        self.shared.scripts.load(text).inspect_err(|_| self.count_refusal("eval"))
-    }
-
-    /// `INFO`: the `wanted` sections, or all if none is named. The node presents itself as a standalone primary.
-    fn info(&self, wanted: &[Bytes]) -> Reply {
-        let version = env!("CARGO_PKG_VERSION");
-        let node = self.shared.gateway.node();
-        let server = format!(
-            "redis_version:{REDIS_VERSION} server_name:cartwheel cartwheel_version:{version} cartwheel_node:{node} redis_mode:standalone arch_bits:64"
-        );
-        let sections = [
-            ("Server", &*server),
-            ("Memory", "maxmemory_policy:noeviction"),
-            ("Persistence", "loading:0"),
-            ("Replication", "role:master"),
-            ("Cluster", "cluster_enabled:0"),
-        ];
-        let asks_for = |name| wanted.iter().any(|argument| is(argument, name));
-        let wants_all = wanted.is_empty() || asks_for("all") || asks_for("default") || asks_for("everything");
-        let mut texts = Vec::new();
-        for (name, fields) in sections {
-            if wants_all || asks_for(name) {
-                texts.push(format!("# {name}\r\n{}\r\n", fields.replace(' ', "\r\n")));
-            }
-        }
-        Reply::text(texts.join("\r\n"))
+    pub(super) fn load_known_script(&self, text: &[u8]) -> Result<Loaded, Failure> {
+        self.shared.known_scripts.load(text).inspect_err(|_| self.count_refusal("eval"))
     }
 }

@@ -5,32 +5,36 @@
 //! The *words* of a command are its name and its arguments.
 
 mod control;
+mod info;
 mod local;
+mod scripting;
+mod transaction;
 
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::limits::{CLIENT_FRAME_LEN_MAX, MEMORY_UNIT, REDIS_ARGUMENTS_MAX, SESSION_READ_BYTES_MAX};
+use cartwheel::limits::{MEMORY_UNIT, SESSION_READ_BYTES_MAX};
 use cartwheel::message::Access;
 use cartwheel::message::client::RequestError;
-use cartwheel::redis::{Call, Code, Effect, Failure, Reply, Watched, is};
+use cartwheel::redis::{Batch, Call, Calls, Effect, Failure, Reply, Shape, Watched, is, printable};
 use cartwheel_actors::Caller;
 use cartwheel_actors::runtime::Reservation;
 use cartwheel_actors::runtime::tls::Security;
 use tokio::time::Instant;
 
-use crate::batch::{Batch, Shape, write_several_keys};
+use crate::clients::Client;
 use crate::database::Database;
 use crate::errors;
 use crate::notifications::Subscriptions;
 use crate::output::Output;
 use crate::shared::Shared;
 use crate::table::{self, Allowed, Command, Handling};
-use crate::unsupported;
+use crate::{known_scripts, unsupported};
+use transaction::Transaction;
 
 /// The time limit of a batch. It is below the five seconds after which client libraries send a command again.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -46,15 +50,12 @@ const BATCH_BYTES_MAX: usize = 1024 * 1024;
 const WORD_OVERHEAD: usize = 64;
 
 const NO_LOGIN: &str = "NOAUTH Authentication required.";
-const SEVERAL_KEYS: &str =
-    "CROSSSLOT a write to several keys is not atomic, and the setting redis.multi_key_writes refuses it";
 
 pub struct Session<'a> {
     shared: &'a Shared,
-    address: IpAddr,
+    /// The connection as other connections see it.
+    pub client: Arc<Client>,
     security: Security,
-    id: u64,
-    name: Option<Bytes>,
     /// The authenticated client; `None` before the login.
     caller: Option<Caller>,
     /// The memory that is charged to the client for this connection; `None` before the login.
@@ -67,46 +68,39 @@ pub struct Session<'a> {
     transaction: Option<Transaction>,
     watched: Option<Watched>,
     /// Whether a `WATCH` has failed, or was cancelled by a `SELECT`. The next `EXEC` then aborts, since it can't check
-    /// that the watched key is unchanged.
+    /// that the watched keys are unchanged.
     lacks_a_watch: bool,
     subscriptions: Subscriptions<'a>,
+    /// The indexes of the commands, and the bytes read and written, since the last [`Self::publish`].
+    commands: Vec<usize>,
+    pub input_bytes: u64,
+    pub output_bytes: u64,
+    last_command: &'static str,
     pub output: Output,
     pub is_closing: bool,
 }
 
-#[derive(Default)]
-struct Transaction {
-    queued: Batch,
-    /// Whether a command was rejected after `MULTI`, so that `EXEC` must abort.
-    has_failed: bool,
-}
-
-impl Transaction {
-    /// Keeps the shape of a command's reply for `EXEC`, and returns `QUEUED`. Fails if the transaction is too large.
-    fn queue(&mut self, shape: Shape) -> Result<Shape, Failure> {
-        let queued = &mut self.queued;
-        if let Shape::Ready(reply) = &shape {
-            queued.bytes += reply.size();
-        }
-        if queued.words > REDIS_ARGUMENTS_MAX || queued.bytes > CLIENT_FRAME_LEN_MAX as usize {
-            return Err(format!("ERR a transaction has at most {REDIS_ARGUMENTS_MAX} words and {CLIENT_FRAME_LEN_MAX} bytes: use a pipeline without MULTI").into());
-        }
-        queued.shapes.push(shape);
-        Ok(Shape::Ready(Reply::Status("QUEUED".into())))
+impl Drop for Session<'_> {
+    fn drop(&mut self) {
+        self.publish();
+        self.shared.clients.lock().remove(&self.client.id);
     }
 }
 
 impl<'a> Session<'a> {
     /// Begins a session in database 0. The client needs no `AUTH` if it has a certificate, or if the cluster has no
     /// users. A plaintext connection is closed if the node requires TLS.
-    pub async fn open(shared: &'a Shared, address: IpAddr, security: Security) -> Self {
-        let login = shared.gateway.login(address, &security, None).await;
+    pub async fn open(shared: &'a Shared, address: SocketAddr, security: Security) -> Self {
+        let login = shared.gateway.login(address.ip(), &security, None).await;
+        let id = shared.next_id.fetch_add(1, Relaxed);
+        let client =
+            Client { id, address, opened: Instant::now(), state: Default::default(), killed: Default::default() };
+        let client = Arc::new(client);
+        shared.clients.lock().insert(id, Arc::clone(&client));
         let mut session = Self {
             shared,
-            address,
+            client,
             security,
-            id: shared.next_id.fetch_add(1, Relaxed),
-            name: None,
             caller: login.clone().ok(),
             memory: None,
             database: Some(0),
@@ -116,13 +110,42 @@ impl<'a> Session<'a> {
             watched: None,
             lacks_a_watch: false,
             subscriptions: Subscriptions::default(),
+            commands: Vec::new(),
+            input_bytes: 0,
+            output_bytes: 0,
+            last_command: "NULL",
             output: Output::default(),
             is_closing: false,
         };
+        session.note_login();
         if let Err(error @ RequestError::TlsRequired) = login {
             session.close_with(errors::of_read(error)).await;
         }
         session
+    }
+
+    fn note_login(&self) {
+        self.client.state.lock().user = self.caller.as_ref().and_then(|caller| self.shared.gateway.identify(caller).0);
+    }
+
+    /// Adds the last batch to the counters of `INFO`, and shows the connection's state to `CLIENT LIST`.
+    pub fn publish(&mut self) {
+        let now = Instant::now();
+        {
+            let mut stats = self.shared.stats.lock();
+            stats.count_commands(&self.commands, (now + TIMEOUT - self.deadline).as_micros() as u64);
+            stats.input_bytes += std::mem::take(&mut self.input_bytes);
+            stats.output_bytes += std::mem::take(&mut self.output_bytes);
+            stats.error_replies += std::mem::take(&mut self.output.errors);
+        }
+        self.commands.clear();
+        let mut state = self.client.state.lock();
+        state.database = self.database.unwrap_or(0);
+        state.subscriptions = self.subscriptions.len();
+        state.queued = self.transaction.as_ref().map(|transaction| transaction.queued.shapes.len());
+        state.is_resp3 = self.output.is_resp3;
+        state.command = self.last_command;
+        state.active = Some(now);
     }
 
     pub fn is_logged_in(&self) -> bool {
@@ -186,20 +209,40 @@ impl<'a> Session<'a> {
             Ok(command) => command,
             Err(failure) => return self.reject(failure),
         };
-        let shape = match command.handling {
-            Handling::Exec => return Box::pin(self.exec()).await,
-            Handling::Control => return Box::pin(self.control(command.name, &words[1..])).await,
-            Handling::Subscribe(matching) => return Box::pin(self.subscribe(&words[1..], matching)).await,
-            Handling::Unsubscribe(matching) => return Box::pin(self.unsubscribe(&words[1..], matching)).await,
+        self.commands.push(command.index);
+        self.last_command = command.name;
+        match command.handling {
+            Handling::Exec => Box::pin(self.exec()).await,
+            Handling::Control => Box::pin(self.control(command.name, &words[1..])).await,
+            Handling::Subscribe(matching) => Box::pin(self.subscribe(&words[1..], matching)).await,
+            Handling::Unsubscribe(matching) => Box::pin(self.unsubscribe(&words[1..], matching)).await,
             Handling::Multi => {
                 self.transaction = Some(Transaction::default());
-                Ok(Shape::Ready(Reply::Ok))
+                self.batch.shapes.push(Shape::Ready(Reply::Ok));
             }
-            Handling::Discard => self.discard(),
-            Handling::Key(_) | Handling::Keys(_) | Handling::Eval | Handling::EvalSha | Handling::Local => {
-                self.plan(&command, words)
+            Handling::Discard => {
+                let shape = self.discard();
+                self.add(shape);
             }
-        };
+            Handling::Local => {
+                let words = self.count_words(words);
+                let reply = Box::pin(self.local(command.name, &words[1..])).await.unwrap_or_else(Reply::Error);
+                self.add(Ok(Shape::Ready(reply)));
+            }
+            Handling::Script(form) if self.has_lua() => Box::pin(self.accept_script(form, words)).await,
+            Handling::Key(_) | Handling::Keys(_) | Handling::Script(_) | Handling::Memory => {
+                if let Some(batch) = self.plan(&command, words) {
+                    Box::pin(self.accept_atomic(command.name, batch)).await;
+                }
+            }
+        }
+    }
+
+    /// Adds a command whose calls are in the open batch. After `MULTI`, its reply is `QUEUED`.
+    fn add(&mut self, mut shape: Result<Shape, Failure>) {
+        if let Some(transaction) = &mut self.transaction {
+            shape = shape.and_then(|shape| transaction.queue(shape));
+        }
         match shape {
             Ok(shape) => self.batch.shapes.push(shape),
             Err(failure) => self.reject(failure),
@@ -247,9 +290,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Adds the calls of a command to the open batch, and returns how to build the command's reply. After `MULTI`, the
-    /// calls go to the transaction, and the reply is `QUEUED`.
-    fn plan(&mut self, command: &Command, mut words: Vec<Bytes>) -> Result<Shape, Failure> {
+    /// Counts the words of a command for the open batch, and returns them.
+    fn count_words(&mut self, mut words: Vec<Bytes>) -> Vec<Bytes> {
         if self.transaction.is_some() {
             // Copy the words: each points into a read buffer, which would otherwise stay allocated until `EXEC`.
             for word in &mut words {
@@ -259,31 +301,42 @@ impl<'a> Session<'a> {
         let batch = self.open_batch();
         batch.words += words.len();
         batch.bytes += words.iter().map(Bytes::len).sum::<usize>();
+        words
+    }
+
+    /// Adds a command on keys to the open batch. Outside `MULTI`, a command that must be atomic across keys is returned as
+    /// a batch of its own instead.
+    fn plan(&mut self, command: &Command, words: Vec<Bytes>) -> Option<Batch> {
+        let words = self.count_words(words);
         // `add_calls` borrows all of `self`, so take the calls out of the batch, and put them back below.
-        let mut calls = std::mem::take(&mut batch.calls);
+        let mut calls = std::mem::take(&mut self.open_batch().calls);
         let first_new_call = calls.len();
-        let mut shape = self.add_calls(command, words, &mut calls);
-        if !self.shared.config.multi_key_writes && write_several_keys(&calls[first_new_call..]) {
-            shape = Err(SEVERAL_KEYS.into());
-        }
-        if let Err(failure) = &shape {
+        let shape = self.add_calls(command, words, &mut calls);
+        if shape.is_err() {
             // No part of a rejected command may run.
             calls.truncate(first_new_call);
-            if failure.code() == Code::CrossSlot {
-                self.count_refusal(command.name);
-            }
         }
+        let added = &calls[first_new_call..];
         // Count the large values that the calls will read, so that `is_batch_full` can bound their memory.
         if let Some(database) = self.database {
-            for (key, _) in calls[first_new_call..].iter().filter(|(_, call)| call.holds_value()) {
+            for (key, _) in added.iter().filter(|(_, call)| call.holds_value()) {
                 self.open_batch().large_bytes += self.shared.gateway.large_len(database, key);
             }
         }
-        self.open_batch().calls = calls;
-        match &mut self.transaction {
-            Some(transaction) => transaction.queue(shape?),
-            None => shape,
+        let writes_several = added.len() > 1 && added[0].1.effect() != Effect::Read;
+        let mut atomic = None;
+        match shape {
+            Ok(shape) if self.transaction.is_none() && (writes_several || shape.needs_transaction()) => {
+                atomic =
+                    Some(Batch { calls: calls.split_off(first_new_call), shapes: vec![shape], ..Batch::default() });
+                self.batch.calls = calls;
+            }
+            shape => {
+                self.open_batch().calls = calls;
+                self.add(shape);
+            }
         }
+        atomic
     }
 
     /// The batch that takes new calls: the transaction's after `MULTI`, and otherwise the pipeline's.
@@ -294,112 +347,49 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Appends a command's calls to `calls`, and returns the shape of its reply. A local command, such as `PING`, has
-    /// no calls, and is evaluated here.
-    fn add_calls(
-        &mut self,
-        command: &Command,
-        mut words: Vec<Bytes>,
-        calls: &mut Vec<(Bytes, Call)>,
-    ) -> Result<Shape, Failure> {
-        let call = match command.handling {
-            Handling::Key(key_command) => {
+    /// Appends a command's calls to `calls`, and returns the shape of its reply.
+    fn add_calls(&self, command: &Command, mut words: Vec<Bytes>, calls: &mut Calls) -> Result<Shape, Failure> {
+        let call = match (command.handling, &words[1..]) {
+            (Handling::Key(key_command), _) => {
                 // The words are `NAME key argument…`, and the call takes only the arguments after the key.
                 let key = std::mem::take(&mut words[1]);
                 words.drain(..2);
                 (key, key_command.call(words).ok_or_else(|| Failure::arity(command.name))?)
             }
-            Handling::Eval => table::script_call(self.load_script(&words[1])?.command, &words[2..])?,
-            Handling::EvalSha => table::script_call(self.shared.scripts.find(&words[1])?, &words[2..])?,
-            Handling::Keys(add_calls) => return add_calls(&words[1..], calls),
-            _ => return self.local(command.name, &words[1..]).map(Shape::Ready),
+            (Handling::Keys(keys_command), arguments) => {
+                // As in Redis, the error of a queued command is an element of the reply to `EXEC`.
+                return Ok(keys_command
+                    .plan(arguments, calls)
+                    .unwrap_or_else(|failure| Shape::Ready(Reply::Error(failure))));
+            }
+            (Handling::Script(form), [script, arguments @ ..]) if !form.is_read_only => {
+                let known = &self.shared.known_scripts;
+                let name = if form.is_by_sha { known.find(script)? } else { self.load_known_script(script)?.command };
+                known_scripts::call_of(name, arguments)?
+            }
+            (Handling::Memory, [usage, key] | [usage, key, _, _]) if is(usage, "usage") => {
+                (key.clone(), Call::new("memory:usage", Vec::new())?)
+            }
+            (Handling::Memory, [subcommand, ..]) => {
+                return Err(self.unknown_subcommand("memory", &printable(subcommand)));
+            }
+            _ => {
+                self.count_refusal(command.name);
+                return Err("ERR Lua needs cluster version 2: run `cartwheel cluster upgrade`".into());
+            }
         };
         calls.push(call);
         Ok(Shape::One)
     }
 
-    fn discard(&mut self) -> Result<Shape, Failure> {
-        if self.transaction.take().is_none() {
-            return Err("ERR DISCARD without MULTI".into());
-        }
-        self.unwatch();
-        Ok(Shape::Ready(Reply::Ok))
-    }
-
-    fn unwatch(&mut self) {
-        self.watched = None;
-        self.lacks_a_watch = false;
-    }
-
-    /// `EXEC`: runs the transaction as a batch of its own, in which the calls on each key are atomic.
-    async fn exec(&mut self) {
-        self.flush().await;
-        let Some(transaction) = self.transaction.take() else {
-            return self.output.push(Reply::Error("ERR EXEC without MULTI".into()));
-        };
-        let reply = self.run_transaction(transaction).await;
-        self.unwatch();
-        self.output.push(reply);
-    }
-
-    /// Runs the commands that were queued since `MULTI`, and returns the reply to `EXEC`:
-    ///
-    /// - `EXECABORT` if a command was rejected while queuing, if `WATCH` has failed, or if the transaction uses keys
-    ///   that it may not combine;
-    /// - a nil array if the key of a `WATCH` may have changed;
-    /// - otherwise an array with the reply of each command.
-    async fn run_transaction(&mut self, transaction: Transaction) -> Reply {
-        if transaction.has_failed {
-            return Reply::Error("EXECABORT Transaction discarded because of previous errors.".into());
-        }
-        let Batch { mut calls, shapes, .. } = transaction.queued;
-        if let Some(reason) = self.refusal_of(&calls) {
-            self.count_refusal("exec");
-            return Reply::Error(format!("EXECABORT Transaction discarded because of: {reason}").into());
-        }
-        if let Some(watched) = &mut self.watched {
-            if watched.is_touched {
-                return Reply::NilArray;
-            }
-            // This makes the writes conditional on the version that `WATCH` has read.
-            watched.is_executing = true;
-            // Even a transaction without calls must find out whether the key has changed.
-            if calls.is_empty()
-                && let Ok(read) = table::call("exists", Vec::new())
-            {
-                calls.push((watched.key.clone(), read));
-            }
-        }
-        let is_transaction = true;
-        let replies = self.run(calls, is_transaction).await;
-        // The run itself may have found that the watched key has another version.
-        if self.watched.as_ref().is_some_and(|watched| watched.is_touched) {
-            return Reply::NilArray;
-        }
-        Shape::Transaction(shapes).reply(&mut replies.into_iter())
-    }
-
-    /// The reason why a transaction with these calls must not run, if there is one.
-    fn refusal_of(&self, calls: &[(Bytes, Call)]) -> Option<&'static str> {
-        if self.lacks_a_watch {
-            Some("its WATCH has failed")
-        } else if self.watched.as_ref().is_some_and(|watched| calls.iter().any(|(key, _)| *key != watched.key)) {
-            Some("CROSSSLOT a transaction after WATCH may use only the watched key")
-        } else if !self.shared.config.multi_key_writes && write_several_keys(calls) {
-            Some(SEVERAL_KEYS)
-        } else {
-            None
-        }
-    }
-
     async fn database(&self, access: Access) -> Result<Database<'_>, Failure> {
         let number = self.database.ok_or("ERR no database is selected, since the last SELECT has failed")?;
-        Database::open(&self.shared.gateway, self.caller.as_ref().ok_or(NO_LOGIN)?, number, access, self.deadline).await
+        Database::open(self.shared, self.caller.as_ref().ok_or(NO_LOGIN)?, number, access, self.deadline).await
     }
 
     /// Runs calls on the selected database, and returns one reply for each. If a call uses the key of a `WATCH`, also
     /// records in `self.watched` the key's version, or that the key may have changed.
-    async fn run(&mut self, calls: Vec<(Bytes, Call)>, is_transaction: bool) -> Vec<Reply> {
+    async fn run(&mut self, calls: Calls, is_transaction: bool) -> Vec<Reply> {
         if calls.is_empty() {
             return Vec::new();
         }

@@ -48,6 +48,15 @@ fn committed(all: &[ListTransaction]) -> Result<BTreeSet<usize>, String> {
                     return Err(format!("{reader:?} has read the element of {writer:?}, which has not committed"));
                 }
                 committed.insert(*element as usize);
+                // The order of a key shows neither of these faults if nobody knows what the writer has read.
+                for (other, its_list) in &reader.reads {
+                    let appends = usize::from(all[*element as usize].appends_to.contains(other));
+                    if its_list.iter().filter(|own| *own == element).count() != appends {
+                        return Err(format!(
+                            "{reader:?} has not read the element of {writer:?} once in each of its keys"
+                        ));
+                    }
+                }
             }
         }
     }

@@ -29,8 +29,9 @@ pub(super) async fn compare_sizes(cluster: &Cluster, node: u64) {
 async fn first_difference(cluster: &Cluster, client: &Client) -> Result<Option<String>, Error> {
     let sizes = client.bucket_sizes().await?;
     for bucket in client.buckets().await? {
-        // A size is that of one owner, and only anti-entropy gives an owner the finished records that it has missed.
-        if bucket.holds_transactions() && cluster.history.borrow().without_anti_entropy {
+        // A size is that of one owner, and only anti-entropy gives an owner the records of the nodes' own buckets
+        // that it has missed: no client reads them from all owners.
+        if bucket.name.starts_with('@') && cluster.history.borrow().without_anti_entropy {
             continue;
         }
         let pages: Vec<Page> = client.bucket(&bucket.name).list().pages().try_collect().await?;

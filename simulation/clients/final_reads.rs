@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::cluster::Cluster;
+use super::redis_transactions;
 use super::registers::Registers;
 use super::transactions::read_the_ledger;
 use super::typed_client::TypedClient;
@@ -20,6 +21,7 @@ pub(super) async fn final_reads(cluster: &Cluster, node: u64) {
     }
     let client = cluster.library_client(vec![node], 4, None).await;
     persist(cluster, &BucketKey::new("ledger", ""), async || read_the_ledger(cluster, &client).await).await;
+    persist(cluster, &BucketKey::new("redis", ""), async || redis_transactions::read_all(cluster, node).await).await;
     let client = TypedClient::new(cluster, client);
     for key in &keys {
         let timeout = Duration::from_secs(5);

@@ -56,6 +56,7 @@ impl MetadataCommands<'_> {
             quota_bytes: limits.map(|(quota, _)| quota),
             rate_limit: limits.map(|(_, rate)| rate),
             redis_database: None,
+            redis_atomicity: None,
             ttl_ms: self.load.short_ttl.map(|ttl| ttl.as_millis() as u64 * dice.below(2)),
         };
         let sets = (Setting::Bucket(bucket), Some(value_len_max));

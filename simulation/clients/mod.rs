@@ -22,6 +22,7 @@ mod prober;
 mod recorded;
 mod recovery;
 mod redis_client;
+mod redis_transactions;
 mod registers;
 mod tail_latency;
 mod transactions;

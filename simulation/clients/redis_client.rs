@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::cluster::Cluster;
+use super::redis_transactions::DATABASE;
 use crate::cluster::name;
 use crate::history::{Does, Expects, FIRST_DATABASE, RegisterCall, Told};
 
@@ -48,7 +49,7 @@ impl Cluster {
 fn newest_database(cluster: &Cluster) -> u8 {
     let history = cluster.history.borrow();
     let mut buckets = history.metadata.iter().rev().flat_map(|(_, metadata)| &metadata.buckets);
-    buckets.find_map(|bucket| bucket.redis_database).unwrap_or(FIRST_DATABASE)
+    buckets.find_map(|bucket| bucket.redis_database.filter(|number| *number != DATABASE)).unwrap_or(FIRST_DATABASE)
 }
 
 pub(super) async fn send(cluster: &Cluster, node: u64, does: &Does, command: &str, timeout: Duration) -> Told {

@@ -11,6 +11,7 @@ use cartwheel_client::{Bucket, Client, Error, Item, Object};
 
 use super::cluster::Cluster;
 use super::partitions::Partition;
+use super::redis_transactions;
 use super::work::RetryPolicy;
 use crate::dice::Dice;
 use crate::history::{BucketKey, ListTransaction, Span};
@@ -33,7 +34,13 @@ pub(super) struct TransactionWorker<'a> {
 }
 
 impl TransactionWorker<'_> {
-    pub(super) async fn work(cluster: Cluster, retry_policy: RetryPolicy, rest_ms_max: u64, until: Duration) {
+    pub(super) async fn work(
+        cluster: Cluster,
+        retry_policy: RetryPolicy,
+        rest_ms_max: u64,
+        until: Duration,
+        has_redis: bool,
+    ) {
         let mut dice = cluster.dice();
         let attempt_timeout = millis(*dice.pick(&[150, 400, 2_000]));
         let (retries, timeout) = if retry_policy == RetryPolicy::Patient { (4, secs(5)) } else { (1, millis(800)) };
@@ -45,7 +52,11 @@ impl TransactionWorker<'_> {
             let mut worker = TransactionWorker { cluster: &cluster, client, ledger, dice: &mut dice, timeout, count };
             while cluster.now() < until && cluster.addresses.moves() == moves {
                 if worker.has_buckets(&partition).await {
-                    worker.step(&mut partition).await;
+                    if has_redis && worker.dice.one_in(2) {
+                        redis_transactions::step(&cluster, &worker.client, worker.dice, timeout).await;
+                    } else {
+                        worker.step(&mut partition).await;
+                    }
                 }
                 cluster.sleep(millis(worker.dice.below(rest_ms_max))).await;
             }

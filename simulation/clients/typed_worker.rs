@@ -416,7 +416,7 @@ impl TypedLoad {
         let transaction_workers = if self.0.has_transactions { WORKERS } else { 0 };
         let transactions = (0..transaction_workers).map(|number| {
             let cluster = cluster.named(format!("{}-transactions-{number}", cluster.name()));
-            TransactionWorker::work(cluster, retry_policy, 2 * self.0.rest_ms_max, self.0.until)
+            TransactionWorker::work(cluster, retry_policy, 2 * self.0.rest_ms_max, self.0.until, self.0.has_redis)
         });
         join(join_all(workers), join_all(transactions)).await;
         Ok(())

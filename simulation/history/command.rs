@@ -26,8 +26,8 @@ pub enum Setting {
     Database,
 }
 
-/// The Redis database with which the bucket of the registers is created. A write to the database 0 would create a bucket.
-pub const FIRST_DATABASE: u8 = 1;
+/// The Redis database with which the bucket of the registers is created. A write to a default database would create a bucket.
+pub const FIRST_DATABASE: u8 = 16;
 
 impl Setting {
     /// The value of a bucket, user, pause or limit that does not exist.

@@ -13,26 +13,27 @@ use crate::message::client::RequestError;
 use crate::ring::Ring;
 use crate::version::ConflictRule;
 
-const FIRST_NAME: &str = "redis";
+/// The databases that exist by default, as in Redis.
+pub const DEFAULT_DATABASES: u8 = 16;
 
 /// The meaning of a database number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RedisDatabase {
     Bucket(Arc<Bucket>),
-    /// The database 0 of a cluster that has never had one. It reads as empty, and its first write creates the bucket
-    /// [`first_database`].
+    /// One of the [`DEFAULT_DATABASES`] whose number no bucket has ever had. It reads as empty, and its first write
+    /// creates the bucket [`default_database`].
     Unwritten,
     Missing,
 }
 
-/// The policy of the bucket that the first write to the database 0 creates.
-pub fn first_database() -> Bucket {
+/// The policy of the bucket that the first write to an unwritten database creates.
+pub fn default_database(number: u8) -> Bucket {
     Bucket {
-        name: FIRST_NAME.to_owned(),
+        name: if number == 0 { "redis".to_owned() } else { format!("redis-{number}") },
         conflict: ConflictRule::Linearizable,
         key_len_max: KEY_LEN_CEILING,
         value_len_max: VALUE_LEN_CEILING,
-        redis_database: Some(0),
+        redis_database: Some(number),
         ..Bucket::default_bucket(N_DEFAULT)
     }
 }
@@ -44,7 +45,7 @@ impl Ring {
         }
         // Clients must not fill the gap while an operator passes the number to another bucket.
         let was_used = self.layout.state().epoch.metadata.former_databases.contains(&number);
-        if number == 0 && !was_used && self.bucket(FIRST_NAME).is_err() {
+        if number < DEFAULT_DATABASES && !was_used && self.bucket(&default_database(number).name).is_err() {
             return RedisDatabase::Unwritten;
         }
         RedisDatabase::Missing

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, RedisAtomicity, SCRIPTS_BUCKET};
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
@@ -10,6 +10,7 @@ use crate::layout::{Epoch, FeedState, Metadata};
 use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX, DELETED_BUCKETS_MAX};
 use crate::message::client::{BucketEdit, JobsChange, Query, RequestError, Transact};
 use crate::node::NodeId;
+use crate::redis::Script;
 use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::FeedTime;
@@ -185,6 +186,7 @@ impl Ring {
             }
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
             self.check_database(next)?;
+            self.require_version_of(next)?;
             if sets_levels {
                 self.check_overlap(next)?;
             }
@@ -209,6 +211,12 @@ impl Ring {
     pub(super) fn require_version_of(&self, bucket: &Bucket) -> Result<(), RequestError> {
         if bucket.partitioned {
             self.require_version(Query::SINCE, "a partitioned bucket")?;
+        }
+        if bucket.name == SCRIPTS_BUCKET {
+            self.require_version(Script::SINCE, "a bucket of Redis scripts")?;
+        }
+        if bucket.redis_atomicity != RedisAtomicity::default() {
+            self.require_version(Transact::SINCE, "a Redis atomicity")?;
         }
         if bucket.holds_transactions() {
             self.require_version(Transact::SINCE, "a bucket of transaction records")?;

@@ -20,7 +20,7 @@ mod upgrade;
 mod voter;
 
 pub use cancel::{CancelError, ChangeVote};
-pub use databases::{RedisDatabase, first_database};
+pub use databases::{DEFAULT_DATABASES, RedisDatabase, default_database};
 pub use force_remove::SurvivorsError;
 pub use metadata::{CommandId, NewBucket};
 pub use phases::{Move, Reports};

@@ -116,7 +116,7 @@ pub struct ListenSection {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RedisSection {
-    /// Whether a command or transaction may write to several keys, which is not atomic.
+    /// Whether a command or transaction may write to several keys if that is not atomic.
     pub multi_key_writes: bool,
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::failure::Sickness;
-use crate::message::client::ClockStatus;
+use crate::message::client::{ClockStatus, LargeCollection};
 use crate::node::NodeId;
 use crate::store::{DiskPressure, DiskUsage};
 
@@ -87,6 +87,10 @@ pub enum Cause {
     AcceptsPlaintext { node: NodeId },
     /// A notice: the members are too many for even shares of the partitions.
     FewPartitions { partitions: u32, members: u32 },
+    /// A notice: a node has refused these Redis commands in the last 15 minutes.
+    RefusedCommands { node: NodeId, commands: Vec<String> },
+    /// A notice: a Redis collection is near its limit.
+    LargeCollection(LargeCollection),
 }
 
 impl Cause {
@@ -152,6 +156,10 @@ impl Cause {
             Self::FewPartitions { partitions, members } => {
                 format!("{members} members have outgrown {partitions} partitions, so their shares are uneven")
             }
+            Self::RefusedCommands { node, commands } => format!("{node} refuses Redis commands: {}", named(commands)),
+            Self::LargeCollection(LargeCollection { database, key, bytes, limit }) => {
+                format!("the key {key:?} of the Redis database {database} has {bytes} of at most {limit} bytes")
+            }
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed { node, extension, cause } => {
                 format!("extension {extension} of {node} has failed: {cause}")
@@ -211,6 +219,10 @@ impl Cause {
             Self::FewPartitions { .. } => {
                 "Grow by larger nodes, or restore a backup into a cluster from `cluster init --expected-nodes`."
             }
+            Self::RefusedCommands { .. } => {
+                "Check that the application works: some libraries hide errors. REDIS.md has the differences."
+            }
+            Self::LargeCollection(_) => "Trim or split the collection: at its limit, writes that add to it fail.",
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }
@@ -235,6 +247,10 @@ fn disk_message(node: NodeId, disk: &DiskUsage) -> String {
 fn by_node(values: &BTreeMap<String, Vec<NodeId>>) -> String {
     let values = values.iter().map(|(value, nodes)| format!("{value} on {}", listed(nodes)));
     Vec::from_iter(values).join("; ")
+}
+
+fn named(commands: &[String]) -> String {
+    commands.join(", ").to_uppercase()
 }
 
 fn listed(nodes: &[NodeId]) -> String {

@@ -45,10 +45,26 @@ pub(super) fn notices(seen: &Observations<'_>) -> Vec<Cause> {
     let open = seen.statuses.iter().filter(|status| status.tls.is_some_and(|tls| tls.accepts_plaintext));
     notices.extend(open.map(|status| Cause::AcceptsPlaintext { node: status.node }));
     notices.extend(missing_extensions(seen));
+    notices.extend(of_redis_ports(seen));
     let (partitions, members) = (seen.ring.partitions, u32::try_from(seen.ring.members.len()).unwrap_or(u32::MAX));
     if crate::layout::has_outgrown(members, partitions) {
         notices.push(Cause::FewPartitions { partitions, members });
     }
+    notices
+}
+
+fn of_redis_ports(seen: &Observations<'_>) -> Vec<Cause> {
+    let mut notices = Vec::new();
+    let mut collections = BTreeMap::new();
+    for StatusDescription { node, redis, .. } in seen.statuses {
+        if !redis.refused_commands.is_empty() {
+            notices.push(Cause::RefusedCommands { node: *node, commands: redis.refused_commands.clone() });
+        }
+        for collection in &redis.large_collections {
+            collections.insert((collection.database, &collection.key), collection.clone());
+        }
+    }
+    notices.extend(collections.into_values().map(Cause::LargeCollection));
     notices
 }
 

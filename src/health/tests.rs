@@ -153,6 +153,7 @@ fn status(node: u64) -> StatusDescription {
         shared_settings: Vec::new(),
         sickness: None,
         transactions: Default::default(),
+        redis: Default::default(),
     }
 }
 

@@ -46,12 +46,14 @@ pub enum Step {
     Resolve { attempt: AttemptId, committed: Option<u64> },
     /// A step for the transaction record.
     Record(AttemptId, RecordStep),
+    /// Waits until the key has no intent, and makes other writes wait until a prepare with the same transaction record.
+    Reserve(IntentOwner),
 }
 
 impl Step {
     /// Whether the transaction is certain to have no effect if this step fails.
     pub fn precedes_the_decision(&self) -> bool {
-        matches!(self, Self::Prepare(_) | Self::Record(_, RecordStep::Begin { .. }))
+        matches!(self, Self::Prepare(_) | Self::Reserve(_) | Self::Record(_, RecordStep::Begin { .. }))
     }
 }
 
@@ -121,6 +123,7 @@ pub enum StepReply {
     Resolved,
     /// The transaction record after the step, and its version.
     Record(Option<TransactionRecord>, u64),
+    Reserved,
 }
 
 /// Asks a coordinator whether it is making progress with an attempt.

@@ -1,5 +1,7 @@
 //! The arguments that several commands share.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::glob::Glob;
@@ -21,12 +23,32 @@ pub(super) fn sum(total: i64, delta: i64) -> Result<i64, Failure> {
     total.checked_add(delta).ok_or_else(|| "ERR increment or decrement would overflow".into())
 }
 
+/// The count of a pop.
+pub(super) fn count_of(text: &[u8]) -> Result<usize, Failure> {
+    let count = integer(text).ok().and_then(|count| count.try_into().ok());
+    count.ok_or_else(|| "ERR value is out of range, must be positive".into())
+}
+
+/// A number that can be negated.
+pub(super) fn signed_count(text: &[u8]) -> Result<i64, Failure> {
+    let count = Some(integer(text)?).filter(|count| *count > i64::MIN);
+    count.ok_or_else(|| format!("ERR value is out of range, value must between {} and {}", -i64::MAX, i64::MAX).into())
+}
+
+/// The indexes from `first` to `last` among `len` items. A negative index counts from the end.
+pub(super) fn index_range(first: i64, last: i64, len: usize) -> Range<usize> {
+    let len = len as i64;
+    let from_start = |index: i64| if index < 0 { index + len } else { index };
+    let end = from_start(last).clamp(-1, len - 1) + 1;
+    from_start(first).clamp(0, end) as usize..end as usize
+}
+
 /// The start of an argument, for an error.
 pub fn printable(argument: &[u8]) -> String {
     String::from_utf8_lossy(&argument[..argument.len().min(128)]).replace(char::is_control, " ")
 }
 
-/// The options of `SCAN`, `HSCAN` and `SSCAN`.
+/// The options of `SCAN`, `HSCAN`, `SSCAN` and `ZSCAN`.
 #[derive(Debug)]
 pub struct ScanOptions {
     pub pattern: Option<Glob>,
@@ -54,6 +76,8 @@ impl ScanOptions {
                 b"type" if command == "scan" => parsed.of_type = Some(value()?.clone()),
                 b"novalues" if command == "hscan" => parsed.without_values = true,
                 b"novalues" => return Err("ERR NOVALUES option can only be used in HSCAN".into()),
+                b"noscores" if command == "zscan" => parsed.without_values = true,
+                b"noscores" => return Err("ERR NOSCORES option can only be used in ZSCAN".into()),
                 _ => return Err(Failure::SYNTAX),
             }
         }

@@ -33,6 +33,9 @@ impl Unit {
     pub(super) fn time(self, key: &Key, argument: &[u8], least: i64, command: &str) -> Result<i64, Failure> {
         let count = Some(integer(argument)?).filter(|count| *count >= least);
         let time = count.and_then(|count| count.checked_mul(self.ms())?.checked_add(self.zero(key)));
+        if matches!(self, Self::Ex | Self::Px) {
+            key.relative_expiry.set(time);
+        }
         time.ok_or_else(|| format!("ERR invalid expire time in '{command}' command").into())
     }
 }

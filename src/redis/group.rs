@@ -36,6 +36,15 @@ pub struct GroupReplies {
     pub replies: Vec<Reply>,
     /// The version of the key after the calls; `None` in a last-writer-wins bucket.
     pub version: Option<u64>,
+    /// After a write, the size of a collection that is near its limit.
+    pub len_near_limit: Option<usize>,
+}
+
+impl GroupReplies {
+    /// Whether the proposer has run no call, because a script needs a transaction.
+    pub fn is_declined(&self) -> bool {
+        self.replies.is_empty()
+    }
 }
 
 pub type GroupOutcome = Result<GroupReplies, RequestError>;
@@ -87,7 +96,7 @@ impl Group {
         if !self.writes() {
             let Got { mut values, version, .. } = reply.into_got().map_err(RequestError::bad_reply)?;
             let replies = self.run_reads(Key::new(values.pop(), environment), batch_work);
-            return Ok(GroupReplies { replies, version });
+            return Ok(GroupReplies { replies, version, len_near_limit: None });
         }
         let done = reply.into_put().map_err(RequestError::bad_reply)?;
         let replies = match done.replies {
@@ -95,7 +104,7 @@ impl Group {
             // A plain `SET` was sent as an ordinary put.
             None => vec![Reply::Ok],
         };
-        Ok(GroupReplies { replies, version: done.version })
+        Ok(GroupReplies { replies, version: done.version, len_near_limit: done.total.map(|len| len as usize) })
     }
 
     /// Runs read-only calls at this node. `batch_work` counts the bytes that the whole batch has processed, which may be

@@ -7,7 +7,6 @@ use super::float::Float;
 use super::key::Key;
 use super::key::Type::Hash;
 use super::reply::{Failure, Outcome, Reply};
-use super::sets::sample_count;
 
 pub(super) fn field(key: &mut Key, name: &Bytes) -> Result<Option<Bytes>, Failure> {
     Ok(key.items(Hash)?.get(name))
@@ -45,11 +44,11 @@ pub(super) fn hgetdel(key: &mut Key, arguments: &[Bytes]) -> Outcome {
 }
 
 pub(super) fn hgetall(key: &mut Key, _: &[Bytes]) -> Outcome {
-    Ok(Reply::Map(in_turn(key.items(Hash)?.iter().cloned())))
+    Ok(Reply::Map(in_turn(key.items(Hash)?.iter())))
 }
 
 pub(super) fn hvals(key: &mut Key, _: &[Bytes]) -> Outcome {
-    Ok(Reply::Array(key.items(Hash)?.iter().map(|(_, value)| Reply::Bulk(value.clone())).collect()))
+    Ok(Reply::Array(key.items(Hash)?.iter().map(|(_, value)| Reply::Bulk(value)).collect()))
 }
 
 fn in_turn(items: impl IntoIterator<Item = (Bytes, Bytes)>) -> Vec<Reply> {
@@ -70,20 +69,4 @@ pub(super) fn hincrbyfloat(key: &mut Key, arguments: &[Bytes]) -> Outcome {
     let total = old.map_err(|_| "ERR hash value is not a float")?.plus(delta)?;
     key.work += Float::work(&total);
     key.insert(Hash, vec![(arguments[0].clone(), total.clone())]).map(|_| Reply::Bulk(total))
-}
-
-pub(super) fn hrandfield(key: &mut Key, arguments: &[Bytes]) -> Outcome {
-    let [count, options @ ..] = arguments else {
-        return Ok(key.sample(Hash, 1)?.pop().map(|(name, _)| name).into());
-    };
-    match (sample_count(count)?, options) {
-        (count, []) => {
-            Ok(Reply::Array(key.sample(Hash, count)?.into_iter().map(|(name, _)| Reply::Bulk(name)).collect()))
-        }
-        (count, [option]) if is(option, "withvalues") && count.abs() > i64::MAX / 2 => {
-            Err("ERR value is out of range".into())
-        }
-        (count, [option]) if is(option, "withvalues") => Ok(Reply::Pairs(in_turn(key.sample(Hash, count)?))),
-        _ => Err(Failure::SYNTAX),
-    }
 }

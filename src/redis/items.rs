@@ -1,5 +1,7 @@
-//! The fields of a hash or the members of a set, in the order of their insertion. A hash is stored as a MessagePack map
-//! of byte strings, and a set as an array.
+//! The fields of a hash, or the members of a set or sorted set, in the order of their insertion.
+//!
+//! A set is stored as a MessagePack array of byte strings, and the others as a map. Items stay in that form until a
+//! command changes them, so the change of one field costs one pass over the bytes and one copy.
 
 use std::collections::BTreeMap;
 
@@ -9,73 +11,147 @@ use bytes::Bytes;
 const SEARCHES_WITHOUT_INDEX: usize = 16;
 
 /// The bytes that an item takes besides its name and value, at most.
-const OVERHEAD: usize = 10;
+pub(super) const OVERHEAD: usize = 10;
 
-#[derive(Debug, Default)]
+/// A name and its value, which is empty in a set.
+pub(super) type Item = (Bytes, Bytes);
+
+#[derive(Clone, Debug, Default)]
 pub(super) struct Items {
-    /// A removed item leaves a gap. The values of a set are empty.
-    slots: Vec<Option<(Bytes, Bytes)>>,
+    has_values: bool,
+    stored: Bytes,
+    /// The offset in `stored` of the item at each position.
+    starts: Vec<u32>,
+    /// The items that differ from `stored`, by position; `None` for a removed item. New items follow the stored ones.
+    edits: BTreeMap<usize, Option<Item>>,
+    positions: usize,
     index: Option<BTreeMap<Bytes, usize>>,
     searches: usize,
     len: usize,
     bytes: usize,
 }
 
+/// Takes a MessagePack byte string from the start of `rest`.
+#[inline]
+pub(super) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (len, after) = match **rest {
+        [0xc4, len, ..] => (usize::from(len), 2),
+        [0xc5, high, low, ..] => (usize::from(u16::from_be_bytes([high, low])), 3),
+        [0xc6, a, b, c, d, ..] => (u32::from_be_bytes([a, b, c, d]) as usize, 5),
+        _ => return None,
+    };
+    let (taken, left) = rest[after..].split_at_checked(len)?;
+    *rest = left;
+    Some(taken)
+}
+
 impl Items {
-    /// `None` for bytes that another client has stored under the content type of a hash or set.
-    pub(super) fn decode(stored: &Bytes, is_hash: bool) -> Option<Self> {
-        let mut rest = &stored[..];
-        let len = if is_hash { rmp::decode::read_map_len(&mut rest) } else { rmp::decode::read_array_len(&mut rest) };
-        let mut next = || {
-            let len = rmp::decode::read_bin_len(&mut rest).ok()?;
-            Some(stored.slice_ref(rest.split_off(..len as usize)?))
-        };
-        let mut items = Self::default();
-        for _ in 0..len.ok()? {
-            items.push(next()?, if is_hash { next()? } else { Bytes::new() });
-        }
-        Some(items).filter(|items| items.len > 0)
+    pub(super) fn new(has_values: bool) -> Self {
+        Self { has_values, ..Self::default() }
     }
 
-    pub(super) fn encode(&self, is_hash: bool) -> Bytes {
+    /// `None` for bytes that another client has stored under the content type of a collection.
+    pub(super) fn decode(stored: &Bytes, has_values: bool) -> Option<Self> {
+        let mut rest = &stored[..];
+        let len =
+            if has_values { rmp::decode::read_map_len(&mut rest) } else { rmp::decode::read_array_len(&mut rest) };
+        let len = len.ok()? as usize;
+        let mut starts = Vec::with_capacity(len.min(stored.len()));
+        let mut bytes = 0;
+        for _ in 0..len {
+            starts.push((stored.len() - rest.len()) as u32);
+            bytes += OVERHEAD + take_bytes(&mut rest)?.len();
+            if has_values {
+                bytes += take_bytes(&mut rest)?.len();
+            }
+        }
+        let stored = stored.slice(..stored.len() - rest.len());
+        (len > 0).then(|| Self { stored, starts, positions: len, len, bytes, ..Self::new(has_values) })
+    }
+
+    pub(super) fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(self.bytes + OVERHEAD);
         let len = self.len as u32;
         // Writing to memory can't fail.
-        let _ = if is_hash {
+        let _ = if self.has_values {
             rmp::encode::write_map_len(&mut out, len)
         } else {
             rmp::encode::write_array_len(&mut out, len)
         };
-        for bytes in self.iter().flat_map(|(name, value)| [Some(name), is_hash.then_some(value)]).flatten() {
-            let _ = rmp::encode::write_bin(&mut out, bytes);
+        let mut unwritten = 0;
+        for (position, edit) in &self.edits {
+            out.extend_from_slice(&self.stored[self.start_of(unwritten)..self.start_of(*position)]);
+            unwritten = position + 1;
+            if let Some((name, value)) = edit {
+                let _ = rmp::encode::write_bin(&mut out, name);
+                if self.has_values {
+                    let _ = rmp::encode::write_bin(&mut out, value);
+                }
+            }
         }
+        out.extend_from_slice(&self.stored[self.start_of(unwritten)..]);
         out.into()
+    }
+
+    fn start_of(&self, position: usize) -> usize {
+        self.starts.get(position).map_or(self.stored.len(), |start| *start as usize)
     }
 
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &(Bytes, Bytes)> {
-        self.slots.iter().flatten()
+    /// The size that counts against the limit.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
-    fn slot_of(&mut self, name: &Bytes) -> Option<usize> {
-        self.searches += 1;
-        let mut names = self.slots.iter().enumerate().filter_map(|(at, slot)| Some((&slot.as_ref()?.0, at)));
-        if self.searches <= SEARCHES_WITHOUT_INDEX {
-            return names.find(|(own, _)| *own == name).map(|(_, at)| at);
+    fn at(&self, position: usize) -> Option<Item> {
+        if let Some(edit) = self.edits.get(&position) {
+            return edit.clone();
         }
-        self.index.get_or_insert_with(|| names.map(|(name, at)| (name.clone(), at)).collect()).get(name).copied()
+        let mut rest = &self.stored[self.start_of(position)..];
+        let name = self.stored.slice_ref(take_bytes(&mut rest)?);
+        let value = if self.has_values { self.stored.slice_ref(take_bytes(&mut rest)?) } else { Bytes::new() };
+        Some((name, value))
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = Item> {
+        (0..self.positions).filter_map(|position| self.at(position))
+    }
+
+    fn find(&mut self, name: &Bytes) -> Option<(usize, Item)> {
+        self.searches += 1;
+        if self.searches > SEARCHES_WITHOUT_INDEX && self.index.is_none() {
+            let names = (0..self.positions).filter_map(|position| Some((self.at(position)?.0, position)));
+            self.index = Some(names.collect());
+        }
+        let position = match &self.index {
+            Some(index) => *index.get(name)?,
+            None => self.search(name)?,
+        };
+        Some((position, self.at(position)?))
+    }
+
+    fn search(&self, name: &[u8]) -> Option<usize> {
+        for (position, edit) in &self.edits {
+            if edit.as_ref().is_some_and(|(edited, _)| edited == name) {
+                return Some(*position);
+            }
+        }
+        self.starts.iter().position(|start| {
+            let stored = take_bytes(&mut &self.stored[*start as usize..]).unwrap_or_default();
+            // Names often share a prefix, and the last byte saves most comparisons.
+            stored.last() == name.last() && stored == name
+        })
     }
 
     pub(super) fn get(&mut self, name: &Bytes) -> Option<Bytes> {
-        let at = self.slot_of(name)?;
-        Some(self.slots[at].as_ref()?.1.clone())
+        self.find(name).map(|(_, (_, value))| value)
     }
 
     /// The size that counts against the limit, after these insertions.
-    pub(super) fn bytes_with(&mut self, added: &[(Bytes, Bytes)]) -> usize {
+    pub(super) fn bytes_with(&mut self, added: &[Item]) -> usize {
         let distinct: BTreeMap<_, _> = added.iter().map(|(name, value)| (name, value.len())).collect();
         distinct.into_iter().fold(self.bytes, |bytes, (name, len)| match self.get(name) {
             Some(old) => bytes - old.len() + len,
@@ -84,26 +160,48 @@ impl Items {
     }
 
     pub(super) fn insert(&mut self, name: Bytes, value: Bytes) {
-        match self.slot_of(&name).and_then(|at| self.slots[at].as_mut()) {
-            Some((_, old)) => {
-                self.bytes = self.bytes - old.len() + value.len();
-                *old = value;
-            }
-            None => self.push(name, value),
+        if let Some((position, (_, old))) = self.find(&name) {
+            self.bytes = self.bytes - old.len() + value.len();
+            self.edits.insert(position, Some((name, value)));
+            return;
         }
-    }
-
-    fn push(&mut self, name: Bytes, value: Bytes) {
-        self.index.iter_mut().for_each(|index| _ = index.insert(name.clone(), self.slots.len()));
+        if let Some(index) = &mut self.index {
+            index.insert(name.clone(), self.positions);
+        }
         self.bytes += OVERHEAD + name.len() + value.len();
+        self.edits.insert(self.positions, Some((name, value)));
+        self.positions += 1;
         self.len += 1;
-        self.slots.push(Some((name, value)));
     }
 
     pub(super) fn remove(&mut self, name: &Bytes) {
-        if let Some((name, value)) = self.slot_of(name).and_then(|at| self.slots[at].take()) {
+        if let Some((position, (_, value))) = self.find(name) {
+            self.edits.insert(position, None);
             self.bytes -= OVERHEAD + name.len() + value.len();
             self.len -= 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edits_keep_the_order_of_the_other_items_with_and_without_an_index() {
+        for searches in [0, SEARCHES_WITHOUT_INDEX] {
+            let mut items = Items::new(true);
+            for name in ["a", "b", "c", "d"] {
+                items.insert(name.into(), vec![0; 300].into());
+            }
+            let mut items = Items { searches, ..Items::decode(&items.encode(), true).unwrap() };
+            items.remove(&"a".into());
+            items.insert("c".into(), "3".into());
+            items.insert("a".into(), "1".into());
+            let again = Items::decode(&items.encode(), true).unwrap();
+            let lens = Vec::from_iter(again.iter().map(|(name, value)| (name[0], value.len())));
+            assert_eq!(lens, [(b'b', 300), (b'c', 1), (b'd', 300), (b'a', 1)]);
+            assert_eq!((again.len(), again.bytes()), (items.len(), items.bytes()));
         }
     }
 }

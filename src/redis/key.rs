@@ -5,21 +5,27 @@ use std::cell::Cell;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::items::Items;
+use super::elements::Elements;
+use super::items::{Item, Items};
 use super::reply::Failure;
 use crate::limits::{REDIS_COLLECTION_LEN_MAX, REDIS_REPLY_LEN_MAX};
-use crate::message::client::Sibling;
+use crate::message::client::{Expiry, Sibling};
 use crate::time::WallTime;
 use crate::version::Attributes;
 
-const HASH: &str = "application/vnd.cartwheel.redis-hash";
-const SET: &str = "application/vnd.cartwheel.redis-set";
+/// The content type of a collection is this prefix and the name of its type.
+const CONTENT_TYPE_PREFIX: &str = "application/vnd.cartwheel.redis-";
+
+/// A collection is near its limit from this share on.
+const NEAR_LIMIT_PERCENT: usize = 80;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Type {
     String,
     Hash,
     Set,
+    List,
+    SortedSet,
 }
 
 /// What commands need besides the key.
@@ -33,44 +39,105 @@ pub struct Environment {
     pub seed: u64,
 }
 
-#[derive(Debug)]
+impl Environment {
+    /// The most bytes of a collection, with ten for each item.
+    pub fn collection_len_max(&self) -> usize {
+        REDIS_COLLECTION_LEN_MAX.min(self.value_len_max as usize)
+    }
+
+    pub fn is_near_limit(&self, collection_len: usize) -> bool {
+        100 * collection_len >= NEAR_LIMIT_PERCENT * self.collection_len_max()
+    }
+}
+
+#[derive(Clone, Debug)]
 pub struct Key {
     value: Option<Sibling>,
-    /// The items of a hash or set once a command has needed them. They then take precedence over the value's bytes.
+    /// The items of a hash, set or sorted set once a command has needed them. They then take precedence over the value's
+    /// bytes.
     items: Option<Items>,
+    /// The same for a list.
+    elements: Option<Elements>,
     pub(super) environment: Environment,
     pub is_changed: bool,
     /// The bytes that replies have taken, and that commands have passed over.
     pub work: usize,
     has_read_time: Cell<bool>,
+    /// The last expiry that a command has computed from a time to live.
+    pub(super) relative_expiry: Cell<Option<i64>>,
 }
 
 /// The name of a value's type, as `TYPE` gives it.
 pub fn type_of(value: Option<&Sibling>) -> &'static str {
-    value.map_or("none", |value| ["string", "hash", "set"][Type::of(value) as usize])
+    value.map_or("none", |value| Type::of(value).name())
 }
 
 impl Type {
     fn of(value: &Sibling) -> Self {
-        match value.attributes.as_ref().map(|attributes| &*attributes.content_type) {
-            Some(HASH) => Self::Hash,
-            Some(SET) => Self::Set,
+        match value.attributes.as_ref().and_then(|attributes| attributes.content_type.strip_prefix(CONTENT_TYPE_PREFIX))
+        {
+            Some("hash") => Self::Hash,
+            Some("set") => Self::Set,
+            Some("list") => Self::List,
+            Some("zset") => Self::SortedSet,
             _ => Self::String,
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::String => "string",
+            Self::Hash => "hash",
+            Self::Set => "set",
+            Self::List => "list",
+            Self::SortedSet => "zset",
         }
     }
 }
 
 impl Key {
     pub fn new(value: Option<Sibling>, environment: Environment) -> Self {
-        Self { value, items: None, environment, is_changed: false, work: 0, has_read_time: Cell::new(false) }
+        Self {
+            value,
+            items: None,
+            elements: None,
+            environment,
+            is_changed: false,
+            work: 0,
+            has_read_time: Cell::new(false),
+            relative_expiry: Cell::new(None),
+        }
     }
 
     pub fn into_value(self) -> Option<Sibling> {
         let mut value = self.value?;
-        if let Some(items) = self.items.filter(|_| self.is_changed) {
-            value.value = items.encode(Type::of(&value) == Type::Hash);
+        if self.is_changed {
+            if let Some(items) = self.items {
+                value.value = items.encode();
+            } else if let Some(elements) = self.elements {
+                value.value = elements.encode();
+            }
         }
         Some(value)
+    }
+
+    /// The size of the collection that the commands have used, if it is near its limit.
+    pub fn len_near_limit(&self) -> Option<usize> {
+        self.collection_len().filter(|len| self.environment.is_near_limit(*len))
+    }
+
+    fn collection_len(&self) -> Option<usize> {
+        self.items.as_ref().map(Items::bytes).or(self.elements.as_ref().map(Elements::bytes))
+    }
+
+    /// The size that counts against the limit of the value's type; `None` for a missing key.
+    pub(super) fn size(&mut self) -> Result<Option<usize>, Failure> {
+        match self.value_type() {
+            None | Some(Type::String) => return Ok(self.string()?.map(|value| value.len())),
+            Some(Type::List) => _ = self.elements()?,
+            Some(of) => _ = self.items(of)?,
+        }
+        Ok(self.collection_len())
     }
 
     /// Adds work, and fails once the work is over its limit.
@@ -81,6 +148,10 @@ impl Key {
 
     pub(super) fn exists(&self) -> bool {
         self.value.is_some()
+    }
+
+    pub(super) fn value_type(&self) -> Option<Type> {
+        self.value.as_ref().map(Type::of)
     }
 
     pub(super) fn type_name(&self) -> &'static str {
@@ -98,7 +169,13 @@ impl Key {
     pub(super) fn delete(&mut self) -> bool {
         self.is_changed |= self.exists();
         self.items = None;
+        self.elements = None;
         self.value.take().is_some()
+    }
+
+    /// Takes the value and the expiry of another key.
+    pub(super) fn copy(&mut self, source: Self) {
+        *self = Self { is_changed: true, work: self.work + source.collection_len().unwrap_or(0) / 8, ..source };
     }
 
     /// Whether a command has used the time of the environment.
@@ -113,6 +190,16 @@ impl Key {
 
     pub(super) fn expiry(&self) -> Option<i64> {
         Some(i64::try_from(self.value.as_ref()?.expires_ms?).unwrap_or(i64::MAX))
+    }
+
+    /// The expiry for a write of the value by a transaction. A time to live counts by the clock of the key's proposer, as
+    /// that of any lease does.
+    pub(super) fn written_expiry(&self) -> Expiry {
+        match self.expiry() {
+            None => Expiry::Never,
+            Some(time) if self.relative_expiry.get() == Some(time) => Expiry::After(time.abs_diff(self.now_ms())),
+            Some(time) => Expiry::At(time.cast_unsigned()),
+        }
     }
 
     /// A time that has passed deletes the key.
@@ -131,6 +218,7 @@ impl Key {
         let mut expires_ms = None;
         if !self.exists() && self.environment.ttl_ms > 0 {
             expires_ms = Some(self.now_ms().cast_unsigned().saturating_add(self.environment.ttl_ms));
+            self.relative_expiry.set(expires_ms.map(u64::cast_signed));
         }
         self.value.get_or_insert(Sibling { value: Bytes::new(), attributes: None, expires_ms })
     }
@@ -166,37 +254,88 @@ impl Key {
         Ok(())
     }
 
-    /// The items to read; none for a missing key.
-    pub(super) fn items(&mut self, of: Type) -> Result<&mut Items, Failure> {
-        if let Some(value) = self.of_type(of)?.filter(|_| self.items.is_none()) {
-            // The limit does not count the header of the map or array, of up to five bytes.
-            let stored = Some(&value.value).filter(|stored| stored.len() <= REDIS_COLLECTION_LEN_MAX + 5);
-            self.items =
-                Some(stored.and_then(|stored| Items::decode(stored, of == Type::Hash)).ok_or(Failure::WRONG_TYPE)?);
+    /// Decodes the stored collection; `None` for a missing key.
+    fn decoded<T>(&self, of: Type, decode: impl Fn(&Bytes) -> Option<T>) -> Result<Option<T>, Failure> {
+        let Some(stored) = self.of_type(of)? else {
+            return Ok(None);
+        };
+        // The limit does not count the header of the map or array, of up to five bytes.
+        if stored.value.len() > REDIS_COLLECTION_LEN_MAX + 5 {
+            return Err(Failure::WRONG_TYPE);
         }
-        Ok(self.items.get_or_insert_default())
+        decode(&stored.value).map(Some).ok_or(Failure::WRONG_TYPE)
     }
 
-    /// Inserts all items or none, and returns how many are new.
-    pub(super) fn insert(&mut self, of: Type, added: Vec<(Bytes, Bytes)>) -> Result<usize, Failure> {
-        let limit = REDIS_COLLECTION_LEN_MAX.min(self.environment.value_len_max as usize);
-        let items = self.items(of)?;
-        let (before, bytes) = (items.len(), items.bytes_with(&added));
+    /// The items to read; none for a missing key.
+    pub(super) fn items(&mut self, of: Type) -> Result<&mut Items, Failure> {
+        let has_values = of != Type::Set;
+        if self.of_type(of)?.is_some() && self.items.is_none() {
+            self.items = self.decoded(of, |stored| Items::decode(stored, has_values))?;
+        }
+        Ok(self.items.get_or_insert_with(|| Items::new(has_values)))
+    }
+
+    /// The elements of a list; none for a missing key. A change must be followed by [`Self::note_changed_list`].
+    pub(super) fn elements(&mut self) -> Result<&mut Elements, Failure> {
+        if self.of_type(Type::List)?.is_some() && self.elements.is_none() {
+            self.elements = self.decoded(Type::List, Elements::decode)?;
+        }
+        Ok(self.elements.get_or_insert_default())
+    }
+
+    /// Creates the key of a list, or deletes it with its last element.
+    pub(super) fn note_changed_list(&mut self) {
+        if self.elements.as_ref().is_some_and(|elements| elements.all().is_empty()) {
+            self.delete();
+        } else {
+            self.note_changed(Type::List);
+        }
+    }
+
+    fn note_changed(&mut self, of: Type) {
+        self.changed().attributes.get_or_insert_with(|| {
+            Box::new(Attributes { content_type: format!("{CONTENT_TYPE_PREFIX}{}", of.name()), metadata: Vec::new() })
+        });
+    }
+
+    pub(super) fn check_collection_len(&self, bytes: usize) -> Result<(), Failure> {
+        let limit = self.environment.collection_len_max();
         if bytes > limit {
             return Err(format!(
-                "ERR a hash or set of {bytes} bytes is over the limit of {limit}: split it into several keys"
+                "ERR a collection of {bytes} bytes is over the limit of {limit}: split it into several keys"
             )
             .into());
         }
-        added.into_iter().for_each(|(name, value)| items.insert(name, value));
+        Ok(())
+    }
+
+    /// Inserts all items or none, and returns how many are new.
+    pub(super) fn insert(&mut self, of: Type, added: Vec<Item>) -> Result<usize, Failure> {
+        let bytes = self.items(of)?.bytes_with(&added);
+        self.check_collection_len(bytes)?;
+        let replaces_values = of != Type::Set && !added.is_empty();
+        let items = self.items(of)?;
+        let before = items.len();
+        for (name, value) in added {
+            items.insert(name, value);
+        }
         let new = items.len() - before;
-        if new > 0 || of == Type::Hash {
-            let content_type = || if of == Type::Hash { HASH } else { SET }.to_owned();
-            self.changed()
-                .attributes
-                .get_or_insert_with(|| Box::new(Attributes { content_type: content_type(), metadata: Vec::new() }));
+        if new > 0 || replaces_values {
+            self.note_changed(of);
         }
         Ok(new)
+    }
+
+    /// Replaces a value of any type, with its expiry. Without items, the key is deleted.
+    pub(super) fn replace_items(&mut self, of: Type, items: Vec<Item>) -> Result<usize, Failure> {
+        let mut new = Self::new(None, self.environment);
+        let len = new.insert(of, items)?;
+        if len == 0 {
+            self.delete();
+        } else {
+            self.copy(new);
+        }
+        Ok(len)
     }
 
     /// Returns how many of the items were there. The key goes with its last item.
@@ -213,7 +352,7 @@ impl Key {
     }
 
     /// Up to `count` distinct items at random, or for a negative count exactly so many, with repetitions.
-    pub(super) fn sample(&mut self, of: Type, count: i64) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+    pub(super) fn sample(&mut self, of: Type, count: i64) -> Result<Vec<Item>, Failure> {
         let mut seed = self.environment.seed;
         let mut all: Vec<_> = self.items(of)?.iter().collect();
         let len = all.len();
@@ -233,8 +372,11 @@ impl Key {
         Ok(sample)
     }
 
-    /// Drops the empty items that a read of a missing key has left, before the next command makes the key a string.
+    /// Drops the empty collection that a read of a missing key has left, before the next command gives the key a type.
     pub(super) fn settle(&mut self) {
-        self.items.take_if(|_| self.value.is_none());
+        if self.value.is_none() {
+            self.items = None;
+            self.elements = None;
+        }
     }
 }

@@ -1,9 +1,14 @@
-//! The Redis commands on one key, each a pure function of the key's value (docs/REDIS.md).
+//! The Redis commands, each a pure function of the values of its keys (docs/REDIS.md).
 //!
-//! The proposer of a register runs the commands that write. The node of the connection runs the others, on the reply to
-//! a get. Replies and error texts follow Valkey 9.1, and `resp/` has the protocol.
+//! The proposer of a register runs the commands that write one key. The node of the connection runs the others: on the
+//! reply to a get, or on a snapshot whose changes it then commits as a transaction. Replies and error texts follow
+//! Valkey 9.1; `resp/` has the protocol, and `lua/` the interpreter of scripts.
 
 mod arguments;
+mod batch;
+mod combinations;
+mod commands;
+mod elements;
 mod expiry;
 mod float;
 mod glob;
@@ -11,20 +16,38 @@ mod group;
 mod hashes;
 mod items;
 mod key;
+mod keys;
+mod known_scripts;
 mod last_writer;
+mod lists;
+mod moves;
+mod notices;
+mod ranges;
 mod reply;
 pub mod retries;
-mod scripts;
+mod score;
+mod script;
 mod sets;
+mod several;
+mod shape;
+mod sorted_sets;
 mod strings;
 mod table;
 mod watched;
 
 pub use arguments::{ScanOptions, integer, is, printable};
+pub use batch::{Batch, Placement};
+pub use commands::{Commands, CommandsRun};
 pub use glob::Glob;
 pub use group::{BatchCall, Group, GroupOutcome, GroupReplies, SHARED_LEN};
 pub use key::{Environment, Key, type_of};
+pub use keys::Keys;
 pub use last_writer::{LastWriterRun, LastWriterWrite};
+pub use notices::Notices;
 pub use reply::{Code, Failure, Reply};
+pub use score::double_text;
+pub use script::{Interpreter, Script, ScriptBudget, ScriptLimit, ScriptLimits};
+pub use several::{KEYS_COMMANDS, KeysCommand, run_for_script, time_reply};
+pub use shape::{Calls, Shape};
 pub use table::{Call, Effect, Flag, KEY_COMMANDS, KeyCommand};
 pub use watched::Watched;

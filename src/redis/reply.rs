@@ -22,6 +22,8 @@ pub enum Reply {
     /// Names and values in turn, which RESP3 sends as an array of pairs.
     Pairs(Vec<Reply>),
     Push(Vec<Reply>),
+    /// The text of a float, which RESP2 sends as a bulk string. Since cluster version 2.
+    Double(String),
 }
 
 /// An error reply: a code in upper case, a space, and a text.
@@ -31,8 +33,6 @@ pub struct Failure(pub Cow<'static, str>);
 /// The first word of an error reply, as far as the port itself acts on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
-    /// `CROSSSLOT`: the command needs atomicity across several keys.
-    CrossSlot,
     /// `INDOUBT`: the write may or may not have been applied.
     InDoubt,
     Other,
@@ -43,6 +43,7 @@ pub(super) type Outcome = Result<Reply, Failure>;
 impl Failure {
     pub const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
     pub const NO_INTEGER: Self = Self(Cow::Borrowed("ERR value is not an integer or out of range"));
+    pub const NO_KEY: Self = Self(Cow::Borrowed("ERR no such key"));
     pub const WRONG_TYPE: Self =
         Self(Cow::Borrowed("WRONGTYPE Operation against a key holding the wrong kind of value"));
     pub const TOO_MUCH_WORK: Self = Self(Cow::Borrowed(
@@ -52,7 +53,6 @@ impl Failure {
     /// The error's code. A failure travels between nodes as one text, so the code is read from the text.
     pub fn code(&self) -> Code {
         match self.0.split_once(' ') {
-            Some(("CROSSSLOT", _)) => Code::CrossSlot,
             Some(("INDOUBT", _)) => Code::InDoubt,
             _ => Code::Other,
         }
@@ -84,11 +84,22 @@ impl Reply {
         Self::Integer(count as i64)
     }
 
+    /// The number of arrays around the innermost element.
+    pub(super) fn depth(&self) -> usize {
+        match self {
+            Self::Array(all) | Self::Set(all) | Self::Map(all) | Self::Pairs(all) | Self::Push(all) => {
+                1 + all.iter().map(Self::depth).max().unwrap_or(0)
+            }
+            _ => 0,
+        }
+    }
+
     /// About the bytes that the reply takes in memory.
     pub fn size(&self) -> usize {
         size_of::<Self>()
             + match self {
                 Self::Bulk(bytes) => bytes.len(),
+                Self::Double(text) => text.len(),
                 Self::Status(text) | Self::Error(Failure(text)) => text.len(),
                 Self::Array(all) | Self::Set(all) | Self::Map(all) | Self::Pairs(all) | Self::Push(all) => {
                     all.iter().map(Self::size).sum()

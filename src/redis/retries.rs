@@ -2,6 +2,7 @@
 
 use super::group::{Group, GroupOutcome};
 use super::reply::{Failure, Reply};
+use super::table::Flag;
 use crate::message::client::RequestError;
 
 /// Whether there is time for a first attempt. A write with little time would end in doubt.
@@ -16,15 +17,27 @@ pub fn has_time_to_retry(remaining_ms: u32) -> bool {
 
 /// Whether a group's request has had no effect, and may succeed a moment later, as during a start or a failover.
 pub fn is_transient(group: &Group, outcome: &GroupOutcome) -> bool {
-    let Err(error) = outcome else {
-        return false;
-    };
+    outcome.as_ref().is_err_and(|error| may_pass(error, group.writes()))
+}
+
+/// The same for the error of any request, which may be one that `writes`.
+pub fn may_pass(error: &RequestError, writes: bool) -> bool {
     match error {
         RequestError::WrongStamp { .. } => true,
         RequestError::DiskFull { .. } | RequestError::Restoring { .. } | RequestError::OwnersDown { .. } => false,
-        _ if group.writes() && error.leaves_the_outcome_open() => false,
+        _ if writes && error.leaves_the_outcome_open() => false,
         _ => error.is_worth_a_retry(),
     }
+}
+
+/// Whether a group is one script that must run at the node of its connection: the proposer has declined it, or it may
+/// do without the key or the role that its request has needed.
+pub fn needs_transaction(group: &Group, outcome: &GroupOutcome) -> bool {
+    let is_declined = match outcome {
+        Ok(done) => done.is_declined(),
+        Err(error) => matches!(error, RequestError::Forbidden { .. } | RequestError::KeyLength { .. }),
+    };
+    is_declined && group.calls.len() == 1 && group.calls().all(|call| call.has(Flag::Lua))
 }
 
 /// Whether to repeat the calls of a group one at a time, after a refusal that may be due to only some of the calls.
@@ -36,7 +49,9 @@ pub fn must_run_singly(group: &Group, outcome: &GroupOutcome, is_transaction: bo
         return false;
     }
     match outcome {
-        Ok(done) => done.replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK)),
+        Ok(done) => {
+            done.is_declined() || done.replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK))
+        }
         Err(DiskFull { .. } | Forbidden { .. } | QuotaExceeded { .. } | TimeUnverified | VersionInactive { .. }) => {
             true
         }

@@ -1,28 +1,25 @@
-//! The commands on sets, and those that treat a hash as the set of its fields.
+//! The commands on sets, and those that treat a hash or sorted set as the set of its names.
 
 use bytes::Bytes;
 
-use super::arguments::{ScanOptions, integer};
+use super::arguments::{ScanOptions, count_of, is, signed_count};
 use super::key::Key;
-use super::key::Type::{self, Set};
+use super::key::Type::{self, Set, SortedSet};
 use super::reply::{Failure, Outcome, Reply};
+use super::score::Score;
+use super::sorted_sets;
 
 pub(super) fn sadd(key: &mut Key, members: &[Bytes]) -> Outcome {
     key.insert(Set, members.iter().map(|member| (member.clone(), Bytes::new())).collect()).map(Reply::count)
 }
 
 pub(super) fn names(key: &mut Key, of: Type) -> Result<Vec<Reply>, Failure> {
-    Ok(key.items(of)?.iter().map(|(name, _)| Reply::Bulk(name.clone())).collect())
+    Ok(key.items(of)?.iter().map(|(name, _)| Reply::Bulk(name)).collect())
 }
 
 pub(super) fn smismember(key: &mut Key, members: &[Bytes]) -> Outcome {
     let items = key.items(Set)?;
     Ok(Reply::Array(members.iter().map(|member| items.get(member).is_some().into()).collect()))
-}
-
-pub(super) fn sample_count(text: &[u8]) -> Result<i64, Failure> {
-    let count = Some(integer(text)?).filter(|count| *count > i64::MIN);
-    count.ok_or_else(|| format!("ERR value is out of range, value must between {} and {}", -i64::MAX, i64::MAX).into())
 }
 
 fn sample(key: &mut Key, count: i64) -> Result<Vec<Bytes>, Failure> {
@@ -32,7 +29,7 @@ fn sample(key: &mut Key, count: i64) -> Result<Vec<Bytes>, Failure> {
 pub(super) fn srandmember(key: &mut Key, arguments: &[Bytes]) -> Outcome {
     match arguments {
         [] => Ok(sample(key, 1)?.pop().into()),
-        [count] => Ok(Reply::Array(sample(key, sample_count(count)?)?.into_iter().map(Reply::Bulk).collect())),
+        [count] => Ok(Reply::Array(sample(key, signed_count(count)?)?.into_iter().map(Reply::Bulk).collect())),
         _ => Err(Failure::SYNTAX),
     }
 }
@@ -40,9 +37,7 @@ pub(super) fn srandmember(key: &mut Key, arguments: &[Bytes]) -> Outcome {
 pub(super) fn spop(key: &mut Key, arguments: &[Bytes]) -> Outcome {
     let count = match arguments {
         [] => 1,
-        [count] => {
-            integer(count).ok().filter(|count| *count >= 0).ok_or("ERR value is out of range, must be positive")?
-        }
+        [count] => count_of(count)? as i64,
         _ => return Err(Failure::SYNTAX),
     };
     let mut members = sample(key, count)?;
@@ -54,18 +49,49 @@ pub(super) fn spop(key: &mut Key, arguments: &[Bytes]) -> Outcome {
     })
 }
 
-/// One page has all items, as Redis has it for a small hash or set.
-pub(super) fn scan(key: &mut Key, arguments: &[Bytes], of: Type) -> Outcome {
+/// `HRANDFIELD` and `ZRANDMEMBER`.
+pub(super) fn random_items(key: &mut Key, arguments: &[Bytes], of: Type) -> Outcome {
+    let [count, options @ ..] = arguments else {
+        return Ok(key.sample(of, 1)?.pop().map(|(name, _)| name).into());
+    };
+    let count = signed_count(count)?;
+    let has_values = match options {
+        [] => false,
+        [option] if is(option, if of == SortedSet { "withscores" } else { "withvalues" }) => true,
+        _ => return Err(Failure::SYNTAX),
+    };
+    if has_values && count.abs() > i64::MAX / 2 {
+        return Err("ERR value is out of range".into());
+    }
+    let mut replies = Vec::new();
+    for (name, value) in key.sample(of, count)? {
+        replies.push(Reply::Bulk(name));
+        if has_values {
+            replies.push(if of == SortedSet { Score::of_stored(&value).reply() } else { Reply::Bulk(value) });
+        }
+    }
+    Ok(if has_values { Reply::Pairs(replies) } else { Reply::Array(replies) })
+}
+
+/// One page has all items, as Redis has it for a small collection.
+pub(super) fn scan(key: &mut Key, arguments: &[Bytes], of: Type, command: &str) -> Outcome {
     ScanOptions::cursor(&arguments[0])?;
     let items = key.items(of)?;
     let given = if items.len() == 0 { &[] } else { &arguments[1..] };
-    let options = ScanOptions::parse(if of == Set { "sscan" } else { "hscan" }, given)?;
-    let has_values = of != Set && !options.without_values;
-    let matching = items.bytes_with(&[]) * given.iter().map(|option| option.len().div_ceil(8)).max().unwrap_or(0);
+    let options = ScanOptions::parse(command, given)?;
+    let matching = items.bytes() * given.iter().map(|option| option.len().div_ceil(8)).max().unwrap_or(0);
     key.charge(matching)?;
-    let found = key.items(of)?.iter().filter(|(name, _)| options.matches(name));
-    let found = found.flat_map(|(name, value)| [Some(name), has_values.then_some(value)]).flatten();
-    let found = found.cloned().map(Reply::Bulk).collect();
-
+    let items: Vec<_> = if of == SortedSet {
+        sorted_sets::sorted(key)?.into_iter().map(|(score, name)| (name, score.text())).collect()
+    } else {
+        key.items(of)?.iter().collect()
+    };
+    let mut found = Vec::new();
+    for (name, value) in items.into_iter().filter(|(name, _)| options.matches(name)) {
+        found.push(Reply::Bulk(name));
+        if of != Set && !options.without_values {
+            found.push(Reply::Bulk(value));
+        }
+    }
     Ok(Reply::Array(vec![Reply::text("0"), Reply::Array(found)]))
 }

@@ -11,12 +11,16 @@ use bytes::Bytes;
 use super::arguments::integer;
 use super::expiry::Unit::{Ex, ExAt, Px, PxAt};
 use super::key::Key;
-use super::key::Type::{Hash, Set};
+use super::key::Type::{Hash, Set, SortedSet};
+use super::lists::End::{Left, Right};
+use super::ranges::Form::{self, Fixed};
+use super::ranges::{self, By};
 use super::reply::{Failure, Outcome, Reply};
-use super::{expiry, hashes, scripts, sets, strings};
+use super::sorted_sets::Order::{Ascending, Descending};
+use super::{expiry, hashes, known_scripts, lists, sets, sorted_sets, strings};
 use crate::limits::{REDIS_ARGUMENTS_MAX, REDIS_REPLY_LEN_MAX};
 use Effect::{Delete, Overwrite, Read, Update};
-use Flag::{HeadOnly, PlainPut, Script, SetOptions, SetsExpiry};
+use Flag::{HeadOnly, Internal, Lua, PlainPut, SetOptions, SetsExpiry};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -36,8 +40,10 @@ pub enum Flag {
     HeadOnly,
     /// With one argument, the command is an ordinary put of that argument.
     PlainPut,
-    /// The command stands for a known Lua script, and clients can't call it by name.
-    Script,
+    /// Clients can't call the command by this name.
+    Internal,
+    /// The arguments are those of `EVAL`, and an [`Interpreter`](super::Interpreter) runs the call.
+    Lua,
     /// The command takes the options of `SET`, some of which make it an [`Effect::Update`].
     SetOptions,
     /// The command sets an expiry, which a last-writer-wins bucket allows after a write in the same transaction.
@@ -73,6 +79,7 @@ const fn row(
 pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("get", 0..=0, Read, 1, |key, _| key.string().map(Reply::from)),
     row("set", 1..=MANY, Overwrite, 1, |key, with| strings::set(key, with, "set")).flags(&[PlainPut, SetOptions]),
+    row("eval", 2..=MANY, Update, 2, |_, _| Err("ERR a script needs an interpreter".into())).flags(&[Internal, Lua]),
     row("del", 0..=0, Delete, 1, |key, _| Ok(key.delete().into())),
     row("exists", 0..=0, Read, 1, |key, _| Ok(key.exists().into())).flags(&[HeadOnly]),
     row("mget", 0..=0, Read, 1, |key, _| Ok(key.string().ok().flatten().into())),
@@ -126,8 +133,8 @@ pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("hvals", 0..=0, Read, 1, hashes::hvals),
     row("hincrby", 2..=2, Update, 1, hashes::hincrby),
     row("hincrbyfloat", 2..=2, Update, 1, hashes::hincrbyfloat),
-    row("hrandfield", 0..=MANY, Read, 1, hashes::hrandfield),
-    row("hscan", 1..=MANY, Read, 1, |key, with| sets::scan(key, with, Hash)),
+    row("hrandfield", 0..=MANY, Read, 1, |key, with| sets::random_items(key, with, Hash)),
+    row("hscan", 1..=MANY, Read, 1, |key, with| sets::scan(key, with, Hash, "hscan")),
     row("sadd", 1..=MANY, Update, 1, sets::sadd),
     row("srem", 1..=MANY, Update, 1, |key, with| key.remove(Set, with).map(Reply::count)),
     row("smembers", 0..=0, Read, 1, |key, _| sets::names(key, Set).map(Reply::Set)),
@@ -136,12 +143,52 @@ pub static KEY_COMMANDS: &[KeyCommand] = &[
     row("scard", 0..=0, Read, 1, |key, _| Ok(Reply::count(key.items(Set)?.len()))),
     row("spop", 0..=MANY, Update, 1, sets::spop),
     row("srandmember", 0..=MANY, Read, 1, sets::srandmember),
-    row("sscan", 1..=MANY, Read, 1, |key, with| sets::scan(key, with, Set)),
-    row("script:compare-and-expire", 2..=2, Update, 1, scripts::compare_and_expire).flags(&[Script, SetsExpiry]),
-    row("script:renew", 2..=2, Update, 1, scripts::renew).flags(&[Script]),
-    row("script:extend", 3..=3, Update, 1, scripts::extend).flags(&[Script]),
-    row("script:time-left", 1..=1, Read, 1, scripts::time_left).flags(&[Script]),
-    row("script:increment-existing", 1..=1, Update, 1, scripts::increment_existing).flags(&[Script]),
+    row("sscan", 1..=MANY, Read, 1, |key, with| sets::scan(key, with, Set, "sscan")),
+    row("lpush", 1..=MANY, Update, 2, |key, with| lists::push(key, with, Left)),
+    row("rpush", 1..=MANY, Update, 2, |key, with| lists::push(key, with, Right)),
+    row("lpushx", 1..=MANY, Update, 2, |key, with| lists::push_if_exists(key, with, Left)),
+    row("rpushx", 1..=MANY, Update, 2, |key, with| lists::push_if_exists(key, with, Right)),
+    row("lpop", 0..=MANY, Update, 2, |key, with| lists::pop(key, with, Left)),
+    row("rpop", 0..=MANY, Update, 2, |key, with| lists::pop(key, with, Right)),
+    row("llen", 0..=0, Read, 2, |key, _| lists::len(key).map(Reply::count)),
+    row("lindex", 1..=1, Read, 2, lists::lindex),
+    row("lrange", 2..=2, Read, 2, lists::lrange),
+    row("lpos", 1..=MANY, Read, 2, lists::lpos),
+    row("lset", 2..=2, Update, 2, lists::lset),
+    row("linsert", 3..=3, Update, 2, lists::linsert),
+    row("lrem", 2..=2, Update, 2, lists::lrem),
+    row("ltrim", 2..=2, Update, 2, lists::ltrim),
+    row("zadd", 2..=MANY, Update, 2, |key, with| sorted_sets::zadd(key, with, false)),
+    row("zincrby", 2..=2, Update, 2, |key, with| sorted_sets::zadd(key, with, true)),
+    row("zrem", 1..=MANY, Update, 2, |key, with| key.remove(SortedSet, with).map(Reply::count)),
+    row("zcard", 0..=0, Read, 2, |key, _| Ok(Reply::count(key.items(SortedSet)?.len()))),
+    row("zscore", 1..=1, Read, 2, |key, with| sorted_sets::zscore(key, &with[0])),
+    row("zmscore", 1..=MANY, Read, 2, sorted_sets::zmscore),
+    row("zrank", 1..=MANY, Read, 2, |key, with| sorted_sets::zrank(key, with, Ascending, "zrank")),
+    row("zrevrank", 1..=MANY, Read, 2, |key, with| sorted_sets::zrank(key, with, Descending, "zrevrank")),
+    row("zpopmin", 0..=MANY, Update, 2, |key, with| sorted_sets::zpop(key, with, Ascending)),
+    row("zpopmax", 0..=MANY, Update, 2, |key, with| sorted_sets::zpop(key, with, Descending)),
+    row("zcount", 2..=2, Read, 2, |key, with| ranges::count(key, with, By::Score)),
+    row("zlexcount", 2..=2, Read, 2, |key, with| ranges::count(key, with, By::Name)),
+    row("zrange", 2..=MANY, Read, 2, |key, with| ranges::zrange(key, with, Form::Any)),
+    row("zrevrange", 2..=MANY, Read, 2, |key, with| ranges::zrange(key, with, Fixed(By::Rank, Descending))),
+    row("zrangebyscore", 2..=MANY, Read, 2, |key, with| ranges::zrange(key, with, Fixed(By::Score, Ascending))),
+    row("zrevrangebyscore", 2..=MANY, Read, 2, |key, with| ranges::zrange(key, with, Fixed(By::Score, Descending))),
+    row("zrangebylex", 2..=MANY, Read, 2, |key, with| ranges::zrange(key, with, Fixed(By::Name, Ascending))),
+    row("zrevrangebylex", 2..=MANY, Read, 2, |key, with| ranges::zrange(key, with, Fixed(By::Name, Descending))),
+    row("zremrangebyrank", 2..=2, Update, 2, |key, with| ranges::remove(key, with, By::Rank)),
+    row("zremrangebyscore", 2..=2, Update, 2, |key, with| ranges::remove(key, with, By::Score)),
+    row("zremrangebylex", 2..=2, Update, 2, |key, with| ranges::remove(key, with, By::Name)),
+    row("zrandmember", 0..=MANY, Read, 2, |key, with| sets::random_items(key, with, SortedSet)),
+    row("zscan", 1..=MANY, Read, 2, |key, with| sets::scan(key, with, SortedSet, "zscan")),
+    row("memory:usage", 0..=0, Read, 2, |key, _| Ok(key.size()?.map_or(Reply::Nil, Reply::count))).flags(&[Internal]),
+    // Delete the known scripts in 1.2, whose clusters never have version 1.
+    row("script:compare-and-expire", 2..=2, Update, 1, known_scripts::compare_and_expire)
+        .flags(&[Internal, SetsExpiry]),
+    row("script:renew", 2..=2, Update, 1, known_scripts::renew).flags(&[Internal]),
+    row("script:extend", 3..=3, Update, 1, known_scripts::extend).flags(&[Internal]),
+    row("script:time-left", 1..=1, Read, 1, known_scripts::time_left).flags(&[Internal]),
+    row("script:increment-existing", 1..=1, Update, 1, known_scripts::increment_existing).flags(&[Internal]),
 ];
 
 impl KeyCommand {
@@ -179,6 +226,16 @@ pub struct Call {
 }
 
 impl Call {
+    /// A call of the command `name`, with the arguments after the key.
+    pub fn new(name: &str, arguments: Vec<Bytes>) -> Result<Self, Failure> {
+        let call = KeyCommand::named(name.as_bytes()).and_then(|command| command.call(arguments));
+        call.ok_or_else(|| Failure::arity(name))
+    }
+
+    pub(super) fn arguments(&self) -> &[Bytes] {
+        &self.arguments
+    }
+
     pub fn name(&self) -> &'static str {
         self.command.name
     }

@@ -101,7 +101,7 @@ impl Register {
     /// The outcome of a get at any owner; `None` if the key has an intent, or if the value may have expired, which only
     /// the proposer decides.
     pub(crate) fn read(self, now: WallTime) -> Option<Outcome> {
-        if self.intent.is_some() && !failpoints::is_planted(PlantedBug::ReadPastAnIntent) {
+        if self.blocking_intent(false, now).is_some() {
             return None;
         }
         let is_due = self.expires_ms().is_some_and(|expires_ms| now == WallTime::UNKNOWN || expires_ms <= now.0);
@@ -113,6 +113,7 @@ impl Register {
             version: self.version,
             value: self.value,
             replies: None,
+            len_near_limit: None,
         })
     }
 
@@ -148,8 +149,12 @@ impl Register {
     }
 
     /// The intent for which an operation has to wait.
-    fn blocking_intent(&self, is_write: bool) -> Option<&Intent> {
+    fn blocking_intent(&self, is_write: bool, now: WallTime) -> Option<&Intent> {
         let intent = self.intent.as_deref()?;
+        // The job `gc` finds an abandoned reservation by a get that has to wait.
+        if !is_write && intent.is_reservation() && self.due_ms.is_some_and(|due_ms| now.0 < due_ms) {
+            return None;
+        }
         let passes = if is_write { PlantedBug::WritePastAnIntent } else { PlantedBug::ReadPastAnIntent };
         (!failpoints::is_planted(passes)).then_some(intent)
     }
@@ -160,7 +165,7 @@ impl Register {
 
     fn expire(&mut self, proposal: &Proposal) {
         // The transaction's condition has found the value, and must hold until the commit.
-        if self.blocking_intent(true).is_some() {
+        if self.blocking_intent(true, proposal.time).is_some_and(|intent| !intent.is_reservation()) {
             return;
         }
         // Another proposer has granted the lease by its own clock, and a lease must never end early.
@@ -177,10 +182,12 @@ impl Register {
             return self.take_step(operation, step, ballot, proposal);
         }
         let earlier = operation.is_write().then(|| self.entries.find(operation)).flatten();
-        let (verdict, version, replies) = match earlier {
-            Some(earlier) => earlier,
+        let mut outcome = match earlier {
+            Some((verdict, version, replies)) => {
+                Outcome { verdict, version, value: None, replies, len_near_limit: None }
+            }
             None => {
-                if let Some(intent) = self.blocking_intent(operation.is_write()) {
+                if let Some(intent) = self.blocking_intent(operation.is_write(), proposal.time) {
                     return Ok(blocked_by(&intent.owner));
                 }
                 self.check(operation, proposal.time)?;
@@ -192,8 +199,10 @@ impl Register {
             self.entries.note_repeat(operation);
             self.is_changed |= !failpoints::is_planted(PlantedBug::AnswerRepeatsByARead);
         }
-        let shows_value = matches!(verdict, Verdict::Unchanged | Verdict::ConditionFailed) && version == self.version;
-        Ok(Outcome { verdict, version, value: self.value.as_ref().filter(|_| shows_value).cloned(), replies })
+        if matches!(outcome.verdict, Verdict::Unchanged | Verdict::ConditionFailed) && outcome.version == self.version {
+            outcome.value.clone_from(&self.value);
+        }
+        Ok(outcome)
     }
 
     fn check(&self, operation: &Operation, now: WallTime) -> Result<(), RequestError> {
@@ -206,20 +215,16 @@ impl Register {
         Ok(())
     }
 
-    fn execute(
-        &mut self,
-        operation: &Operation,
-        ballot: Ballot,
-        proposal: &Proposal,
-    ) -> Result<(Verdict, u64, Option<Bytes>), RequestError> {
+    fn execute(&mut self, operation: &Operation, ballot: Ballot, proposal: &Proposal) -> Result<Outcome, RequestError> {
         let mut value = self.value.clone();
-        let Applied { verdict, has_changed, replies } = operation.apply(&mut value, self.version, proposal.lease_start);
+        let Applied { verdict, has_changed, replies, len_near_limit } =
+            operation.apply(&mut value, self.version, proposal.lease_start);
         if !has_changed {
             // Without an entry, the delayed first attempt could succeed after its repeat has failed.
             if operation.is_repeat && !failpoints::is_planted(PlantedBug::ForgetFailedRepeats) {
                 self.entries.add(operation, verdict, self.version, replies.as_ref());
             }
-            return Ok((verdict, self.version, replies));
+            return Ok(Outcome { verdict, version: self.version, value: None, replies, len_near_limit });
         }
         self.admit(value.as_ref(), operation, proposal)?;
         self.value = value;
@@ -227,7 +232,7 @@ impl Register {
         self.version = if self.value.is_some() { version } else { 0 };
         self.entries.add(operation, verdict, version, replies.as_ref());
         self.is_changed = true;
-        Ok((verdict, version, replies))
+        Ok(Outcome { verdict, version, value: None, replies, len_near_limit })
     }
 
     /// Checks that there is space for the next value, and notes whether that value starts a lease.
@@ -260,6 +265,7 @@ impl Register {
             TransactionChange::Prepare { owner, change, on_conflict, returns_value } => {
                 let prepared = Operation { change: change.clone(), ..operation.clone() };
                 let replaces = failpoints::is_planted(PlantedBug::PrepareOverAnIntent);
+                self.end_reservation(owner);
                 let mut reply = match self.intent.as_deref() {
                     Some(intent) if intent.is_of(owner.attempt) => intent.prepared(self.version, None),
                     Some(intent) if *on_conflict == OnConflict::Wait => return Ok(blocked_by(&intent.owner)),
@@ -273,12 +279,29 @@ impl Register {
                 }
                 reply
             }
+            TransactionChange::Reserve(owner) => {
+                self.end_reservation(owner);
+                if let Some(intent) = &self.intent
+                    && !failpoints::is_planted(PlantedBug::ReserveOverAnIntent)
+                {
+                    return Ok(blocked_by(&intent.owner));
+                }
+                let write = IntendedWrite::Undecided;
+                self.store_intent(Intent { owner: owner.clone(), version: ballot.0, write, total: None }, operation);
+                StepReply::Reserved
+            }
             TransactionChange::Resolve { attempt, committed } => self.resolve(*attempt, *committed),
             TransactionChange::Record(attempt, step) => {
                 self.step_record(*attempt, step, operation, ballot, proposal)?
             }
         };
-        Ok(Outcome { verdict: Verdict::Replies, version: self.version, value: None, replies: Some(encode(&reply)) })
+        Ok(Outcome {
+            verdict: Verdict::Replies,
+            version: self.version,
+            value: None,
+            replies: Some(encode(&reply)),
+            len_near_limit: None,
+        })
     }
 
     fn prepare(
@@ -310,11 +333,24 @@ impl Register {
         let intent = Intent { owner: owner.clone(), version: ballot.0, write, total };
         let reply = intent.prepared(self.version, None);
         if has_changed || !failpoints::is_planted(PlantedBug::CheckWithoutAnIntent) {
-            self.intent = Some(Box::new(intent));
-            self.due_ms = Some(time_after(operation, TRANSACTION_PATIENCE));
-            self.is_changed = true;
+            self.store_intent(intent, operation);
         }
         Ok(reply)
+    }
+
+    fn store_intent(&mut self, intent: Intent, operation: &Operation) {
+        self.intent = Some(Box::new(intent));
+        self.due_ms = Some(time_after(operation, TRANSACTION_PATIENCE));
+        self.is_changed = true;
+    }
+
+    /// Removes the reservation for the request of `owner`, if the key has one.
+    fn end_reservation(&mut self, owner: &IntentOwner) {
+        if self.intent.as_ref().is_some_and(|intent| intent.is_reserved_for(owner)) {
+            self.intent = None;
+            self.due_ms = None;
+            self.is_changed = true;
+        }
     }
 
     fn resolve(&mut self, attempt: AttemptId, committed: Option<u64>) -> StepReply {
@@ -327,7 +363,7 @@ impl Register {
             || committed.is_some() && failpoints::is_planted(PlantedBug::ApplyAnyIntent)
         {
             match intent.write {
-                IntendedWrite::Keep => {}
+                IntendedWrite::Keep | IntendedWrite::Undecided => {}
                 IntendedWrite::Store(value) => (self.value, self.version) = (Some(value), intent.version),
                 IntendedWrite::Delete => (self.value, self.version) = (None, 0),
             }
@@ -371,7 +407,7 @@ impl Register {
 }
 
 fn blocked_by(owner: &IntentOwner) -> Outcome {
-    Outcome { verdict: Verdict::Blocked, version: 0, value: None, replies: Some(encode(owner)) }
+    Outcome { verdict: Verdict::Blocked, version: 0, value: None, replies: Some(encode(owner)), len_near_limit: None }
 }
 
 /// A time after the stamp of an operation, which needs no verified time at the proposer.
@@ -413,7 +449,7 @@ pub(crate) fn apply(
 mod tests {
     use super::*;
     use crate::message::client::Expiry;
-    use crate::redis::{Environment, KeyCommand};
+    use crate::redis::{Commands, Environment, KeyCommand};
     use crate::register::{Change, Guard};
 
     const START_MS: u64 = 1_800_000_000_000;
@@ -457,7 +493,8 @@ mod tests {
         let command = KeyCommand::named(words.next().unwrap().as_bytes()).unwrap();
         let calls = vec![command.call(words.map(Bytes::from).collect()).unwrap()];
         let environment = Environment { value_len_max: 1_000, ..Environment::default() };
-        Operation { change: Change::Commands((calls, environment).into()), ..increment(at_ms, false) }
+        let commands = Commands { key: "key".into(), calls, environment, interpreter: None };
+        Operation { change: Change::Commands(commands.into()), ..increment(at_ms, false) }
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub(super) enum IntendedWrite {
     Keep,
     Store(Sibling),
     Delete,
+    /// The intent is a reservation, which no commit names.
+    Undecided,
 }
 
 impl Intent {
@@ -37,10 +39,19 @@ impl Intent {
         self.owner.attempt == attempt
     }
 
+    pub(super) fn is_reservation(&self) -> bool {
+        self.write == IntendedWrite::Undecided
+    }
+
+    /// Whether this is a reservation for the request of `owner`.
+    pub(super) fn is_reserved_for(&self, owner: &IntentOwner) -> bool {
+        self.is_reservation() && self.owner.record == owner.record
+    }
+
     /// The reply to the prepare, on a key whose committed value has the version `current`.
     pub(super) fn prepared(&self, current: u64, value: Option<Sibling>) -> StepReply {
         let version = match self.write {
-            IntendedWrite::Keep => current,
+            IntendedWrite::Keep | IntendedWrite::Undecided => current,
             IntendedWrite::Store(_) => self.version,
             IntendedWrite::Delete => 0,
         };

@@ -7,7 +7,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{Expiry, RequestError, Sibling, Transact};
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep};
 use crate::message::{Kind, decode, encode};
-use crate::redis::{Call, Effect, Environment, Failure, Key, Reply, integer};
+use crate::redis::{Commands, CommandsRun, Effect, Failure, Reply, integer};
 use crate::ring::Ring;
 use crate::time::WallTime;
 use crate::version::{Attributes, RequestId, Stamp};
@@ -44,8 +44,8 @@ pub enum Change {
         bound: Option<i64>,
         expiry: Expiry,
     },
-    /// Redis commands, whose environment gets its time from the proposer.
-    Commands(Arc<(Vec<Call>, Environment)>),
+    /// Redis commands.
+    Commands(Arc<Commands>),
     Transaction(Arc<TransactionChange>),
 }
 
@@ -64,6 +64,7 @@ pub enum TransactionChange {
         committed: Option<u64>,
     },
     Record(AttemptId, RecordStep),
+    Reserve(IntentOwner),
 }
 
 /// The condition of a change.
@@ -107,6 +108,8 @@ pub struct Outcome {
     pub value: Option<Sibling>,
     /// The encoded replies of [`Verdict::Replies`]; `None` for a retry whose replies were not kept.
     pub replies: Option<Bytes>,
+    /// After Redis commands, the size of a collection that is near its limit.
+    pub len_near_limit: Option<usize>,
 }
 
 impl Outcome {
@@ -138,7 +141,12 @@ impl Operation {
         let Change::Transaction(step) = &self.change else {
             return false;
         };
-        !matches!(**step, TransactionChange::Prepare { .. } | TransactionChange::Record(_, RecordStep::Begin { .. }))
+        match **step {
+            TransactionChange::Prepare { .. }
+            | TransactionChange::Reserve(_)
+            | TransactionChange::Record(_, RecordStep::Begin { .. }) => false,
+            TransactionChange::Resolve { .. } | TransactionChange::Record(..) => true,
+        }
     }
 
     /// Whether the operation stores a value whatever the key holds, as a session does, and no lock.
@@ -147,7 +155,7 @@ impl Operation {
             return false;
         }
         match &self.change {
-            Change::Commands(commands) => commands.0.iter().all(|call| call.effect() != Effect::Update),
+            Change::Commands(commands) => commands.calls.iter().all(|call| call.effect() != Effect::Update),
             Change::Store { .. } => true,
             Change::Nothing | Change::Delete | Change::Increment { .. } | Change::Transaction(_) => false,
         }
@@ -157,7 +165,7 @@ impl Operation {
     pub fn require_version(&self, ring: &Ring) -> Result<(), RequestError> {
         match &self.change {
             Change::Commands(commands) => {
-                for call in &commands.0 {
+                for call in &commands.calls {
                     ring.require_version(call.since(), call.name())?;
                 }
             }
@@ -186,11 +194,8 @@ impl Operation {
                 if failpoints::is_planted(PlantedBug::DemandTimeForAllCommands) {
                     return true;
                 }
-                let mut key = Key::new(value.cloned(), commands.1);
-                for call in &commands.0 {
-                    call.run(&mut key);
-                }
-                key.has_read_time()
+                // A script that is declined now could fit its time in the next run.
+                commands.run(value.cloned(), WallTime::UNKNOWN).is_none_or(|run| run.has_read_time)
             }
         }
     }
@@ -199,7 +204,7 @@ impl Operation {
     pub(super) fn apply(&self, current: &mut Option<Sibling>, version: u64, now: WallTime) -> Applied {
         let verdict = match &self.change {
             _ if !self.guard.holds(current.as_ref(), version) => Verdict::ConditionFailed,
-            Change::Commands(commands) => return run(current, &commands.0, Environment { now, ..commands.1 }),
+            Change::Commands(commands) => return run(current, commands, now),
             // The register runs the steps of transactions itself.
             Change::Nothing | Change::Transaction(_) => Verdict::Unchanged,
             Change::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
@@ -210,7 +215,7 @@ impl Operation {
             }
             Change::Increment { delta, bound, expiry } => increment(current, *delta, *bound, expiry.time_from(now)),
         };
-        Applied { verdict, has_changed: matches!(verdict, Verdict::Changed(_)), replies: None }
+        Applied { verdict, has_changed: matches!(verdict, Verdict::Changed(_)), replies: None, len_near_limit: None }
     }
 }
 
@@ -218,17 +223,22 @@ pub(super) struct Applied {
     pub verdict: Verdict,
     pub has_changed: bool,
     pub replies: Option<Bytes>,
+    pub len_near_limit: Option<usize>,
 }
 
-fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) -> Applied {
-    let mut key = Key::new(current.clone(), environment);
-    let replies: Vec<_> = calls.iter().map(|call| call.run(&mut key)).collect();
-    // The calls may be a transaction, which must not stop halfway.
-    let refused = || Applied {
+fn run(current: &mut Option<Sibling>, commands: &Commands, now: WallTime) -> Applied {
+    let unchanged = |replies: Vec<Reply>| Applied {
         verdict: Verdict::Replies,
         has_changed: false,
-        replies: Some(encode(&vec![Reply::Error(Failure::TOO_MUCH_WORK); calls.len()])),
+        replies: Some(encode(&replies)),
+        len_near_limit: None,
     };
+    let Some(CommandsRun { mut key, replies, .. }) = commands.run(current.clone(), now) else {
+        return unchanged(Vec::new());
+    };
+    // The calls may be a transaction, which must not stop halfway.
+    let calls = &commands.calls;
+    let refused = || unchanged(vec![Reply::Error(Failure::TOO_MUCH_WORK); calls.len()]);
     if key.charge(0).is_err() {
         return refused();
     }
@@ -239,7 +249,8 @@ fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) 
         _ => Verdict::Replies,
     };
     let replies = (verdict == Verdict::Replies).then(|| encode(&replies));
-    let (has_changed, next) = (key.is_changed, key.into_value());
+    let (has_changed, len_near_limit) = (key.is_changed, key.len_near_limit());
+    let next = key.into_value();
     // The replies wait for the quorum, beside those of many other keys, so a small value must not give large replies.
     let values_len: usize = current.iter().chain(&next).map(|own| own.value.len()).sum();
     let calls_len: usize = calls.iter().map(|call| 32 + call.arguments_len()).sum();
@@ -247,7 +258,7 @@ fn run(current: &mut Option<Sibling>, calls: &[Call], environment: Environment) 
         return refused();
     }
     *current = next;
-    Applied { verdict, has_changed, replies }
+    Applied { verdict, has_changed, replies, len_near_limit }
 }
 
 impl Guard {

@@ -230,7 +230,9 @@ impl Transaction {
                 }
                 Ok(StepReply::Conflict) => conflicts.push(index),
                 Ok(StepReply::Failed(failure)) => failed.push((index as u32, failure)),
-                Ok(StepReply::Resolved | StepReply::Record(..)) => refusal = Some(unexpected_reply()),
+                Ok(StepReply::Resolved | StepReply::Record(..) | StepReply::Reserved) => {
+                    refusal = Some(unexpected_reply())
+                }
                 Err(error) => {
                     self.keys[index] = KeyState::InDoubt;
                     refusal = Some(error);

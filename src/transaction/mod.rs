@@ -16,11 +16,13 @@
 mod coordinator;
 mod plan;
 mod progress;
+mod reservation;
 mod resolution;
 mod snapshot;
 
 pub use coordinator::{Committed, Transaction};
 pub use plan::{Plan, PlannedItem};
 pub use progress::Progress;
+pub use reservation::{ContendedKeys, Reservation};
 pub use resolution::{KeyStep, Resolution, UnresolvedTransaction};
 pub use snapshot::{Compared, SnapshotRead};

@@ -11,7 +11,7 @@ use crate::bucket::Bucket;
 use crate::coordination::check_item;
 use crate::keyspace::Keyspace;
 use crate::limits::{N_DEFAULT, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
-use crate::message::client::{GetSnapshot, ItemAction, RequestError, TransactItem};
+use crate::message::client::{BucketKey, ItemAction, RequestError, TransactItem};
 use crate::message::encode;
 use crate::message::transaction::KeyAddress;
 use crate::ring::Ring;
@@ -71,7 +71,7 @@ impl Plan {
     }
 
     /// The items of a snapshot read, which check nothing.
-    pub fn items_of(GetSnapshot { keys }: GetSnapshot) -> Vec<TransactItem> {
+    pub fn items_of(keys: Vec<BucketKey>) -> Vec<TransactItem> {
         let mut items = Vec::with_capacity(keys.len());
         for key in keys {
             let action = ItemAction::Check;

@@ -53,6 +53,11 @@ impl Resolution {
         &self.owner
     }
 
+    /// Whether only the `Finish` is left, for which no request waits.
+    pub fn is_finishing(&self) -> bool {
+        self.phase == Phase::Finishing
+    }
+
     /// The steps to send at once; none after the end.
     pub fn steps(&self) -> Vec<KeyStep> {
         let IntentOwner { record, attempt } = &self.owner;

@@ -17,8 +17,8 @@ const CYCLE_MAX: usize = 4;
 const ARROWS_MAX: usize = 45;
 
 /// The packages, by the folder of their `lib.rs`.
-const PACKAGES: [&str; 10] =
-    ["resp", "backup", "wire", "src", "actors", "storage", "clients/rust", "cli", "http", "simulation"];
+const PACKAGES: [&str; 11] =
+    ["lua", "resp", "backup", "wire", "src", "actors", "storage", "clients/rust", "cli", "http", "simulation"];
 
 #[test]
 fn no_dependency_cycle_has_more_than_four_files() {

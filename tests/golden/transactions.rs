@@ -129,6 +129,7 @@ fn steps() -> Vec<(&'static str, Step)> {
     let mut steps = vec![
         ("prepare a write", Step::Prepare(write)),
         ("prepare a read", Step::Prepare(read)),
+        ("reserve a key", Step::Reserve(owner())),
         ("apply an intent", Step::Resolve { attempt: ATTEMPT, committed: Some(9) }),
         ("discard an intent", Step::Resolve { attempt: ATTEMPT, committed: None }),
     ];
@@ -146,13 +147,14 @@ fn record_steps() -> [(&'static str, RecordStep); 5] {
     ]
 }
 
-fn replies() -> [(&'static str, StepReply); 6] {
+fn replies() -> [(&'static str, StepReply); 7] {
     let value = Some(Sibling { value: "5".into(), attributes: None, expires_ms: None });
     let pending = TransactionRecord { attempt: ATTEMPT, digest: DIGEST, decision: None };
     [
         ("prepared", StepReply::Prepared { intent: 9, result: RESULT, value }),
         ("a conflict", StepReply::Conflict),
         ("failed", StepReply::Failed(ItemFailure::ConditionFailed { version: 7 })),
+        ("reserved", StepReply::Reserved),
         ("resolved", StepReply::Resolved),
         ("a pending record", StepReply::Record(Some(pending), 5)),
         ("no record", StepReply::Record(None, 0)),

@@ -103,9 +103,10 @@ fn body_without_key(name: &str) -> Bytes {
         "Watch" => encode(&Watch { bucket: "default".to_owned(), ..Watch::default() }),
         "Scan" => encode(&Scan { bucket: "default".to_owned(), ..Scan::default() }),
         "Query" => encode(&Query { bucket: "default".to_owned(), ..Query::default() }),
-        "GetSnapshot" => {
-            encode(&GetSnapshot { keys: vec![BucketKey { bucket: "default".to_owned(), key: Bytes::from("key") }] })
-        }
+        "GetSnapshot" => encode(&GetSnapshot {
+            keys: vec![BucketKey { bucket: "default".to_owned(), key: Bytes::from("key") }],
+            update: None,
+        }),
         "Transact" => {
             let (bucket, key) = ("default".to_owned(), Bytes::from("key"));
             let item = TransactItem { bucket, key, condition: None, action: ItemAction::Delete, expiry: None };

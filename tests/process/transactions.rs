@@ -1,5 +1,7 @@
 //! Transactions and queries through the client library, HTTP and the command line, and what they meet in a cluster.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use cartwheel_client::{Bucket, BucketPolicy, ConflictRule, Error, RequestError, Role, TcpConnect};
 use futures::future::{join, join_all};
@@ -112,9 +114,16 @@ async fn contended_updates_all_commit_and_a_backup_says_whether_they_had_paused(
         }
         Ok::<_, Error>(())
     };
-    let updates = join_all((0..8).map(|_| client.update_all(&keys, append))).await;
+    let calls = Cell::new(0);
+    let counted = |values: &mut [Option<Bytes>]| {
+        calls.set(calls.get() + 1);
+        append(values)
+    };
+    let updates = join_all((0..20).map(|_| client.update_all(&keys, counted))).await;
     assert!(updates.iter().all(Result::is_ok), "{updates:?}");
-    assert_eq!(text_of(&shop, "b/total").await.unwrap(), "xxxxxxxx");
+    assert_eq!(text_of(&shop, "b/total").await.unwrap(), "x".repeat(20));
+    // Updates that only race need about 100 calls.
+    assert!(calls.get() <= 60, "{} calls", calls.get());
 
     let place = directory();
     let create = format!("backup create {}", place.path().join("backups").display());

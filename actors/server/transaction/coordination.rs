@@ -12,13 +12,13 @@ use cartwheel::key::BucketId;
 use cartwheel::limits::TRANSACTION_KEYS_IN_FLIGHT_MAX;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    BucketCreate, Get, GetSnapshot, GotSnapshot, ItemAction, Put, RequestError, Sibling, Transact, TransactItem,
-    Transacted,
+    BucketCreate, Get, GetSnapshot, GotSnapshot, ItemAction, ItemFailure, PlannedUpdate, Put, RequestError, Sibling,
+    Transact, TransactItem, Transacted,
 };
-use cartwheel::message::transaction::{AttemptId, AttemptProbe, KeyAddress};
+use cartwheel::message::transaction::{AttemptId, AttemptProbe, IntentOwner, KeyAddress};
 use cartwheel::ring::Ring;
 use cartwheel::time::Moment;
-use cartwheel::transaction::{Committed, Compared, Plan, SnapshotRead, Transaction};
+use cartwheel::transaction::{self, Committed, Compared, ContendedKeys, Plan, SnapshotRead, Transaction};
 use cartwheel::version::{ContextSecret, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -36,6 +36,7 @@ pub struct Transactions {
     auth: Arc<Authenticator>,
     secret: ContextSecret,
     entropy: Locked<Box<dyn Entropy + Send>>,
+    contended: Locked<ContendedKeys>,
     /// One credit for each key of a transaction, until its intents are resolved.
     credits: Arc<Semaphore>,
     /// The age from which a node refuses a write: a third of the grace period of tombstone GC.
@@ -78,7 +79,8 @@ impl Transactions {
         attempt_age_max: Duration,
     ) -> Self {
         let credits = Arc::new(Semaphore::new(TRANSACTION_KEYS_IN_FLIGHT_MAX));
-        Self { steps, peers, auth, secret, entropy: Locked::new(entropy.fork()), credits, attempt_age_max }
+        let entropy = Locked::new(entropy.fork());
+        Self { steps, peers, auth, secret, entropy, contended: Locked::default(), credits, attempt_age_max }
     }
 
     pub fn routes(self, router: &mut Router) {
@@ -108,18 +110,42 @@ impl Transactions {
 
     async fn transact(self: &Arc<Self>, request: Transact, envelope: Envelope) -> Result<Transacted, RequestError> {
         let admitted = self.admit(request.items, envelope).await?;
-        let committed = self.commit(admitted, request.request, Transaction::new).await?;
-        Ok(Transacted { items: committed.results })
+        let keys = Vec::from_iter(admitted.plan.items.iter().map(|planned| planned.address()));
+        let outcome = self.commit(admitted, request.request, Transaction::new).await;
+        if let Err(RequestError::TransactionFailed { item, failure: ItemFailure::ConditionFailed { .. } }) = &outcome
+            && let Some(key) = keys.get(*item as usize)
+        {
+            self.contended.lock().note(key, self.steps.shards.clock.now());
+        }
+        Ok(Transacted { items: outcome?.results })
     }
 
     async fn get_snapshot(
         self: &Arc<Self>,
-        request: GetSnapshot,
+        GetSnapshot { keys, update }: GetSnapshot,
         envelope: Envelope,
     ) -> Result<GotSnapshot, RequestError> {
-        let admitted = self.admit(Plan::items_of(request), envelope).await?;
+        let admitted = self.admit(Plan::items_of(keys), envelope).await?;
         let plan = admitted.plan.clone();
-        let states = match self.read_until_stable(&admitted).await? {
+        // A reader must not hold up writers.
+        let update = update.filter(|_| self.may_write(&admitted));
+        let is_contended = |update: PlannedUpdate| {
+            update.has_lost_a_race || self.contended.lock().has_key_of(&plan, self.steps.shards.clock.now())
+        };
+        let mut states = None;
+        if !update.is_some_and(is_contended) {
+            states = self.read_until_stable(&admitted).await?;
+        }
+        let mut reserved = None;
+        if states.is_none()
+            && let Some(update) = update
+        {
+            reserved = Some(self.reserve(&admitted, update.request).await?);
+            states = self.read_until_stable(&admitted).await?;
+        }
+        let is_reserved = reserved.is_some() && states.is_some();
+        drop(reserved);
+        let states = match states {
             Some(states) => states,
             None => {
                 let request = RequestId::new(self.entropy.lock().next_u128());
@@ -127,7 +153,28 @@ impl Transactions {
                 values.into_iter().zip(results).map(|(value, result)| (value, result.version)).collect()
             }
         };
-        Ok(GotSnapshot { items: SnapshotRead::replies(&plan, states, &self.secret) })
+        Ok(GotSnapshot { items: SnapshotRead::replies(&plan, states, &self.secret), is_reserved })
+    }
+
+    fn may_write(&self, Admitted { plan, principal, .. }: &Admitted) -> bool {
+        let mut buckets = plan.items.iter().map(|planned| &planned.bucket.name);
+        buckets.all(|bucket| self.auth.authorize_principal(principal, Put::KIND, Some(bucket)).is_ok())
+    }
+
+    /// Reserves the keys for the transaction `request`, in a task that also releases them. The client's time begins when
+    /// the result is dropped.
+    async fn reserve(&self, admitted: &Admitted, request: RequestId) -> Result<oneshot::Sender<()>, RequestError> {
+        let owner = self.new_owner(admitted, request).await?;
+        let credits = Arc::clone(&self.credits).try_acquire_many_owned(admitted.plan.items.len() as u32);
+        let credits = credits.map_err(|_| RequestError::overloaded())?;
+        let (steps, deadline, attempt) = (Arc::clone(&self.steps), admitted.deadline, owner.attempt.number);
+        let reservation = transaction::Reservation::new(&admitted.plan, owner);
+        let (sender, reply) = oneshot::channel();
+        actix_rt::spawn(async move {
+            hold(Shown { steps: &steps, attempt }, reservation, deadline, sender).await;
+            drop(credits);
+        });
+        reply.await.unwrap_or(Err(RequestError::Restarted { node: self.steps.shards.node }))
     }
 
     /// The value and the version of each key; `None` if the keys keep changing.
@@ -191,11 +238,7 @@ impl Transactions {
         new: fn(Plan, KeyAddress, AttemptId) -> Transaction,
     ) -> Result<Committed, RequestError> {
         let node = self.steps.shards.node;
-        let record = KeyAddress {
-            bucket: self.record_bucket(&admitted).await?,
-            key: Plan::record_key(&admitted.principal, request),
-        };
-        let attempt = AttemptId { coordinator: node, number: self.entropy.lock().next_u64() };
+        let IntentOwner { record, attempt } = self.new_owner(&admitted, request).await?;
         let Admitted { plan, deadline, held, _credits: credits, .. } = admitted;
         let transaction = new(plan, record, attempt);
         let steps = Arc::clone(&self.steps);
@@ -205,6 +248,14 @@ impl Transactions {
             drop(credits);
         });
         reply.await.unwrap_or(Err(RequestError::Restarted { node }))
+    }
+
+    /// The transaction record of a request, with a new attempt.
+    async fn new_owner(&self, admitted: &Admitted, request: RequestId) -> Result<IntentOwner, RequestError> {
+        let bucket = self.record_bucket(admitted).await?;
+        let record = KeyAddress { bucket, key: Plan::record_key(&admitted.principal, request) };
+        let attempt = AttemptId { coordinator: self.steps.shards.node, number: self.entropy.lock().next_u64() };
+        Ok(IntentOwner { record, attempt })
     }
 
     /// The id of the bucket for the transaction record, which the first transaction of a keyspace creates.
@@ -253,4 +304,36 @@ async fn run(
             tracing::debug!(%error, "a transaction has left intents for others to resolve");
         }
     }
+}
+
+/// Takes the reservations, and releases them once the snapshot was read and the client has had its time.
+async fn hold(
+    shown: Shown<'_>,
+    reservation: transaction::Reservation,
+    deadline: Moment,
+    reader: oneshot::Sender<Result<oneshot::Sender<()>, RequestError>>,
+) {
+    let mut failure = None;
+    for step in reservation.steps() {
+        shown.note_progress();
+        if let Some(Err(error)) = shown.steps.send(&[step], deadline, None).await.pop() {
+            failure = Some(RequestError::TransactionAborted { cause: format!("a key was not reserved: {error}") });
+            break;
+        }
+    }
+    shown.note_progress();
+    match failure {
+        Some(error) => _ = reader.send(Err(error)),
+        None => {
+            let (reading, has_read) = oneshot::channel();
+            if reader.send(Ok(reading)).is_ok() {
+                let _ = has_read.await;
+                tokio::time::sleep(transaction::Reservation::TIME).await;
+            }
+        }
+    }
+    let steps = shown.steps;
+    drop(shown);
+    // A resolver removes the reservations that remain.
+    steps.send(&reservation.releases(), steps.shards.clock.now().after(CLEANUP_TIME), None).await;
 }

@@ -20,6 +20,9 @@ use crate::shard::ShardDispatcher;
 const BACKOFF: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
+/// The `Finish` steps of this long are sent together, so that they share one sync, and delay few steps of other clients.
+const FINISH_INTERVAL_US: u64 = 50_000;
+
 pub struct Steps {
     pub shards: Arc<ShardDispatcher>,
     pub counters: Arc<SharedStats<TransactionCounters>>,
@@ -52,6 +55,10 @@ impl Steps {
             let steps = resolution.steps();
             if steps.is_empty() {
                 return Ok(());
+            }
+            if resolution.is_finishing() {
+                let passed_us = self.shards.clock.now().as_micros() % FINISH_INTERVAL_US;
+                tokio::time::sleep(Duration::from_micros(FINISH_INTERVAL_US - passed_us)).await;
             }
             let replies: Result<_, _> = self.send(&steps, deadline, None).await.into_iter().collect();
             resolution.advance(replies?);
@@ -150,7 +157,7 @@ impl Steps {
 /// The intents and transaction records of a truncated or deleted bucket are gone with it.
 fn reply_of_deleted_bucket(step: &Step) -> Result<StepReply, RequestError> {
     match step {
-        Step::Prepare(_) => {
+        Step::Prepare(_) | Step::Reserve(_) => {
             Err(RequestError::TransactionAborted { cause: "a bucket was truncated or deleted".to_owned() })
         }
         Step::Resolve { .. } => Ok(StepReply::Resolved),

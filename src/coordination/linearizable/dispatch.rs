@@ -154,7 +154,7 @@ impl<C> Proposer<'_, C> {
             return Err(RequestError::NotServing { node: self.machine.node, cause: AWAITS_SEED.to_owned() });
         }
         let Request { message, target, .. } = request;
-        let operation = operation_of(message, target, &self.machine.secret)?;
+        let operation = operation_of(message, target, &self.machine.secret, self.machine.interpreter.as_ref())?;
         let quorum = target.quorum(&options(message))?;
         if !operation.is_write() {
             request.operation = operation;

@@ -18,7 +18,7 @@ use crate::message::client::{
 use crate::message::transaction::{AddressedStep, Step};
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
-use crate::redis::{Call, Environment, Reply};
+use crate::redis::{Call, Commands, Environment, Flag, Interpreter, Reply};
 use crate::register::{Change, Guard, Operation, Outcome, TransactionChange, Verdict};
 use crate::ring::Target;
 use crate::time::Moment;
@@ -69,7 +69,8 @@ impl<C> Request<C> {
         poll: &Poll,
         secret: &ContextSecret,
     ) -> Result<ClientReply, RequestError> {
-        let Outcome { verdict, version, value, replies } = outcome;
+        let Outcome { verdict, version, value, replies, len_near_limit } = outcome;
+        let encoded_reply = |version, replies| encoded_reply(version, replies, len_near_limit);
         match verdict {
             Verdict::Unchanged if matches!(self.message, KeyRequest::Get(Get { part: Some(Part::Ballot), .. })) => {
                 let (values, context) = (Vec::from_iter(value), poll.chosen_ballot().0.to_be_bytes().to_vec().into());
@@ -139,12 +140,12 @@ impl<C> Request<C> {
 }
 
 /// The reply to a put of Redis commands or of a transaction's step, with their encoded `replies`.
-fn encoded_reply(version: u64, replies: Bytes) -> ClientReply {
+fn encoded_reply(version: u64, replies: Bytes, len_near_limit: Option<usize>) -> ClientReply {
     ClientReply::Put(PutDone {
         context: Bytes::new(),
         explain: None,
         found: 0,
-        total: None,
+        total: len_near_limit.map(|len| len as i64),
         version: Some(version),
         replies: Some(replies),
     })
@@ -166,6 +167,7 @@ pub(super) fn operation_of(
     message: &KeyRequest,
     target: &Target,
     secret: &ContextSecret,
+    interpreter: Option<&Arc<dyn Interpreter>>,
 ) -> Result<Operation, RequestError> {
     let bucket = &target.bucket;
     match message {
@@ -184,7 +186,7 @@ pub(super) fn operation_of(
             Ok(Operation { change: Change::Delete, guard, request: delete.request, ..Operation::get() })
         }
         KeyRequest::Put(put) => {
-            let change = change_of(put, bucket)?;
+            let change = change_of(put, bucket, interpreter)?;
             let guard = match &put.operation {
                 client::Operation::Store(store) => guard_of(message, &store.context, target, secret)?,
                 client::Operation::Commands { version: Some(version), .. } => Guard::Version(*version),
@@ -225,6 +227,7 @@ fn step_of(encoded: &[u8], bucket: &Bucket) -> Result<Operation, RequestError> {
             (TransactionChange::Prepare { owner, change, on_conflict, returns_value }, guard)
         }
         Step::Resolve { attempt, committed } => (TransactionChange::Resolve { attempt, committed }, Guard::Always),
+        Step::Reserve(owner) => (TransactionChange::Reserve(owner), Guard::Always),
         Step::Record(attempt, step) => (TransactionChange::Record(attempt, step), Guard::Always),
     };
     Ok(Operation { change: Change::Transaction(Arc::new(change)), guard, ..Operation::get() })
@@ -280,7 +283,7 @@ fn guard_of(
 }
 
 /// What a put does to a register. Fails for an invalid value or command, and for operations that registers lack.
-fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
+fn change_of(put: &Put, bucket: &Bucket, interpreter: Option<&Arc<dyn Interpreter>>) -> Result<Change, RequestError> {
     let expiry = Expiry::or_ttl(put.expiry, bucket.ttl_ms);
     match put.operation {
         client::Operation::Store(ref store) => {
@@ -304,7 +307,8 @@ fn change_of(put: &Put, bucket: &Bucket) -> Result<Change, RequestError> {
                 seed: u128::from_be_bytes(put.request.0) as u64,
                 ..Environment::default()
             };
-            Ok(Change::Commands(Arc::new((calls, environment))))
+            let interpreter = if calls.iter().any(|call| call.has(Flag::Lua)) { interpreter.cloned() } else { None };
+            Ok(Change::Commands(Arc::new(Commands { key: put.key.clone(), calls, environment, interpreter })))
         }
         client::Operation::Add(_) => Err(wrong_type(bucket, "add")),
         client::Operation::MergeIncrements(_) => Err(wrong_type(bucket, "merge increments")),

@@ -1,6 +1,6 @@
 //! Buckets, as clients and as nodes speak of them.
 
-use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
+use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::key::BucketId;
 use cartwheel::message::client::{
     BucketChange, BucketCreate, BucketDescription, BucketEdit, BucketList, BucketSize, BucketSizes, BucketUpdate,
@@ -14,6 +14,9 @@ use super::{Example, reply, request};
 pub fn examples() -> Vec<Example> {
     let described = |bucket| BucketDescription { bucket };
     let buckets = [default(), carts(), locks()];
+    let atomic = BucketUpdate { redis_atomicity: Some(RedisAtomicity::Transaction), ..BucketUpdate::default() };
+    let atomicities = [RedisAtomicity::Strict, RedisAtomicity::Batch];
+    let with_atomicity = |redis_atomicity| described(Bucket { redis_atomicity, ..linearizable() });
     vec![
         request("last writer wins, buffered", BucketCreate { bucket: carts(), request: 4711 }),
         reply::<BucketCreate>("created", described(carts())),
@@ -21,6 +24,8 @@ pub fn examples() -> Vec<Example> {
         request("all", BucketList {}),
         reply::<BucketList>("every rule", buckets.map(described).to_vec()),
         request("an update of every field", change(BucketEdit::Update(update()))),
+        request("a Redis atomicity", change(BucketEdit::Update(atomic))),
+        reply::<BucketList>("every Redis atomicity", atomicities.map(with_atomicity).to_vec()),
         request("a truncation", change(BucketEdit::Truncate)),
         request("higher versions", change(BucketEdit::RaiseVersions)),
         request("a deletion, by name alone", BucketChange { id: None, ..change(BucketEdit::Delete) }),
@@ -63,6 +68,7 @@ fn update() -> BucketUpdate {
         quota_bytes: Some(1 << 30),
         rate_limit: Some(500),
         redis_database: Some(DatabaseEdit::Set(2)),
+        redis_atomicity: None,
     }
 }
 

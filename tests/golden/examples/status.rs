@@ -8,9 +8,9 @@ use cartwheel::counters::{
 use cartwheel::failure::PeerState;
 use cartwheel::message::client::{
     BucketUsage, ClockStatus, Counters, CountersDescription, ExtensionState, ExtensionStatus, Founding,
-    FoundingDescription, Hints, HintsDescription, HintsForOwner, Locate, Located, MemberDescription, PeerRepair,
-    PeerStatus, Repair, RepairDescription, RepairNow, Ring, RingDescription, ShardStatus, SliceProof, Status,
-    StatusDescription,
+    FoundingDescription, Hints, HintsDescription, HintsForOwner, LargeCollection, Locate, Located, MemberDescription,
+    PeerRepair, PeerStatus, RedisStatus, Repair, RepairDescription, RepairNow, Ring, RingDescription, ShardStatus,
+    SliceProof, Status, StatusDescription,
 };
 use cartwheel::message::client::{MemberStatus, Survey, TlsStatus};
 use cartwheel::node::{NodeId, StoreId};
@@ -32,6 +32,7 @@ pub fn examples() -> Vec<Example> {
         request("of the node that is asked", Status {}),
         reply::<Status>("one shard, one peer, two extensions, one of which did not answer", status()),
         reply::<Status>("with transactions", StatusDescription { transactions: transactions(), ..status() }),
+        reply::<Status>("with notices of the Redis port", StatusDescription { redis: redis(), ..status() }),
         request("of the node that is asked", Hints {}),
         reply::<Hints>("a node that counts them", hints(None, vec![])),
         reply::<Hints>("one owner that gets its writes", hints(Some(1200), vec![hints_for_owner()])),
@@ -132,6 +133,7 @@ fn status() -> StatusDescription {
         over_quota: vec!["carts".to_owned()],
         tls: Some(TlsStatus { accepts_plaintext: false, has_expired: false, has_bad_files: true, lacks_host: false }),
         transactions: TransactionCounters::default(),
+        redis: Default::default(),
     }
 }
 
@@ -289,4 +291,9 @@ fn usage() -> BucketUsage {
         bytes: 5000,
         quota_bytes: 4096,
     }
+}
+
+fn redis() -> RedisStatus {
+    let collection = LargeCollection { database: 0, key: "tags".to_owned(), bytes: 900_000, limit: 1 << 20 };
+    RedisStatus { refused_commands: vec!["publish".to_owned()], large_collections: vec![collection] }
 }

@@ -6,7 +6,8 @@ use cartwheel::key::BucketId;
 use cartwheel::keyspace::Keyspace;
 use cartwheel::message::client::{
     BucketDescription, BucketKey, BucketList, Expiry, Get, GetSnapshot, Got, GotSnapshot, ItemAction, ItemCondition,
-    ItemFailure, ItemResult, Operation, Part, Put, RequestError, Sibling, Transact, TransactItem, Transacted,
+    ItemFailure, ItemResult, Operation, Part, PlannedUpdate, Put, RequestError, Sibling, Transact, TransactItem,
+    Transacted,
 };
 use cartwheel::message::encode;
 use cartwheel::message::transaction::{AddressedStep, AttemptId, AttemptProbe, Step};
@@ -67,12 +68,14 @@ fn item(bucket: &str, key: &'static str, condition: Option<ItemCondition>, actio
 
 fn snapshots() -> Vec<Example> {
     let key = |bucket: &str, key: &'static str| BucketKey { bucket: bucket.to_owned(), key: key.into() };
+    let update = PlannedUpdate { request: RequestId::new(7), has_lost_a_race: true };
     let three = || vec![Sibling { value: "3".into(), attributes: None, expires_ms: None }];
     let context = || Bytes::from_static(b"a sealed context");
     let items = vec![got(three(), context(), 9), got(Vec::new(), context(), 0)];
     vec![
-        request("two keys", GetSnapshot { keys: vec![key("stock", "milk"), key("carts", "alice")] }),
-        reply::<GetSnapshot>("found and not found", GotSnapshot { items }),
+        request("two keys", GetSnapshot { keys: vec![key("stock", "milk"), key("carts", "alice")], update: None }),
+        request("for an update", GetSnapshot { keys: vec![key("stock", "milk")], update: Some(update) }),
+        reply::<GetSnapshot>("found and not found", GotSnapshot { items, is_reserved: false }),
         request("with the ballot", Get { part: Some(Part::Ballot), ..get() }),
         reply::<Get>("with the ballot", got(three(), Bytes::copy_from_slice(&11_u64.to_be_bytes()), 9)),
     ]

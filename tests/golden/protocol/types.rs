@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel::bucket::{Bucket, BucketDurability, ValueType};
+use cartwheel::bucket::{Bucket, BucketDurability, RedisAtomicity, ValueType};
 use cartwheel::counters::{
     ConsensusCounters, CoordinatorCounters, LatencyCounters, OutcomeCounters, OverloadCounters, RefusalCounters,
     ReplicaCounters, RequestCounters, RequestLatencies, ScrubCounters, SiblingCounters, TransactionCounters,
@@ -30,8 +30,8 @@ use cartwheel::message::client::{
     StatusDescription, Tombstone, TombstoneDescription, TombstoneWait, UserChange, UserDescription, UserEdit, UserList,
 };
 use cartwheel::message::client::{
-    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, Queried, QueriedItem,
-    Query, Transact, TransactItem, Transacted,
+    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, LargeCollection,
+    PlannedUpdate, Queried, QueriedItem, Query, RedisStatus, Transact, TransactItem, Transacted,
 };
 use cartwheel::message::client::{BucketQuorums, KeyspaceDescription, KeyspaceOwners, ReplicationChange};
 use cartwheel::message::client::{
@@ -151,6 +151,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![Growth, Ping, Pong]);
     shapes.extend(shapes![Query, Queried, QueriedItem]);
     shapes.extend(shapes![Transact, TransactItem, Transacted, ItemResult, GetSnapshot, BucketKey, GotSnapshot]);
+    shapes.extend(shapes![PlannedUpdate, RedisStatus, LargeCollection]);
     shapes.extend(shapes![BucketQuorums, KeyspaceDescription, KeyspaceOwners, KeyspaceReplication, ReplicationChange]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
@@ -225,6 +226,7 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         ItemCondition,
         ItemAction,
         ItemFailure,
+        RedisAtomicity,
         ValueType
     ];
     shapes.push(("RequestError", shape_of::<ErrorDetail>(), shape_of_variant::<ErrorDetail>));

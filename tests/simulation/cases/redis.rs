@@ -69,6 +69,19 @@ pub fn database_of_another_bucket(seed: u64) -> Simulation {
         .at(secs(20), Fault::Mend(away))
 }
 
+/// The cluster has version 1 until an operator activates version 2.
+pub fn activation_of_lua(seed: u64) -> Simulation {
+    simulation(seed, "Redis scripts before and after the activation").client("alice", |cluster| async move {
+        let known = r#"EVAL "return redis.call('INCRBY', KEYS[1], ARGV[1])" 1 count 2"#;
+        let commands = [known, r#"EVAL "return 7" 0"#, "MSET a 1 b 2", "RPUSH list a", "RENAME a c"];
+        cluster.until(secs(3)).await;
+        expect(&cluster, 1, &commands, &[":2", "-ERR Lua needs cluster version 2", "+OK", "-ERR", "-CROSSSLOT"])
+            .await?;
+        cluster.client_of([1], 4).await.unrecorded().upgrade_cluster().await?;
+        expect(&cluster, 1, &commands, &[":4", ":7", "+OK", ":1", "+OK"]).await
+    })
+}
+
 /// Asks a node for 30 locks of the database 1, and returns the numbers of the locks that it grants.
 async fn locks_won(cluster: &Cluster, node: u64) -> std::io::Result<BTreeSet<usize>> {
     let locks: Vec<String> = (0..30).map(|lock| format!("SET lock-{lock} {node} NX")).collect();

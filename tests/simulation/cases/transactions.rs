@@ -160,6 +160,21 @@ impl Stage {
         Ok(self.expect("a late copy of a prepare", &[("late-a", 1), ("late-b", 1)]).await?)
     }
 
+    /// A reservation that no coordinator holds meets a committed intent, and then holds up neither a get nor a write.
+    async fn reservation(&self) -> ClientResult {
+        let (mut own, _) = self.prepared(vec![add("reserved")]).await?;
+        assert!(self.commits(&mut own).await?);
+        let mut rival = self.transaction(vec![add("reserved")]);
+        self.advance(&mut rival).await?;
+        let Some((key, Step::Prepare(prepare))) = rival.steps().pop() else {
+            return Ok(());
+        };
+        self.send(&[(key, Step::Reserve(prepare.owner))]).await?;
+        self.expect("a reservation", &[("reserved", 1)]).await?;
+        self.client.bucket(BANK).counter("reserved").add(1).await?;
+        Ok(self.expect("an abandoned reservation", &[("reserved", 2)]).await?)
+    }
+
     async fn write_skew(&self) -> ClientResult {
         let (mut one, _) = self.prepared(vec![check_absent("skew-a"), add("skew-b")]).await?;
         let mut other = self.transaction(vec![add("skew-a"), check_absent("skew-c")]);
@@ -272,6 +287,7 @@ pub fn executions(seed: u64) -> Simulation {
         let stage = Stage::new(cluster).await?;
         stage.aborts().await?;
         stage.late_prepare().await?;
+        stage.reservation().await?;
         stage.write_skew().await?;
         stage.unresolved_commit().await?;
         stage.retries().await?;

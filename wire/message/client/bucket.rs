@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, RedisAtomicity};
 use crate::key::BucketId;
 use crate::quorum::QuorumKind;
 
@@ -73,6 +73,8 @@ pub struct BucketUpdate {
     pub quota_bytes: Option<u64>,
     pub rate_limit: Option<u32>,
     pub redis_database: Option<DatabaseEdit>,
+    #[serde(skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub redis_atomicity: Option<RedisAtomicity>,
 }
 
 /// A change of the number by which Redis clients select a bucket.
@@ -107,6 +109,7 @@ impl BucketUpdate {
                 Some(DatabaseEdit::Remove) => None,
                 None => bucket.redis_database,
             },
+            redis_atomicity: self.redis_atomicity.unwrap_or(bucket.redis_atomicity),
             ..bucket.clone()
         }
         .resolved()

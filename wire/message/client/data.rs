@@ -236,7 +236,8 @@ pub struct PutDone {
     /// How many elements of an add the set had already, as a read quorum saw it.
     #[serde(default)]
     pub found: u32,
-    /// The total after an increment, as a read quorum saw it; capped at the range of 64 bits.
+    /// The total after an increment, as a read quorum saw it; capped at the range of 64 bits. After
+    /// [`Operation::Commands`], the size of a collection that is near its limit.
     #[serde(default)]
     pub total: Option<i64>,
     /// In a linearizable bucket, the new version, which is above all earlier versions of the key.

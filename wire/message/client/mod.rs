@@ -45,13 +45,15 @@ pub use query::{Queried, QueriedItem, Query};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use repair::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use status::{
-    ClockStatus, ExtensionState, ExtensionStatus, Locate, Located, MemberDescription, MemberStatus, PeerStatus,
-    RebuildStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription, Survey, TlsStatus,
+    ClockStatus, ExtensionState, ExtensionStatus, LargeCollection, Locate, Located, MemberDescription, MemberStatus,
+    PeerStatus, RebuildStatus, RedisStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription, Survey,
+    TlsStatus,
 };
 pub use status::{Counters, CountersDescription, KeyspaceOwners, Ping, Pong};
 pub use status::{Hints, HintsDescription, HintsForOwner};
 pub use transaction::{
-    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemResult, Transact, TransactItem, Transacted,
+    BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemResult, PlannedUpdate, Transact, TransactItem,
+    Transacted,
 };
 pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
 pub use users::{

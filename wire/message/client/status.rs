@@ -78,6 +78,31 @@ pub struct StatusDescription {
     /// Left out until the node has had a part in a transaction or a snapshot read.
     #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
     pub transactions: TransactionCounters,
+    /// Left out if the Redis port has nothing to report.
+    #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
+    pub redis: RedisStatus,
+}
+
+/// What the Redis port of a node has met that may break an application.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RedisStatus {
+    /// The commands that the node has refused in the last 15 minutes, in lower case.
+    pub refused_commands: Vec<String>,
+    /// Up to 16 collections that were written through this node, and have at least 80 % of their limit.
+    pub large_collections: Vec<LargeCollection>,
+}
+
+/// A Redis hash, set, list or sorted set that is near its limit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LargeCollection {
+    pub database: u8,
+    /// The first 128 bytes of the key, as text.
+    pub key: String,
+    /// The size that counts against the limit.
+    pub bytes: u64,
+    pub limit: u64,
 }
 
 /// The state of a node's TLS files.

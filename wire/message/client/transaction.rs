@@ -99,6 +99,19 @@ pub struct GetSnapshot {
     /// 1 to [`TRANSACTION_KEYS_MAX`](crate::limits::TRANSACTION_KEYS_MAX) distinct keys.
     #[serde(deserialize_with = "crate::message::short_list")]
     pub keys: Vec<BucketKey>,
+    /// The transaction that will write the keys if they have not changed.
+    #[serde(default)]
+    pub update: Option<PlannedUpdate>,
+}
+
+/// Lets a snapshot read reserve contended keys for a transaction, so that the transaction does not starve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct PlannedUpdate {
+    /// The request id of the transaction.
+    pub request: RequestId,
+    /// Whether an earlier try of the update has found a key changed.
+    pub has_lost_a_race: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,7 +126,10 @@ pub struct BucketKey {
 pub struct GotSnapshot {
     /// What a get of each key returns, in order.
     pub items: Vec<Got>,
+    /// Whether other writes of the keys now wait for the planned update, for up to 250 ms.
+    #[serde(default)]
+    pub is_reserved: bool,
 }
 
-extensible!(Refused: Transact, TransactItem, GetSnapshot, BucketKey);
+extensible!(Refused: Transact, TransactItem, GetSnapshot, PlannedUpdate, BucketKey);
 extensible!(Skipped: Transacted, ItemResult, GotSnapshot);

@@ -129,8 +129,9 @@ def transacted(count: int, reply: Any) -> list[ItemResult]:
     return [ItemResult(expect(int, item[0]), appended(int, item, 1)) for item in items]
 
 
-def snapshot(count: int, reply: Any) -> list[Got]:
-    return [got(item) for item in _items(count, reply)]
+def snapshot(count: int, reply: Any) -> tuple[list[Got], bool]:
+    """The reply for each key, and whether the keys are reserved."""
+    return [got(item) for item in _items(count, reply)], len(reply) > 1 and bool(reply[1])
 
 
 def _items(count: int, reply: Any) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -95,7 +96,8 @@ def snapshot(
     transactions: Transactions, items: Iterable[Item[T]], deadline: float
 ) -> Steps[list[Object[T]]]:
     listed = list(items)
-    return _decoded(listed, (yield from _read(transactions, listed, deadline)))
+    read, _ = yield from transactions.snapshot(_keys(listed), None, deadline)
+    return _decoded(listed, read)
 
 
 def update_all(
@@ -104,25 +106,42 @@ def update_all(
     change: Callable[[list[T | None]], Sequence[T | None]],
     deadline: float,
 ) -> Steps[list[T | None]]:
-    listed, rounds = list(items), Rounds(deadline)
+    listed, rounds, has_lost_a_race = list(items), Rounds(deadline), False
+    keys = _keys(listed)
     while True:
-        read = yield from _read(transactions, listed, deadline)
-        values = list(change([found.value() for found in _decoded(listed, read)]))
-        if len(values) != len(listed):
-            raise ValueError(f"`change` has returned {len(values)} values for {len(listed)} keys")
-        actions = list(map(Item._replacing, listed, read, values))
+        request_id = os.urandom(16)
+        update = (request_id, has_lost_a_race)
+        read, is_reserved = yield from transactions.snapshot(keys, update, deadline)
+        try:
+            values, actions = _changed(listed, read, change)
+        except Exception:
+            if is_reserved:
+                yield from transactions.release(keys, request_id, deadline)
+            raise
         try:
             if any(action._operation != "Check" for action in actions):
-                yield from transactions.transact(actions, None, deadline)
+                yield from transactions.commit(actions, request_id, deadline)
+            elif is_reserved:
+                yield from transactions.release(keys, request_id, deadline)
             return values
         except TransactionFailed as error:
             if not isinstance(error.failure, ConditionFailed):
                 raise
             yield from rounds.pause(error)
+            has_lost_a_race = True
 
 
-def _read(transactions: Transactions, items: list[Item[T]], deadline: float) -> Steps[list[Got]]:
-    return transactions.snapshot([(item._bucket.name, item._key) for item in items], deadline)
+def _changed(
+    items: list[Item[T]], read: list[Got], change: Callable[[list[T | None]], Sequence[T | None]]
+) -> tuple[list[T | None], list[Action]]:
+    values = list(change([found.value() for found in _decoded(items, read)]))
+    if len(values) != len(items):
+        raise ValueError(f"`change` has returned {len(values)} values for {len(items)} keys")
+    return values, list(map(Item._replacing, items, read, values))
+
+
+def _keys(items: list[Item[T]]) -> list[tuple[str, bytes]]:
+    return [(item._bucket.name, item._key) for item in items]
 
 
 def _decoded(items: list[Item[T]], read: list[Got]) -> list[Object[T]]:

@@ -1,12 +1,13 @@
 """Transactions and snapshot reads, as they are sent. Neither is ever hedged."""
 
+import contextlib
 import dataclasses
 import functools
 import os
 from collections.abc import Iterable, Sequence
 from typing import Any, TypeVar
 
-from ..errors import TransactionFailed
+from ..errors import Error, TransactionFailed
 from ..values import ItemResult
 from . import messages, refusals
 from .exchange import Exchange, Request
@@ -37,8 +38,14 @@ class Transactions:
     def transact(
         self, actions: Iterable[Action], request_id: str | bytes | None, deadline: float
     ) -> Steps[list[ItemResult]]:
+        request = os.urandom(16) if request_id is None else _id(request_id)
+        return self.commit(actions, request, deadline)
+
+    def commit(
+        self, actions: Iterable[Action], request_id: bytes, deadline: float
+    ) -> Steps[list[ItemResult]]:
         items = [_fields(action) for action in actions]
-        body = messages.pack((items, os.urandom(16) if request_id is None else _id(request_id)))
+        body = messages.pack((items, request_id))
         decode = functools.partial(messages.transacted, len(items))
         try:
             request = Request(messages.TRANSACT, lambda: body, decode)
@@ -47,10 +54,20 @@ class Transactions:
             refusals.add_failure(error)
             raise
 
+    def release(
+        self, keys: Sequence[tuple[str, bytes]], request_id: bytes, deadline: float
+    ) -> Steps[None]:
+        """Ends the reservations of an update that writes nothing. They also end by themselves."""
+        checks = [Action(bucket, key, None, "Check", None) for bucket, key in keys]
+        with contextlib.suppress(Error):
+            yield from self.commit(checks, request_id, deadline)
+
     def snapshot(
-        self, keys: Sequence[tuple[str, bytes]], deadline: float
-    ) -> Steps[list[messages.Got]]:
-        body, decode = messages.pack((keys,)), functools.partial(messages.snapshot, len(keys))
+        self, keys: Sequence[tuple[str, bytes]], update: tuple[bytes, bool] | None, deadline: float
+    ) -> Steps[tuple[list[messages.Got], bool]]:
+        """`update` is the id of a planned transaction, and whether an earlier one lost a race."""
+        body = messages.pack((keys, update))
+        decode = functools.partial(messages.snapshot, len(keys))
         return self._ask(Request(messages.GET_SNAPSHOT, lambda: body, decode), keys, deadline)
 
     def _ask(

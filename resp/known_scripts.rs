@@ -1,11 +1,16 @@
-//! Cartwheel runs no Lua. Instead, it recognizes the scripts of common lock and cache libraries, and runs an equivalent
-//! single-key command for each.
+//! The scripts of cluster version 1, which has no Lua. A node recognizes the scripts of common lock and cache libraries,
+//! and runs an equivalent single-key command for each.
+//!
+//! Delete this file and `src/redis/known_scripts.rs` in 1.2, whose clusters never have version 1.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use cartwheel::redis::{Failure, printable};
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use bytes::Bytes;
+use cartwheel::redis::{Call, Failure, integer, printable};
+use cartwheel_lua::sha1_hex;
+
+pub const NO_SCRIPT: &str = "NOSCRIPT No matching script.";
 
 /// The [`fingerprint`] of each script, and its command.
 const KNOWN: &[(&str, &str)] = &[
@@ -42,19 +47,19 @@ pub struct Loaded {
 
 /// The commands of the loaded scripts, by the SHA-1 of their texts.
 #[derive(Default)]
-pub struct Scripts(Mutex<BTreeMap<String, &'static str>>);
+pub struct KnownScripts(Mutex<BTreeMap<String, &'static str>>);
 
-impl Scripts {
+impl KnownScripts {
     /// Remembers a script for `EVALSHA`. Fails if the script is not a known one.
     pub fn load(&self, text: &[u8]) -> Result<Loaded, Failure> {
         let fingerprint = fingerprint(text);
         let unknown = || {
             format!(
-                "ERR Cartwheel runs no Lua, and this script ({fingerprint}) is none of the lock and cache scripts that it knows"
+                "ERR Lua needs cluster version 2, and this script ({fingerprint}) is none of the lock and cache scripts that version 1 knows: run `cartwheel cluster upgrade`"
             )
         };
         let (_, command) = KNOWN.iter().find(|(known, _)| *known == fingerprint).ok_or_else(unknown)?;
-        let sha = sha1(text);
+        let sha = sha1_hex(text);
         let mut loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if loaded.len() >= LOADED_MAX {
             loaded.clear();
@@ -67,7 +72,7 @@ impl Scripts {
     /// text.
     pub fn find(&self, sha: &[u8]) -> Result<&'static str, Failure> {
         let loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        loaded.get(&printable(sha).to_lowercase()).copied().ok_or_else(|| "NOSCRIPT No matching script.".into())
+        loaded.get(&printable(sha).to_lowercase()).copied().ok_or_else(|| NO_SCRIPT.into())
     }
 }
 
@@ -85,9 +90,15 @@ fn fingerprint(text: &[u8]) -> String {
         }
         code.extend(line.bytes().filter(|byte| !byte.is_ascii_whitespace() && *byte != b';'));
     }
-    sha1(&code)
+    sha1_hex(&code)
 }
 
-fn sha1(bytes: &[u8]) -> String {
-    digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+/// Translates `EVAL` or `EVALSHA` of a known script into a key and a call of the equivalent command `name`. `arguments`
+/// are the words after the script: `numkeys key [argument …]`.
+pub fn call_of(name: &str, arguments: &[Bytes]) -> Result<(Bytes, Call), Failure> {
+    let key_count = integer(&arguments[0])?;
+    match &arguments[1..] {
+        [key, rest @ ..] if key_count == 1 => Ok((key.clone(), Call::new(name, rest.to_vec())?)),
+        _ => Err("CROSSSLOT a script takes exactly one key".into()),
+    }
 }

@@ -1,0 +1,82 @@
+//! The scripts that a node has compiled or fetched, and the keys that they have touched at this node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use bytes::Bytes;
+use cartwheel::key::BucketId;
+use cartwheel_actors::runtime::Locked;
+
+/// At either limit the node forgets all scripts, and fetches them again.
+const SCRIPTS_MAX: usize = 8192;
+const BYTES_MAX: usize = 16 * 1024 * 1024;
+
+pub struct CachedScript {
+    pub text: Bytes,
+    pub reach: Locked<Reach>,
+    /// Whether `SCRIPT LOAD` has stored the script, so that it is never evicted.
+    pub is_loaded: AtomicBool,
+}
+
+impl CachedScript {
+    /// Notes the reach of the first run, unless that run or another has touched several keys.
+    pub fn note_first_run(&self, seen: Reach) {
+        let mut reach = self.reach.lock();
+        if *reach == Reach::Unknown {
+            *reach = seen;
+        }
+    }
+}
+
+/// The keys that the runs of a script have touched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    Unknown,
+    /// Only `KEYS[1]`.
+    FirstKey,
+    /// One key in each run.
+    OneKey,
+    SeveralKeys,
+}
+
+#[derive(Default)]
+pub struct ScriptCache {
+    /// The id of the bucket of scripts, which `SCRIPT FLUSH` changes.
+    bucket: Option<BucketId>,
+    by_sha: BTreeMap<String, Arc<CachedScript>>,
+    bytes: usize,
+}
+
+impl ScriptCache {
+    /// Forgets all scripts if their bucket was truncated or deleted.
+    pub fn follow(&mut self, bucket: Option<BucketId>) {
+        if self.bucket.is_some() && self.bucket != bucket {
+            *self = Self::default();
+        }
+        self.bucket = bucket;
+    }
+
+    pub fn get(&self, sha: &str) -> Option<Arc<CachedScript>> {
+        self.by_sha.get(sha).cloned()
+    }
+
+    pub fn insert(&mut self, sha: String, text: &[u8]) -> Arc<CachedScript> {
+        if let Some(known) = self.get(&sha) {
+            return known;
+        }
+        if self.by_sha.len() >= SCRIPTS_MAX || self.bytes + text.len() > BYTES_MAX {
+            *self = Self { bucket: self.bucket, ..Self::default() };
+        }
+        self.bytes += text.len();
+        let (text, reach) = (Bytes::copy_from_slice(text), Locked::new(Reach::Unknown));
+        let script = Arc::new(CachedScript { text, reach, is_loaded: false.into() });
+        self.by_sha.insert(sha, Arc::clone(&script));
+        script
+    }
+
+    /// The number of scripts, and their bytes.
+    pub fn size(&self) -> (usize, usize) {
+        (self.by_sha.len(), self.bytes)
+    }
+}

@@ -1,0 +1,254 @@
+//! A Redis client that appends to keys of every type, by scripts and by transactions with and without `WATCH`.
+//!
+//! Each key keeps its elements in the order of their appends, so `checker/serializable.rs` judges the history.
+
+use std::io;
+use std::time::Duration;
+
+use cartwheel::bucket::{Bucket as Policy, RedisAtomicity};
+use cartwheel::cluster::default_database;
+use cartwheel::message::client::BucketUpdate;
+use cartwheel_client::Client;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::cluster::Cluster;
+use super::redis_client::REDIS_PORT;
+use crate::cluster::name;
+use crate::dice::Dice;
+use crate::history::{BucketKey, ListTransaction, Outcome, Span};
+
+/// Far from the numbers that operators give to the registers.
+pub(super) const DATABASE: u8 = 200;
+
+const KEYS: [&str; 5] = ["string", "list", "hash", "set", "zset"];
+
+/// `ARGV` is the element, the number of keys to append to, the instructions to waste, the bytes to allocate at the end,
+/// and the keys. The reply has the elements of each key before the appends.
+const SCRIPT: &str = "
+    local read = {}
+    for index = 5, #ARGV do
+        local key, element = ARGV[index], ARGV[1]
+        local reads = {string = {'get', key}, list = {'lrange', key, 0, -1}, hash = {'hkeys', key},
+            set = {'smembers', key}, zset = {'zrange', key, 0, -1}}
+        local found = redis.call(unpack(reads[key]))
+        read[#read + 1] = found
+        if index - 4 <= tonumber(ARGV[2]) then
+            local appends = {string = {'append', key, element .. ','}, list = {'rpush', key, element},
+                hash = {'hset', key, element, 1}, set = {'sadd', key, element},
+                zset = {'zadd', key, found and #found or 0, element}}
+            redis.call(unpack(appends[key]))
+        end
+    end
+    for _ = 1, ARGV[3] do end
+    string.rep('x', ARGV[4])
+    return read";
+
+type Command = Vec<String>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    Script,
+    LoadedScript,
+    /// The script is too long for its proposer.
+    LongScript,
+    /// The script meets its limit after its appends.
+    StoppedScript,
+    Multi,
+    Watch,
+}
+
+/// A reply of RESP2. Integers and statuses are texts too.
+#[derive(Debug)]
+enum Reply {
+    Nil,
+    Text(String),
+    Error(String),
+    Array(Vec<Reply>),
+}
+
+fn policy() -> Policy {
+    Policy { redis_atomicity: RedisAtomicity::Strict, ..default_database(DATABASE) }
+}
+
+/// One request. The creation of the bucket fails until cluster version 2 is active, and a rollback may undo it.
+pub(super) async fn step(cluster: &Cluster, client: &Client, dice: &mut Dice, timeout: Duration) {
+    let bucket = policy().name;
+    let exists = cluster.history.borrow().has_bucket(&bucket);
+    if !exists && client.create_bucket(policy()).await.is_err() {
+        return;
+    }
+    let keys = KEYS.into_iter().chain(["copy"]).map(|key| BucketKey::new(&bucket, key));
+    cluster.history.borrow_mut().partitioned_keys.extend(keys);
+    if dice.one_in(60) {
+        let redis_atomicity = Some(*dice.pick(&[RedisAtomicity::Transaction, RedisAtomicity::Strict]));
+        let _ = client.update_bucket(&bucket, BucketUpdate { redis_atomicity, ..BucketUpdate::default() }).await;
+    }
+    let mut others = KEYS.to_vec();
+    let keys = Vec::from_iter((0..dice.between(1, 4)).map(|_| others.remove(dice.below(others.len() as u64) as usize)));
+    let way = match dice.below(24) {
+        0..6 => Way::Script,
+        6..9 => Way::LoadedScript,
+        9 => Way::LongScript,
+        10 => Way::StoppedScript,
+        11..18 => Way::Multi,
+        _ => Way::Watch,
+    };
+    let appends = dice.below(keys.len() as u64 + 1) as usize;
+    let node = *dice.pick(&cluster.serving());
+    Request { cluster, way, keys: &keys, appends }.send(node, timeout).await;
+}
+
+/// Reads all keys of the healed cluster. Returns false after an error.
+pub(super) async fn read_all(cluster: &Cluster, node: u64) -> bool {
+    let exists = cluster.history.borrow().has_bucket(&policy().name);
+    !exists || Request { cluster, way: Way::Multi, keys: &KEYS, appends: 0 }.send(node, Duration::from_secs(5)).await
+}
+
+struct Request<'a> {
+    cluster: &'a Cluster,
+    way: Way,
+    keys: &'a [&'a str],
+    /// The number of keys, from the first on, that get the element.
+    appends: usize,
+}
+
+impl Request<'_> {
+    /// Records the request, and returns whether it was acknowledged.
+    async fn send(&self, node: u64, timeout: Duration) -> bool {
+        let Self { cluster, way, keys, appends } = *self;
+        let element = cluster.history.borrow().list_transactions.len();
+        let appends_to = keys[..appends].iter().map(ToString::to_string).collect();
+        let span = Span::begin(cluster.now());
+        let transaction = ListTransaction { span, reads: Vec::new(), appends_to, element: element as u64 };
+        cluster.history.borrow_mut().list_transactions.push(transaction);
+        let replies = tokio::time::timeout(timeout, exchange(cluster, node, self.commands(element))).await;
+        let replies = replies.ok().and_then(Result::ok).unwrap_or_default();
+        let (outcome, reads) = self.outcome(&replies);
+        cluster.note(&format!("{way:?} of {element} to {:?} of {keys:?}: {outcome:?} {replies:?}", &keys[..appends]));
+        if outcome == Outcome::Acknowledged {
+            cluster.happened(match (way, keys.len()) {
+                (Way::StoppedScript, _) => {
+                    cluster.fail("a script has passed its limit on memory");
+                    return false;
+                }
+                (Way::Script | Way::LoadedScript, 1) => "a Redis script on one key",
+                (Way::Script | Way::LoadedScript, _) => "a Redis script on several keys",
+                (Way::LongScript, _) => "a long Redis script",
+                (Way::Multi, _) => "a Redis transaction",
+                (Way::Watch, _) => "a Redis transaction after WATCH",
+            });
+        }
+        let recorded = &mut cluster.history.borrow_mut().list_transactions[element];
+        recorded.span = Span { ended: cluster.now(), outcome, ..span };
+        recorded.reads = keys.iter().map(ToString::to_string).zip(reads).collect();
+        outcome == Outcome::Acknowledged
+    }
+
+    fn commands(&self, element: usize) -> Vec<Command> {
+        let Self { way, keys, appends, .. } = *self;
+        let (instructions, bytes) = match way {
+            Way::LongScript => (150_000, 0),
+            Way::StoppedScript => (0, 1 << 30),
+            _ => (0, 0),
+        };
+        let eval = |keys: &[&str], appends| {
+            let arguments = words(&format!("0 {element} {appends} {instructions} {bytes} {}", keys.join(" ")));
+            [vec!["EVAL".to_owned(), SCRIPT.to_owned()], arguments].concat()
+        };
+        let reads = keys.iter().map(|key| match *key {
+            "string" => words("GET string"),
+            "list" => words("LRANGE list 0 -1"),
+            "hash" => words("HKEYS hash"),
+            "set" => words("SMEMBERS set"),
+            _ => words("ZRANGE zset 0 -1"),
+        });
+        let mut writes = Vec::from_iter(keys[..appends].iter().map(|key| match *key {
+            "string" => words(&format!("APPEND string {element},")),
+            "list" => words(&format!("RPUSH list {element}")),
+            "hash" => words(&format!("HSET hash {element} 1")),
+            "set" => words(&format!("SADD set {element}")),
+            _ => eval(&["zset"], 1),
+        }));
+        if appends > 1 {
+            writes.push(words(&format!("COPY {} copy REPLACE", keys[0])));
+        }
+        match way {
+            Way::Script | Way::LongScript | Way::StoppedScript => vec![eval(keys, appends)],
+            Way::LoadedScript => {
+                let by_sha = words(&format!("EVALSHA {}", cartwheel_lua::sha1_hex(SCRIPT.as_bytes())));
+                let load = [words("SCRIPT LOAD"), vec![SCRIPT.to_owned()]].concat();
+                // Most requests rely on a load at any node.
+                let loads = if element.is_multiple_of(4) { vec![load] } else { Vec::new() };
+                [loads, vec![[&by_sha[..], &eval(keys, appends)[2..]].concat()]].concat()
+            }
+            Way::Multi => [vec![words("MULTI")], reads.collect(), writes, vec![words("EXEC")]].concat(),
+            Way::Watch => {
+                let watch = words(&format!("WATCH {}", keys.join(" ")));
+                [vec![watch], reads.collect(), vec![words("MULTI")], writes, vec![words("EXEC")]].concat()
+            }
+        }
+    }
+
+    /// The outcome, and after an acknowledgement the elements of each key.
+    fn outcome(&self, replies: &[Reply]) -> (Outcome, Vec<Vec<u64>>) {
+        let unsure = |outcome| (outcome, Vec::new());
+        let Some(last) = replies.last() else {
+            return unsure(Outcome::Unknown);
+        };
+        // A transaction on one key has the error of its operation in each element.
+        let error = match last {
+            Reply::Array(all) => all.iter().find(|reply| matches!(reply, Reply::Error(_))),
+            other => Some(other),
+        };
+        let reads = match (error, last) {
+            (Some(Reply::Error(text)), _) if text.starts_with("INDOUBT") => return unsure(Outcome::Unknown),
+            (None, Reply::Array(_)) if self.way == Way::Watch => &replies[1..],
+            (None, Reply::Array(all)) => all,
+            _ => return unsure(Outcome::Refused),
+        };
+        match reads.iter().take(self.keys.len()).map(elements_of).collect() {
+            Some(reads) => (Outcome::Acknowledged, reads),
+            // A read after `WATCH` has failed, and the transaction has run.
+            None => unsure(Outcome::Unknown),
+        }
+    }
+}
+
+fn words(text: &str) -> Command {
+    text.split(' ').map(str::to_owned).collect()
+}
+
+/// A text that is no number becomes an element that no transaction has. `None` for an error.
+fn elements_of(reply: &Reply) -> Option<Vec<u64>> {
+    match reply {
+        Reply::Nil => Some(Vec::new()),
+        Reply::Text(text) => Some(text.split_terminator(',').map(|text| text.parse().unwrap_or(u64::MAX)).collect()),
+        Reply::Array(all) => Some(all.iter().map(elements_of).collect::<Option<Vec<_>>>()?.concat()),
+        Reply::Error(_) => None,
+    }
+}
+
+/// Sends the commands as one pipeline. Returns their replies, or none if one is missing.
+async fn exchange(cluster: &Cluster, node: u64, commands: Vec<Command>) -> io::Result<Vec<Reply>> {
+    let mut request = format!("SELECT {DATABASE}\r\n");
+    for command in &commands {
+        request += &format!("*{}\r\n", command.len());
+        request.extend(command.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())));
+    }
+    let mut wire = cluster.wires.connect(&cluster.host, &format!("{}:{REDIS_PORT}", name(node))).await?;
+    wire.write_all(format!("{request}QUIT\r\n").as_bytes()).await?;
+    let mut text = String::new();
+    wire.read_to_string(&mut text).await?;
+    let mut lines = text.split_inclusive('\n').skip(1).map_while(|line| line.strip_suffix("\r\n"));
+    Ok(commands.iter().map(|_| next_reply(&mut lines)).collect::<Option<_>>().unwrap_or_default())
+}
+
+fn next_reply<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Option<Reply> {
+    Some(match lines.next()?.split_at_checked(1)? {
+        ("$" | "*", "-1") => Reply::Nil,
+        ("$", _) => Reply::Text(lines.next()?.to_owned()),
+        ("*", len) => Reply::Array((0..len.parse().ok()?).map(|_: u32| next_reply(lines)).collect::<Option<_>>()?),
+        ("-", text) => Reply::Error(text.to_owned()),
+        (_, text) => Reply::Text(text.to_owned()),
+    })
+}

@@ -1,0 +1,124 @@
+//! A Lua script, its limits, and the interface of its interpreter (REDIS.md, "Scripts").
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::arguments::integer;
+use super::keys::Keys;
+use super::reply::{Failure, Reply};
+use super::table::Call;
+
+/// One run of a script.
+#[derive(Clone, Copy, Debug)]
+pub struct Script<'a> {
+    pub text: &'a Bytes,
+    /// `KEYS`, which need not be the keys that the script touches.
+    pub keys: &'a [Bytes],
+    /// `ARGV`.
+    pub arguments: &'a [Bytes],
+    pub is_read_only: bool,
+}
+
+impl<'a> Script<'a> {
+    /// The cluster version that has added Lua.
+    pub const SINCE: u16 = 2;
+
+    /// `call` has the arguments of `EVAL`.
+    pub fn of(call: &'a Call, is_read_only: bool) -> Result<Self, Failure> {
+        Ok(Self { is_read_only, ..Self::split(call.arguments())? })
+    }
+
+    /// Splits `text numkeys [key …] [argument …]`.
+    pub fn split(words: &'a [Bytes]) -> Result<Self, Failure> {
+        let [text, count, rest @ ..] = words else {
+            return Err(Failure::arity("eval"));
+        };
+        let count = usize::try_from(integer(count)?).map_err(|_| "ERR Number of keys can't be negative")?;
+        let (keys, arguments) =
+            rest.split_at_checked(count).ok_or("ERR Number of keys can't be greater than number of args")?;
+        Ok(Self { text, keys, arguments, is_read_only: false })
+    }
+}
+
+/// Runs scripts. It keeps nothing of a run that a later run could see.
+pub trait Interpreter: Debug + Send + Sync {
+    /// Runs a script on `keys`, and stops it at the first [excess key](Keys::excess). After a limit, `keys` may have a part
+    /// of the script's writes, and must be dropped.
+    fn run(&self, script: &Script<'_>, keys: &mut Keys, budget: &mut ScriptBudget) -> Result<Reply, ScriptLimit>;
+
+    /// Compiles a script. Returns its syntax error, if it has one.
+    fn check(&self, text: &Bytes, budget: &mut ScriptBudget) -> Result<Option<Failure>, ScriptLimit>;
+}
+
+/// The limits that all scripts of one operation share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScriptLimits {
+    /// The instructions of Lua, and the steps of library functions.
+    pub instructions: u64,
+    pub time: Duration,
+    /// The bytes that each script may allocate.
+    pub memory: usize,
+}
+
+impl ScriptLimits {
+    /// On the thread of a shard. The memory also bounds the time of one instruction, which can't be interrupted.
+    pub const ON_A_SHARD: Self = Self { instructions: 100_000, time: Duration::from_millis(2), memory: 128 * 1024 };
+
+    /// On the thread for the scripts that exceed the limits of a shard.
+    pub const ASIDE: Self = Self { instructions: 10_000_000, time: Duration::from_secs(1), memory: 64 * 1024 * 1024 };
+}
+
+/// What the scripts of an operation have used of their limits.
+#[derive(Clone, Copy, Debug)]
+pub struct ScriptBudget {
+    pub limits: ScriptLimits,
+    instructions: u64,
+    time: Duration,
+    has_paused: bool,
+}
+
+impl ScriptBudget {
+    /// The time between two checks from which the thread has probably not been running.
+    const PAUSE: Duration = Duration::from_millis(1);
+
+    pub fn new(limits: ScriptLimits) -> Self {
+        Self { limits, instructions: 0, time: Duration::ZERO, has_paused: false }
+    }
+
+    /// Counts the instructions and the time since the last call.
+    pub fn spend(&mut self, instructions: u64, time: Duration) -> Result<(), ScriptLimit> {
+        self.instructions = self.instructions.saturating_add(instructions);
+        // One pause is free, or a busy machine would push the smallest scripts off their shards.
+        if time >= Self::PAUSE && !self.has_paused {
+            self.has_paused = true;
+        } else {
+            self.time += time;
+        }
+        if self.instructions > self.limits.instructions {
+            return Err(ScriptLimit::Instructions);
+        }
+        if self.time > self.limits.time { Err(ScriptLimit::Time) } else { Ok(()) }
+    }
+}
+
+/// A limit that has stopped a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScriptLimit {
+    Instructions,
+    Time,
+    Memory,
+}
+
+impl From<ScriptLimit> for Failure {
+    fn from(limit: ScriptLimit) -> Self {
+        let ScriptLimits { instructions, time, memory } = ScriptLimits::ASIDE;
+        let limit = match limit {
+            ScriptLimit::Instructions => format!("{instructions} instructions"),
+            ScriptLimit::Time => format!("{} ms", time.as_millis()),
+            ScriptLimit::Memory => format!("{} MiB of memory", memory >> 20),
+        };
+        format!("ERR the script was stopped at its limit of {limit}, and nothing was written: split its work").into()
+    }
+}

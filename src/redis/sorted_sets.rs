@@ -1,0 +1,195 @@
+//! The commands on sorted sets. A sorted set is stored as a hash from members to scores, and a range sorts its members.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::arguments::{count_of, is};
+use super::key::Key;
+use super::key::Type::SortedSet;
+use super::reply::{Failure, Outcome, Reply};
+use super::score::Score;
+
+/// A member after its score, which is the order of a sorted set.
+pub(super) type Member = (Score, Bytes);
+
+/// The end of a sorted set at which a pop, a rank or a range begins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Ascending,
+    Descending,
+}
+
+/// The members that pass a filter, in ascending order.
+pub(super) fn sorted_where(key: &mut Key, is_wanted: impl Fn(&Member) -> bool) -> Result<Vec<Member>, Failure> {
+    let items = key.items(SortedSet)?;
+    let mut members =
+        Vec::from_iter(items.iter().map(|(name, score)| (Score::of_stored(&score), name)).filter(is_wanted));
+    // The stable sort is linear for members that were added in order, as timestamps are.
+    members.sort();
+    key.work += 4 * items.len() + 8 * members.len();
+    Ok(members)
+}
+
+pub(super) fn sorted(key: &mut Key) -> Result<Vec<Member>, Failure> {
+    sorted_where(key, |_| true)
+}
+
+fn ordered(key: &mut Key, order: Order) -> Result<Vec<Member>, Failure> {
+    let mut members = sorted(key)?;
+    if order == Order::Descending {
+        members.reverse();
+    }
+    Ok(members)
+}
+
+pub(super) fn reply_of(members: Vec<Member>, with_scores: bool) -> Reply {
+    if with_scores {
+        return Reply::Pairs(in_turn(members));
+    }
+    Reply::Array(members.into_iter().map(|(_, name)| Reply::Bulk(name)).collect())
+}
+
+pub(super) fn in_turn(members: Vec<Member>) -> Vec<Reply> {
+    members.into_iter().flat_map(|(score, name)| [Reply::Bulk(name), score.reply()]).collect()
+}
+
+pub(super) fn remove(key: &mut Key, members: &[Member]) -> Result<usize, Failure> {
+    key.remove(SortedSet, &Vec::from_iter(members.iter().map(|(_, name)| name.clone())))
+}
+
+/// Replaces the value of a key by these members.
+pub(super) fn store(key: &mut Key, members: Vec<Member>) -> Outcome {
+    let items = members.into_iter().map(|(score, name)| (name, score.stored())).collect();
+    key.replace_items(SortedSet, items).map(Reply::count)
+}
+
+fn score_of(key: &mut Key, name: &Bytes) -> Result<Option<Score>, Failure> {
+    Ok(key.items(SortedSet)?.get(name).map(|stored| Score::of_stored(&stored)))
+}
+
+pub(super) fn zscore(key: &mut Key, name: &Bytes) -> Outcome {
+    Ok(score_of(key, name)?.map_or(Reply::Nil, Score::reply))
+}
+
+pub(super) fn zmscore(key: &mut Key, names: &[Bytes]) -> Outcome {
+    names.iter().map(|name| zscore(key, name)).collect::<Result<_, _>>().map(Reply::Array)
+}
+
+/// The options of `ZADD`, by their names.
+#[derive(Default)]
+struct AddOptions {
+    nx: bool,
+    xx: bool,
+    gt: bool,
+    lt: bool,
+    ch: bool,
+    incr: bool,
+}
+
+impl AddOptions {
+    /// Takes the options from the start of `arguments`, and checks them and the number of the others.
+    fn parse(arguments: &mut &[Bytes], incr: bool) -> Result<Self, Failure> {
+        let mut options = Self { incr, ..Self::default() };
+        while let Some(first) = arguments.first() {
+            match &first.to_ascii_lowercase()[..] {
+                b"nx" => options.nx = true,
+                b"xx" => options.xx = true,
+                b"gt" => options.gt = true,
+                b"lt" => options.lt = true,
+                b"ch" => options.ch = true,
+                b"incr" => options.incr = true,
+                _ => break,
+            }
+            *arguments = &arguments[1..];
+        }
+        if arguments.is_empty() || !arguments.len().is_multiple_of(2) {
+            return Err(Failure::SYNTAX);
+        }
+        if options.nx && options.xx {
+            return Err("ERR XX and NX options at the same time are not compatible".into());
+        }
+        if u8::from(options.nx) + u8::from(options.gt) + u8::from(options.lt) > 1 {
+            return Err("ERR GT, LT, and/or NX options at the same time are not compatible".into());
+        }
+        if options.incr && arguments.len() > 2 {
+            return Err("ERR INCR option supports a single increment-element pair".into());
+        }
+        Ok(options)
+    }
+
+    /// The next score of a member; `None` if the options leave the member alone.
+    fn next(&self, old: Option<Score>, given: Score) -> Result<Option<Score>, Failure> {
+        let Some(old) = old else {
+            return Ok((!self.xx).then_some(given));
+        };
+        if self.nx {
+            return Ok(None);
+        }
+        let next = if self.incr { Score(old.0 + given.0) } else { given };
+        if next.0.is_nan() {
+            return Err("ERR resulting score is not a number (NaN)".into());
+        }
+        let is_refused = self.gt && next <= old || self.lt && next >= old;
+        Ok((!is_refused).then_some(next))
+    }
+}
+
+/// `ZADD`, and with `incr` also `ZINCRBY`.
+pub(super) fn zadd(key: &mut Key, mut arguments: &[Bytes], incr: bool) -> Outcome {
+    let options = AddOptions::parse(&mut arguments, incr)?;
+    let mut given = Vec::new();
+    for [score, name] in arguments.as_chunks().0 {
+        given.push((Score::parse(score)?, name));
+    }
+    let mut pending = BTreeMap::new();
+    let mut changes = Vec::new();
+    let mut last = None;
+    for (score, name) in given {
+        let old = pending.get(name).copied().or(score_of(key, name)?);
+        last = options.next(old, score)?;
+        if let Some(next) = last
+            && last != old
+        {
+            pending.insert(name, next);
+            changes.push((name.clone(), next.stored()));
+        }
+    }
+    let changed = changes.len();
+    let added = key.insert(SortedSet, changes)?;
+    if options.incr {
+        return Ok(last.map_or(Reply::Nil, Score::reply));
+    }
+    Ok(Reply::count(if options.ch { changed } else { added }))
+}
+
+pub(super) fn zrank(key: &mut Key, arguments: &[Bytes], order: Order, command: &str) -> Outcome {
+    let with_score = match &arguments[1..] {
+        [] => false,
+        [option] if is(option, "withscore") => true,
+        [_] => return Err(Failure::SYNTAX),
+        _ => return Err(Failure::arity(command)),
+    };
+    let members = ordered(key, order)?;
+    Ok(match (members.iter().position(|(_, name)| *name == arguments[0]), with_score) {
+        (Some(rank), true) => Reply::Array(vec![Reply::count(rank), members[rank].0.reply()]),
+        (Some(rank), false) => Reply::count(rank),
+        (None, true) => Reply::NilArray,
+        (None, false) => Reply::Nil,
+    })
+}
+
+pub(super) fn take(key: &mut Key, count: usize, order: Order) -> Result<Vec<Member>, Failure> {
+    let mut members = ordered(key, order)?;
+    members.truncate(count);
+    remove(key, &members)?;
+    Ok(members)
+}
+
+pub(super) fn zpop(key: &mut Key, arguments: &[Bytes], order: Order) -> Outcome {
+    match arguments {
+        [] => Ok(Reply::Array(in_turn(take(key, 1, order)?))),
+        [count] => Ok(Reply::Pairs(in_turn(take(key, count_of(count)?, order)?))),
+        _ => Err(Failure::SYNTAX),
+    }
+}
