@@ -18,7 +18,7 @@ use crate::output;
 const NAME: &str = concat!("cartwheel command line ", env!("CARGO_PKG_VERSION"));
 
 /// How long a waiting command tolerates failed polls, and the interval between its retries.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 /// Environment variable with the default endpoints.

@@ -1,7 +1,7 @@
 //! The TLS files and the login of a command.
 
 use std::io::{self, IsTerminal};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use cartwheel_client::{Client, ClientBuilder, Error, Password, Tls};
@@ -57,8 +57,7 @@ impl Credentials {
 
     fn password(&self, user: &str) -> Result<Password, Failure> {
         if let Some(path) = &self.password_file {
-            let unreadable = |cause| Failure::File { action: "read", path: path.clone(), cause };
-            return Ok(first_line(&std::fs::read_to_string(path).map_err(unreadable)?));
+            return password_in(path);
         }
         match std::env::var(PASSWORD) {
             Ok(password) if !password.is_empty() => Ok(Password(password)),
@@ -77,11 +76,14 @@ pub fn new_password(user: &str) -> Result<Password, UsageError> {
     prompt("Again: ").filter(|again| *again == first).ok_or(UsageError::PasswordsDiffer)
 }
 
-fn prompt(text: &str) -> Option<Password> {
+pub fn prompt(text: &str) -> Option<Password> {
     // Without a terminal, fail instead of prompting: a script would hang.
     io::stderr().is_terminal().then(|| rpassword::prompt_password(text).ok().map(Password))?
 }
 
-fn first_line(text: &str) -> Password {
-    Password(text.lines().next().unwrap_or_default().to_owned())
+/// The password in the first line of a file.
+pub fn password_in(path: &Path) -> Result<Password, Failure> {
+    let unreadable = |cause| Failure::File { action: "read", path: path.to_owned(), cause };
+    let text = std::fs::read_to_string(path).map_err(unreadable)?;
+    Ok(Password(text.lines().next().unwrap_or_default().to_owned()))
 }

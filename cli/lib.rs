@@ -30,6 +30,7 @@ mod node;
 mod output;
 mod policy;
 mod process_time;
+mod redis_copy;
 mod removal;
 mod request_options;
 mod survey;

@@ -24,6 +24,7 @@ mod lock;
 mod put;
 mod query;
 mod rebuilds;
+mod redis;
 mod repair;
 mod restore;
 mod ring;
@@ -61,6 +62,7 @@ pub enum Command {
     Watch(OnCluster<watch::Watch>),
     Import(OnCluster<import::Import>),
     Export(OnCluster<export::Export>),
+    Redis(OnCluster<redis::Redis>),
     Backup(OnCluster<backup::Backup>),
     Restore(OnCluster<restore::Restore>),
     Explain(OnCluster<explain::Explain>),
@@ -100,6 +102,7 @@ pub fn run(arguments: Arguments, extensions: Vec<Extension>) -> Result<(), Failu
         Command::Watch(on) => on.command.run(&on.target, format),
         Command::Import(on) => on.command.run(&on.target, format),
         Command::Export(on) => with_rebuilds(on.command.run(&on.target, format), &on.target),
+        Command::Redis(on) => on.command.run(&on.target, format),
         Command::Backup(on) => on.command.run(&on.target, format),
         Command::Restore(on) => on.command.run(&on.target, format),
         Command::Explain(on) => on.command.run(&on.target, format),

@@ -12,6 +12,7 @@ use cartwheel_storage::OpenError;
 use serde_json::json;
 
 use super::advice;
+use super::redis::CopyError;
 use super::usage::UsageError;
 use crate::import_export::JournalError;
 use crate::local_cluster::{ClusterFileError, PortError, ProcessError};
@@ -104,6 +105,8 @@ pub enum Failure {
     /// The journal file does not belong to this import.
     #[error("{0}")]
     Journal(#[from] JournalError),
+    #[error(transparent)]
+    Redis(#[from] CopyError),
     /// An import or export with failed items; the summary names them.
     #[error("{failed} of {items} items failed")]
     Transfer { failed: u64, items: u64 },
@@ -137,6 +140,8 @@ impl Failure {
             ) => FailureKind::Usage,
             // Bad settings give the same exit code under `dev` as under `serve`.
             Self::Process(error) if error.is_usage() => FailureKind::Usage,
+            Self::Redis(CopyError::Unreachable { .. }) => FailureKind::Unreachable,
+            Self::Redis(error) if error.is_usage() => FailureKind::Usage,
             Self::NoElement { .. } => FailureKind::NotFound,
             Self::Request(error) | Self::Write(error) => kind_of(error),
             _ => FailureKind::Refused,

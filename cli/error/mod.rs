@@ -2,4 +2,5 @@
 
 pub mod advice;
 pub mod failure;
+pub mod redis;
 pub mod usage;

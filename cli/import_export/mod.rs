@@ -33,7 +33,7 @@ use crate::output::{self, Format};
 pub use item::{Item, ItemValue, ms_of, now_ms};
 pub use journal::{ImportId, Journal, JournalError};
 pub use position::Position;
-pub use progress::Progress;
+pub use progress::{Progress, progress_bar};
 pub use sink::{Place, Placed, Sink};
 pub use source::{Reading, Source, StartError};
 pub use summary::{Named, Outcome, Summary};

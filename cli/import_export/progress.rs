@@ -18,13 +18,7 @@ pub struct Progress {
 impl Progress {
     /// Starts tracking progress, with a limit of `failures_max` failures. `count` is called only for a terminal's bar.
     pub fn start(failures_max: u64, count: impl FnOnce() -> Option<u64>) -> Self {
-        let seen = io::stderr().is_terminal();
-        let bar = match seen.then(count).flatten() {
-            _ if !seen => ProgressBar::hidden(),
-            Some(items) => styled(ProgressBar::new(items), "{bar:30} {pos}/{len} {per_sec}, {eta} left"),
-            None => styled(ProgressBar::new_spinner(), "{spinner} {pos} done, {per_sec}"),
-        };
-        Self { bar, summary: Summary::default(), failures_max, began: Instant::now() }
+        Self { bar: progress_bar(count), summary: Summary::default(), failures_max, began: Instant::now() }
     }
 
     /// Counts an item, and prints a note if it was skipped or failed. Returns whether to continue.
@@ -48,6 +42,16 @@ impl Progress {
     pub fn finish(self) -> Summary {
         self.bar.finish_and_clear();
         self.summary.took(self.began.elapsed())
+    }
+}
+
+/// A bar on a terminal, or a spinner if `count` has no number of items.
+pub fn progress_bar(count: impl FnOnce() -> Option<u64>) -> ProgressBar {
+    let seen = io::stderr().is_terminal();
+    match seen.then(count).flatten() {
+        _ if !seen => ProgressBar::hidden(),
+        Some(items) => styled(ProgressBar::new(items), "{bar:30} {pos}/{len} {per_sec}, {eta} left"),
+        None => styled(ProgressBar::new_spinner(), "{spinner} {pos} done, {per_sec}"),
     }
 }
 
