@@ -36,6 +36,13 @@ def test_only_a_write_creates_the_bucket_of_the_database_0(node, dial):
     assert numbers(node) == {}
 
 
+def test_the_databases_up_to_15_exist_by_default(node, dial):
+    client = dial(port_of(node))
+    assert client.pipeline("SELECT 15", "GET k", "SET k 1", "SELECT 1", "GET k") == ["OK", NIL, "OK", "OK", NIL]
+    assert numbers(node) == {"redis-15": 15}
+    assert "--redis-database 16" in client("SELECT 16")
+
+
 def test_a_number_has_one_bucket_and_outlasts_a_flush(cluster, connect):
     for options, cause in (
         ("--linearizable --redis-database=1", "the bucket cache is the Redis database 1"),

@@ -94,7 +94,7 @@ def node_project(tmp_path_factory):
     if not shutil.which("npm") or int(subprocess.check_output(["node", "-v"])[1:].split(b".")[0]) < 20:
         pytest.skip("Node.js 20 or later, with npm, is not installed")
     folder = tmp_path_factory.mktemp("node")
-    for name in ("package.json", "package-lock.json", "clients.cjs"):
+    for name in ("package.json", "package-lock.json", "clients.cjs", "limiters.cjs"):
         shutil.copy(Path(__file__).with_name(name), folder)
     subprocess.run(["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit"], cwd=folder, check=True)
     return folder

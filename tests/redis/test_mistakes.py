@@ -46,7 +46,7 @@ def test_a_client_at_a_wrong_port_learns_which_protocol_answers(node, client, po
 
 def test_a_word_that_is_no_redis_command_is_in_no_log_and_no_metric(node):
     log = node.directory / "node-1/log"
-    assert all("unknown command" in reply for reply in node.redis().pipeline("correct-horse", "LPUSH list a"))
-    eventually(lambda: "lpush" in log.read_text())
+    assert all("unknown command" in reply for reply in node.redis().pipeline("correct-horse", "BLPOP list 1"))
+    eventually(lambda: "blpop" in log.read_text())
     assert "correct-horse" not in log.read_text() + node.http("/metrics").read().decode()
     assert node.metric("redis_refused_commands_total", command="other") == 1

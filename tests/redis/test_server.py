@@ -45,19 +45,24 @@ def test_a_client_needs_tls_a_login_and_a_role(strict_node, dial, tls):
     assert client("PSUBSCRIBE *").code == "NOPERM"
 
 
-def test_a_setting_refuses_writes_to_several_keys(strict_node, dial, tls):
+def test_a_script_has_the_roles_of_its_caller(strict_node, dial, tls):
+    writer, reader, stranger = (dial(port_of(strict_node), tls) for _ in range(3))
+    for client, user in ((writer, "default"), (reader, "ada"), (stranger, "bob")):
+        assert client(f"AUTH {user} {PASSWORD}") == "OK"
+    get, incr = (["EVAL", f"return redis.call('{name}', KEYS[1])", 1, "role"] for name in ("get", "incr"))
+    assert codes(writer, incr, get, "SCRIPT FLUSH") == [1, b"1", "NOPERM"]
+    assert codes(reader, get, incr, "RENAME role other", get) == [b"1", "NOPERM", "NOPERM", b"1"]
+    assert codes(stranger, get, incr) == ["NOPERM", "NOPERM"]
+    assert b"db0:" in reader("INFO keyspace") and b"db0:" not in stranger("INFO keyspace")
+    assert b"user=ada" not in stranger("CLIENT LIST") and stranger("CLIENT KILL USER ada") == 0
+
+
+def test_a_setting_refuses_writes_to_several_keys_that_are_not_atomic(strict_node, dial, tls):
     tls.load_cert_chain(strict_node.directory / "admin/client.crt", strict_node.directory / "admin/client.key")
-    client = dial(port_of(strict_node), tls)
-    assert codes(client, "MSET a 1", "MSET a 2 b 2", "DEL a b") == ["OK", "CROSSSLOT", "CROSSSLOT"]
-    assert codes(client, "MULTI", "SET a 3", "SET b 3", "EXEC")[-1] == "EXECABORT"
-    assert client("MGET a b") == [b"1", NIL]
-
-
-def test_a_condition_on_several_keys_is_refused(connect):
-    client = connect()
-    assert client("MSETNX x 1 y 1").code == "CROSSSLOT"
-    assert codes(client, "WATCH x y", "MULTI", "SET x 1", "EXEC") == ["CROSSSLOT", "OK", "QUEUED", "EXECABORT"]
-    assert codes(client, "WATCH x", "MULTI", "SET y 1", "EXEC", "EXISTS x y")[-2:] == ["EXECABORT", 0]
+    client, keys = dial(port_of(strict_node), tls), ["a", "b", *range(99)]
+    assert codes(client, "MSET a 1 b 1", ["DEL", *keys]) == ["OK", "CROSSSLOT"]
+    assert codes(client, "MULTI", *(["SET", key, 3] for key in keys), "EXEC")[-1] == "EXECABORT"
+    assert client("MGET a b 0") == [b"1", b"1", NIL]
 
 
 def test_the_conditional_writes_of_redis_8_compare_values_and_digests(connect):
@@ -96,7 +101,7 @@ def test_a_cluster_without_users_refuses_a_password(connect):
 
 
 def test_no_write_reaches_the_old_database_after_a_failed_select(connect):
-    assert codes(connect(), "SELECT 9", "SET astray 1", "SELECT 0", "GET astray") == ["ERR", "ERR", "OK", NIL]
+    assert codes(connect(), "SELECT 99", "SET astray 1", "SELECT 0", "GET astray") == ["ERR", "ERR", "OK", NIL]
 
 
 def test_a_subscription_that_would_stay_silent_is_refused(connect):
@@ -161,10 +166,9 @@ def test_a_client_may_write_100_000_commands_before_it_reads(connect):
 
 
 def test_refused_commands_are_counted_by_name(cluster, connect):
-    replies = connect(3).pipeline("LPUSH list a", "lpush list b", ["EVAL", "return 1", 0])
-    assert "unknown command" in replies[0] and "no Lua" in replies[2]
+    assert all("unknown command" in reply for reply in connect(3).pipeline("XADD log * a 1", "xadd log", "BLPOP a 1"))
     line = b'cartwheel_redis_refused_commands_total{node="node-3",command="%b"} %d'
-    lines = {line % (b"lpush", 2), line % (b"eval", 1)}
+    lines = {line % (b"xadd", 2), line % (b"blpop", 1)}
     eventually(lambda: lines <= set(urlopen(f"{cluster.http_urls[2]}/metrics").read().splitlines()))
 
 

@@ -60,12 +60,15 @@ class Connection:
         self.socket.sendall(b"".join(map(encode, commands)))
 
     def read(self):
-        """A status is a `str`, a bulk string is `bytes`, and a null is the text `$-1`, `*-1` or `_`."""
+        """A status is a `str`, a bulk string is `bytes`, and a null is the text `$-1`, `*-1` or `_`.
+
+        The other scalars of RESP3 are texts with their mark, such as `,1.5` and `#t`.
+        """
         line = self.input.readline().decode("latin-1")
         if not line:
             raise EOFError("the server has closed the connection")
         match line[0], line[1:-2]:
-            case ("$" | "*", "-1") | ("_", ""):
+            case ("$" | "*", "-1") | ("_" | "," | "#" | "(", _):
                 return line[:-2]
             case "+", text:
                 return text
@@ -73,8 +76,9 @@ class Connection:
                 return Error(text)
             case ":", number:
                 return int(number)
-            case "$", length:
-                return self.input.read(int(length) + 2)[:-2]
+            case ("$" | "=") as mark, length:
+                data = self.input.read(int(length) + 2)[:-2]
+                return data if mark == "$" else mark + data.decode("latin-1")
             case ("*" | "~" | "%" | ">") as mark, count:
                 return Aggregate(mark, [self.read() for _ in range(int(count) * (2 if mark == "%" else 1))])
         raise ValueError(f"{line!r} is no reply")

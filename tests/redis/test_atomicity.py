@@ -1,0 +1,66 @@
+"""Commands on several keys, beside other clients and beyond the limits of a transaction."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+NIL, MIB = "$-1", 1 << 20
+TRANSFER = "redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
+
+
+def pairs(prefix, count, value=1):
+    return [word for number in range(count) for word in (f"{prefix}:{number}", value)]
+
+
+def test_contended_transactions_all_commit_and_no_reader_sees_a_part_of_one(connect):
+    accounts = ["bank:0", "bank:1", "bank:2"]
+
+    def transfer(number):
+        client, payer, payee = connect(number % 3 + 1), accounts[number % 3], accounts[(number + 1) % 3]
+        for _ in range(10):
+            assert isinstance(client(["EVAL", TRANSFER, 2, payer, payee]), int)
+            assert len(client.pipeline("MULTI", ["DECR", payer], ["INCR", payee], "INCR bank:n", "EXEC")[-1]) == 3
+            assert isinstance(client("INCR bank:n"), int)
+            assert sum(map(int, client.pipeline("MULTI", ["MGET", *accounts], "EXEC")[-1][0])) == 0
+
+    assert connect()(["MSET", *pairs("bank", 3, 0)]) == "OK"
+    with ThreadPoolExecutor(6) as threads:
+        list(threads.map(transfer, range(6)))
+    assert connect()(["MGET", *accounts, "bank:n"]) == [b"0", b"0", b"0", b"120"]
+
+
+def test_exec_notices_a_change_of_any_watched_key(connect):
+    client, other = connect(), connect(2)
+    for change in ("INCR seen:b", "MSET seen:b 5 seen:d 5", "DEL seen:b"):
+        assert client("WATCH seen:a seen:b") == "OK"
+        other(change)
+        assert client.pipeline("MULTI", "SET seen:c 1", "EXEC", "GET seen:c")[-2:] == ["*-1", NIL]
+    assert client.pipeline("WATCH seen:a seen:b", "MULTI", "SET seen:c 1", "EXEC")[-1] == ["OK"]
+
+
+def test_beyond_a_transaction_a_batch_runs_key_by_key_unless_its_database_is_strict(cluster, connect):
+    policy = ["--linearizable", "--redis-database=20", f"--value-len-max={8 * MIB}"]
+    cluster.create_bucket("whole", *policy, "--redis-atomicity=strict")
+    usual, strict = connect(), connect(database=20)
+    for words in (pairs("wide", 101), pairs("heavy", 3, bytes(3 * MIB))):
+        assert usual(["MSET", *words]) == "OK" and usual(["DEL", *words[::2]]) == len(words) // 2
+        refused = strict(["MSET", *words])
+        assert refused.code == "CROSSSLOT" and "strict" in refused
+        assert strict(["EXISTS", *words[::2]]) == 0
+    assert strict(["MSET", *pairs("wide", 100)]) == "OK"
+    assert usual(["MSETNX", *pairs("wide", 101)]).code == "CROSSSLOT"
+
+
+def test_a_value_over_its_limit_stops_the_whole_mset_only_in_a_transaction(cluster, connect):
+    cluster.create_bucket("short", "--linearizable", "--redis-database=21", "--value-len-max=3")
+    client = connect(database=21)
+    assert "exceeds" in client("MSET a 1 b long") and client("GET a") == NIL
+    cluster.run("bucket", "update", "short", "--redis-atomicity=batch")
+    assert "for 1 of 2 keys" in client("MSET a 1 b long") and client("GET a") == b"1"
+    assert client.pipeline("RENAME a b", "MGET a b") == ["OK", [NIL, b"1"]]
+
+
+def test_a_last_writer_wins_database_refuses_what_needs_a_transaction(connect):
+    client = connect(database=1)
+    assert client("MSET lww:a 1 lww:b 2") == "OK"
+    for command in ("RENAME lww:a lww:c", "MSETNX lww:c 1 lww:d 1", ["EVAL", TRANSFER, 2, "lww:a", "lww:b"]):
+        assert "linearizable" in client(command)
+    assert client("MGET lww:a lww:b lww:c") == [b"1", b"2", NIL]

@@ -1,0 +1,108 @@
+"""Scripts in a cluster: where they are known, their limits and their roles. `lua/tests.rs` has the sandbox's guards."""
+
+import hashlib
+import re
+from concurrent.futures import ThreadPoolExecutor
+from urllib.request import urlopen
+
+import pytest
+from cartwheel_client.testing import LocalCluster
+
+from wire import eventually, port_of
+
+NIL = "$-1"
+LIMITER = "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('pexpire', KEYS[1], 600000) end return n"
+
+
+def sha_of(text):
+    return hashlib.sha1(text.encode()).hexdigest()
+
+
+def transactions(cluster):
+    """The transactions that node 1 has committed."""
+    metrics = urlopen(f"{cluster.http_urls[0]}/metrics").read().decode()
+    return int(re.search(r'requests_total{node="node-1",kind="transaction",outcome="ok"} (\d+)', metrics)[1])
+
+
+@pytest.fixture
+def own_cluster(tmp_path):
+    with LocalCluster(tmp_path / "cluster", settings={"listen.drain_ms": 0}) as cluster:
+        yield cluster
+
+
+def test_scripts_are_known_at_every_node_after_a_restart_of_all_until_a_flush(tmp_path, dial):
+    cluster = LocalCluster(tmp_path / "cluster", settings={"listen.drain_ms": 0})
+    with cluster:
+        first = dial(port_of(cluster))
+        eventually(lambda: first(["SCRIPT", "LOAD", "return 1"]) == sha_of("return 1").encode())
+        assert first(["EVAL", "return 2", 0]) == 2
+    with cluster:
+        nodes = [dial(port_of(cluster, node)) for node in (2, 3)]
+        calls = [["EVALSHA", sha_of(text), 0] for text in ("return 1", "return 2")]
+        for node in nodes:
+            eventually(lambda node=node: node.pipeline(*calls) == [1, 2])
+        assert nodes[0]("SCRIPT FLUSH") == "OK"
+        eventually(lambda: nodes[1](["SCRIPT", "EXISTS", *(call[1] for call in calls)]) == [0, 0])
+
+
+def test_loaded_scripts_are_bounded_and_evaluated_ones_are_evicted(own_cluster, dial):
+    client = dial(port_of(own_cluster))
+    eventually(lambda: client("SET ready 1") == "OK")
+    texts = [text for text in (f"return {number}" for number in range(6000)) if sha_of(text)[0] == "a"][:257]
+    replies = client.pipeline(*(["SCRIPT", "LOAD", text] for text in texts))
+    assert replies[:256] == [sha_of(text).encode() for text in texts[:256]]
+    assert replies[256].code == "OOM" and "4096" in replies[256]
+    others = [text for text in (f"return -{number}" for number in range(2000)) if sha_of(text)[0] == "a"][:65]
+    client.pipeline(*(["EVAL", text, 0] for text in others))
+    shas = [sha_of(text) for text in (texts[0], others[0], others[-1])]
+    assert dial(port_of(own_cluster, 2))(["SCRIPT", "EXISTS", *shas]) == [1, 0, 1]
+    assert "over the limit of 65536" in client(["EVAL", " " * 65537, 0])
+
+
+def test_only_a_script_that_touches_several_keys_is_a_transaction(own_cluster, dial):
+    client = dial(port_of(own_cluster))
+    eventually(lambda: client("SET ready 1") == "OK")
+    one_of_many, made = "return redis.call('incr', KEYS[3])", "return redis.call('incr', KEYS[1] .. ':made')"
+    for total in range(1, 11):
+        assert client.pipeline(["EVAL", one_of_many, 3, 1, 2, "c"], ["EVAL", made, 1, "c"]) == [total, total]
+    # A script whose thread is interrupted twice goes on as a transaction.
+    assert (before := transactions(own_cluster)) < 5
+    both = "redis.call('incr', KEYS[1] .. ':made') return redis.call('incr', KEYS[1])"
+    assert client.pipeline(["EVAL", both, 1, "c"], "GET c:made") == [11, b"11"]
+    eventually(lambda: transactions(own_cluster) == before + 1)
+
+
+def test_a_limiter_on_one_key_counts_each_request_of_all_nodes_once(connect):
+    def hit(node):
+        client = connect(node)
+        return [total for _ in range(10) for total in client.pipeline(*[["EVAL", LIMITER, 1, "hits"]] * 10)]
+
+    with ThreadPoolExecutor(6) as threads:
+        totals = [total for own in threads.map(hit, [1, 2, 3] * 2) for total in own]
+    assert sorted(totals) == list(range(1, 601))
+    assert 500 < connect()("TTL hits") <= 600
+
+
+@pytest.mark.parametrize(
+    ("excess", "limit"), [("for _ = 1, 2e7 do end", "limit of 1"), ("string.rep('x', 2^27)", "64 MiB of memory")]
+)
+def test_a_script_at_its_limit_fails_alone_and_has_written_nothing(connect, excess, limit):
+    client, key = connect(), f"limit:{limit}"
+    script = ["EVAL", f"redis.call('incr', KEYS[1]) pcall(function() {excess} end)", 1, key]
+    first, stopped, last = client.pipeline(["INCR", key], script, ["INCR", key])
+    assert (first, last) == (1, 2) and limit in stopped
+    aborted = client.pipeline("MULTI", ["INCR", key], script, "EXEC")[-1]
+    assert aborted.code == "EXECABORT" and limit in aborted
+    assert client(["GET", key]) == b"2"
+
+
+def test_a_script_that_is_too_much_for_a_shard_runs_aside(connect):
+    client, value = connect(), bytes(300_000)
+    script = "redis.call('set', KEYS[1], ARGV[1]) for _ = 1, 2e5 do end return #redis.call('get', KEYS[1])"
+    assert client.pipeline(["EVAL", script, 1, "aside", value], "GET aside") == [len(value), value]
+
+
+def test_a_script_on_too_many_keys_writes_nothing(connect):
+    client, script = connect(), "for i = 1, ARGV[1] do redis.call('incr', 'many:' .. i) end return 1"
+    assert client(["EVAL", script, 0, 101]).code == "CROSSSLOT"
+    assert client.pipeline("GET many:1", ["EVAL", script, 0, 100], "MGET many:1 many:100") == [NIL, 1, [b"1", b"1"]]
