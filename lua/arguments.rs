@@ -1,5 +1,6 @@
 //! The arguments of a library function, with the checks and the errors of Lua's own functions.
 
+use cartwheel::redis::printable;
 use mlua::{Error, Function, IntoLuaMulti, Lua, LuaString, MultiValue, Result, Table, Value};
 
 use crate::run::failure;
@@ -62,7 +63,7 @@ impl Arguments<'_> {
     pub fn bad(&self, index: usize, cause: &str) -> Error {
         let called = self.lua.inspect_stack(0, |frame| {
             let names = frame.names();
-            (names.name.unwrap_or("?".into()).into_owned(), names.name_what == Some("method"))
+            (printable(names.name.unwrap_or("?".into()).as_bytes()), names.name_what == Some("method"))
         });
         let (name, is_method) = called.unwrap_or_default();
         failure(self.lua, format!("bad argument #{} to '{name}' ({cause})", index + usize::from(!is_method)))

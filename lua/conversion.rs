@@ -6,7 +6,7 @@ use mlua::{Lua, LuaString, Result, Table, Value};
 
 use crate::arguments::{number_of, type_name};
 use crate::pattern::before_nul;
-use crate::run::{Run, check_len, spend};
+use crate::run::{Run, keep, spend};
 
 /// The most nested tables of a reply.
 const DEPTH_MAX: usize = 64;
@@ -24,6 +24,7 @@ pub fn value_of(lua: &Lua, reply: Reply) -> Result<Value> {
         Reply::Array(all) | Reply::Set(all) | Reply::Map(all) | Reply::Pairs(all) | Reply::Push(all) => {
             let table = lua.create_table_with_capacity(all.len(), 0)?;
             for (index, reply) in (1..).zip(all) {
+                spend(lua, 1)?;
                 table.raw_seti(index, value_of(lua, reply)?)?;
             }
             Ok(Value::Table(table))
@@ -32,7 +33,7 @@ pub fn value_of(lua: &Lua, reply: Reply) -> Result<Value> {
 }
 
 pub fn reply_of(lua: &Lua, value: Value) -> Result<Reply> {
-    Converter { lua, size: 0 }.convert(value, 0)
+    Converter { lua }.convert(value, 0)
 }
 
 /// The reply to a script that has ended with this error.
@@ -56,6 +57,7 @@ pub fn failure_of(lua: &Lua, error: Value) -> Result<Failure> {
     if let Some(line) = line {
         text = format!("{text} script: on @user_script:{line}.");
     }
+    keep(lua, text.len())?;
     Ok(text.into())
 }
 
@@ -70,12 +72,10 @@ pub fn line_of(text: &LuaString) -> String {
 
 struct Converter<'a> {
     lua: &'a Lua,
-    /// The bytes of the reply so far, which a table that is used many times makes far more than Lua's heap.
-    size: usize,
 }
 
 impl Converter<'_> {
-    fn convert(&mut self, value: Value, depth: usize) -> Result<Reply> {
+    fn convert(&self, value: Value, depth: usize) -> Result<Reply> {
         let reply = match value {
             Value::String(text) => Reply::Bulk(Bytes::copy_from_slice(&text.as_bytes())),
             Value::Boolean(true) => Reply::Integer(1),
@@ -97,13 +97,13 @@ impl Converter<'_> {
         Ok(reply)
     }
 
-    fn count(&mut self, reply: &Reply) -> Result<()> {
-        self.size += reply.size();
-        check_len(self.lua, self.size)?;
+    /// A table that is used many times makes a reply far larger than Lua's heap.
+    fn count(&self, reply: &Reply) -> Result<()> {
+        keep(self.lua, reply.size())?;
         spend(self.lua, 1)
     }
 
-    fn collection(&mut self, table: &Table, depth: usize) -> Result<Reply> {
+    fn collection(&self, table: &Table, depth: usize) -> Result<Reply> {
         let mut all = Vec::new();
         if let Value::Table(map) = table.raw_get("map")? {
             map.for_each(|name, value| {

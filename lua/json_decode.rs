@@ -5,7 +5,7 @@
 use mlua::{Error, Lua, MultiValue, Result, Table, Value};
 
 use crate::arguments::Arguments;
-use crate::json_encode::DEPTH_MAX;
+use crate::json_encode::{DEPTH_MAX, UNCHECKED_LEN};
 use crate::run::{failure, spend};
 
 pub fn decode(lua: &Lua, values: MultiValue) -> Result<Value> {
@@ -133,7 +133,12 @@ impl Decoder<'_> {
     fn string(&mut self) -> Result<Token> {
         let mut out = Vec::new();
         self.at += 1;
+        let mut checked = self.at;
         let cause = loop {
+            if self.at - checked >= UNCHECKED_LEN {
+                checked = self.at;
+                spend(self.lua, 1)?;
+            }
             match self.text[self.at..] {
                 [] | [0, ..] => break "unexpected end of string",
                 [b'"', ..] => {

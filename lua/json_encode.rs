@@ -8,6 +8,9 @@ use crate::run::{check_len, failure, spend};
 /// The most nested arrays and objects, each with frames on the thread's stack.
 pub const DEPTH_MAX: usize = 100;
 
+/// The bytes of a string between two checks of the limits.
+pub const UNCHECKED_LEN: usize = 1024;
+
 pub fn encode(lua: &Lua, values: MultiValue) -> Result<LuaString> {
     let arguments = Arguments { lua, values };
     if arguments.values.len() != 1 {
@@ -31,7 +34,7 @@ impl Encoder<'_> {
     fn value(&mut self, value: &Value, depth: usize) -> Result<()> {
         spend(self.lua, 1)?;
         match value {
-            Value::String(text) => self.string(&text.as_bytes()),
+            Value::String(text) => self.string(&text.as_bytes())?,
             Value::Integer(_) | Value::Number(_) => self.number(value)?,
             Value::Boolean(is_true) => self.out.extend_from_slice(if *is_true { b"true" } else { b"false" }),
             Value::Table(_) if depth == DEPTH_MAX => {
@@ -57,9 +60,13 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn string(&mut self, text: &[u8]) {
+    fn string(&mut self, text: &[u8]) -> Result<()> {
         self.out.push(b'"');
-        for byte in text {
+        for (index, byte) in (1..).zip(text) {
+            if index % UNCHECKED_LEN == 0 {
+                spend(self.lua, 1)?;
+                check_len(self.lua, self.out.len())?;
+            }
             match byte {
                 b'"' | b'\\' | b'/' => self.out.extend([b'\\', *byte]),
                 8 | 9 | 10 | 12 | 13 => self.out.extend([b'\\', b"btn fr"[usize::from(byte - 8)]]),
@@ -68,6 +75,7 @@ impl Encoder<'_> {
             }
         }
         self.out.push(b'"');
+        Ok(())
     }
 
     /// The greatest key of a table whose keys all are positive whole numbers; otherwise 0.
@@ -104,7 +112,7 @@ impl Encoder<'_> {
                 self.out.push(b',');
             }
             match &name {
-                Value::String(name) => self.string(&name.as_bytes()),
+                Value::String(name) => self.string(&name.as_bytes())?,
                 Value::Integer(_) | Value::Number(_) => {
                     self.out.push(b'"');
                     self.number(&name)?;

@@ -15,6 +15,7 @@ mod machine;
 mod pattern;
 mod redis_library;
 mod run;
+mod shard_share;
 mod string_library;
 mod table_library;
 
@@ -28,10 +29,12 @@ use cartwheel::time::Moment;
 use machine::{Collector, Machine};
 pub use redis_library::{REDIS_VERSION, sha1_hex};
 use run::Clock;
+use shard_share::ShardShare;
 
 thread_local! {
     /// The machine of a shard's thread, which keeps the compiled scripts.
     static KEPT: Cell<Option<Machine>> = const { Cell::new(None) };
+    static SHARE: Cell<ShardShare> = Cell::default();
 }
 
 pub struct LuaInterpreter {
@@ -44,16 +47,23 @@ impl LuaInterpreter {
     }
 
     fn with_machine<T>(
-        limits: ScriptLimits,
-        work: impl FnOnce(&mut Machine) -> Result<T, ScriptLimit>,
+        &self,
+        budget: &mut ScriptBudget,
+        work: impl FnOnce(&mut Machine, &mut ScriptBudget) -> Result<T, ScriptLimit>,
     ) -> Result<T, ScriptLimit> {
         // Only a lack of memory could fail the setup.
         let new = |collector| Machine::new(collector).map_err(|_| ScriptLimit::Memory);
-        if limits != ScriptLimits::ON_A_SHARD {
-            return work(&mut new(Collector::Always)?);
+        if budget.limits != ScriptLimits::ON_A_SHARD {
+            budget.spend(0, (self.clock)())?;
+            return work(&mut new(Collector::Always)?, budget);
         }
         let mut machine = KEPT.take().map_or_else(|| new(Collector::BetweenRuns), Ok)?;
-        let outcome = work(&mut machine);
+        let began = (self.clock)();
+        let mut share = SHARE.get();
+        share.limit(budget, began);
+        let outcome = budget.spend(0, began).and_then(|()| work(&mut machine, budget));
+        share.count((self.clock)().since(began));
+        SHARE.set(share);
         KEPT.set(machine.tidied());
         outcome
     }
@@ -61,11 +71,11 @@ impl LuaInterpreter {
 
 impl Interpreter for LuaInterpreter {
     fn run(&self, script: &Script<'_>, keys: &mut Keys, budget: &mut ScriptBudget) -> Result<Reply, ScriptLimit> {
-        Self::with_machine(budget.limits, |machine| machine.run(script, keys, budget, &self.clock))
+        self.with_machine(budget, |machine, budget| machine.run(script, keys, budget, &self.clock))
     }
 
     fn check(&self, text: &Bytes, budget: &mut ScriptBudget) -> Result<Option<Failure>, ScriptLimit> {
-        Self::with_machine(budget.limits, |machine| machine.check(text, budget, &self.clock))
+        self.with_machine(budget, |machine, budget| machine.check(text, budget, &self.clock))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cartwheel::limits::REDIS_SCRIPT_LEN_MAX;
-use cartwheel::redis::{Failure, Keys, Reply, Script, ScriptBudget, ScriptLimit, printable};
+use cartwheel::redis::{Failure, Keys, Reply, Script, ScriptBudget, ScriptLimit};
 use mlua::{Function, HookTriggers, Lua, LuaOptions, Result, StdLib, Table, Value, VmState};
 
 use crate::run::{self, Clock, Run, SANDBOX_NAME, SCRIPT_NAME, Stop};
@@ -125,7 +125,6 @@ impl Machine {
             keys: std::mem::take(keys),
             budget: *budget,
             clock: clock.clone(),
-            counted: clock(),
             is_read_only: false,
             substitutions: 0,
             stop: None,
@@ -165,7 +164,7 @@ impl Machine {
                 Ok(Ok(compiled))
             }
             (_, error) => {
-                let message = run::caught(&self.lua, error)?.1.to_string()?;
+                let message = run::caught(&self.lua, error)?.1.as_string().map(conversion::line_of).unwrap_or_default();
                 Ok(Err(format!("ERR Error compiling script (new function): {message}").into()))
             }
         }
@@ -189,6 +188,7 @@ impl Machine {
     fn list(&self, words: &[Bytes]) -> Result<Table> {
         let list = self.lua.create_table_with_capacity(words.len(), 0)?;
         for (index, word) in (1..).zip(words) {
+            run::spend(&self.lua, 1)?;
             list.raw_seti(index, self.lua.create_string(word)?)?;
         }
         Ok(list)
@@ -207,7 +207,7 @@ fn code_of(text: &[u8]) -> std::result::Result<(&[u8], bool), Failure> {
         return Ok((text, false));
     }
     let end = text.iter().position(|byte| *byte == b'\n').ok_or("ERR Invalid script shebang")?;
-    let line = printable(&text[2..end]);
+    let line = String::from_utf8_lossy(&text[2..end]);
     let mut words = line.split_whitespace();
     let engine = words.next().unwrap_or_default();
     if !engine.eq_ignore_ascii_case("lua") {

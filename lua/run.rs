@@ -19,8 +19,6 @@ pub struct Run {
     pub keys: Keys,
     pub budget: ScriptBudget,
     pub clock: Clock,
-    /// The time up to which `budget` has counted.
-    pub counted: Moment,
     pub is_read_only: bool,
     /// The state of `math.random`.
     pub random: u64,
@@ -81,8 +79,7 @@ impl Run {
 pub fn spend(lua: &Lua, steps: usize) -> Result<()> {
     let mut run = Run::of(lua)?;
     let now = (run.clock)();
-    let time = now.since(std::mem::replace(&mut run.counted, now));
-    match (run.stop, run.budget.spend(steps as u64, time)) {
+    match (run.stop, run.budget.spend(steps as u64, now)) {
         (Some(stop), _) => Err(run.stop(stop)),
         (None, Err(limit)) => Err(run.stop(Stop::Limit(limit))),
         (None, Ok(())) => Ok(()),
@@ -93,6 +90,12 @@ pub fn spend(lua: &Lua, steps: usize) -> Result<()> {
 pub fn check_len(lua: &Lua, len: usize) -> Result<()> {
     let mut run = Run::of(lua)?;
     if len > run.budget.limits.memory { Err(run.stop(Stop::Limit(ScriptLimit::Memory))) } else { Ok(()) }
+}
+
+/// Counts bytes outside Lua's heap that outlast the call of a library function.
+pub fn keep(lua: &Lua, bytes: usize) -> Result<()> {
+    let mut run = Run::of(lua)?;
+    run.budget.keep(bytes).map_err(|limit| run.stop(Stop::Limit(limit)))
 }
 
 /// An error of a library function, with the position of its call as Lua gives it.
@@ -127,6 +130,8 @@ pub fn caught(lua: &Lua, error: Value) -> Result<(bool, Value)> {
     let value = match &error {
         _ if Run::of(lua)?.stop.is_some() => None,
         Value::String(text) if *text == "not enough memory" => None,
+        // The error stays in Rust's heap, with its traceback, until Lua collects it.
+        Value::Error(error) if keep(lua, error.to_string().len()).is_err() => None,
         Value::Error(error) => match raised_in(error) {
             Some(Raised::Message(text)) => Some(Value::String(lua.create_string(text)?)),
             Some(Raised::Reply(text)) => Some(Value::Table(lua.create_table_from([("err", &**text)])?)),

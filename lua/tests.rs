@@ -7,7 +7,7 @@ use cartwheel::redis::{Call, Environment};
 
 use super::*;
 
-const SMALL: ScriptLimits = ScriptLimits { instructions: 5_000, time: Duration::from_secs(1), memory: 64 * 1024 };
+const SMALL: ScriptLimits = ScriptLimits { instructions: 5_000, memory: 64 * 1024, ..ScriptLimits::ASIDE };
 
 fn run_with(interpreter: &LuaInterpreter, text: &str, limits: ScriptLimits) -> Result<Reply, ScriptLimit> {
     let call = Call::new("eval", vec![text.to_owned().into(), "0".into()]).unwrap();
@@ -87,6 +87,30 @@ fn time_counts_while_a_script_is_compiled_and_while_it_runs() {
     assert_eq!(run("for i = 1, 1000 do end"), Err(ScriptLimit::Time));
     assert_eq!(run(&" ".repeat(20_000)), Err(ScriptLimit::Time));
     assert_eq!(run("return 1"), Ok(Reply::Integer(1)));
+}
+
+#[test]
+fn once_scripts_have_had_their_share_of_a_shard_only_small_ones_run_there() {
+    let now_us = Arc::new(AtomicU64::new(0));
+    let ticking = Arc::clone(&now_us);
+    let clock = move || Moment::default().after(Duration::from_micros(ticking.fetch_add(2, Ordering::Relaxed)));
+    let interpreter = LuaInterpreter::new(clock);
+    let run = |text: &str| run_with(&interpreter, text, ScriptLimits::ON_A_SHARD);
+    let runs = (0..100).take_while(|_| run("for i = 1, 2000 do end").is_ok()).count();
+    assert!((2..10).contains(&runs), "{runs}");
+    assert_eq!(run("return 1"), Ok(Reply::Integer(1)));
+    now_us.fetch_add(10_000, Ordering::Relaxed);
+    assert_eq!(run("for i = 1, 2000 do end"), Ok(Reply::Nil));
+}
+
+#[test]
+fn the_replies_and_the_caught_errors_of_one_operation_share_a_limit() {
+    let call = Call::new("eval", vec!["return ('a'):rep(40000)".into(), "0".into()]).unwrap();
+    let (interpreter, mut budget) = (LuaInterpreter::new(Moment::default), ScriptBudget::new(SMALL));
+    let mut next = || interpreter.run(&Script::of(&call, false).unwrap(), &mut Keys::default(), &mut budget).err();
+    assert_eq!([next(), next()], [None, Some(ScriptLimit::Memory)]);
+    let errors = "for i = 1, 1000 do pcall(string.rep) end";
+    assert_eq!(run(errors, ScriptLimits { instructions: 100_000, ..SMALL }), Err(ScriptLimit::Memory));
 }
 
 #[test]

@@ -14,11 +14,11 @@ use cartwheel::message::Message;
 use cartwheel::message::client::{
     BucketKey, GetSnapshot, ItemAction, PlannedUpdate, RequestError, Sibling, Transact, TransactItem,
 };
-use cartwheel::redis::{Batch, Failure, Keys, Reply, Watched, retries};
+use cartwheel::redis::{Batch, Environment, Failure, Keys, Reply, Watched, retries};
 use cartwheel::version::RequestId;
 use tokio::time::sleep;
 
-use crate::database::{Database, RETRY_PAUSE};
+use crate::database::{Database, RETRY_PAUSE, TOO_LATE};
 use crate::{errors, unsupported};
 
 const CONTENDED: &str = "TRYAGAIN other clients have kept changing the keys of this transaction until its time was up";
@@ -70,8 +70,12 @@ impl Database<'_> {
         snapshot: &mut Snapshot,
     ) -> Result<Committed, NotCommitted> {
         let mut has_lost_a_race = false;
+        let mut environment = self.environment();
         while retries::has_time_to_start(self.remaining_ms()) {
-            let (keys, replies) = self.run_on(batch, watched, snapshot).await?;
+            let (keys, replies) = self.run_on(batch, watched, snapshot, environment).await?;
+            // A script may make the names of keys from random numbers or the time, so a run that only adds the keys of
+            // the last run has that run's environment.
+            let starts_anew = snapshot.keys.is_empty() || keys.is_complete();
             // After a lost race, the overwritten keys are reserved too: a conflict on one would end all reservations.
             let mut wanted = if has_lost_a_race { keys.used() } else { keys.needed() };
             let writes = keys.has_changes();
@@ -86,8 +90,11 @@ impl Database<'_> {
             self.release(snapshot).await;
             let update = PlannedUpdate { request: self.gateway.request_id(), has_lost_a_race };
             *snapshot = self.snapshot(wanted, (writes || has_lost_a_race).then_some(update)).await?;
+            if starts_anew {
+                environment.now = self.gateway.time();
+            }
         }
-        Err(Failure::from(CONTENDED).into())
+        Err(Failure::from(if has_lost_a_race { CONTENDED } else { TOO_LATE }).into())
     }
 
     /// Runs the commands on a snapshot, which may lack keys.
@@ -96,8 +103,9 @@ impl Database<'_> {
         batch: &Arc<Batch>,
         watched: Option<&Watched>,
         snapshot: &Snapshot,
+        environment: Environment,
     ) -> Result<(Keys, Vec<Reply>), NotCommitted> {
-        let mut keys = Keys::new(self.environment(), TRANSACTION_KEYS_MAX);
+        let mut keys = Keys::new(environment, TRANSACTION_KEYS_MAX);
         for (key, value, version) in &snapshot.keys {
             keys.add(key.clone(), value.clone(), *version);
         }
@@ -153,6 +161,12 @@ impl Database<'_> {
                 let key = transact.items.get(item as usize).map(|item| &item.key);
                 let is_watched = watched.is_some_and(|watched| watched.keys().any(|own| Some(own) == key));
                 return if is_watched { Err(NotCommitted::Touched) } else { Ok(None) };
+            }
+            // Deletes must work on any disk, and a disk below its floor takes no transaction record.
+            Err(error @ RequestError::DiskFull { .. })
+                if !transact.items.iter().any(|item| matches!(item.action, ItemAction::Store { .. })) =>
+            {
+                return Err(NotCommitted::TooLarge(error.to_string()));
             }
             Err(error) => return Err(errors::of_write(error).into()),
         }

@@ -33,13 +33,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::atomic::NotCommitted;
 use crate::errors;
-use crate::script_cache::Reach;
 use crate::shared::Shared;
 
 /// The most keys that one connection has in flight.
 const KEYS_AT_ONCE: usize = 256;
 
-const TOO_LATE: &str = "TRYAGAIN earlier keys of this pipeline or command have taken all its time";
+pub const TOO_LATE: &str = "TRYAGAIN earlier keys of this pipeline or command have taken all its time";
 
 pub const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -245,11 +244,10 @@ impl<'a> Database<'a> {
             Ok(committed) => committed.used.iter().any(|key| *key != group.key),
             Err(error) => matches!(error, NotCommitted::TooLarge(_)),
         };
-        if has_other_keys
-            && let Ok(script) = Script::of(call, false)
+        if let Ok(script) = Script::of(call, false)
             && let Some(script) = self.shared.cached_script(&sha1_hex(script.text))
         {
-            *script.reach.lock() = Reach::SeveralKeys;
+            script.note_declined(has_other_keys);
         }
         match outcome {
             Ok(mut committed) => {
@@ -276,6 +274,11 @@ impl<'a> Database<'a> {
             Ok(done) => {
                 if let Some(len) = done.len_near_limit {
                     self.note_large_collection(&group.key, len);
+                }
+                for (call, reply) in group.calls().zip(&done.replies) {
+                    if matches!(reply, Reply::Error(failure) if failure.is_full_collection()) {
+                        self.gateway.count_refused_command(call.name());
+                    }
                 }
                 done.replies
             }

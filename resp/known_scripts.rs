@@ -38,6 +38,9 @@ const KNOWN: &[(&str, &str)] = &[
 /// script has another SHA-1. At the limit the node forgets all SHA-1s, and clients resend a script on `NOSCRIPT`.
 const LOADED_MAX: usize = 1024;
 
+/// The longest text of a known script, with its comments.
+const TEXT_LEN_MAX: usize = 16 * 1024;
+
 /// A known script that a client has sent.
 pub struct Loaded {
     /// The SHA-1 of the script's text, in hexadecimal.
@@ -45,9 +48,9 @@ pub struct Loaded {
     pub command: &'static str,
 }
 
-/// The commands of the loaded scripts, by the SHA-1 of their texts.
+/// The commands and the texts of the loaded scripts, by the SHA-1 of their texts.
 #[derive(Default)]
-pub struct KnownScripts(Mutex<BTreeMap<String, &'static str>>);
+pub struct KnownScripts(Mutex<BTreeMap<String, (&'static str, Bytes)>>);
 
 impl KnownScripts {
     /// Remembers a script for `EVALSHA`. Fails if the script is not a known one.
@@ -58,13 +61,14 @@ impl KnownScripts {
                 "ERR Lua needs cluster version 2, and this script ({fingerprint}) is none of the lock and cache scripts that version 1 knows: run `cartwheel cluster upgrade`"
             )
         };
-        let (_, command) = KNOWN.iter().find(|(known, _)| *known == fingerprint).ok_or_else(unknown)?;
+        let (_, command) =
+            KNOWN.iter().find(|(known, _)| *known == fingerprint && text.len() <= TEXT_LEN_MAX).ok_or_else(unknown)?;
         let sha = sha1_hex(text);
         let mut loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if loaded.len() >= LOADED_MAX {
             loaded.clear();
         }
-        loaded.insert(sha.clone(), command);
+        loaded.insert(sha.clone(), (command, Bytes::copy_from_slice(text)));
         Ok(Loaded { sha, command })
     }
 
@@ -72,7 +76,11 @@ impl KnownScripts {
     /// text.
     pub fn find(&self, sha: &[u8]) -> Result<&'static str, Failure> {
         let loaded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        loaded.get(&printable(sha).to_lowercase()).copied().ok_or_else(|| NO_SCRIPT.into())
+        loaded.get(&printable(sha).to_lowercase()).map(|(command, _)| *command).ok_or_else(|| NO_SCRIPT.into())
+    }
+
+    pub fn text_of(&self, sha: &str) -> Option<Bytes> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(sha).map(|(_, text)| text.clone())
     }
 }
 

@@ -4,20 +4,27 @@ use std::sync::Arc;
 
 use cartwheel::redis::{Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};
 use cartwheel_actors::runtime::Shards;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// The name of the thread for long scripts, which no extension can have.
 const THREAD: &str = "@scripts";
 
+const NO_TURN: &str = "TRYAGAIN other long scripts at this node have taken the time of this script";
+
 pub struct LuaRunner {
     pub interpreter: Arc<dyn Interpreter>,
-    pub shards: Arc<dyn Shards>,
+    shards: Arc<dyn Shards>,
+    /// One permit, so that jobs wait in their connections, where they end with their deadlines.
+    thread: Arc<Semaphore>,
 }
 
 impl LuaRunner {
-    /// Does `work` within the limits of a shard, or else again on the thread for long scripts. Each connection has at
-    /// most one job in that thread's queue, and a job is skipped after its `deadline`.
+    pub fn new(interpreter: Arc<dyn Interpreter>, shards: Arc<dyn Shards>) -> Self {
+        Self { interpreter, shards, thread: Arc::new(Semaphore::new(1)) }
+    }
+
+    /// Does `work` within the limits of a shard, or else again on the thread for long scripts.
     pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,
@@ -26,17 +33,19 @@ impl LuaRunner {
         if let Ok(result) = work(&*self.interpreter, &mut ScriptBudget::new(ScriptLimits::ON_A_SHARD)) {
             return Ok(result);
         }
+        let Ok(Ok(permit)) = timeout_at(deadline, Arc::clone(&self.thread).acquire_owned()).await else {
+            return Err(NO_TURN.into());
+        };
         let interpreter = Arc::clone(&self.interpreter);
         let (sender, outcome) = oneshot::channel();
         let job = move || {
-            if !sender.is_closed() {
-                let _ = sender.send(work(&*interpreter, &mut ScriptBudget::new(ScriptLimits::ASIDE)));
-            }
+            let _ = sender.send(work(&*interpreter, &mut ScriptBudget::new(ScriptLimits::ASIDE)));
+            drop(permit);
         };
         self.shards.run_extension(THREAD, Box::new(job));
         match timeout_at(deadline, outcome).await {
             Ok(Ok(outcome)) => Ok(outcome?),
-            _ => Err("TRYAGAIN other long scripts at this node have taken the time of this script".into()),
+            _ => Err(NO_TURN.into()),
         }
     }
 }

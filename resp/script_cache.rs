@@ -20,11 +20,27 @@ pub struct CachedScript {
 }
 
 impl CachedScript {
-    /// Notes the reach of the first run, unless that run or another has touched several keys.
+    /// The reach for a call that begins. A declined script is tried anew.
+    pub fn begin_call(&self) -> Reach {
+        let mut reach = self.reach.lock();
+        if *reach == Reach::Declined {
+            *reach = Reach::Unknown;
+        }
+        *reach
+    }
+
+    /// Notes the reach of a call that has run alone, unless a proposer has declined a call meanwhile.
     pub fn note_first_run(&self, seen: Reach) {
         let mut reach = self.reach.lock();
         if *reach == Reach::Unknown {
             *reach = seen;
+        }
+    }
+
+    pub fn note_declined(&self, has_other_keys: bool) {
+        let mut reach = self.reach.lock();
+        if *reach != Reach::SeveralKeys {
+            *reach = if has_other_keys { Reach::SeveralKeys } else { Reach::Declined };
         }
     }
 }
@@ -37,6 +53,8 @@ pub enum Reach {
     FirstKey,
     /// One key in each run.
     OneKey,
+    /// The last run has had one key, but was too long for its proposer.
+    Declined,
     SeveralKeys,
 }
 

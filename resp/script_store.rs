@@ -78,7 +78,7 @@ pub async fn store(shared: &Shared, sha: &str, text: &Bytes, kind: Kind) -> Resu
         [Reply::Integer(0), Reply::Integer(count)] if count >= count_max => true,
         [Reply::Integer(0), _] => {
             replies = run(vec![set.clone()]).await;
-            matches!(&replies[..], [Reply::Error(Failure(text))] if text.starts_with("ERR a collection"))
+            matches!(&replies[..], [Reply::Error(failure)] if failure.is_full_collection())
         }
         _ => false,
     };

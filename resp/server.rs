@@ -53,7 +53,7 @@ impl RespServer {
             config: config.redis.clone(),
             connections_max: config.clients.connections_max,
             tls,
-            lua: LuaRunner { interpreter: lua_interpreter(&clock), shards: Arc::clone(&shards) },
+            lua: LuaRunner::new(lua_interpreter(&clock), Arc::clone(&shards)),
             clock,
             started: tokio::time::Instant::now(),
             script_cache: Default::default(),

@@ -275,7 +275,8 @@ impl Bucket {
         {
             return Ok(());
         }
-        if self.name != SCRIPTS_BUCKET || !self.is_linearizable() {
+        // Loaded scripts must not expire, and no client may select their bucket.
+        if self.name != SCRIPTS_BUCKET || !self.is_linearizable() || self.ttl_ms > 0 || self.redis_database.is_some() {
             self.check_name()?;
         }
         let most = u8::try_from(members).unwrap_or(limits::N_MAX).clamp(limits::N_DEFAULT, limits::N_MAX);

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use bytes::Bytes;
 use cartwheel_client::{Client, Item, ItemResult, Object, RequestId};
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser};
 use serde_json::json;
 
@@ -118,7 +118,7 @@ impl Transact {
 }
 
 fn parse(words: &[OsString]) -> Result<Vec<ItemWords>, clap::Error> {
-    let items = words.split(|word| word == SEPARATOR).map(ItemWords::try_parse_from);
+    let items = words.split(|word| word == SEPARATOR).map(|words| ItemWords::try_parse_from(words).map_err(with_tip));
     let items = items.collect::<Result<Vec<_>, _>>()?;
     let gets = items.iter().filter(|item| matches!(item, ItemWords::Get { .. })).count();
     if gets > 0 && gets < items.len() {
@@ -126,6 +126,15 @@ fn parse(words: &[OsString]) -> Result<Vec<ItemWords>, clap::Error> {
         return Err(ItemWords::command().error(ErrorKind::ArgumentConflict, message));
     }
     Ok(items)
+}
+
+/// The parser of one item knows nothing of the rest of the command.
+fn with_tip(mut error: clap::Error) -> clap::Error {
+    if error.kind() == ErrorKind::UnknownArgument {
+        let tip = "separate items with `+`, and put options such as --request-id before `--`";
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 impl ItemWords {

@@ -145,6 +145,7 @@ fn on_data(refusal: &RequestError) -> Option<&'static str> {
             "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --partitioned`, and move the \
              keys with `export` and `import`."
         }
+        RequestError::BadPartitionKey { .. } => "Give a key with its '/'. A query takes only the part before the '/'.",
         RequestError::NotLinearizable { .. } => {
             "This setting is fixed when a bucket is created: run `cartwheel bucket create NAME --linearizable`, and move \
              the keys with `export` and `import`."

@@ -15,9 +15,7 @@ use super::Session;
 use crate::database::Database;
 use crate::table;
 
-/// The age up to which the sizes of the databases are reused: if the client names their section, and otherwise. Some
-/// client libraries send a plain `INFO` on each connection.
-const NAMED_SIZES_AGE: Duration = Duration::from_secs(1);
+/// The age up to which a plain `INFO` reuses the sizes of the databases. Some libraries send one on each connection.
 const SIZES_AGE: Duration = Duration::from_secs(60);
 
 /// The time for counting the databases, after which `INFO` has the last sizes.
@@ -35,7 +33,7 @@ impl Session<'_> {
     /// Counts the databases if `INFO` with these arguments shows them, and the last count is too old.
     pub(super) async fn count_databases(&self, wanted: &[Bytes]) {
         let age_max = match (asks_for(wanted, "keyspace"), is_default(wanted)) {
-            (true, _) => NAMED_SIZES_AGE,
+            (true, _) => Duration::ZERO,
             (false, true) => SIZES_AGE,
             (false, false) => return,
         };

@@ -95,7 +95,7 @@ impl Session<'_> {
         if !["maint_notifications", "docs"].iter().any(|tried| subcommand.eq_ignore_ascii_case(tried)) {
             self.count_refusal(name);
         }
-        format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'").into()
+        format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}': Cartwheel has only some subcommands of '{name}'").into()
     }
 
     /// The connections to this node that pass the filters: all for an admin, and otherwise those of the same user.

@@ -195,7 +195,9 @@ impl<'a> Session<'a> {
         {
             return true;
         }
-        self.batch.words > BATCH_WORDS_MAX
+        // A command that has waited for the store of scripts may have taken much of the batch's time.
+        self.deadline < Instant::now() + TIMEOUT * 7 / 8
+            || self.batch.words > BATCH_WORDS_MAX
             || self.batch.bytes > BATCH_BYTES_MAX
             || self.batch.large_bytes >= SESSION_READ_BYTES_MAX / 2
     }

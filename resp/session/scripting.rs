@@ -46,7 +46,7 @@ impl Session<'_> {
         if self.transaction.is_some() {
             return self.add(Ok(Shape::Script { call, is_read_only: form.is_read_only }));
         }
-        let reach = *script.reach.lock();
+        let reach = script.begin_call();
         let declared = match Script::of(&call, false) {
             Ok(Script { keys: [key], .. }) => Some(key.clone()),
             _ => None,
@@ -81,6 +81,8 @@ impl Session<'_> {
 
     /// The script of a command, and the call with its text.
     async fn script_call(&self, form: ScriptForm, mut words: Vec<Bytes>) -> Result<(Arc<CachedScript>, Call), Failure> {
+        // Even a script without keys takes the node's time, and so needs a role.
+        self.database(Access::Read).await?;
         words.remove(0);
         if form.is_by_sha && words[0].len() != SHA_LEN {
             return Err(NO_SCRIPT.into());
@@ -122,18 +124,22 @@ impl Session<'_> {
         if sha.len() != SHA_LEN || !sha.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return None;
         }
+        // A library may have loaded a known script before the activation of cluster version 2.
+        if let Some(text) = self.shared.known_scripts.text_of(&sha) {
+            return self.add_script(sha, &text, Kind::Evaluated).await.ok();
+        }
         let text = script_store::fetch(self.shared, &sha).await?;
         Some(self.shared.scripts().insert(sha, &text))
     }
 
     /// Compiles a script, and makes it known. The scripts of a user who may not write the database stay at this node.
     async fn add_script(&self, sha: String, text: &Bytes, kind: Kind) -> Result<Arc<CachedScript>, Failure> {
+        let database = self.database(Access::Read).await?;
         let checked = text.clone();
         let check = self.shared.lua.run(self.deadline, move |interpreter, budget| interpreter.check(&checked, budget));
         if let Some(failure) = check.await? {
             return Err(failure);
         }
-        let database = self.database(Access::Read).await?;
         let may_write = self.shared.gateway.authorize(database.caller, Put::KIND, Some(&database.bucket.name)).is_ok();
         if may_write
             && let Err(failure) = script_store::store(self.shared, &sha, text, kind).await

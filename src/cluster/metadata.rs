@@ -226,7 +226,7 @@ impl Ring {
 
     /// An intent without its transaction record is discarded, and a record can decide intents in any keyspace.
     fn check_edit_of_transactions(&self, bucket: &Bucket, change: BucketEdit) -> Result<(), RequestError> {
-        let is_needed = self.buckets().any(|other| other.is_linearizable() && !other.holds_transactions());
+        let is_needed = self.buckets().any(|other| other.is_linearizable() && !other.name.starts_with('@'));
         if change == BucketEdit::RaiseVersions || change == BucketEdit::Delete && !is_needed {
             return Ok(());
         }

@@ -156,7 +156,7 @@ impl Cause {
             Self::FewPartitions { partitions, members } => {
                 format!("{members} members have outgrown {partitions} partitions, so their shares are uneven")
             }
-            Self::RefusedCommands { node, commands } => format!("{node} refuses Redis commands: {}", named(commands)),
+            Self::RefusedCommands { node, commands } => refusals_message(*node, commands),
             Self::LargeCollection(LargeCollection { database, key, bytes, limit }) => {
                 format!("the key {key:?} of the Redis database {database} has {bytes} of at most {limit} bytes")
             }
@@ -220,7 +220,7 @@ impl Cause {
                 "Grow by larger nodes, or restore a backup into a cluster from `cluster init --expected-nodes`."
             }
             Self::RefusedCommands { .. } => {
-                "Check that the application works: some libraries hide errors. REDIS.md has the differences."
+                "Each was unknown, or over a limit or unsupported as sent. Check the application: some libraries hide errors."
             }
             Self::LargeCollection(_) => "Trim or split the collection: at its limit, writes that add to it fail.",
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
@@ -249,8 +249,8 @@ fn by_node(values: &BTreeMap<String, Vec<NodeId>>) -> String {
     Vec::from_iter(values).join("; ")
 }
 
-fn named(commands: &[String]) -> String {
-    commands.join(", ").to_uppercase()
+fn refusals_message(node: NodeId, commands: &[String]) -> String {
+    format!("{node} has refused Redis commands in the last 15 minutes: {}", commands.join(", ").to_uppercase())
 }
 
 fn listed(nodes: &[NodeId]) -> String {

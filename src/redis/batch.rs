@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::keys::Keys;
 use super::reply::{Failure, Reply};
-use super::script::{Interpreter, Script, ScriptBudget, ScriptLimit};
+use super::script::{Interpreter, Script, ScriptBudget, ScriptLimit, ScriptLimits};
 use super::shape::{Calls, Shape};
 use super::table::Effect;
 use super::watched::Watched;
@@ -112,6 +112,7 @@ impl Batch {
         interpreter: &dyn Interpreter,
         budget: &mut ScriptBudget,
     ) -> Result<Vec<Reply>, ScriptLimit> {
+        keys.limit_work(budget.limits.work);
         let mut calls = self.calls.iter();
         let mut replies = Vec::with_capacity(self.shapes.len());
         for shape in &self.shapes {
@@ -122,6 +123,9 @@ impl Batch {
                 },
                 _ => shape.run(&mut calls, keys),
             });
+            if keys.is_overworked() && budget.limits == ScriptLimits::ON_A_SHARD {
+                return Err(ScriptLimit::Time);
+            }
         }
         Ok(replies)
     }

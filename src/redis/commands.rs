@@ -34,11 +34,15 @@ pub struct CommandsRun {
 }
 
 impl Commands {
+    pub fn has_script(&self) -> bool {
+        self.calls.iter().any(|call| call.has(Flag::Lua))
+    }
+
     /// Runs the calls on a value. `None` if the proposer declines them, since a script touches another key or needs more
     /// than [`ScriptLimits::ON_A_SHARD`]. The node of the connection then runs that script as a transaction.
     pub fn run(&self, value: Option<Sibling>, now: WallTime) -> Option<CommandsRun> {
         let environment = Environment { now, ..self.environment };
-        if !self.calls.iter().any(|call| call.has(Flag::Lua)) {
+        if !self.has_script() {
             let mut key = Key::new(value, environment);
             let replies = self.calls.iter().map(|call| call.run(&mut key)).collect();
             return Some(CommandsRun { has_read_time: key.has_read_time(), key, replies });
@@ -47,6 +51,7 @@ impl Commands {
         keys.add(self.key.clone(), value, 0);
         keys.watch(&self.key);
         let mut budget = ScriptBudget::new(ScriptLimits::ON_A_SHARD);
+        keys.limit_work(budget.limits.work);
         let mut replies = Vec::with_capacity(self.calls.len());
         for call in &self.calls {
             let reply = if call.has(Flag::Lua) {
@@ -59,7 +64,8 @@ impl Commands {
                 keys.call(&self.key, call)
             };
             // The node of the connection counts a refused command.
-            if keys.excess.is_some() || keys.refused_command.is_some() || reply.depth() > REPLY_DEPTH_MAX {
+            let needs_the_node = keys.excess.is_some() || keys.refused_command.is_some();
+            if needs_the_node || keys.is_overworked() || reply.depth() > REPLY_DEPTH_MAX {
                 return None;
             }
             replies.push(reply);

@@ -143,6 +143,11 @@ impl Keys {
         result
     }
 
+    /// Lets the commands do only this much work, where that is less than the limit of a key.
+    pub(super) fn limit_work(&mut self, work: usize) {
+        self.work = REDIS_REPLY_LEN_MAX.saturating_sub(work);
+    }
+
     pub(super) fn charge(&mut self, work: usize) {
         self.work += work;
     }

@@ -58,6 +58,11 @@ impl Failure {
         }
     }
 
+    /// Whether this is the refusal of a write that would take a collection over its limit.
+    pub fn is_full_collection(&self) -> bool {
+        self.0.starts_with("ERR a collection of ")
+    }
+
     pub fn arity(command: &str) -> Self {
         format!("ERR wrong number of arguments for '{command}' command").into()
     }

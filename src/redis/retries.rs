@@ -49,9 +49,8 @@ pub fn must_run_singly(group: &Group, outcome: &GroupOutcome, is_transaction: bo
         return false;
     }
     match outcome {
-        Ok(done) => {
-            done.is_declined() || done.replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK))
-        }
+        Ok(done) if group.calls().any(|call| call.has(Flag::Lua)) => done.is_declined(),
+        Ok(done) => done.replies.iter().all(|reply| *reply == Reply::Error(Failure::TOO_MUCH_WORK)),
         Err(DiskFull { .. } | Forbidden { .. } | QuotaExceeded { .. } | TimeUnverified | VersionInactive { .. }) => {
             true
         }

@@ -1,6 +1,7 @@
 //! A Lua script, its limits, and the interface of its interpreter (REDIS.md, "Scripts").
 
 use std::fmt::Debug;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +10,8 @@ use super::arguments::integer;
 use super::keys::Keys;
 use super::reply::{Failure, Reply};
 use super::table::Call;
+use crate::limits::REDIS_REPLY_LEN_MAX;
+use crate::time::Moment;
 
 /// One run of a script.
 #[derive(Clone, Copy, Debug)]
@@ -58,16 +61,24 @@ pub struct ScriptLimits {
     /// The instructions of Lua, and the steps of library functions.
     pub instructions: u64,
     pub time: Duration,
-    /// The bytes that each script may allocate.
+    /// The bytes that each script may allocate, and the bytes of all their replies and errors.
     pub memory: usize,
+    /// The [work](super::Key::work) of the commands.
+    pub work: usize,
 }
 
 impl ScriptLimits {
     /// On the thread of a shard. The memory also bounds the time of one instruction, which can't be interrupted.
-    pub const ON_A_SHARD: Self = Self { instructions: 100_000, time: Duration::from_millis(2), memory: 128 * 1024 };
+    pub const ON_A_SHARD: Self =
+        Self { instructions: 100_000, time: Duration::from_millis(2), memory: 128 * 1024, work: 1024 * 1024 };
 
     /// On the thread for the scripts that exceed the limits of a shard.
-    pub const ASIDE: Self = Self { instructions: 10_000_000, time: Duration::from_secs(1), memory: 64 * 1024 * 1024 };
+    pub const ASIDE: Self = Self {
+        instructions: 10_000_000,
+        time: Duration::from_secs(1),
+        memory: 64 * 1024 * 1024,
+        work: REDIS_REPLY_LEN_MAX,
+    };
 }
 
 /// What the scripts of an operation have used of their limits.
@@ -76,22 +87,32 @@ pub struct ScriptBudget {
     pub limits: ScriptLimits,
     instructions: u64,
     time: Duration,
+    /// The time of the last [`spend`](Self::spend).
+    counted: Option<Moment>,
     has_paused: bool,
+    kept_bytes: usize,
 }
 
 impl ScriptBudget {
-    /// The time between two checks from which the thread has probably not been running.
-    const PAUSE: Duration = Duration::from_millis(1);
+    /// A time in this range between two checks says that the thread has probably not been running.
+    const PAUSE: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(20);
 
     pub fn new(limits: ScriptLimits) -> Self {
-        Self { limits, instructions: 0, time: Duration::ZERO, has_paused: false }
+        Self { limits, instructions: 0, time: Duration::ZERO, counted: None, has_paused: false, kept_bytes: 0 }
     }
 
-    /// Counts the instructions and the time since the last call.
-    pub fn spend(&mut self, instructions: u64, time: Duration) -> Result<(), ScriptLimit> {
+    /// Leaves at most so many instructions and so much time.
+    pub fn shorten(&mut self, instructions: u64, time: Duration) {
+        self.instructions = self.instructions.max(self.limits.instructions.saturating_sub(instructions));
+        self.time = self.time.max(self.limits.time.saturating_sub(time));
+    }
+
+    /// Counts instructions, and the time since the last call.
+    pub fn spend(&mut self, instructions: u64, now: Moment) -> Result<(), ScriptLimit> {
         self.instructions = self.instructions.saturating_add(instructions);
+        let time = now.since(self.counted.replace(now).unwrap_or(now));
         // One pause is free, or a busy machine would push the smallest scripts off their shards.
-        if time >= Self::PAUSE && !self.has_paused {
+        if Self::PAUSE.contains(&time) && !self.has_paused {
             self.has_paused = true;
         } else {
             self.time += time;
@@ -100,6 +121,12 @@ impl ScriptBudget {
             return Err(ScriptLimit::Instructions);
         }
         if self.time > self.limits.time { Err(ScriptLimit::Time) } else { Ok(()) }
+    }
+
+    /// Counts bytes that stay outside Lua's heap, such as those of a reply.
+    pub fn keep(&mut self, bytes: usize) -> Result<(), ScriptLimit> {
+        self.kept_bytes += bytes;
+        if self.kept_bytes > self.limits.memory { Err(ScriptLimit::Memory) } else { Ok(()) }
     }
 }
 
@@ -113,7 +140,7 @@ pub enum ScriptLimit {
 
 impl From<ScriptLimit> for Failure {
     fn from(limit: ScriptLimit) -> Self {
-        let ScriptLimits { instructions, time, memory } = ScriptLimits::ASIDE;
+        let ScriptLimits { instructions, time, memory, .. } = ScriptLimits::ASIDE;
         let limit = match limit {
             ScriptLimit::Instructions => format!("{instructions} instructions"),
             ScriptLimit::Time => format!("{} ms", time.as_millis()),

@@ -162,6 +162,9 @@ pub fn time_reply(WallTime(ms): WallTime) -> Reply {
 const NOT_IN_SCRIPTS: &str = "auth client config discard eval eval_ro evalsha evalsha_ro exec hello multi psubscribe \
     punsubscribe quit script subscribe unsubscribe unwatch watch";
 
+/// The commands of the port that Redis allows in scripts, but that concern no key.
+const NOT_FOR_OUR_SCRIPTS: &str = "dbsize flushdb info keys memory scan select";
+
 /// Runs a command that a script has called. `words` are its name and its arguments.
 pub fn run_for_script(keys: &mut Keys, mut words: Vec<Bytes>, is_read_only: bool) -> Reply {
     const WRONG_ARITY: &str = "ERR Wrong number of args calling command from script";
@@ -196,7 +199,12 @@ pub fn run_for_script(keys: &mut Keys, mut words: Vec<Bytes>, is_read_only: bool
             }
             _ => {
                 keys.refused_command.get_or_insert_with(|| name.clone());
-                refused("ERR Unknown command called from script")
+                match NOT_FOR_OUR_SCRIPTS.split(' ').find(|other| is(name, other)) {
+                    Some(known) => {
+                        Reply::Error(format!("ERR '{known}' can't be called from a script in Cartwheel").into())
+                    }
+                    None => refused("ERR Unknown command called from script"),
+                }
             }
         };
     };

@@ -81,7 +81,7 @@ impl Shape {
     fn refusal<'a>(&self, calls: impl Iterator<Item = &'a (Bytes, Call)>, keys: &mut Keys) -> Option<Reply> {
         let mut refusal = None;
         for (name, call) in calls {
-            let tried = if matches!(self, Self::AllOrNone(_)) {
+            let tried = if matches!(self, Self::AllOrNone(_)) || name.is_empty() {
                 keys.with(name, |key| Ok(call.run(&mut key.clone()))).unwrap_or_else(Reply::Error)
             } else {
                 call.run(&mut Key::new(None, keys.environment))

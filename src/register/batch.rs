@@ -291,9 +291,7 @@ impl Register {
                 StepReply::Reserved
             }
             TransactionChange::Resolve { attempt, committed } => self.resolve(*attempt, *committed),
-            TransactionChange::Record(attempt, step) => {
-                self.step_record(*attempt, step, operation, ballot, proposal)?
-            }
+            TransactionChange::Record(attempt, step) => self.step_record(*attempt, step, operation, ballot),
         };
         Ok(Outcome {
             verdict: Verdict::Replies,
@@ -379,18 +377,14 @@ impl Register {
         step: &RecordStep,
         operation: &Operation,
         ballot: Ballot,
-        proposal: &Proposal,
-    ) -> Result<StepReply, RequestError> {
+    ) -> StepReply {
         let before = self.value.as_ref().and_then(|sibling| TransactionRecord::decode(&sibling.value));
         let after = TransactionRecord::after(before.as_ref(), self.version, attempt, step);
         if after == before {
-            return Ok(StepReply::Record(after, self.version));
+            return StepReply::Record(after, self.version);
         }
         let mut next =
             after.as_ref().map(|record| Sibling { value: encode(record), attributes: None, expires_ms: None });
-        if !operation.ends_transaction() {
-            self.admit(next.as_ref(), operation, proposal)?;
-        }
         self.due_ms = None;
         if let Some((sibling, record)) = next.as_mut().zip(after.as_ref()) {
             if record.is_finished() {
@@ -402,7 +396,7 @@ impl Register {
         self.version = if next.is_some() { ballot.0 } else { 0 };
         self.value = next;
         self.is_changed = true;
-        Ok(StepReply::Record(after, self.version))
+        StepReply::Record(after, self.version)
     }
 }
 
@@ -448,7 +442,10 @@ pub(crate) fn apply(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::key::BucketId;
     use crate::message::client::Expiry;
+    use crate::message::transaction::KeyAddress;
+    use crate::node::NodeId;
     use crate::redis::{Commands, Environment, KeyCommand};
     use crate::register::{Change, Guard};
 
@@ -520,6 +517,51 @@ mod tests {
             assert_eq!(run_proposal(&mut register, &proposal).is_ok(), is_taken, "{second} after {first}");
             assert!(is_taken || !register.is_changed && register.value == value, "{second} after {first}");
         }
+    }
+
+    fn step(at_ms: u64, step: TransactionChange) -> Operation {
+        Operation { change: Change::Transaction(step.into()), ..increment(at_ms, false) }
+    }
+
+    fn owner(request: &'static str, number: u64) -> IntentOwner {
+        let record = KeyAddress { bucket: BucketId(1), key: request.into() };
+        IntentOwner { record, attempt: AttemptId { coordinator: NodeId(1), number } }
+    }
+
+    #[test]
+    fn a_reservation_holds_up_writes_until_the_prepare_of_its_request_and_gets_only_once_it_is_old() {
+        let mut register = Register::default();
+        run(&mut register, 1, 1, step(1, TransactionChange::Reserve(owner("ours", 1)))).unwrap();
+        assert_eq!(run(&mut register, 1, 2, increment(2, false)), Ok(Verdict::Blocked));
+        assert_eq!(run(&mut register, 1, 2, Operation::get()), Ok(Verdict::Unchanged));
+        assert_eq!(run(&mut register, 1, 3_000, Operation::get()), Ok(Verdict::Blocked));
+        let prepare = |owner| {
+            let (change, on_conflict) = (Change::Delete, OnConflict::Wait);
+            step(3, TransactionChange::Prepare { owner, change, on_conflict, returns_value: false })
+        };
+        assert_eq!(run(&mut register, 1, 3, prepare(owner("theirs", 2))), Ok(Verdict::Blocked));
+        assert_eq!(run(&mut register, 1, 3, prepare(owner("ours", 3))), Ok(Verdict::Replies));
+        assert_eq!(run(&mut register, 1, 4, Operation::get()), Ok(Verdict::Blocked));
+        // A late copy of the reservation must not replace the intent.
+        let late = step(1, TransactionChange::Reserve(owner("ours", 1)));
+        assert_eq!(run(&mut register, 1, 5, late), Ok(Verdict::Blocked));
+    }
+
+    #[test]
+    fn a_shortage_refuses_a_prepare_that_adds_but_no_transaction_record() {
+        let shortage = Some(Shortage::Quota { name: "cache".to_owned(), bytes: 2, quota_bytes: 1 });
+        let is_taken = |change| {
+            let proposal = Proposal { shortage: shortage.clone(), ..proposal(1, 1, step(1, change)) };
+            run_proposal(&mut Register::default(), &proposal).is_ok()
+        };
+        let (owner, change) = (owner("ours", 1), increment(1, false).change);
+        assert!(is_taken(TransactionChange::Record(owner.attempt, RecordStep::Begin { digest: 1 })));
+        assert!(!is_taken(TransactionChange::Prepare {
+            owner,
+            change,
+            on_conflict: OnConflict::Wait,
+            returns_value: false
+        }));
     }
 
     /// A counter at 21 whose first increment, a repeat, is evicted.

@@ -136,17 +136,13 @@ impl Operation {
         matches!(&self.change, Change::Transaction(step) if matches!(**step, TransactionChange::Resolve { .. }))
     }
 
-    /// Whether the operation is a step that a full disk or a quota must not refuse, since intents would stay.
-    pub fn ends_transaction(&self) -> bool {
+    /// Whether the operation is a step that a full disk or a quota must not refuse: intents would stay, or no transaction
+    /// could free space.
+    pub fn is_bookkeeping(&self) -> bool {
         let Change::Transaction(step) = &self.change else {
             return false;
         };
-        match **step {
-            TransactionChange::Prepare { .. }
-            | TransactionChange::Reserve(_)
-            | TransactionChange::Record(_, RecordStep::Begin { .. }) => false,
-            TransactionChange::Resolve { .. } | TransactionChange::Record(..) => true,
-        }
+        !matches!(**step, TransactionChange::Prepare { .. })
     }
 
     /// Whether the operation stores a value whatever the key holds, as a session does, and no lock.
@@ -238,7 +234,9 @@ fn run(current: &mut Option<Sibling>, commands: &Commands, now: WallTime) -> App
     };
     // The calls may be a transaction, which must not stop halfway.
     let calls = &commands.calls;
-    let refused = || unchanged(vec![Reply::Error(Failure::TOO_MUCH_WORK); calls.len()]);
+    // A script could return the same errors after a write, so its calls are declined instead.
+    let errors = if commands.has_script() { 0 } else { calls.len() };
+    let refused = || unchanged(vec![Reply::Error(Failure::TOO_MUCH_WORK); errors]);
     if key.charge(0).is_err() {
         return refused();
     }

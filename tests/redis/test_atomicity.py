@@ -1,6 +1,11 @@
 """Commands on several keys, beside other clients and beyond the limits of a transaction."""
 
+import shutil
 from concurrent.futures import ThreadPoolExecutor
+
+from cartwheel_client.testing import LocalCluster
+
+from wire import eventually, port_of
 
 NIL, MIB = "$-1", 1 << 20
 TRANSFER = "redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
@@ -53,6 +58,7 @@ def test_a_value_over_its_limit_stops_the_whole_mset_only_in_a_transaction(clust
     cluster.create_bucket("short", "--linearizable", "--redis-database=21", "--value-len-max=3")
     client = connect(database=21)
     assert "exceeds" in client("MSET a 1 b long") and client("GET a") == NIL
+    assert "empty" in client(["MSET", "", 1, "a", 1]) and client("GET a") == NIL
     cluster.run("bucket", "update", "short", "--redis-atomicity=batch")
     assert "for 1 of 2 keys" in client("MSET a 1 b long") and client("GET a") == b"1"
     assert client.pipeline("RENAME a b", "MGET a b") == ["OK", [NIL, b"1"]]
@@ -64,3 +70,15 @@ def test_a_last_writer_wins_database_refuses_what_needs_a_transaction(connect):
     for command in ("RENAME lww:a lww:c", "MSETNX lww:c 1 lww:d 1", ["EVAL", TRANSFER, 2, "lww:a", "lww:b"]):
         assert "linearizable" in client(command)
     assert client("MGET lww:a lww:b lww:c") == [b"1", b"2", NIL]
+
+
+def test_on_a_full_disk_a_transaction_may_delete_and_renew_but_not_add(tmp_path, dial):
+    with LocalCluster(tmp_path / "node", nodes=1, settings={"listen.drain_ms": 0}) as node:
+        assert dial(port_of(node))("MSET a 1 b 1 c 1 d 1") == "OK"
+    full = {"listen.drain_ms": 0, "storage.reserve_bytes": shutil.disk_usage(tmp_path).free * 5 // 4}
+    with LocalCluster(tmp_path / "node", nodes=1, settings=full) as node:
+        client = dial(port_of(node))
+        eventually(lambda: client.pipeline("DEL probe", "SET probe 1")[1].startswith("OOM"))
+        assert client("MSET e 1 f 1").code == "OOM"
+        assert client.pipeline("MULTI", "EXPIRE a 600", "EXPIRE b 600", "EXEC")[-1] == [1, 1]
+        assert client.pipeline("DEL c d", "EXISTS a b c d e f") == [2, 2]

@@ -68,7 +68,7 @@ def test_health_names_refused_commands_also_those_that_a_script_has_hidden(node,
     assert client.pipeline("SET k 1", "COMMAND DOCS")[0] == "OK" and not notices(node)
     hidden = "redis.call('get', KEYS[1]) redis.pcall('xadd', KEYS[1]) return 1"
     assert client.pipeline("PUBLISH news a", ["EVAL", hidden, 1, "k"])[1] == 1
-    assert notices(node)["refused_commands"]["message"] == "node-1 refuses Redis commands: PUBLISH, XADD"
+    assert notices(node)["refused_commands"]["message"].endswith("in the last 15 minutes: PUBLISH, XADD")
 
 
 def test_health_names_a_collection_at_80_percent_of_its_limit_until_it_shrinks(node, dial):

@@ -66,7 +66,8 @@ def test_only_a_script_that_touches_several_keys_is_a_transaction(own_cluster, d
     for total in range(1, 11):
         assert client.pipeline(["EVAL", one_of_many, 3, 1, 2, "c"], ["EVAL", made, 1, "c"]) == [total, total]
     # A script whose thread is interrupted twice goes on as a transaction.
-    assert (before := transactions(own_cluster)) < 5
+    before = transactions(own_cluster)
+    assert before < 5
     both = "redis.call('incr', KEYS[1] .. ':made') return redis.call('incr', KEYS[1])"
     assert client.pipeline(["EVAL", both, 1, "c"], "GET c:made") == [11, b"11"]
     eventually(lambda: transactions(own_cluster) == before + 1)
@@ -84,7 +85,9 @@ def test_a_limiter_on_one_key_counts_each_request_of_all_nodes_once(connect):
 
 
 @pytest.mark.parametrize(
-    ("excess", "limit"), [("for _ = 1, 2e7 do end", "limit of 1"), ("string.rep('x', 2^27)", "64 MiB of memory")]
+    ("excess", "limit"),
+    # On a slow machine, the loop meets the limit on time first.
+    [("for _ = 1, 2e7 do end", "stopped at its limit"), ("string.rep('x', 2^27)", "64 MiB of memory")],
 )
 def test_a_script_at_its_limit_fails_alone_and_has_written_nothing(connect, excess, limit):
     client, key = connect(), f"limit:{limit}"
@@ -106,3 +109,11 @@ def test_a_script_on_too_many_keys_writes_nothing(connect):
     client, script = connect(), "for i = 1, ARGV[1] do redis.call('incr', 'many:' .. i) end return 1"
     assert client(["EVAL", script, 0, 101]).code == "CROSSSLOT"
     assert client.pipeline("GET many:1", ["EVAL", script, 0, 100], "MGET many:1 many:100") == [NIL, 1, [b"1", b"1"]]
+
+
+def test_a_script_may_make_its_keys_from_random_choices_and_the_time(connect):
+    client = connect()
+    assert client(["SADD", "choices", *range(5000)]) == 5000
+    for name in ("redis.call('spop', KEYS[1])", "math.random(1e9)", "table.concat(redis.call('time'))"):
+        script = f"redis.call('scard', KEYS[1]) return redis.call('incr', 'chosen:' .. {name})"
+        assert client(["EVAL", script, 1, "choices"]) == 1

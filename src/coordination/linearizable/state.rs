@@ -156,11 +156,11 @@ impl<C> Batch<C> {
     }
 
     /// The reason that the batch's Accept gives to the acceptors: `Write` if the batch has a new write, and `WriteBack`
-    /// if it has only gets, retried writes and the last steps of transactions. An acceptor that is short of disk space still stores a write-back, so
-    /// that earlier writes can be completed and read.
+    /// if it has only gets, retried writes and the steps of transactions other than prepares. An acceptor that is short of
+    /// disk space still stores a write-back, so that earlier writes can be completed and read.
     pub(super) fn accept_reason(&self) -> AcceptReason {
         let mut operations = self.requests.iter().map(|request| &request.operation);
-        if operations.any(|operation| operation.is_write() && !operation.is_repeat && !operation.ends_transaction()) {
+        if operations.any(|operation| operation.is_write() && !operation.is_repeat && !operation.is_bookkeeping()) {
             AcceptReason::Write
         } else {
             AcceptReason::WriteBack

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use cartwheel_client::{BucketPolicy, BucketUpdate, ConflictRule, DatabaseEdit};
+use cartwheel_lua::sha1_hex;
 use cartwheel_simulation::{ClientResult, Cluster, Fault, MachineFault, REDIS_PORT, Simulation, links, millis, secs};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -78,6 +79,8 @@ pub fn activation_of_lua(seed: u64) -> Simulation {
         expect(&cluster, 1, &commands, &[":2", "-ERR Lua needs cluster version 2", "+OK", "-ERR", "-CROSSSLOT"])
             .await?;
         cluster.client_of([1], 4).await.unrecorded().upgrade_cluster().await?;
+        let by_sha = format!("EVALSHA {} 1 count 0", sha1_hex(b"return redis.call('INCRBY', KEYS[1], ARGV[1])"));
+        expect(&cluster, 1, &[&by_sha], &[":2"]).await?;
         expect(&cluster, 1, &commands, &[":4", ":7", "+OK", ":1", "+OK"]).await
     })
 }

@@ -134,13 +134,18 @@ def update_all(
 def _changed(
     items: list[Item[T]], read: list[Got], change: Callable[[list[T | None]], Sequence[T | None]]
 ) -> tuple[list[T | None], list[Action]]:
-    values = list(change([found.value() for found in _decoded(items, read)]))
+    changed = change([found.value() for found in _decoded(items, read)])
+    if changed is None:
+        raise TypeError("`change` must return the list of the new values")
+    values = list(changed)
     if len(values) != len(items):
         raise ValueError(f"`change` has returned {len(values)} values for {len(items)} keys")
     return values, list(map(Item._replacing, items, read, values))
 
 
 def _keys(items: list[Item[T]]) -> list[tuple[str, bytes]]:
+    if not all(isinstance(item, Item) for item in items):
+        raise TypeError("the keys must be items: pass `bucket.item(key)` for each")
     return [(item._bucket.name, item._key) for item in items]
 
 

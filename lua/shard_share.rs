@@ -1,0 +1,35 @@
+//! The share of a shard's thread that scripts may take. Each script has its limits, but a pipeline has many scripts.
+
+use std::time::Duration;
+
+use cartwheel::redis::ScriptBudget;
+use cartwheel::time::Moment;
+
+/// The time that scripts may take beyond half of the thread's time.
+const BURST: Duration = Duration::from_millis(2);
+
+/// What is left for a script beyond that: enough for a lock or a rate limiter. Others go to the thread for long scripts.
+const SMALL_INSTRUCTIONS: u64 = 300;
+const SMALL_TIME: Duration = Duration::from_micros(200);
+
+#[derive(Clone, Copy, Default)]
+pub struct ShardShare {
+    /// The time that scripts have taken beyond their half, at the time `counted`.
+    excess: Duration,
+    counted: Moment,
+}
+
+impl ShardShare {
+    /// Shortens the budget of a script that begins `now`, if scripts have had their share.
+    pub fn limit(&mut self, budget: &mut ScriptBudget, now: Moment) {
+        self.excess = self.excess.saturating_sub(now.since(self.counted) / 2);
+        self.counted = now;
+        if self.excess > BURST {
+            budget.shorten(SMALL_INSTRUCTIONS, SMALL_TIME);
+        }
+    }
+
+    pub fn count(&mut self, time: Duration) {
+        self.excess += time;
+    }
+}
