@@ -50,7 +50,7 @@ fn no_script_catches_the_limit_on_instructions_also_inside_a_library_function() 
         format!("{list} for i = 1, 50 do table.remove(list, 1) end"),
         format!("{list} for i = 1, 5 do table.sort(list) end"),
         format!("{list} for i = 1, 50 do cjson.encode(list) end"),
-        "cjson.decode('[' .. ('1,'):rep(1400) .. '1]') cjson.decode('[' .. ('1,'):rep(1400) .. '1]')".to_owned(),
+        r#"cjson.decode('{' .. ('"a":1,'):rep(1400) .. '"a":1}')"#.to_owned(),
     ] {
         assert_eq!(run(&body, ScriptLimits::ASIDE), Ok(Reply::Nil), "{body}");
         for text in guarded(&body) {
