@@ -399,6 +399,8 @@ pub struct Vitals {
     pub client_bytes: u64,
     pub auth: AuthStats,
     pub refused_commands: BTreeMap<String, u64>,
+    /// The Redis collections that the node knows to be near their limit.
+    pub large_collections: usize,
     pub tls: Option<TlsStats>,
 }
 
@@ -412,6 +414,10 @@ pub struct VitalSources {
 impl Vitals {
     pub(super) fn of(services: &Services, sources: &VitalSources) -> Self {
         let shards = &services.shards;
+        let (refused_commands, large_collections) = {
+            let notices = services.redis.lock();
+            (notices.refusals(), notices.collections().len())
+        };
         Self {
             view: shards.ring.read().layout().view(),
             is_restoring: shards.ring.read().restoring().is_some(),
@@ -421,7 +427,8 @@ impl Vitals {
             record_cache_bytes: shards.stats.iter().map(|stats| stats.lock().cached_bytes as u64).sum(),
             client_bytes: services.auth.memory.total(),
             auth: *services.auth.stats.lock(),
-            refused_commands: services.redis.lock().refusals(),
+            refused_commands,
+            large_collections,
             tls: services.tls.as_ref().map(|tls| tls.stats()),
         }
     }

@@ -84,6 +84,8 @@ impl NodePage<'_> {
             Counter,
             refused,
         );
+        let help = "Redis collections that have 80 % of their limit or more, and were written through this node.";
+        self.gauge("redis_large_collections", help, vitals.large_collections as f64);
         self.store(store);
         self.security(vitals);
     }

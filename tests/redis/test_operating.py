@@ -1,6 +1,7 @@
 """What tools and operators learn about the port: `INFO`, `CLIENT`, `COMMAND` and `cartwheel health`."""
 
 import json
+from urllib.request import urlopen
 
 import pytest
 import redis
@@ -76,5 +77,6 @@ def test_health_names_a_collection_at_80_percent_of_its_limit_until_it_shrinks(n
     assert client(["RPUSH", "log", *[bytes(990)] * 838]) == 838 and not notices(node)
     assert client(["RPUSH", "log", bytes(990)]) == 839
     assert '"log" of the Redis database 0 has 839000 of at most 1048576' in notices(node)["large_collection"]["message"]
+    assert b'redis_large_collections{node="node-1"} 1' in urlopen(f"{node.http_urls[0]}/metrics").read()
     assert client("LTRIM log 0 9") == "OK"
     eventually(lambda: not notices(node))
