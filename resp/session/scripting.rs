@@ -19,6 +19,8 @@ use crate::script_store::{self, Kind};
 use crate::table::ScriptForm;
 use crate::{errors, unsupported};
 
+const HELP: [&str; 4] = ["EXISTS sha1 [sha1 ...]", "FLUSH [ASYNC|SYNC]", "KILL", "LOAD script"];
+
 /// The hexadecimal digits of a SHA-1.
 const SHA_LEN: usize = 40;
 
@@ -174,6 +176,7 @@ impl Session<'_> {
             ("flush", []) => self.flush_scripts().await,
             ("flush", [mode]) if is(mode, "sync") || is(mode, "async") => self.flush_scripts().await,
             ("flush", _) => Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
+            ("help", []) => Ok(Reply::Array(HELP.map(|line| Reply::Status(line.into())).into())),
             // A script ends at its limits, and blocks no other command meanwhile.
             ("kill", []) => Err("NOTBUSY No scripts in execution right now.".into()),
             (known @ ("load" | "exists" | "kill"), _) => Err(Failure::arity(&format!("script|{known}"))),
