@@ -43,6 +43,15 @@ def keys_by_bucket(node):
     return {row["name"]: row.get("keys") for row in json.loads(node.run("bucket", "list", "-o", "json"))}
 
 
+def test_a_restore_brings_back_scripts_lists_and_sorted_sets(source, empty, tmp_path):
+    client = source.redis(2)
+    sha = client(["SCRIPT", "LOAD", "return {redis.call('lpop', 'list'), redis.call('zscore', 'zset', 'a')}"])
+    assert client.pipeline("MULTI", "RPUSH list a b", "ZADD zset 1.5 a", "EXEC")[-1] == [2, 1]
+    source.run("backup", "create", str(tmp_path / "backup"))
+    empty.run("restore", str(tmp_path / "backup"))
+    assert empty.redis(2)(["EVALSHA", sha, 0]) == [b"a", b"1.5"]
+
+
 def test_a_backup_has_only_the_buckets_that_it_names(source, empty, tmp_path):
     backup = str(tmp_path / "backup")
     with pytest.raises(RuntimeError, match='no bucket "crats"'):
