@@ -35,8 +35,9 @@ type Input = Vec<(Bytes, f64)>;
 
 fn input_of(key: &mut Key, allows_scores: bool) -> Result<Input, Failure> {
     let of = if allows_scores && key.value_type() == Some(SortedSet) { SortedSet } else { Set };
-    let members = key.items(of)?.len();
-    key.charge(MEMBER_WORK * members)?;
+    let items = key.items(of)?;
+    let work = MEMBER_WORK * items.len() + items.bytes() / 4;
+    key.charge(work)?;
     let score = |stored: &[u8]| if of == Set { 1.0 } else { Score::of_stored(stored).0 };
     Ok(key.items(of)?.iter().map(|(name, stored)| (name, score(&stored))).collect())
 }

@@ -4,11 +4,17 @@
 //! command changes them, so the change of one field costs one pass over the bytes and one copy.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::score::Score;
+
 /// Most commands look for one name, which is cheaper than building an index.
 const SEARCHES_WITHOUT_INDEX: usize = 16;
+
+/// The removed items that may stay among the positions, besides one for each live item.
+const GAPS_MAX: usize = 64;
 
 /// The bytes that an item takes besides its name and value, at most.
 pub(super) const OVERHEAD: usize = 10;
@@ -29,6 +35,8 @@ pub(super) struct Items {
     searches: usize,
     len: usize,
     bytes: usize,
+    /// The members of a sorted set in ascending order, from a command that has sorted them until the next change.
+    pub(super) sorted: Option<Arc<[(Score, Bytes)]>>,
 }
 
 /// Takes a MessagePack byte string from the start of `rest`.
@@ -160,6 +168,7 @@ impl Items {
     }
 
     pub(super) fn insert(&mut self, name: Bytes, value: Bytes) {
+        self.sorted = None;
         if let Some((position, (_, old))) = self.find(&name) {
             self.bytes = self.bytes - old.len() + value.len();
             self.edits.insert(position, Some((name, value)));
@@ -179,6 +188,15 @@ impl Items {
             self.edits.insert(position, None);
             self.bytes -= OVERHEAD + name.len() + value.len();
             self.len -= 1;
+            self.sorted = None;
+        }
+        // Commands are charged for the live items, but pass over all positions.
+        if self.positions > 2 * self.len + GAPS_MAX {
+            let mut live = Self::new(self.has_values);
+            for (name, value) in self.iter() {
+                live.insert(name, value);
+            }
+            *self = live;
         }
     }
 }
@@ -186,6 +204,23 @@ impl Items {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn removals_leave_few_gaps_and_keep_the_order() {
+        let name = |number: u32| Bytes::from(number.to_string());
+        let mut items = Items::new(false);
+        for number in 0..1000 {
+            items.insert(name(number), Bytes::new());
+        }
+        let mut items = Items::decode(&items.encode(), false).unwrap();
+        for number in (0..1000).filter(|number| number % 400 != 0) {
+            items.remove(&name(number));
+        }
+        assert!(items.positions <= 6 + GAPS_MAX);
+        let again = Items::decode(&items.encode(), false).unwrap();
+        assert_eq!(Vec::from_iter(again.iter().map(|(name, _)| name)), ["0", "400", "800"]);
+        assert_eq!(again.bytes(), items.bytes());
+    }
 
     #[test]
     fn edits_keep_the_order_of_the_other_items_with_and_without_an_index() {

@@ -173,6 +173,12 @@ impl Key {
         self.value.take().is_some()
     }
 
+    /// A clone, whose decoded collection counts as work.
+    pub(super) fn duplicate(&mut self) -> Result<Self, Failure> {
+        self.charge(self.collection_len().unwrap_or(0) / 8)?;
+        Ok(self.clone())
+    }
+
     /// Takes the value and the expiry of another key.
     pub(super) fn copy(&mut self, source: Self) {
         *self = Self { is_changed: true, work: self.work + source.collection_len().unwrap_or(0) / 8, ..source };
@@ -279,6 +285,7 @@ impl Key {
     pub(super) fn elements(&mut self) -> Result<&mut Elements, Failure> {
         if self.of_type(Type::List)?.is_some() && self.elements.is_none() {
             self.elements = self.decoded(Type::List, Elements::decode)?;
+            self.work += 8 * self.elements.get_or_insert_default().all().len();
         }
         Ok(self.elements.get_or_insert_default())
     }

@@ -13,7 +13,7 @@ use super::sorted_sets::{self, Order};
 
 /// A copy of a key's state; `None` for a missing key.
 fn copy_of(keys: &mut Keys, name: &Bytes) -> Result<Option<Key>, Failure> {
-    keys.with(name, |key| Ok(key.exists().then(|| key.clone())))
+    keys.with(name, |key| if key.exists() { key.duplicate().map(Some) } else { Ok(None) })
 }
 
 fn exists(keys: &mut Keys, name: &Bytes) -> Result<bool, Failure> {

@@ -37,21 +37,30 @@ impl Bounds {
         })
     }
 
-    fn members(&self, key: &mut Key, order: Order) -> Result<Vec<Member>, Failure> {
-        let mut members = sorted_sets::sorted_where(key, |(score, name)| match self {
-            Self::Ranks(..) => true,
-            Self::Scores(min, max) => (*min, *max).contains(score),
-            Self::Names(min, max) => RangeBounds::<Bytes>::contains(&(min.as_ref(), max.as_ref()), name),
-            Self::Nothing => false,
-        })?;
-        if order == Order::Descending {
-            members.reverse();
+    /// The part of the ascending members that is within the bounds. Ranks count in the `order`.
+    fn within<'a>(&self, members: &'a [Member], order: Order) -> &'a [Member] {
+        match self {
+            Self::Ranks(first, last) => {
+                let ranks = index_range(*first, *last, members.len());
+                match order {
+                    Order::Ascending => &members[ranks],
+                    Order::Descending => &members[members.len() - ranks.end..members.len() - ranks.start],
+                }
+            }
+            Self::Scores(min, max) => between(members, |(score, _)| score, min.as_ref(), max.as_ref()),
+            // As in Redis, a range of names is defined only if all scores are equal.
+            Self::Names(min, max) => between(members, |(_, name)| name, min.as_ref(), max.as_ref()),
+            Self::Nothing => &[],
         }
-        if let Self::Ranks(first, last) = *self {
-            members = members.drain(index_range(first, last, members.len())).collect();
-        }
-        Ok(members)
     }
+}
+
+/// Binary search among members that ascend in this `part`.
+fn between<'a, T: Ord>(members: &'a [Member], part: fn(&Member) -> &T, min: Bound<&T>, max: Bound<&T>) -> &'a [Member] {
+    let is_below = |member: &Member| !RangeBounds::<T>::contains(&(min, Bound::Unbounded), part(member));
+    let is_not_above = |member: &Member| RangeBounds::<T>::contains(&(Bound::Unbounded, max), part(member));
+    let rest = &members[members.partition_point(is_below)..];
+    &rest[..rest.partition_point(is_not_above)]
 }
 
 fn score_bound(text: &[u8]) -> Result<Bound<Score>, Failure> {
@@ -137,9 +146,10 @@ impl Range {
     }
 
     pub(super) fn members(&self, key: &mut Key) -> Result<Vec<Member>, Failure> {
-        let members = self.bounds.members(key, self.order)?.into_iter();
+        let all = sorted_sets::sorted(key)?;
+        let members = self.bounds.within(&all, self.order);
         let or_all = |count: i64| usize::try_from(count).unwrap_or(usize::MAX);
-        Ok(members.skip(or_all(self.offset)).take(or_all(self.count)).collect())
+        Ok(sorted_sets::page(key, members, self.order, or_all(self.offset), or_all(self.count)))
     }
 }
 
@@ -149,10 +159,12 @@ pub(super) fn zrange(key: &mut Key, arguments: &[Bytes], form: Form) -> Outcome 
 }
 
 pub(super) fn count(key: &mut Key, arguments: &[Bytes], by: By) -> Outcome {
-    Ok(Reply::count(Bounds::parse(by, &arguments[0], &arguments[1])?.members(key, Order::Ascending)?.len()))
+    let bounds = Bounds::parse(by, &arguments[0], &arguments[1])?;
+    Ok(Reply::count(bounds.within(&sorted_sets::sorted(key)?, Order::Ascending).len()))
 }
 
 pub(super) fn remove(key: &mut Key, arguments: &[Bytes], by: By) -> Outcome {
-    let members = Bounds::parse(by, &arguments[0], &arguments[1])?.members(key, Order::Ascending)?;
-    sorted_sets::remove(key, &members).map(Reply::count)
+    let bounds = Bounds::parse(by, &arguments[0], &arguments[1])?;
+    let all = sorted_sets::sorted(key)?;
+    sorted_sets::remove(key, bounds.within(&all, Order::Ascending)).map(Reply::count)
 }

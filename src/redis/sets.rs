@@ -82,7 +82,9 @@ pub(super) fn scan(key: &mut Key, arguments: &[Bytes], of: Type, command: &str) 
     let matching = items.bytes() * given.iter().map(|option| option.len().div_ceil(8)).max().unwrap_or(0);
     key.charge(matching)?;
     let items: Vec<_> = if of == SortedSet {
-        sorted_sets::sorted(key)?.into_iter().map(|(score, name)| (name, score.text())).collect()
+        let members = sorted_sets::sorted(key)?;
+        key.work += 12 * members.len();
+        members.iter().map(|(score, name)| (name.clone(), score.text())).collect()
     } else {
         key.items(of)?.iter().collect()
     };

@@ -82,7 +82,7 @@ impl Shape {
         let mut refusal = None;
         for (name, call) in calls {
             let tried = if matches!(self, Self::AllOrNone(_)) || name.is_empty() {
-                keys.with(name, |key| Ok(call.run(&mut key.clone()))).unwrap_or_else(Reply::Error)
+                keys.with(name, |key| Ok(call.run(&mut key.duplicate()?))).unwrap_or_else(Reply::Error)
             } else {
                 call.run(&mut Key::new(None, keys.environment))
             };

@@ -1,6 +1,7 @@
 //! The commands on sorted sets. A sorted set is stored as a hash from members to scores, and a range sorts its members.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -20,27 +21,28 @@ pub(super) enum Order {
     Descending,
 }
 
-/// The members that pass a filter, in ascending order.
-pub(super) fn sorted_where(key: &mut Key, is_wanted: impl Fn(&Member) -> bool) -> Result<Vec<Member>, Failure> {
+/// All members in ascending order. The commands of a batch share one sort while the set does not change.
+pub(super) fn sorted(key: &mut Key) -> Result<Arc<[Member]>, Failure> {
     let items = key.items(SortedSet)?;
-    let mut members =
-        Vec::from_iter(items.iter().map(|(name, score)| (Score::of_stored(&score), name)).filter(is_wanted));
+    if let Some(members) = &items.sorted {
+        return Ok(Arc::clone(members));
+    }
+    let mut members = Vec::from_iter(items.iter().map(|(name, score)| (Score::of_stored(&score), name)));
     // The stable sort is linear for members that were added in order, as timestamps are.
     members.sort();
-    key.work += 4 * items.len() + 8 * members.len();
+    let members = Arc::clone(items.sorted.insert(members.into()));
+    key.work += 8 * items.len() + items.bytes() / 8;
     Ok(members)
 }
 
-pub(super) fn sorted(key: &mut Key) -> Result<Vec<Member>, Failure> {
-    sorted_where(key, |_| true)
-}
-
-fn ordered(key: &mut Key, order: Order) -> Result<Vec<Member>, Failure> {
-    let mut members = sorted(key)?;
-    if order == Order::Descending {
-        members.reverse();
-    }
-    Ok(members)
+/// Up to `count` of these ascending members in an order, after the first `offset`.
+pub(super) fn page(key: &mut Key, members: &[Member], order: Order, offset: usize, count: usize) -> Vec<Member> {
+    let page = match order {
+        Order::Ascending => Vec::from_iter(members.iter().skip(offset).take(count).cloned()),
+        Order::Descending => Vec::from_iter(members.iter().rev().skip(offset).take(count).cloned()),
+    };
+    key.work += 8 * page.len();
+    page
 }
 
 pub(super) fn reply_of(members: Vec<Member>, with_scores: bool) -> Reply {
@@ -170,18 +172,20 @@ pub(super) fn zrank(key: &mut Key, arguments: &[Bytes], order: Order, command: &
         [_] => return Err(Failure::SYNTAX),
         _ => return Err(Failure::arity(command)),
     };
-    let members = ordered(key, order)?;
-    Ok(match (members.iter().position(|(_, name)| *name == arguments[0]), with_score) {
-        (Some(rank), true) => Reply::Array(vec![Reply::count(rank), members[rank].0.reply()]),
-        (Some(rank), false) => Reply::count(rank),
-        (None, true) => Reply::NilArray,
-        (None, false) => Reply::Nil,
-    })
+    let Some(score) = score_of(key, &arguments[0])? else {
+        return Ok(if with_score { Reply::NilArray } else { Reply::Nil });
+    };
+    let (members, wanted) = (sorted(key)?, (score, arguments[0].clone()));
+    let rank = match order {
+        Order::Ascending => members.partition_point(|member| *member < wanted),
+        Order::Descending => members.len() - members.partition_point(|member| *member <= wanted),
+    };
+    Ok(if with_score { Reply::Array(vec![Reply::count(rank), score.reply()]) } else { Reply::count(rank) })
 }
 
 pub(super) fn take(key: &mut Key, count: usize, order: Order) -> Result<Vec<Member>, Failure> {
-    let mut members = ordered(key, order)?;
-    members.truncate(count);
+    let all = sorted(key)?;
+    let members = page(key, &all, order, 0, count);
     remove(key, &members)?;
     Ok(members)
 }
