@@ -12,8 +12,10 @@ pub enum CopyError {
          REDISCLI_AUTH"
     )]
     PasswordInUrl,
-    #[error("the Redis user {user} needs a password: pass --redis-password-file FILE, or set REDISCLI_AUTH")]
-    NoPassword { user: String },
+    #[error("only a unix:// URL takes parameters after `?`: write redis://[USER@]HOST[:PORT][/DATABASE]")]
+    QueryInUrl,
+    #[error("the URL names a user, who needs a password: pass --redis-password-file FILE, or set REDISCLI_AUTH")]
+    NoPassword,
     #[error("--redis-tls is unusable ({cause}): give it a directory with ca.crt, and a URL that begins with rediss://")]
     BadTls { cause: redis::RedisError },
     #[error("the connection to Redis at {address} failed ({cause}): check the URL, and whether the server needs TLS")]
@@ -31,6 +33,16 @@ pub enum CopyError {
     NotStandalone { address: String, mode: String },
     #[error("Redis at {address} has restarted or failed over, so the copy may lack keys: run the command again")]
     Restarted { address: String },
+    #[error(
+        "Redis at {address} is a replica that is not in sync, so the copy may lack keys: wait for its sync, or give \
+         the URL of the primary"
+    )]
+    StaleReplica { address: String },
+    #[error(
+        "Redis at {address} has evicted {keys} keys during the export: raise the server's maxmemory, and run the \
+         command again"
+    )]
+    Evicted { address: String, keys: u64 },
     #[error("no bucket is the Redis database {number}: name a bucket with --bucket")]
     NoDatabase { number: i64 },
     #[error(
@@ -55,6 +67,8 @@ impl CopyError {
                 | Self::Refused { .. }
                 | Self::BadReply { .. }
                 | Self::Restarted { .. }
+                | Self::StaleReplica { .. }
+                | Self::Evicted { .. }
         )
     }
 }

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use cartwheel_client::{Bucket, Error, Object, Page};
 use futures::future::try_join_all;
-use redis::Pipeline;
+use redis::{Pipeline, Value};
 
 use super::database::with_retries;
 use super::report::{Reason, Report};
@@ -35,15 +35,22 @@ struct Fetched {
 
 impl Exporter<'_> {
     pub async fn run(mut self) -> Result<(), Failure> {
+        let evicted_before = self.server.evicted_keys().await?;
         let mut cursor = Bytes::new();
         loop {
             let page = with_retries(async || complete_page(&self.bucket, cursor.clone()).await).await?;
             self.copy(&page.keys).await?;
             match page.next {
                 Some(next) => cursor = next,
-                None => return Ok(()),
+                None => break,
             }
         }
+        // A server with an eviction policy accepts every write, and drops other keys for it.
+        let keys = self.server.evicted_keys().await?.saturating_sub(evicted_before);
+        if keys > 0 {
+            return Err(CopyError::Evicted { address: self.server.address(), keys }.into());
+        }
+        Ok(())
     }
 
     async fn copy(&mut self, keys: &[Bytes]) -> Result<(), Failure> {
@@ -98,13 +105,19 @@ impl Exporter<'_> {
                 pipeline.cmd("EXEC");
             }
         };
-        for reply in self.server.query(fill).await? {
-            check("a write", &reply)?;
-        }
+        let mut replies = self.server.query(fill).await?;
+        // The server has run the whole pipeline, so the keys after a refused key count too.
+        let mut outcome = Ok(());
         for one in batch {
-            self.report.copied(one.bytes);
+            let commands = if one.ttl.is_some() { 5 } else { 4 };
+            let own = Value::Array(replies.by_ref().take(commands).collect());
+            match check("a write", &own) {
+                Ok(()) => self.report.copied(one.bytes),
+                Err(error) if outcome.is_ok() => outcome = Err(error),
+                Err(_) => {}
+            }
         }
-        Ok(())
+        outcome
     }
 }
 

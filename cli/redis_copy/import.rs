@@ -61,6 +61,7 @@ struct Fetched {
 
 impl Importer<'_> {
     pub async fn run(mut self) -> Result<(), Failure> {
+        let role = self.server.role().await?;
         let mut cursor = 0;
         loop {
             let scan = |pipeline: &mut Pipeline| _ = pipeline.cmd("SCAN").arg(cursor).arg("COUNT").arg(SCAN_COUNT);
@@ -76,10 +77,15 @@ impl Importer<'_> {
                 self.report.leave_out(&key, Reason::Changing, "stop its writers, and run the command again");
             }
             if next == 0 {
-                return Ok(());
+                break;
             }
             cursor = next;
         }
+        // A demoted primary keeps its process and our connection, and may have loaded the keys of its successor.
+        if self.server.role().await? != role {
+            return Err(CopyError::Restarted { address: self.server.address() }.into());
+        }
+        Ok(())
     }
 
     async fn copy(&mut self, keys: Vec<Vec<u8>>) -> Result<(), Failure> {
@@ -182,14 +188,11 @@ impl Importer<'_> {
     }
 
     async fn copy_batch(&mut self, batch: Vec<Found>) -> Result<(), Failure> {
-        let mut has_field_expiries = false;
-        if batch.iter().any(|one| one.of == Type::Hash) {
-            for keyspace in self.server.keyspaces().await? {
-                has_field_expiries |= keyspace.database == self.server.database() && keyspace.has_field_expiries;
-            }
-        }
+        let has_hashes = batch.iter().any(|one| one.of == Type::Hash);
+        let had_field_expiries = has_hashes && self.has_field_expiries().await?;
         let mut fetched = self.fetch(batch).await?;
-        if has_field_expiries {
+        // The database's only expiry of a field may begin or end during the fetch.
+        if had_field_expiries || (has_hashes && self.has_field_expiries().await?) {
             fetched = self.without_field_expiries(fetched).await?;
         }
         let puts = stream::iter(&fetched).map(|one| put(&self.bucket, one));
@@ -198,6 +201,11 @@ impl Importer<'_> {
             self.report.copied(bytes.map_err(Failure::Write)?);
         }
         Ok(())
+    }
+
+    async fn has_field_expiries(&mut self) -> Result<bool, CopyError> {
+        let keyspaces = self.server.keyspaces().await?;
+        Ok(keyspaces.iter().any(|keyspace| keyspace.database == self.server.database() && keyspace.has_field_expiries))
     }
 
     /// Reads each value in one transaction with its expiry, so that both belong to the same write.

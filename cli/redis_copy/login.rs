@@ -5,7 +5,7 @@ use std::{env, fs};
 
 use cartwheel_client::rustls;
 use clap::{Args, ValueHint};
-use redis::{Client, ClientTlsConfig, IntoConnectionInfo, ProtocolVersion, TlsCertificates};
+use redis::{Client, ClientTlsConfig, ConnectionAddr, IntoConnectionInfo, ProtocolVersion, TlsCertificates};
 
 use crate::credentials;
 use crate::error::failure::Failure;
@@ -36,6 +36,10 @@ impl Login {
         if settings.password().is_some() {
             return Err(CopyError::PasswordInUrl.into());
         }
+        // The library would ignore `?db=3`, and an export would overwrite the keys of database 0.
+        if self.url.contains('?') && !matches!(info.addr(), ConnectionAddr::Unix(_)) {
+            return Err(CopyError::QueryInUrl.into());
+        }
         if let Some(password) = self.password(settings.username())? {
             settings = settings.set_password(password);
         }
@@ -62,10 +66,13 @@ impl Login {
             return Ok(Some(password));
         }
         // Without a password the library would ignore the user, and connect as `default`.
-        let Some(user) = user else { return Ok(None) };
-        match credentials::prompt(&format!("Redis password of {user}: ")) {
+        if user.is_none() {
+            return Ok(None);
+        }
+        // No text names the user: to redis-cli, the word in `redis://WORD@HOST` is a password.
+        match credentials::prompt("Redis password: ") {
             Some(password) => Ok(Some(password.0)),
-            None => Err(CopyError::NoPassword { user: user.to_owned() }.into()),
+            None => Err(CopyError::NoPassword.into()),
         }
     }
 }

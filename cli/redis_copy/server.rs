@@ -48,7 +48,7 @@ impl Server {
         self.client.get_connection_info().redis_settings().db()
     }
 
-    fn address(&self) -> String {
+    pub fn address(&self) -> String {
         self.client.get_connection_info().addr().to_string()
     }
 
@@ -123,9 +123,28 @@ impl Server {
 
     /// The databases that have keys.
     pub async fn keyspaces(&mut self) -> Result<Vec<Keyspace>, CopyError> {
-        let mut replies = self.query(|pipeline| _ = pipeline.cmd("INFO").arg("keyspace")).await?;
-        let info: String = parse("INFO", replies.next())?;
-        Ok(info.lines().filter_map(Keyspace::of_line).collect())
+        Ok(self.info("keyspace").await?.lines().filter_map(Keyspace::of_line).collect())
+    }
+
+    /// `master` or `slave`. Fails for a replica that is not in sync, which serves stale keys, or none, without an error.
+    pub async fn role(&mut self) -> Result<String, CopyError> {
+        let info = self.info("replication").await?;
+        if field(&info, "master_link_status") == Some("down") {
+            return Err(CopyError::StaleReplica { address: self.address() });
+        }
+        Ok(field(&info, "role").unwrap_or_default().to_owned())
+    }
+
+    /// The keys that the server has evicted, in all of its databases.
+    pub async fn evicted_keys(&mut self) -> Result<u64, CopyError> {
+        let info = self.info("stats").await?;
+        let Some(count) = field(&info, "evicted_keys") else { return Ok(0) };
+        count.parse().map_err(|_| CopyError::BadReply { command: "INFO" })
+    }
+
+    async fn info(&mut self, section: &str) -> Result<String, CopyError> {
+        let mut replies = self.query(|pipeline| _ = pipeline.cmd("INFO").arg(section)).await?;
+        parse("INFO", replies.next())
     }
 }
 
@@ -144,6 +163,11 @@ impl Keyspace {
         }
         Some(keyspace)
     }
+}
+
+/// The value of a line `name:value` in a reply to `INFO`.
+fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
 }
 
 fn is_transient(error: &CopyError) -> bool {

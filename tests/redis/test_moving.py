@@ -211,6 +211,26 @@ def test_an_export_counts_what_it_leaves_out_and_stops_at_a_refusal(node, valkey
     assert valkey("GET good") == [b"1"]
 
 
+@pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
+def test_an_export_into_too_little_memory_fails_and_counts_its_writes(node, valkey, policy):
+    connection = node.redis()
+    for number in range(100):
+        connection.pipeline(["SET", f"a{number}", "x" * 30_000], ["SET", f"b{number}", "x" * 30_000, "EX", 600])
+    used = int(valkey("INFO memory")[0].decode().split("used_memory:")[1].split()[0])
+    assert valkey(["CONFIG", "SET", "maxmemory", used + 2 * MIB, "maxmemory-policy", policy]) == ["OK"]
+    done = attempt(node, "export", valkey.url(), "-o", "json")
+    assert done.returncode == 3 and "raise the server's maxmemory" in done.stderr, done.stderr
+    (kept,) = valkey("DBSIZE")
+    assert 0 < kept < 200
+    assert json.loads(done.stdout)["transferred"] == (kept if policy == "noeviction" else 200)
+
+
+def test_an_import_from_a_replica_that_is_not_in_sync_fails(node, valkey):
+    valkey(f"REPLICAOF 127.0.0.1 {free_port()}")
+    done = attempt(node, "import", valkey.url())
+    assert done.returncode == 3 and "not in sync" in done.stderr, done.stderr
+
+
 @contextlib.contextmanager
 def interrupted(valkey, word, action):
     """Yields the URL of a relay that calls `action` before it first passes on `word`."""
@@ -264,6 +284,19 @@ def test_a_restart_of_the_server_stops_the_copy(node, valkey):
     assert done.returncode == 3 and "restarted or failed over" in done.stderr
 
 
+def test_a_demotion_of_the_server_fails_the_import(node, valkey):
+    fill(valkey, ["hash"])
+    with interrupted(valkey, b"MULTI", lambda: valkey(f"REPLICAOF 127.0.0.1 {free_port()}")) as url:
+        done = attempt(node, "import", url)
+    assert done.returncode == 3 and "the copy may lack keys" in done.stderr, done.stderr
+
+
+def test_the_first_expiry_of_a_field_may_begin_during_the_import(node, valkey):
+    valkey("HSET session token x")
+    with interrupted(valkey, b"MULTI", lambda: valkey("HEXPIRE session 3600 FIELDS 1 token")) as url:
+        assert counts(copy(node, "import", url, code=3)) == {"field_expiries": 1}
+
+
 def test_tls_and_the_documented_permissions_are_enough(node, start_valkey, tmp_path):
     node.run("cluster", "init", "--tls", f"--dir={tmp_path / 'tls'}", "127.0.0.1:7400")
     port, own = free_port(), tmp_path / "tls/node-1"
@@ -286,6 +319,7 @@ def test_tls_and_the_documented_permissions_are_enough(node, start_valkey, tmp_p
     for arguments, password, code, text in [
         ([f"rediss://reader@{address}", tls], "wrong-s3cret", 3, "check the user, the password"),
         ([f"rediss://reader@{address}", tls], "", 2, "needs a password"),
+        ([f"rediss://s3cret@{address}", tls], "", 2, "needs a password"),
         ([f"rediss://reader@{address}"], "s3cret", 4, "certificate"),
         ([f"rediss://reader:s3cret@{address}", tls], "", 2, "the URL has a password"),
         ([f"rediss://reader:s3cret/@{address}", tls], "", 2, "the URL is invalid"),
@@ -302,6 +336,7 @@ def test_a_wrong_server_or_bucket_is_refused_before_any_write(node, start_valkey
         (["import", cluster.url()], 2, "cluster mode"),
         (["import", valkey.url() + "&user=nobody"], 2, "needs a password"),
         (["import", f"redis://127.0.0.1:{free_port()}"], 4, "check the URL"),
+        (["export", f"redis://127.0.0.1:{free_port()}?db=3"], 2, "takes parameters after"),
         (["import", valkey.url(), "--bucket=default"], 2, "can't be a Redis database"),
         (["import", valkey.url(2)], 2, "the bucket redis-2 exists already"),
         (["export", valkey.url(15)], 2, "no bucket is the Redis database 15"),
