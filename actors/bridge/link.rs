@@ -168,6 +168,13 @@ impl Link {
         }
     }
 
+    /// Lets a link that is down also try this address, until the peer's known addresses are updated.
+    pub fn also_try(&self, address: &str) {
+        if !self.is_up() && self.addresses().add(address) {
+            self.disconnect();
+        }
+    }
+
     pub fn upkeep(&self) -> Upkeep {
         *self.upkeep.lock().unwrap_or_else(PoisonError::into_inner)
     }

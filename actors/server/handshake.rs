@@ -158,10 +158,15 @@ async fn shake_hands(
     match peer_kind {
         PeerKind::Client(_) => Handshake::Client(reader, caller, welcome(None)),
         PeerKind::Node { node: peer, incarnation, address, state, remembered, generation, growth, .. } => {
-            if let Err(error) = check_duplicate(services, peer, incarnation, address).await {
+            if let Err(error) = check_duplicate(services, peer, incarnation, address.clone()).await {
                 return Handshake::Refused(reader, refusal(error));
             }
             if let Err(error) = services.rebuild.meet(peer, &Greeting { state, generation, remembered, growth }) {
+                // An old copy that has forked the layout learns that it is outdated only from our own `Hello`. It can't
+                // gossip its address, which is often new.
+                if let Some(link) = services.peers.link(peer) {
+                    link.also_try(&address);
+                }
                 let error = services.store_refusal.reply_to(services.identity.node, error);
                 return Handshake::Refused(reader, refusal(error));
             }

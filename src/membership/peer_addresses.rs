@@ -33,6 +33,16 @@ impl PeerAddresses {
         Some(self.at) != kept
     }
 
+    /// Adds an address for the next attempt, until the next [`Self::replace`]. Returns false for a known address.
+    pub fn add(&mut self, address: &str) -> bool {
+        if self.position(address).is_some() {
+            return false;
+        }
+        self.at = self.known.len();
+        self.known.push(address.to_owned());
+        true
+    }
+
     /// Notes that the peer has replied at an address. Returns false if the address is no longer a known address.
     pub fn reached(&mut self, address: &str) -> bool {
         let at = self.position(address);
@@ -67,6 +77,15 @@ mod tests {
         assert!(!addresses.failed("named"));
         assert_eq!(addresses.current(), "saved");
         assert!(!PeerAddresses::new(&["only"]).failed("only"));
+    }
+
+    #[test]
+    fn an_added_address_is_tried_next_and_the_others_stay() {
+        let mut addresses = PeerAddresses::new(&["saved"]);
+        assert!(addresses.add("new") && !addresses.add("new"));
+        assert_eq!(addresses.current(), "new");
+        addresses.failed("new");
+        assert_eq!(addresses.current(), "saved");
     }
 
     #[test]
