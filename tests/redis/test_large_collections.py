@@ -37,10 +37,10 @@ def test_the_bytes_of_the_inputs_of_a_union_count_as_work(node):
     redis = node.redis()
     assert redis(["SADD", "wide", "x" * 1_000_000]) == 1
     assert redis(["SUNIONSTORE", "union", *["wide"] * 10]) == 1
-    assert "not executed" in redis(["SUNIONSTORE", "union", *["wide"] * 200])
+    assert "over the limit" in redis(["SUNIONSTORE", "union", *["wide"] * 200])
 
 
 def test_the_copies_of_a_list_count_as_work_also_if_they_are_not_stored(node):
     redis = node.redis()
     assert redis.pipeline(["RPUSH", "long", *["x" * 1000] * 1000], "SET taken 1") == [1000, "OK"]
-    assert "not executed" in str(redis.pipeline("MULTI", "LLEN long", *["COPY long taken"] * 300, "EXEC")[-1])
+    assert "over the limit" in str(redis.pipeline("MULTI", "LLEN long", *["COPY long taken"] * 300, "EXEC")[-1])
