@@ -56,7 +56,7 @@ impl<T: Default> Default for Snapshot<T> {
     }
 }
 /// A value that is locked only for the time of a copy, so that readers never wait for a busy actor. Unlike a
-/// [`Snapshot`](super::Snapshot), the value is updated without an allocation.
+/// `Snapshot`, the value is updated without an allocation.
 #[derive(Debug, Default)]
 pub struct Locked<T>(Mutex<T>);
 
