@@ -22,7 +22,7 @@ pub struct Run {
     pub is_read_only: bool,
     /// The state of `math.random`.
     pub random: u64,
-    /// The calls of `gsub` that are under way, each with large frames on the thread's stack.
+    /// The nested calls of `gsub`, each with large frames on the thread's stack.
     pub substitutions: usize,
     /// The first cause to end the run.
     pub stop: Option<Stop>,

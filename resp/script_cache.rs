@@ -20,7 +20,7 @@ pub struct CachedScript {
 }
 
 impl CachedScript {
-    /// The reach for a call that begins. A declined script is tried anew.
+    /// The reach for a new call. A declined script is retried.
     pub fn begin_call(&self) -> Reach {
         let mut reach = self.reach.lock();
         if *reach == Reach::Declined {

@@ -48,7 +48,7 @@ fn committed(all: &[ListTransaction]) -> Result<BTreeSet<usize>, String> {
                     return Err(format!("{reader:?} has read the element of {writer:?}, which has not committed"));
                 }
                 committed.insert(*element as usize);
-                // The order of a key shows neither of these faults if nobody knows what the writer has read.
+                // A key's version order shows neither anomaly if the writer's read is unknown.
                 for (other, its_list) in &reader.reads {
                     let appends = usize::from(all[*element as usize].appends_to.contains(other));
                     if its_list.iter().filter(|own| *own == element).count() != appends {
