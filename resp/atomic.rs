@@ -88,7 +88,7 @@ impl Database<'_> {
                 wanted = used;
             }
             self.release(snapshot).await;
-            let update = PlannedUpdate { request: self.gateway.request_id(), has_lost_a_race };
+            let update = PlannedUpdate { request: self.gateway.request_id(), has_lost_a_race, last_try_ms: 0 };
             *snapshot = self.snapshot(wanted, (writes || has_lost_a_race).then_some(update)).await?;
             if starts_anew {
                 environment.now = self.gateway.time();

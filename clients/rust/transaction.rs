@@ -212,7 +212,7 @@ impl Client {
     /// Reads a snapshot of the keys, lets `change` edit their values, and commits the result if no key has changed since.
     /// Otherwise it starts again, until the client's timeout. An error of `change` ends the update without a write.
     ///
-    /// Updates of contended keys take turns, and each then has 250 ms for `change`.
+    /// Updates of contended keys take turns, and each then has up to two seconds for `change`.
     /// `None` stands for no value. A changed value keeps its attributes and its expiry.
     ///
     /// ```no_run
@@ -233,12 +233,16 @@ impl Client {
     ) -> Result<T, E> {
         let time = self.shared().time(None);
         let mut has_lost_a_race = false;
+        let mut last_try_ms = 0;
         loop {
             let request = self.new_request_id();
-            let snapshot = self.get_snapshot(keys, Some(PlannedUpdate { request, has_lost_a_race }), time).await?;
+            let update = PlannedUpdate { request, has_lost_a_race, last_try_ms };
+            let snapshot = self.get_snapshot(keys, Some(update), time).await?;
+            let began = time.elapsed();
             let read = Vec::from_iter(snapshot.items.into_iter().map(Object::from));
             let mut values = Vec::from_iter(read.iter().map(|object| Some(object.values.first()?.bytes.clone())));
             let result = change(&mut values);
+            let mut ended = time.elapsed();
             let mut items = Vec::with_capacity(keys.len());
             for ((key, read), next) in keys.iter().zip(read).zip(values) {
                 items.push(key.clone().replacing(read, next).into_message());
@@ -254,6 +258,11 @@ impl Client {
                 Err(error) if is_lost_race(&error) && time.allows(ROUND_TIME_MIN) => has_lost_a_race = true,
                 Err(error) => return Err(error.into()),
             }
+            // Without a reservation, the time of a commit is mostly its wait for other updates.
+            if snapshot.is_reserved {
+                ended = time.elapsed();
+            }
+            last_try_ms = ended.saturating_sub(began).as_millis() as u32;
         }
     }
 

@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use super::plan::Plan;
 use super::resolution::KeyStep;
+use crate::limits::TRANSACTION_PATIENCE;
 use crate::message::transaction::{IntentOwner, KeyAddress, Step};
 use crate::time::Moment;
+
+const TIME_MIN: Duration = Duration::from_millis(250);
 
 /// How long a key counts as contended after an update has lost a race on it.
 const CONTENDED_FOR: Duration = Duration::from_secs(1);
@@ -23,8 +26,11 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    /// The time that the client has to send its transaction.
-    pub const TIME: Duration = Duration::from_millis(250);
+    /// The time that a client has to send its transaction, if its last try has taken so long. Beyond the cap, a
+    /// resolver would take the reservation for abandoned.
+    pub fn time(last_try_ms: u32) -> Duration {
+        (TIME_MIN + 2 * Duration::from_millis(last_try_ms.into())).min(TRANSACTION_PATIENCE)
+    }
 
     /// `owner` names the transaction record that the update will have, and an attempt that no record will name.
     pub fn new(plan: &Plan, owner: IntentOwner) -> Self {

@@ -1,6 +1,7 @@
 //! Transactions and queries through the client library, HTTP and the command line, and what they meet in a cluster.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_client::{Bucket, BucketPolicy, ConflictRule, Error, RequestError, Role, TcpConnect};
@@ -146,6 +147,20 @@ async fn contended_updates_all_commit_and_a_backup_says_whether_they_had_paused(
     assert_eq!(text_of(&copy, "c/total").await.unwrap(), "2");
     assert_eq!(text_of(&copy, "a/total").await, text_of(&copy, "b/total").await);
     assert_eq!(copy.query("a").page().await.unwrap().items.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_slow_update_of_a_busy_key_gets_its_turn() {
+    let (_cluster, shop) = start().await;
+    let other = shop.clone();
+    let writer = tokio::spawn(async move { while other.put("a/busy", "quick").await.is_ok() {} });
+    let slow = |values: &mut [Option<Bytes>]| {
+        std::thread::sleep(Duration::from_millis(700));
+        values[0] = Some("slow".into());
+        Ok::<_, Error>(())
+    };
+    shop.client().update_all(&[shop.item("a/busy")], slow).await.unwrap();
+    assert!(!writer.is_finished());
 }
 
 #[tokio::test]

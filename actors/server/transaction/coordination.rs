@@ -122,13 +122,15 @@ impl Transactions {
 
     async fn get_snapshot(
         self: &Arc<Self>,
-        GetSnapshot { keys, update }: GetSnapshot,
+        GetSnapshot { keys, mut update }: GetSnapshot,
         envelope: Envelope,
     ) -> Result<GotSnapshot, RequestError> {
         let admitted = self.admit(Plan::items_of(keys), envelope).await?;
         let plan = admitted.plan.clone();
         // A reader must not hold up writers.
-        let update = update.filter(|_| self.may_write(&admitted));
+        if update.is_some() && !self.may_write(&admitted) {
+            update = None;
+        }
         let is_contended = |update: PlannedUpdate| {
             update.has_lost_a_race || self.contended.lock().has_key_of(&plan, self.steps.shards.clock.now())
         };
@@ -140,11 +142,15 @@ impl Transactions {
         if states.is_none()
             && let Some(update) = update
         {
-            reserved = Some(self.reserve(&admitted, update.request).await?);
+            reserved = Some(self.reserve(&admitted, update).await?);
             states = self.read_until_stable(&admitted).await?;
         }
         let is_reserved = reserved.is_some() && states.is_some();
-        drop(reserved);
+        if let Some(has_read) = reserved
+            && is_reserved
+        {
+            let _ = has_read.send(());
+        }
         let states = match states {
             Some(states) => states,
             None => {
@@ -161,17 +167,18 @@ impl Transactions {
         buckets.all(|bucket| self.auth.authorize_principal(principal, Put::KIND, Some(bucket)).is_ok())
     }
 
-    /// Reserves the keys for the transaction `request`, in a task that also releases them. The client's time begins when
-    /// the result is dropped.
-    async fn reserve(&self, admitted: &Admitted, request: RequestId) -> Result<oneshot::Sender<()>, RequestError> {
-        let owner = self.new_owner(admitted, request).await?;
+    /// Reserves the keys for a planned transaction, in a task that also releases them. The client's time begins when
+    /// the result is sent on; dropping it releases the keys at once.
+    async fn reserve(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
+        let owner = self.new_owner(admitted, update.request).await?;
+        let time = transaction::Reservation::time(update.last_try_ms);
         let credits = Arc::clone(&self.credits).try_acquire_many_owned(admitted.plan.items.len() as u32);
         let credits = credits.map_err(|_| RequestError::overloaded())?;
         let (steps, deadline, attempt) = (Arc::clone(&self.steps), admitted.deadline, owner.attempt.number);
         let reservation = transaction::Reservation::new(&admitted.plan, owner);
         let (sender, reply) = oneshot::channel();
         actix_rt::spawn(async move {
-            hold(Shown { steps: &steps, attempt }, reservation, deadline, sender).await;
+            hold(Shown { steps: &steps, attempt }, reservation, time, deadline, sender).await;
             drop(credits);
         });
         reply.await.unwrap_or(Err(RequestError::Restarted { node: self.steps.shards.node }))
@@ -310,6 +317,7 @@ async fn run(
 async fn hold(
     shown: Shown<'_>,
     reservation: transaction::Reservation,
+    time: Duration,
     deadline: Moment,
     reader: oneshot::Sender<Result<oneshot::Sender<()>, RequestError>>,
 ) {
@@ -326,9 +334,9 @@ async fn hold(
         Some(error) => _ = reader.send(Err(error)),
         None => {
             let (reading, has_read) = oneshot::channel();
-            if reader.send(Ok(reading)).is_ok() {
-                let _ = has_read.await;
-                tokio::time::sleep(transaction::Reservation::TIME).await;
+            if reader.send(Ok(reading)).is_ok() && has_read.await.is_ok() {
+                shown.note_progress();
+                tokio::time::sleep(time).await;
             }
         }
     }

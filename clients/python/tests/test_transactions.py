@@ -171,6 +171,22 @@ def test_an_update_starts_over_only_after_a_lost_race(connect: Connect, fake: Fa
     assert first.body != second.body == retry.body
 
 
+def test_a_slow_update_of_a_busy_key_gets_its_turn(
+    connect: Connect, cartwheel_cluster: LocalCluster, exact: Bucket[bytes], key: str
+) -> None:
+    client = connect(cartwheel_cluster.endpoints, timeout=10)
+
+    def slow(_: list[bytes | None]) -> list[bytes]:
+        time.sleep(0.7)
+        return [b"slow"]
+
+    with ThreadPoolExecutor(1) as threads:
+        update = threads.submit(client.update_all, [client.bucket("exact").item(key)], slow)
+        while not update.done():
+            exact.put(key, b"quick")
+    assert update.result() == [b"slow"]
+
+
 def test_an_update_without_a_change_sends_no_transaction(connect: Connect, fake: Fake) -> None:
     node = fake(SNAPSHOT)
     client = connect(node.endpoint)

@@ -68,7 +68,7 @@ fn item(bucket: &str, key: &'static str, condition: Option<ItemCondition>, actio
 
 fn snapshots() -> Vec<Example> {
     let key = |bucket: &str, key: &'static str| BucketKey { bucket: bucket.to_owned(), key: key.into() };
-    let update = PlannedUpdate { request: RequestId::new(7), has_lost_a_race: true };
+    let update = PlannedUpdate { request: RequestId::new(7), has_lost_a_race: true, last_try_ms: 400 };
     let three = || vec![Sibling { value: "3".into(), attributes: None, expires_ms: None }];
     let context = || Bytes::from_static(b"a sealed context");
     let items = vec![got(three(), context(), 9), got(Vec::new(), context(), 0)];

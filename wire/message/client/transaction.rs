@@ -112,6 +112,10 @@ pub struct PlannedUpdate {
     pub request: RequestId,
     /// Whether an earlier try of the update has found a key changed.
     pub has_lost_a_race: bool,
+    /// The time from the last try's snapshot to its transaction, or to the reply if the keys were reserved; 0 for the
+    /// first try. A reservation lasts twice this time and 250 ms, but at most two seconds.
+    #[serde(default)]
+    pub last_try_ms: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,7 +130,7 @@ pub struct BucketKey {
 pub struct GotSnapshot {
     /// What a get of each key returns, in order.
     pub items: Vec<Got>,
-    /// Whether other writes of the keys now wait for the planned update, for up to 250 ms.
+    /// Whether other writes of the keys now wait for the planned update.
     #[serde(default)]
     pub is_reserved: bool,
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -108,16 +109,19 @@ def update_all(
 ) -> Steps[list[T | None]]:
     listed, rounds, has_lost_a_race = list(items), Rounds(deadline), False
     keys = _keys(listed)
+    last_try_ms = 0
     while True:
         request_id = os.urandom(16)
-        update = (request_id, has_lost_a_race)
+        update = (request_id, has_lost_a_race, last_try_ms)
         read, is_reserved = yield from transactions.snapshot(keys, update, deadline)
+        began = time.monotonic()
         try:
             values, actions = _changed(listed, read, change)
         except Exception:
             if is_reserved:
                 yield from transactions.release(keys, request_id, deadline)
             raise
+        ended = time.monotonic()
         try:
             if any(action._operation != "Check" for action in actions):
                 yield from transactions.commit(actions, request_id, deadline)
@@ -127,6 +131,10 @@ def update_all(
         except TransactionFailed as error:
             if not isinstance(error.failure, ConditionFailed):
                 raise
+            # Without a reservation, the time of a commit is mostly its wait for other updates.
+            if is_reserved:
+                ended = time.monotonic()
+            last_try_ms = int(1000 * (ended - began))
             yield from rounds.pause(error)
             has_lost_a_race = True
 

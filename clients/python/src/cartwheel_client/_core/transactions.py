@@ -63,9 +63,12 @@ class Transactions:
             yield from self.commit(checks, request_id, deadline)
 
     def snapshot(
-        self, keys: Sequence[tuple[str, bytes]], update: tuple[bytes, bool] | None, deadline: float
+        self,
+        keys: Sequence[tuple[str, bytes]],
+        update: tuple[bytes, bool, int] | None,
+        deadline: float,
     ) -> Steps[tuple[list[messages.Got], bool]]:
-        """`update` is the id of a planned transaction, and whether an earlier one lost a race."""
+        """`update` has the fields of a `PlannedUpdate` (PROTOCOL.md)."""
         body = messages.pack((keys, update))
         decode = functools.partial(messages.snapshot, len(keys))
         return self._ask(Request(messages.GET_SNAPSHOT, lambda: body, decode), keys, deadline)
