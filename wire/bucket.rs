@@ -190,7 +190,7 @@ impl Bucket {
         }
     }
 
-    /// The bucket for the transaction records of a keyspace. The first transaction that needs it creates it.
+    /// The bucket for the transaction records of a keyspace. It comes with the keyspace's first linearizable bucket.
     pub fn of_transactions(keyspace: Keyspace) -> Self {
         let n = keyspace.initial_n();
         Self {

@@ -264,6 +264,7 @@ impl MetadataAdmin {
                 return Ok(ring);
             };
             self.layouts.authorize(&ring)?;
+            let next = ring.with_transaction_buckets(next, &mut *self.layouts.entropy.fork());
             let next = match ring.with_round_floor(next, self.layouts.cluster_clock.latest()) {
                 Ok(next) => next,
                 // The clocks may be measured in a moment.

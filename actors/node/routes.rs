@@ -106,7 +106,7 @@ impl Routes<'_> {
         let NodeOptions { config, runtime, .. } = self.options;
         Transactions::new(
             Arc::clone(&self.transaction_steps),
-            (self.peers.clone(), Arc::clone(&self.auth)),
+            Arc::clone(&self.auth),
             config.cluster.secret.clone(),
             &*runtime.entropy,
             millis(config.repair.max_write_age_ms) / 3,

@@ -232,7 +232,8 @@ export class KeyExplorer {
       this.#bucket,
       names.map((name) => h("option", { "data-key": name }, name)),
     );
-    const bucket = [wanted, this.#shownBucket, names[0]].find((name) => names.includes(name));
+    const ordinary = names.find((name) => !name.startsWith("@"));
+    const bucket = [wanted, this.#shownBucket, ordinary, names[0]].find((name) => names.includes(name));
     if (bucket !== this.#shownBucket) this.#open(bucket);
     return this.#root;
   }

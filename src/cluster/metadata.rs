@@ -81,9 +81,12 @@ impl Ring {
         }
         let epoch = &self.layout.state().epoch;
         let bad = |cause| RequestError::BadBucket { cause };
+        if bucket.holds_transactions() {
+            return Err(bad("the nodes create the buckets @transactions.N by themselves".to_owned()));
+        }
         let checked = bucket.check(epoch.members.len());
         checked.map_err(|error| bad(error.to_string()))?;
-        if self.buckets().count() >= BUCKETS_MAX {
+        if self.limited_buckets() >= BUCKETS_MAX {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
         self.check_database(&bucket)?;
@@ -154,8 +157,11 @@ impl Ring {
                 Err(RequestError::UnknownBucket { name: name.chars().take(BUCKET_NAME_LEN_MAX).collect() })
             };
         };
-        if bucket.holds_transactions() {
-            self.check_edit_of_transactions(bucket, change)?;
+        // An intent without its transaction record is discarded.
+        if bucket.holds_transactions() && change != BucketEdit::RaiseVersions {
+            return Err(bad(format!(
+                "the nodes keep their transaction records in {name}, and delete it with the last linearizable bucket"
+            )));
         }
         // New levels count the replicas that the bucket has now. Any other edit keeps the levels as they were set.
         let sets_levels = matches!(&change, BucketEdit::Update(update) if update.sets_levels());
@@ -224,19 +230,6 @@ impl Ring {
         Ok(())
     }
 
-    /// An intent without its transaction record is discarded, and a record can decide intents in any keyspace.
-    fn check_edit_of_transactions(&self, bucket: &Bucket, change: BucketEdit) -> Result<(), RequestError> {
-        let is_needed = self.buckets().any(|other| other.is_linearizable() && !other.name.starts_with('@'));
-        if change == BucketEdit::RaiseVersions || change == BucketEdit::Delete && !is_needed {
-            return Ok(());
-        }
-        let cause = format!(
-            "the nodes keep their transaction records in {}: it can't be updated or truncated, and can be deleted only after all other linearizable buckets",
-            bucket.name
-        );
-        Err(RequestError::BadBucket { cause })
-    }
-
     /// `next` with a round floor above all rounds so far, if `next` has a new linearizable bucket or asks for a higher
     /// floor (CONSENSUS.md, "Versions and expiry"). `latest` is a time that no node's clock has reached.
     ///
@@ -257,7 +250,7 @@ impl Ring {
     }
 
     /// An id that no bucket has or had, with the bit that the fewest buckets have.
-    fn fresh_id(&self, bucket: &Bucket, entropy: &mut dyn Entropy) -> BucketId {
+    pub(super) fn fresh_id(&self, bucket: &Bucket, entropy: &mut dyn Entropy) -> BucketId {
         if let Some(id) = self.last_deleted().filter(|_| failpoints::is_planted(PlantedBug::ReuseDeletedBucketId)) {
             return id;
         }

@@ -16,6 +16,7 @@ mod removal;
 mod replication;
 mod restore;
 mod stage;
+mod transaction_buckets;
 mod upgrade;
 mod voter;
 

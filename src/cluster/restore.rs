@@ -67,9 +67,11 @@ impl Ring {
         let mut ring = self.clone();
         for bucket in &begin.buckets {
             self.check_list_length(bucket)?;
-            // Every cluster has the bucket `default`, which the original may have updated or truncated.
+            // Every cluster has the bucket `default`, which the original may have updated or truncated. An empty
+            // cluster with a linearizable bucket has a bucket of transaction records, too.
+            let is_built_in = bucket.name == "default" || bucket.holds_transactions();
             if let Some(own) =
-                ring.bucket(&bucket.name).ok().filter(|own| own.name == "default" && ***own != bucket.with_n(own.n))
+                ring.bucket(&bucket.name).ok().filter(|own| is_built_in && ***own != bucket.with_n(own.n))
             {
                 bucket.check(N_MAX.into()).map_err(|error| RequestError::BadBucket { cause: error.to_string() })?;
                 if let Some(other) =
@@ -154,7 +156,7 @@ impl Ring {
         }
         // The new cluster may have fewer members than n, as a cluster that has shrunk may.
         bucket.check(N_MAX.into()).map_err(|error| bad(error.to_string()))?;
-        if self.buckets().count() >= BUCKETS_MAX {
+        if !bucket.holds_transactions() && self.limited_buckets() >= BUCKETS_MAX {
             return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
         }
         Ok(true)

@@ -84,8 +84,13 @@ impl Plan {
     /// of replication must not move the record between two attempts.
     pub fn record_bucket(&self) -> Bucket {
         let keyspaces = self.items.iter().map(|planned| planned.bucket.keyspace());
-        let keyspace = keyspaces.max_by_key(|keyspace| (keyspace.initial_n(), *keyspace));
+        let keyspace = keyspaces.max_by_key(|keyspace| Self::record_rank(*keyspace));
         Bucket::of_transactions(keyspace.unwrap_or(Keyspace(N_DEFAULT)))
+    }
+
+    /// A transaction's record is in the keyspace of its items that has the highest rank.
+    pub(crate) fn record_rank(keyspace: Keyspace) -> (u8, Keyspace) {
+        (keyspace.initial_n(), keyspace)
     }
 
     /// The key of a transaction record. Each user has request ids of their own.

@@ -102,7 +102,7 @@ def test_a_linearizable_bucket_is_marked_and_its_keys_show_their_exact_version(o
     with Client(open_cluster.endpoints, timeout=30) as client:
         version = client.bucket("exact").put("leader", b"ada").version
     page.goto(f"{open_cluster.url()}/#buckets")
-    row = section(page, "Policies").get_by_role("row").filter(has_text="linearizable")
+    row = section(page, "Policies").get_by_role("row").filter(has_text="linearizable").filter(has_text="exact")
     expect(row).to_contain_text("majority")
     page.get_by_role("link", name="exact").click()
     read_key(page, "leader")

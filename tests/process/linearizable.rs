@@ -184,7 +184,8 @@ async fn the_force_removal_of_a_majority_names_the_bucket_and_a_salvage_revives_
     let before = bucket.put("name", "ann").await.unwrap().version;
     cluster.kill(3).await;
     let commit = ["cluster", "commit", "--without", "2", "3", "--wait", "--endpoint", &cluster.endpoint(1)];
-    assert!(run_once_down(&commit).await.ok().contains("the linearizable buckets locks lose a majority"));
+    let plan = run_once_down(&commit).await.ok();
+    assert!(plan.contains("the linearizable buckets @transactions.3, locks lose a majority"), "{plan}");
     assert!(bucket.put("name", "bob").if_value("ann").await.unwrap().version > before);
     bucket.delete("lock").await.unwrap();
 

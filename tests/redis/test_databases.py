@@ -20,7 +20,8 @@ def node(tmp_path):
 
 def numbers(cluster):
     buckets = json.loads(cluster.run("bucket", "list", "-o", "json"))
-    return {bucket["name"]: bucket.get("redis_database") for bucket in buckets if bucket["name"] != "default"}
+    built_in = ("default", "@transactions.3")
+    return {bucket["name"]: bucket.get("redis_database") for bucket in buckets if bucket["name"] not in built_in}
 
 
 def test_only_a_write_creates_the_bucket_of_the_database_0(node, dial):

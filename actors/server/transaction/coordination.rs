@@ -8,12 +8,11 @@ use std::time::Duration;
 use cartwheel::auth::Principal;
 use cartwheel::coordination::KeyRequest;
 use cartwheel::entropy::Entropy;
-use cartwheel::key::BucketId;
 use cartwheel::limits::TRANSACTION_KEYS_IN_FLIGHT_MAX;
 use cartwheel::message::Message;
 use cartwheel::message::client::{
-    BucketCreate, Get, GetSnapshot, GotSnapshot, ItemAction, ItemFailure, PlannedUpdate, Put, RequestError, Sibling,
-    Transact, TransactItem, Transacted,
+    Get, GetSnapshot, GotSnapshot, ItemAction, ItemFailure, PlannedUpdate, Put, RequestError, Sibling, Transact,
+    TransactItem, Transacted,
 };
 use cartwheel::message::transaction::{AttemptId, AttemptProbe, IntentOwner, KeyAddress};
 use cartwheel::ring::Ring;
@@ -23,7 +22,7 @@ use cartwheel::version::{ContextSecret, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::steps::Steps;
-use crate::bridge::{Envelope, Peers, Router};
+use crate::bridge::{Envelope, Router};
 use crate::runtime::{EntropySource, Locked, Reservation};
 use crate::server::Authenticator;
 
@@ -32,7 +31,6 @@ const CLEANUP_TIME: Duration = Duration::from_secs(5);
 
 pub struct Transactions {
     steps: Arc<Steps>,
-    peers: Peers,
     auth: Arc<Authenticator>,
     secret: ContextSecret,
     entropy: Locked<Box<dyn Entropy + Send>>,
@@ -73,14 +71,14 @@ impl Drop for Shown<'_> {
 impl Transactions {
     pub fn new(
         steps: Arc<Steps>,
-        (peers, auth): (Peers, Arc<Authenticator>),
+        auth: Arc<Authenticator>,
         secret: ContextSecret,
         entropy: &dyn EntropySource,
         attempt_age_max: Duration,
     ) -> Self {
         let credits = Arc::new(Semaphore::new(TRANSACTION_KEYS_IN_FLIGHT_MAX));
         let entropy = Locked::new(entropy.fork());
-        Self { steps, peers, auth, secret, entropy, contended: Locked::default(), credits, attempt_age_max }
+        Self { steps, auth, secret, entropy, contended: Locked::default(), credits, attempt_age_max }
     }
 
     pub fn routes(self, router: &mut Router) {
@@ -170,7 +168,7 @@ impl Transactions {
     /// Reserves the keys for a planned transaction, in a task that also releases them. The client's time begins when
     /// the result is sent on; dropping it releases the keys at once.
     async fn reserve(&self, admitted: &Admitted, update: PlannedUpdate) -> Result<oneshot::Sender<()>, RequestError> {
-        let owner = self.new_owner(admitted, update.request).await?;
+        let owner = self.new_owner(admitted, update.request)?;
         let time = transaction::Reservation::time(update.last_try_ms);
         let credits = Arc::clone(&self.credits).try_acquire_many_owned(admitted.plan.items.len() as u32);
         let credits = credits.map_err(|_| RequestError::overloaded())?;
@@ -245,7 +243,7 @@ impl Transactions {
         new: fn(Plan, KeyAddress, AttemptId) -> Transaction,
     ) -> Result<Committed, RequestError> {
         let node = self.steps.shards.node;
-        let IntentOwner { record, attempt } = self.new_owner(&admitted, request).await?;
+        let IntentOwner { record, attempt } = self.new_owner(&admitted, request)?;
         let Admitted { plan, deadline, held, _credits: credits, .. } = admitted;
         let transaction = new(plan, record, attempt);
         let steps = Arc::clone(&self.steps);
@@ -258,27 +256,11 @@ impl Transactions {
     }
 
     /// The transaction record of a request, with a new attempt.
-    async fn new_owner(&self, admitted: &Admitted, request: RequestId) -> Result<IntentOwner, RequestError> {
-        let bucket = self.record_bucket(admitted).await?;
+    fn new_owner(&self, admitted: &Admitted, request: RequestId) -> Result<IntentOwner, RequestError> {
+        let bucket = self.steps.shards.ring.read().bucket(&admitted.plan.record_bucket().name)?.id;
         let record = KeyAddress { bucket, key: Plan::record_key(&admitted.principal, request) };
         let attempt = AttemptId { coordinator: self.steps.shards.node, number: self.entropy.lock().next_u64() };
         Ok(IntentOwner { record, attempt })
-    }
-
-    /// The id of the bucket for the transaction record, which the first transaction of a keyspace creates.
-    async fn record_bucket(&self, admitted: &Admitted) -> Result<BucketId, RequestError> {
-        let (shards, bucket) = (&self.steps.shards, admitted.plan.record_bucket());
-        if let Ok(known) = shards.ring.read().bucket(&bucket.name) {
-            return Ok(known.id);
-        }
-        let (name, wait) = (bucket.name.clone(), admitted.deadline.since(shards.clock.now()));
-        match self.peers.call_within(shards.node, BucketCreate { bucket, request: 0 }, wait).await {
-            Ok(created) => Ok(created.bucket.id),
-            Err(error) => {
-                let cause = format!("the bucket {name} for its record could not be created: {error}");
-                Err(RequestError::TransactionAborted { cause })
-            }
-        }
     }
 }
 

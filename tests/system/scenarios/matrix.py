@@ -95,7 +95,7 @@ def other_buckets(cluster: Nodes, kind: str, rate: int) -> Iterator[None]:
     note(f"  other buckets: {load.report()}")
     ensure(kind != "none" or not load.failed, f"requests have failed without faults: see {load.log}")
     for bucket in json.loads(admin.command(cluster, "bucket list -o json")):
-        if bucket["name"] != "default":
+        if bucket["name"] != "default" and not bucket["name"].startswith("@transactions."):
             admin.command(cluster, f"bucket delete {bucket['name']} --yes")
 
 
