@@ -39,9 +39,12 @@ mod whole_number;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use cartwheel::failpoints::{self, PlantedBug};
 use cartwheel_actors::extension::Extension;
+use cartwheel_actors::runtime::{Clock, MonotonicClock};
+use cartwheel_resp::ScriptWorker;
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
@@ -67,6 +70,10 @@ pub fn run_with(words: impl IntoIterator<Item = OsString>, extensions: Vec<Exten
     let words: Vec<OsString> = words.into_iter().collect();
     if words.first().is_some_and(|program| program == guarded::GUARDIAN) {
         return guarded::run_guardian(words);
+    }
+    if words.first().is_some_and(|program| program == ScriptWorker::PROGRAM) {
+        let clock: Arc<dyn Clock> = Arc::new(MonotonicClock::new());
+        return if ScriptWorker::serve(&clock).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
     let arguments = arguments::Arguments::from_words(words);
     let format = arguments.output;

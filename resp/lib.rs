@@ -31,6 +31,7 @@ mod output;
 mod parser;
 mod script_cache;
 mod script_store;
+mod script_worker;
 mod server;
 mod session;
 mod shared;
@@ -39,4 +40,5 @@ mod table;
 mod unsupported;
 
 pub use parser::Parser;
+pub use script_worker::ScriptWorker;
 pub use server::{ListenError, RespServer};

@@ -7,24 +7,25 @@ use cartwheel_actors::runtime::Shards;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-/// The name of the thread for long scripts, which no extension can have.
+/// The name of the thread that waits for the script worker, which no extension can have.
 const THREAD: &str = "@scripts";
 
 const NO_TURN: &str = "TRYAGAIN other long scripts at this node have taken the time of this script";
 
 pub struct LuaRunner {
     pub interpreter: Arc<dyn Interpreter>,
+    worker: Arc<dyn Interpreter>,
     shards: Arc<dyn Shards>,
     /// One permit, so that jobs wait in their connections, where they end with their deadlines.
     thread: Arc<Semaphore>,
 }
 
 impl LuaRunner {
-    pub fn new(interpreter: Arc<dyn Interpreter>, shards: Arc<dyn Shards>) -> Self {
-        Self { interpreter, shards, thread: Arc::new(Semaphore::new(1)) }
+    pub fn new(interpreter: Arc<dyn Interpreter>, worker: Arc<dyn Interpreter>, shards: Arc<dyn Shards>) -> Self {
+        Self { interpreter, worker, shards, thread: Arc::new(Semaphore::new(1)) }
     }
 
-    /// Does `work` within the limits of a shard, or else again on the thread for long scripts.
+    /// Does `work` within the limits of a shard, or else again with the script worker.
     pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,
@@ -36,10 +37,10 @@ impl LuaRunner {
         let Ok(Ok(permit)) = timeout_at(deadline, Arc::clone(&self.thread).acquire_owned()).await else {
             return Err(NO_TURN.into());
         };
-        let interpreter = Arc::clone(&self.interpreter);
+        let worker = Arc::clone(&self.worker);
         let (sender, outcome) = oneshot::channel();
         let job = move || {
-            let _ = sender.send(work(&*interpreter, &mut ScriptBudget::new(ScriptLimits::ASIDE)));
+            let _ = sender.send(work(&*worker, &mut ScriptBudget::new(ScriptLimits::ASIDE)));
             drop(permit);
         };
         self.shards.run_extension(THREAD, Box::new(job));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use cartwheel::admission::ConnectionLimits;
 use cartwheel::config::Config;
 use cartwheel::node::ShardId;
+use cartwheel::redis::Interpreter;
 use cartwheel_actors::runtime::{Runtime, lua_interpreter};
 use cartwheel_actors::{Acceptor, Gateway};
 use tokio::sync::oneshot;
@@ -39,7 +40,14 @@ pub struct ListenError {
 impl RespServer {
     /// Listens on `listen.redis`; `None` if the port is off. Call this only once the node serves requests:
     /// some cache libraries never write again after their first write has failed.
-    pub async fn start(config: &Config, runtime: Runtime, gateway: &Gateway) -> Result<Option<Self>, ListenError> {
+    ///
+    /// `worker` runs the long scripts: a [`ScriptWorker`](crate::ScriptWorker), unless the node is simulated.
+    pub async fn start(
+        config: &Config,
+        runtime: Runtime,
+        gateway: &Gateway,
+        worker: Arc<dyn Interpreter>,
+    ) -> Result<Option<Self>, ListenError> {
         let Some(address) = config.redis_address() else {
             return Ok(None);
         };
@@ -53,7 +61,7 @@ impl RespServer {
             config: config.redis.clone(),
             connections_max: config.clients.connections_max,
             tls,
-            lua: LuaRunner::new(lua_interpreter(&clock), Arc::clone(&shards)),
+            lua: LuaRunner::new(lua_interpreter(&clock), worker, Arc::clone(&shards)),
             clock,
             started: tokio::time::Instant::now(),
             script_cache: Default::default(),

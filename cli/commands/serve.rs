@@ -13,7 +13,7 @@ use cartwheel_actors::node::{self, Node, NodeOptions};
 use cartwheel_actors::runtime::tls::Tls;
 use cartwheel_actors::runtime::{ArbiterShards, MonotonicClock, OsEntropy, Runtime, TcpNetwork};
 use cartwheel_http::HttpServer;
-use cartwheel_resp::RespServer;
+use cartwheel_resp::{RespServer, ScriptWorker};
 use cartwheel_storage::is_disk_full;
 use clap::{Args, ValueHint};
 use sd_notify::NotifyState;
@@ -196,7 +196,8 @@ async fn until_stopped(
         reason = stopping.reason() => return Ok(reason),
     };
     http.iter().for_each(|http| http.serve(node.gateway.clone()));
-    let redis = RespServer::start(&config, runtime, &node.gateway).await.map_err(ServeError::from)?;
+    let worker = Arc::new(ScriptWorker::new(Arc::clone(&runtime.clock)));
+    let redis = RespServer::start(&config, runtime, &node.gateway, worker).await.map_err(ServeError::from)?;
     announce(id.0, &node, http.as_ref().map(HttpServer::url), redis.as_ref(), format)?;
     notify_systemd(NotifyState::Ready);
     let reason = tokio::select! {

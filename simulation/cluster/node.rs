@@ -13,7 +13,7 @@ use cartwheel::version::ContextSecret;
 use cartwheel_actors::HostFacts;
 use cartwheel_actors::extension::Extension;
 use cartwheel_actors::node::{NodeOptions, StartError, start};
-use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy};
+use cartwheel_actors::runtime::{LocalShards, Runtime, SeededEntropy, lua_interpreter};
 use cartwheel_http::HttpServer;
 use cartwheel_resp::RespServer;
 use toml::Table;
@@ -156,7 +156,8 @@ pub(super) async fn run(around: NodeEnvironment) -> turmoil::Result {
         started => started?,
     };
     http.iter().for_each(|http| http.serve(started.gateway.clone()));
-    let redis = RespServer::start(&config, runtime, &started.gateway).await?;
+    let worker = lua_interpreter(&runtime.clock);
+    let redis = RespServer::start(&config, runtime, &started.gateway, worker).await?;
     around.members.add(around.node, started.members.clone());
     around.trace.note(now(), &format!("{life} serves"));
     tokio::select! {

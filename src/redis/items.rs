@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::score::Score;
 
@@ -22,7 +23,7 @@ pub(super) const OVERHEAD: usize = 10;
 /// A name and its value, which is empty in a set.
 pub(super) type Item = (Bytes, Bytes);
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Items {
     has_values: bool,
     stored: Bytes,
@@ -36,6 +37,7 @@ pub(super) struct Items {
     len: usize,
     bytes: usize,
     /// The members of a sorted set in ascending order, from a command that has sorted them until the next change.
+    #[serde(skip)]
     pub(super) sorted: Option<Arc<[(Score, Bytes)]>>,
 }
 

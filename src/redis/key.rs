@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::elements::Elements;
@@ -29,7 +30,7 @@ pub(super) enum Type {
 }
 
 /// What commands need besides the key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Environment {
     pub now: WallTime,
     /// The bucket's time to live, for a value that gets none; zero for no expiry.
@@ -50,7 +51,7 @@ impl Environment {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Key {
     value: Option<Sibling>,
     /// The items of a hash, set or sorted set once a command has needed them. They then take precedence over the value's

@@ -4,6 +4,7 @@
 //! reads the noted keys, and repeats the run.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::key::{Environment, Key};
 use super::reply::{Failure, Reply};
@@ -12,7 +13,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::limits::REDIS_REPLY_LEN_MAX;
 use crate::message::client::{ItemAction, ItemCondition, Sibling, TransactItem};
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Keys {
     entries: Vec<Entry>,
     pub(super) environment: Environment,
@@ -27,7 +28,7 @@ pub struct Keys {
     pub(super) has_read_time: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Entry {
     name: Bytes,
     key: Key,
@@ -36,7 +37,7 @@ struct Entry {
 }
 
 /// Where the state of a key is from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Source {
     /// The key was read with this version.
     Read(u64),

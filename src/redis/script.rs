@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::arguments::integer;
 use super::keys::Keys;
@@ -56,7 +57,7 @@ pub trait Interpreter: Debug + Send + Sync {
 }
 
 /// The limits that all scripts of one operation share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptLimits {
     /// The instructions of Lua, and the steps of library functions.
     pub instructions: u64,
@@ -72,7 +73,7 @@ impl ScriptLimits {
     pub const ON_A_SHARD: Self =
         Self { instructions: 100_000, time: Duration::from_millis(2), memory: 128 * 1024, work: 1024 * 1024 };
 
-    /// On the thread for the scripts that exceed the limits of a shard.
+    /// In the script worker, for the scripts that exceed the limits of a shard.
     pub const ASIDE: Self = Self {
         instructions: 10_000_000,
         time: Duration::from_secs(1),
@@ -82,12 +83,13 @@ impl ScriptLimits {
 }
 
 /// What the scripts of an operation have used of their limits.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ScriptBudget {
     pub limits: ScriptLimits,
     instructions: u64,
     time: Duration,
     /// The time of the last [`spend`](Self::spend).
+    #[serde(skip)]
     counted: Option<Moment>,
     has_paused: bool,
     kept_bytes: usize,
@@ -123,6 +125,16 @@ impl ScriptBudget {
         if self.time > self.limits.time { Err(ScriptLimit::Time) } else { Ok(()) }
     }
 
+    pub fn time_left(&self) -> Duration {
+        self.limits.time.saturating_sub(self.time)
+    }
+
+    /// Takes the counts of a copy that another process has used. The next [`spend`](Self::spend) counts its time.
+    pub fn adopt(&mut self, copy: &Self) {
+        self.instructions = copy.instructions;
+        self.kept_bytes = copy.kept_bytes;
+    }
+
     /// Counts bytes that stay outside Lua's heap, such as those of a reply.
     pub fn keep(&mut self, bytes: usize) -> Result<(), ScriptLimit> {
         self.kept_bytes += bytes;
@@ -131,11 +143,13 @@ impl ScriptBudget {
 }
 
 /// A limit that has stopped a script.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptLimit {
     Instructions,
     Time,
     Memory,
+    /// The script worker has died, or could not be started.
+    NoWorker,
 }
 
 impl From<ScriptLimit> for Failure {
@@ -145,6 +159,7 @@ impl From<ScriptLimit> for Failure {
             ScriptLimit::Instructions => format!("{instructions} instructions"),
             ScriptLimit::Time => format!("{} ms", time.as_millis()),
             ScriptLimit::Memory => format!("{} MiB of memory", memory >> 20),
+            ScriptLimit::NoWorker => return "TRYAGAIN the script worker has failed, and nothing was written".into(),
         };
         format!("ERR the script was stopped at its limit of {limit}, and nothing was written: split its work").into()
     }

@@ -1,8 +1,11 @@
 """Scripts in a cluster: where they are known, their limits and their roles. `lua/tests.rs` has the sandbox's guards."""
 
 import hashlib
+import os
 import re
+import signal
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
@@ -103,6 +106,20 @@ def test_a_script_that_is_too_much_for_a_shard_runs_aside(connect):
     client, value = connect(), bytes(300_000)
     script = "redis.call('set', KEYS[1], ARGV[1]) for _ = 1, 2e5 do end return #redis.call('get', KEYS[1])"
     assert client.pipeline(["EVAL", script, 1, "aside", value], "GET aside") == [len(value), value]
+
+
+@pytest.mark.skipif(not Path("/proc/thread-self/children").exists(), reason="/proc lists no child processes")
+def test_a_worker_that_does_not_stop_at_the_time_limit_is_replaced(cluster, connect):
+    def worker():
+        return int("".join(file.read_text() for file in Path(f"/proc/{cluster._running[1]}/task").glob("*/children")))
+
+    client, script = connect(), ["EVAL", "for _ = 1, 2e5 do end return redis.call('incr', 'frozen')", 0]
+    assert client(script) == 1
+    # To its node, a frozen worker is like one within a long instruction.
+    frozen = worker()
+    os.kill(frozen, signal.SIGSTOP)
+    assert "limit of 1000 ms" in client(script)
+    assert client(script) == 2 and worker() != frozen
 
 
 def test_a_script_on_too_many_keys_writes_nothing(connect):
