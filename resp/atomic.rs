@@ -113,7 +113,7 @@ impl Database<'_> {
             return Err(NotCommitted::Touched);
         }
         let batch = Arc::clone(batch);
-        let run = self.shared.lua.run(self.deadline, move |interpreter, budget| {
+        let run = self.shared.lua.run(self.caller.principal(), self.deadline, move |interpreter, budget| {
             let mut keys = keys.clone();
             match batch.run(&mut keys, interpreter, budget) {
                 Ok(replies) => Ok((keys, replies)),

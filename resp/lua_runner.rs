@@ -1,9 +1,11 @@
 //! Runs scripts at the node of their connection: on the connection's shard if they are brief, and otherwise aside.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cartwheel::auth::Principal;
 use cartwheel::redis::{Failure, Interpreter, ScriptBudget, ScriptLimit, ScriptLimits};
-use cartwheel_actors::runtime::Shards;
+use cartwheel_actors::runtime::{Locked, Shards};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -18,22 +20,34 @@ pub struct LuaRunner {
     shards: Arc<dyn Shards>,
     /// One permit, so that jobs wait in their connections, where they end with their deadlines.
     thread: Arc<Semaphore>,
+    /// One permit for each user, which a job needs to wait for the thread. So the users take turns.
+    users: Locked<BTreeMap<Principal, Arc<Semaphore>>>,
 }
 
 impl LuaRunner {
     pub fn new(interpreter: Arc<dyn Interpreter>, worker: Arc<dyn Interpreter>, shards: Arc<dyn Shards>) -> Self {
-        Self { interpreter, worker, shards, thread: Arc::new(Semaphore::new(1)) }
+        Self { interpreter, worker, shards, thread: Arc::new(Semaphore::new(1)), users: Locked::default() }
+    }
+
+    fn queue_of(&self, user: &Principal) -> Arc<Semaphore> {
+        let mut users = self.users.lock();
+        users.retain(|_, queue| Arc::strong_count(queue) > 1);
+        Arc::clone(users.entry(user.clone()).or_insert_with(|| Arc::new(Semaphore::new(1))))
     }
 
     /// Does `work` within the limits of a shard, or else again with the script worker.
     pub async fn run<T: Send + 'static>(
         &self,
+        user: &Principal,
         deadline: Instant,
         work: impl Fn(&dyn Interpreter, &mut ScriptBudget) -> Result<T, ScriptLimit> + Send + 'static,
     ) -> Result<T, Failure> {
         if let Ok(result) = work(&*self.interpreter, &mut ScriptBudget::new(ScriptLimits::ON_A_SHARD)) {
             return Ok(result);
         }
+        let Ok(Ok(turn)) = timeout_at(deadline, self.queue_of(user).acquire_owned()).await else {
+            return Err(NO_TURN.into());
+        };
         let Ok(Ok(permit)) = timeout_at(deadline, Arc::clone(&self.thread).acquire_owned()).await else {
             return Err(NO_TURN.into());
         };
@@ -41,7 +55,7 @@ impl LuaRunner {
         let (sender, outcome) = oneshot::channel();
         let job = move || {
             let _ = sender.send(work(&*worker, &mut ScriptBudget::new(ScriptLimits::ASIDE)));
-            drop(permit);
+            drop((permit, turn));
         };
         self.shards.run_extension(THREAD, Box::new(job));
         match timeout_at(deadline, outcome).await {

@@ -138,7 +138,9 @@ impl Session<'_> {
     async fn add_script(&self, sha: String, text: &Bytes, kind: Kind) -> Result<Arc<CachedScript>, Failure> {
         let database = self.database(Access::Read).await?;
         let checked = text.clone();
-        let check = self.shared.lua.run(self.deadline, move |interpreter, budget| interpreter.check(&checked, budget));
+        let user = database.caller.principal();
+        let check =
+            self.shared.lua.run(user, self.deadline, move |interpreter, budget| interpreter.check(&checked, budget));
         if let Some(failure) = check.await? {
             return Err(failure);
         }

@@ -133,7 +133,7 @@ impl Users {
     }
 }
 /// The authenticated sender of requests.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Principal {
     /// Any client of a cluster without TLS.
     Anonymous,

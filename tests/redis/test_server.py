@@ -1,5 +1,6 @@
 """The behaviour that Valkey can't be the oracle for."""
 
+import select
 import ssl
 import time
 from pathlib import Path
@@ -55,6 +56,23 @@ def test_a_script_has_the_roles_of_its_caller(strict_node, dial, tls):
     assert codes(stranger, get, incr) == ["NOPERM", "NOPERM"]
     assert b"db0:" in reader("INFO keyspace") and b"db0:" not in stranger("INFO keyspace")
     assert b"user=ada" not in stranger("CLIENT LIST") and stranger("CLIENT KILL USER ada") == 0
+
+
+def test_users_take_turns_with_their_long_scripts(strict_node, dial, tls):
+    modest, *greedy = (dial(port_of(strict_node), tls) for _ in range(13))
+    script = ["EVAL", "for _ = 1, ARGV[1] do end return 1", 0]
+    assert modest.pipeline(f"AUTH {PASSWORD}", [*script, 1]) == ["OK", 1]
+    for client in greedy:
+        assert client(f"AUTH ada {PASSWORD}") == "OK"
+    for client in greedy:
+        client.send([[*script, 9_000_000]])
+    sockets = [client.socket for client in greedy]
+    select.select(sockets, [], [])
+    assert modest([*script, 200_000]) == 1
+    answered, _, _ = select.select(sockets, [], [], 0)
+    assert len(answered) <= 6
+    for client in greedy:
+        client.read()
 
 
 def test_a_setting_refuses_writes_to_several_keys_that_are_not_atomic(strict_node, dial, tls):

@@ -28,6 +28,10 @@ impl Caller {
         Self { principal, address, account: memory.open(holders) }
     }
 
+    pub fn principal(&self) -> &Principal {
+        &self.principal
+    }
+
     /// The memory of the caller's connection. A server counts all that it buffers for the caller here.
     pub fn account(&self) -> &Arc<Account> {
         &self.account
