@@ -5,115 +5,265 @@
 //!      ▲      └─► commit, if no needed key has changed ─► a key has changed ┤
 //!      └────────────────────────────────────────────────────────────────────┘
 //! ```
+//!
+//! The transactions that have waited in one queue take these steps as a group: they run one after the other on one
+//! snapshot, and share a commit.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX};
-use cartwheel::message::Message;
-use cartwheel::message::client::{
-    BucketKey, GetSnapshot, ItemAction, PlannedUpdate, RequestError, Sibling, Transact, TransactItem,
-};
-use cartwheel::redis::{Batch, Environment, Failure, Keys, Reply, Watched, retries};
-use cartwheel::version::RequestId;
-use tokio::time::sleep;
+use cartwheel::limits::TRANSACTION_KEYS_MAX;
+use cartwheel::message::client::PlannedUpdate;
+use cartwheel::redis::{Batch, Code, Environment, Failure, Keys, Watched, retries};
+use tokio::sync::oneshot;
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout_at};
 
-use crate::database::{Database, RETRY_PAUSE, TOO_LATE};
-use crate::{errors, unsupported};
+use crate::commit_queue::{Committed, Leader, Member, NotCommitted, Turn};
+use crate::database::{Database, TOO_LATE};
+use crate::snapshot::{Commit, Snapshot};
 
 const CONTENDED: &str = "TRYAGAIN other clients have kept changing the keys of this transaction until its time was up";
+const NO_LEADER: &str = "INDOUBT the command may or may not have been applied: the connection that ran it was closed";
 
-pub struct Committed {
-    /// One reply for each command.
-    pub replies: Vec<Reply>,
-    /// The keys that the commands have used.
-    pub used: Vec<Bytes>,
-    pub written: Vec<Bytes>,
+/// After a run of this time, the remaining members wait for the next commit, so that a run fits into a reservation.
+const RUN_TIME: Duration = Duration::from_millis(250);
+
+/// A run lets the other tasks of its shard go on after this time.
+const TIME_SLICE: Duration = Duration::from_millis(2);
+
+/// Keys are reserved one after the other, so a group with more keys reserves only the hot ones, until it has lost
+/// this many races.
+const FEW_KEYS: usize = 8;
+const FEW_RACES: usize = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// One transaction, which may still have to wait in a queue.
+    New,
+    Queue,
+    /// One transaction of a group that has failed.
+    FailedGroup,
 }
 
-pub enum NotCommitted {
-    /// A watched key has changed.
-    Touched,
-    /// The commands are over the limits of a transaction, for this cause.
-    TooLarge(String),
-    Failed(Failure),
-}
-
-impl From<Failure> for NotCommitted {
-    fn from(failure: Failure) -> Self {
-        Self::Failed(failure)
-    }
-}
-
-#[derive(Default)]
-struct Snapshot {
-    /// The value and the version of each key.
-    keys: Vec<(Bytes, Option<Sibling>, u64)>,
-    /// The request id for which the keys are reserved.
-    reserved_for: Option<RequestId>,
+struct CommitGroup<'a> {
+    database: Database<'a>,
+    leader: Leader,
+    origin: Origin,
+    members: Vec<Member>,
+    snapshot: Snapshot,
+    environment: Environment,
+    /// The changed key of each race that the group has lost.
+    lost_on: Vec<Bytes>,
 }
 
 impl Database<'_> {
     /// Runs the commands of a batch atomically, unless a watched key has changed. Only `INDOUBT` leaves open whether
     /// anything was written.
     pub async fn transact(&self, batch: &Arc<Batch>, watched: Option<&Watched>) -> Result<Committed, NotCommitted> {
-        let mut snapshot = Snapshot::default();
-        let outcome = self.run_until_committed(batch, watched, &mut snapshot).await;
-        self.release(&mut snapshot).await;
-        outcome
+        let queues = &self.shared.commit_queues;
+        let new_queue = || Leader::of_new_queue(queues, (self.bucket.id, self.caller.principal().clone()));
+        let mut leader = new_queue();
+        let mut origin = Origin::New;
+        loop {
+            let (connection, mut told) = oneshot::channel();
+            let members = vec![Member {
+                batch: Arc::clone(batch),
+                watched: watched.cloned(),
+                deadline: self.deadline,
+                seed: self.environment().seed,
+                replies: Vec::new(),
+                used: Vec::new(),
+                connection,
+            }];
+            let group = CommitGroup {
+                database: self.clone(),
+                leader,
+                origin,
+                members,
+                snapshot: Snapshot::default(),
+                environment: self.environment(),
+                lost_on: Vec::new(),
+            };
+            group.lead().await;
+            let turn = match timeout_at(self.deadline, &mut told).await {
+                Ok(turn) => turn,
+                Err(_) if queues.lock().withdraw(batch) => return Err(Failure::from(CONTENDED).into()),
+                Err(_) => told.await,
+            };
+            (leader, origin) = match turn.map_err(|_| Failure::from(NO_LEADER))? {
+                Turn::Ended(outcome) => return outcome,
+                Turn::Lead(leader) => (leader, Origin::Queue),
+                Turn::RunAlone => (new_queue(), Origin::FailedGroup),
+            };
+        }
+    }
+}
+
+impl CommitGroup<'_> {
+    /// Tells each member its turn, or leaves it in a queue.
+    async fn lead(mut self) {
+        let outcome = self.run_until_committed().await;
+        self.database.release(&mut self.snapshot).await;
+        match outcome {
+            Ok(written) => {
+                for Member { replies, used, connection, .. } in self.members {
+                    let _ =
+                        connection.send(Turn::Ended(Ok(Committed { replies, used, written: Arc::clone(&written) })));
+                }
+            }
+            Err(NotCommitted::Failed(failure)) if failure.code() == Code::InDoubt => {
+                for member in self.members {
+                    member.tell(Turn::Ended(Err(failure.clone().into())));
+                }
+            }
+            Err(error) if self.members.len() == 1 => self.members.remove(0).tell(Turn::Ended(Err(error))),
+            // Only the time of the oldest member is up.
+            Err(_) if !retries::has_time_to_retry(self.database.remaining_ms()) => self.leader.defer(self.members),
+            Err(_) => {
+                for member in self.members {
+                    member.tell(Turn::RunAlone);
+                }
+            }
+        }
     }
 
-    async fn run_until_committed(
-        &self,
-        batch: &Arc<Batch>,
-        watched: Option<&Watched>,
-        snapshot: &mut Snapshot,
-    ) -> Result<Committed, NotCommitted> {
-        let mut has_lost_a_race = false;
-        let mut environment = self.environment();
-        while retries::has_time_to_start(self.remaining_ms()) {
-            let (keys, replies) = self.run_on(batch, watched, snapshot, environment).await?;
+    /// Commits the members that stay in the group, and returns the written keys.
+    async fn run_until_committed(&mut self) -> Result<Arc<[Bytes]>, NotCommitted> {
+        let mut began = Instant::now();
+        self.admit_waiting();
+        loop {
+            self.dismiss_late_members(retries::has_time_to_start);
+            let keys = self.run_members().await;
+            let writes = keys.has_changes();
+            if writes && self.origin == Origin::New {
+                self.leader.queue_or_claim(keys.used(), &mut self.members);
+            } else if writes {
+                self.leader.claim(keys.used());
+            }
+            if self.members.is_empty() {
+                return Ok(Arc::default());
+            }
+            // With others waiting, a commit without a reservation would probably lose its race.
+            if self.origin == Origin::New && writes && self.admit_waiting() {
+                self.snapshot.keys.clear();
+                continue;
+            }
             // A script may make the names of keys from random numbers or the time, so a run that only adds the keys of
             // the last run has that run's environment.
-            let starts_anew = snapshot.keys.is_empty() || keys.is_complete();
-            // After a lost race, the overwritten keys are reserved too: a conflict on one would end all reservations.
-            let mut wanted = if has_lost_a_race { keys.used() } else { keys.needed() };
-            let writes = keys.has_changes();
+            let starts_anew = self.snapshot.keys.is_empty() || keys.is_complete();
+            // Overwritten keys are reserved too: a conflict on one would end all reservations.
+            let wanted = if self.is_contended() || keys.is_complete() { keys.used() } else { keys.needed() };
             if keys.is_complete() {
-                let used = keys.used();
-                if let Some(written) = self.commit(keys, watched, snapshot).await? {
-                    return Ok(Committed { replies, used, written });
+                let commit = self.database.commit(keys, &mut self.snapshot).await?;
+                self.leader.last_try = began.elapsed();
+                let changed = match commit {
+                    Commit::Written(written) => return Ok(written),
+                    Commit::Lost(key) => key,
+                };
+                self.lost_on.push(changed.clone());
+                for member in self.members.extract_if(.., |member| member.watched_keys().any(|key| *key == changed)) {
+                    member.tell(Turn::Ended(Err(NotCommitted::Touched)));
                 }
-                has_lost_a_race = true;
-                wanted = used;
+                if self.members.is_empty() {
+                    return Ok(Arc::default());
+                }
             }
-            self.release(snapshot).await;
-            let update = PlannedUpdate { request: self.gateway.request_id(), has_lost_a_race, last_try_ms: 0 };
-            *snapshot = self.snapshot(wanted, (writes || has_lost_a_race).then_some(update)).await?;
+            // The reservations stay while keys are added, since the names of these may depend on the reserved values.
+            if self.snapshot.is_reserved() || !writes && self.lost_on.is_empty() {
+                self.database.read(&mut self.snapshot, wanted, None).await?;
+            } else {
+                began = self.read_for_update(wanted).await?;
+            }
             if starts_anew {
-                environment.now = self.gateway.time();
+                self.environment.now = self.database.gateway.time();
             }
         }
-        Err(Failure::from(if has_lost_a_race { CONTENDED } else { TOO_LATE }).into())
     }
 
-    /// Runs the commands on a snapshot, which may lack keys.
-    async fn run_on(
-        &self,
-        batch: &Arc<Batch>,
-        watched: Option<&Watched>,
-        snapshot: &Snapshot,
-        environment: Environment,
-    ) -> Result<(Keys, Vec<Reply>), NotCommitted> {
-        let mut keys = Keys::new(environment, TRANSACTION_KEYS_MAX);
-        for (key, value, version) in &snapshot.keys {
+    /// Adds the waiting transactions, and returns whether there were any. They must not see an earlier snapshot.
+    fn admit_waiting(&mut self) -> bool {
+        if self.origin == Origin::FailedGroup || self.lost_on.len() >= FEW_RACES {
+            return false;
+        }
+        let waiting = self.leader.take_waiting(self.members.len());
+        if waiting.is_empty() {
+            return false;
+        }
+        self.members.extend(waiting);
+        self.origin = Origin::Queue;
+        self.environment.now = self.database.gateway.time();
+        // A member with little time would make the whole group fail.
+        self.dismiss_late_members(retries::has_time_to_retry);
+        true
+    }
+
+    fn is_contended(&self) -> bool {
+        self.origin == Origin::Queue || !self.lost_on.is_empty()
+    }
+
+    /// Fails the members that have no time for another run. The group has the earliest deadline of the others.
+    fn dismiss_late_members(&mut self, has_time: fn(u32) -> bool) {
+        let cause = if self.origin == Origin::New && self.lost_on.is_empty() { TOO_LATE } else { CONTENDED };
+        let now = Instant::now();
+        let is_late = |member: &mut Member| !has_time((member.deadline - now).as_millis() as u32);
+        for member in self.members.extract_if(.., is_late) {
+            member.tell(Turn::Ended(Err(Failure::from(cause).into())));
+        }
+        if let Some(deadline) = self.members.iter().map(|member| member.deadline).min() {
+            self.database.deadline = deadline;
+        }
+    }
+
+    /// Runs the members in order on the snapshot, which may lack keys. A member that fails, or must wait for the next
+    /// commit, leaves the group without a trace in the result.
+    async fn run_members(&mut self) -> Keys {
+        let mut keys = Keys::new(self.environment, TRANSACTION_KEYS_MAX);
+        for (key, value, version) in &self.snapshot.keys {
             keys.add(key.clone(), value.clone(), *version);
         }
-        if watched.is_some_and(|watched| watched.has_changed_in(&mut keys)) {
+        let began = Instant::now();
+        let mut resumed = began;
+        let mut deferred = Vec::new();
+        let mut is_full = false;
+        for mut member in std::mem::take(&mut self.members) {
+            // Whether such a watched key changes is known only after the commit.
+            if is_full || member.watched_keys().any(|key| keys.is_written(key)) {
+                deferred.push(member);
+                continue;
+            }
+            if resumed.elapsed() > TIME_SLICE {
+                yield_now().await;
+                resumed = Instant::now();
+            }
+            match self.run_member(&mut member, keys.clone()).await {
+                Ok(after) => {
+                    is_full = after.excess.is_some() || after.is_overworked();
+                    if is_full && !self.members.is_empty() {
+                        deferred.push(member);
+                    } else {
+                        keys = after;
+                        self.members.push(member);
+                    }
+                }
+                Err(error) => member.tell(Turn::Ended(Err(error))),
+            }
+            is_full |= began.elapsed() > RUN_TIME;
+        }
+        self.leader.defer(deferred);
+        keys
+    }
+
+    async fn run_member(&self, member: &mut Member, mut keys: Keys) -> Result<Keys, NotCommitted> {
+        keys.begin_transaction(member.seed);
+        if member.watched.as_ref().is_some_and(|watched| watched.has_changed_in(&mut keys)) {
             return Err(NotCommitted::Touched);
         }
-        let batch = Arc::clone(batch);
-        let run = self.shared.lua.run(self.caller.principal(), self.deadline, move |interpreter, budget| {
+        let Database { shared, gateway, caller, deadline, .. } = self.database;
+        let batch = Arc::clone(&member.batch);
+        let run = shared.lua.run(caller.principal(), deadline, move |interpreter, budget| {
             let mut keys = keys.clone();
             match batch.run(&mut keys, interpreter, budget) {
                 Ok(replies) => Ok((keys, replies)),
@@ -122,116 +272,55 @@ impl Database<'_> {
                 Err(limit) => Err(limit),
             }
         });
-        Ok(run.await.inspect_err(|_| self.gateway.count_refused_command("eval"))?)
+        let (keys, replies) = run.await.inspect_err(|_| gateway.count_refused_command("eval"))?;
+        member.replies = replies;
+        member.used = keys.used_by_last();
+        Ok(keys)
     }
 
-    /// Stores the changes of a complete run, and returns the written keys; `None` if a key has changed since the snapshot.
-    async fn commit(
-        &self,
-        keys: Keys,
-        watched: Option<&Watched>,
-        snapshot: &mut Snapshot,
-    ) -> Result<Option<Vec<Bytes>>, NotCommitted> {
-        if keys.excess.is_some() {
-            return Err(NotCommitted::TooLarge(format!(
-                "it uses over the {TRANSACTION_KEYS_MAX} keys of a transaction"
-            )));
-        }
-        if keys.is_overworked() {
-            return Err(NotCommitted::TooLarge("its replies and its work are over the limit of 32 MiB".to_owned()));
-        }
-        if let Some(command) = &keys.refused_command {
-            self.gateway.count_refused_command(unsupported::label_of(command));
-        }
-        if !keys.has_changes() {
-            return Ok(Some(Vec::new()));
-        }
-        let near_limit = keys.near_limit();
-        let items = keys.into_items(&self.bucket.name);
-        let bytes: usize = items.iter().map(TransactItem::bytes).sum();
-        if bytes > TRANSACTION_BYTES_MAX {
-            return Err(too_many_bytes(bytes as u64));
-        }
-        let _held = self.caller.account().hold(bytes);
-        let request = snapshot.reserved_for.take().unwrap_or_else(|| self.gateway.request_id());
-        let transact = Transact { items, request };
-        match self.ask_with_retries(&transact).await {
-            Ok(_) => {}
-            Err(RequestError::TransactionFailed { item, .. }) => {
-                let key = transact.items.get(item as usize).map(|item| &item.key);
-                let is_watched = watched.is_some_and(|watched| watched.keys().any(|own| Some(own) == key));
-                return if is_watched { Err(NotCommitted::Touched) } else { Ok(None) };
-            }
-            // Deletes must work on any disk, and a disk below its floor takes no transaction record.
-            Err(error @ RequestError::DiskFull { .. })
-                if !transact.items.iter().any(|item| matches!(item.action, ItemAction::Store { .. })) =>
-            {
-                return Err(NotCommitted::TooLarge(error.to_string()));
-            }
-            Err(error) => return Err(errors::of_write(error).into()),
-        }
-        for (key, len) in near_limit {
-            self.note_large_collection(&key, len);
-        }
-        Ok(Some(
-            transact.items.into_iter().filter(|item| item.action != ItemAction::Check).map(|item| item.key).collect(),
-        ))
-    }
-
-    async fn snapshot(&self, keys: Vec<Bytes>, update: Option<PlannedUpdate>) -> Result<Snapshot, NotCommitted> {
-        if !self.exists {
-            return Ok(Snapshot { keys: keys.into_iter().map(|key| (key, None, 0)).collect(), reserved_for: None });
-        }
-        let named = keys.iter().map(|key| BucketKey { bucket: self.bucket.name.clone(), key: key.clone() });
-        let read = match self.ask_with_retries(&GetSnapshot { keys: named.collect(), update }).await {
-            Ok(read) => read,
-            Err(RequestError::AnswerTooLarge { len, .. }) => return Err(too_many_bytes(len)),
-            Err(error) => return Err(errors::of_read(error).into()),
+    /// Reads a snapshot, and reserves its keys if they are contended. Returns when the reservation has begun.
+    async fn read_for_update(&mut self, mut wanted: Vec<Bytes>) -> Result<Instant, NotCommitted> {
+        let database = &self.database;
+        database.release(&mut self.snapshot).await;
+        let update = PlannedUpdate {
+            request: database.gateway.request_id(),
+            has_lost_a_race: self.is_contended(),
+            last_try_ms: self.leader.last_try.max(RUN_TIME).as_millis() as u32,
         };
-        let mut snapshot = Snapshot::default();
-        if let Some(update) = update
-            && read.is_reserved
-        {
-            snapshot.reserved_for = Some(update.request);
+        let mut reserved = wanted.clone();
+        if self.origin != Origin::New && wanted.len() > FEW_KEYS && self.lost_on.len() < FEW_RACES {
+            let hot = self.hot_keys();
+            reserved.retain(|key| hot.contains(key));
         }
-        let mut bytes = 0;
-        for (key, mut got) in keys.into_iter().zip(read.items) {
-            bytes += got.values.first().map_or(0, |value| value.value.len());
-            snapshot.keys.push((key, got.values.pop(), got.version.unwrap_or(0)));
+        let mut must_read = reserved.len() < wanted.len();
+        if !reserved.is_empty() {
+            database.read(&mut self.snapshot, reserved, Some(update)).await?;
         }
-        self.held.set(self.held.bytes().max(bytes));
-        Ok(snapshot)
-    }
-
-    /// Ends the reservations of a snapshot that no commit has used. After a failure, they end a little later.
-    async fn release(&self, snapshot: &mut Snapshot) {
-        let Some(request) = snapshot.reserved_for.take() else {
-            return;
-        };
-        let mut items = Vec::with_capacity(snapshot.keys.len());
-        for (key, ..) in &snapshot.keys {
-            let (bucket, key) = (self.bucket.name.clone(), key.clone());
-            items.push(TransactItem { bucket, key, condition: None, action: ItemAction::Check, expiry: None });
-        }
-        let _ = self.gateway.ask(self.caller, &Transact { items, request }, self.remaining_ms()).await;
-    }
-
-    /// Repeats a request that has had no effect, and may succeed a moment later.
-    async fn ask_with_retries<M: Message>(&self, request: &M) -> Result<M::Reply, RequestError> {
-        loop {
-            match self.gateway.ask(self.caller, request, self.remaining_ms()).await {
-                Err(error)
-                    if retries::may_pass(&error, M::KIND == Transact::KIND)
-                        && retries::has_time_to_retry(self.remaining_ms()) =>
-                {
-                    sleep(RETRY_PAUSE).await;
+        let began = Instant::now();
+        // Those who have arrived during the wait for the reservation would otherwise wait for all nodes again.
+        if self.snapshot.is_reserved() && self.admit_waiting() {
+            for key in self.members.iter().flat_map(|member| &member.used) {
+                if wanted.len() < TRANSACTION_KEYS_MAX && !wanted.contains(key) {
+                    wanted.push(key.clone());
                 }
-                outcome => return outcome,
+            }
+            must_read = true;
+        }
+        if must_read {
+            self.database.read(&mut self.snapshot, wanted, None).await?;
+        }
+        Ok(began)
+    }
+
+    /// The keys that several members have used, or on which the group has lost a race.
+    fn hot_keys(&self) -> BTreeSet<&Bytes> {
+        let mut seen = BTreeSet::new();
+        let mut hot = BTreeSet::from_iter(&self.lost_on);
+        for key in self.members.iter().flat_map(|member| &member.used) {
+            if !seen.insert(key) {
+                hot.insert(key);
             }
         }
+        hot
     }
-}
-
-fn too_many_bytes(bytes: u64) -> NotCommitted {
-    NotCommitted::TooLarge(format!("{bytes} bytes are over the limit of {TRANSACTION_BYTES_MAX} for a transaction"))
 }

@@ -31,7 +31,7 @@ use cartwheel_lua::sha1_hex;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::atomic::NotCommitted;
+use crate::commit_queue::NotCommitted;
 use crate::errors;
 use crate::shared::Shared;
 

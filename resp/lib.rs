@@ -18,6 +18,7 @@
 
 mod atomic;
 mod clients;
+mod commit_queue;
 mod connection;
 mod database;
 mod describe;
@@ -35,6 +36,7 @@ mod script_worker;
 mod server;
 mod session;
 mod shared;
+mod snapshot;
 mod stats;
 mod table;
 mod unsupported;

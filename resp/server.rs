@@ -64,6 +64,7 @@ impl RespServer {
             lua: LuaRunner::new(lua_interpreter(&clock), worker, Arc::clone(&shards)),
             clock,
             started: tokio::time::Instant::now(),
+            commit_queues: Default::default(),
             script_cache: Default::default(),
             known_scripts: Default::default(),
             stats: Default::default(),

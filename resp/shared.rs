@@ -13,6 +13,7 @@ use tokio::sync::SetOnce;
 use tokio::time::Instant;
 
 use crate::clients::Client;
+use crate::commit_queue::CommitQueues;
 use crate::known_scripts::KnownScripts;
 use crate::lua_runner::LuaRunner;
 use crate::script_cache::{CachedScript, ScriptCache};
@@ -26,6 +27,7 @@ pub struct Shared {
     pub clock: Arc<dyn Clock>,
     pub started: Instant,
     pub lua: LuaRunner,
+    pub commit_queues: Arc<Locked<CommitQueues>>,
     pub script_cache: Locked<ScriptCache>,
     pub known_scripts: KnownScripts,
     pub stats: Locked<Stats>,

@@ -7,7 +7,7 @@ use cartwheel::message::Access;
 use cartwheel::redis::{Batch, Call, Code, Failure, Placement, Reply, Shape, Watched};
 
 use super::Session;
-use crate::atomic::NotCommitted;
+use crate::commit_queue::NotCommitted;
 
 /// The commands since `MULTI`.
 #[derive(Default)]

@@ -34,6 +34,8 @@ struct Entry {
     key: Key,
     source: Source,
     is_used: bool,
+    /// Whether the latest of the transactions that share the run has used the key.
+    is_used_by_last: bool,
 }
 
 /// Where the state of a key is from.
@@ -58,7 +60,25 @@ impl Keys {
     /// Adds the state of a key before the run.
     pub fn add(&mut self, name: Bytes, value: Option<Sibling>, version: u64) {
         let key = Key::new(value, self.environment);
-        self.entries.push(Entry { name, key, source: Source::Read(version), is_used: false });
+        self.entries.push(Entry { name, key, source: Source::Read(version), is_used: false, is_used_by_last: false });
+    }
+
+    /// Begins one of several transactions that run one after the other, and share a commit.
+    pub fn begin_transaction(&mut self, seed: u64) {
+        self.environment.seed = seed;
+        self.work = 0;
+        for entry in &mut self.entries {
+            entry.is_used_by_last = false;
+        }
+    }
+
+    /// The keys that were used since [`Self::begin_transaction`].
+    pub fn used_by_last(&self) -> Vec<Bytes> {
+        self.entries.iter().filter(|entry| entry.is_used_by_last).map(|entry| entry.name.clone()).collect()
+    }
+
+    pub fn is_written(&self, name: &Bytes) -> bool {
+        self.entries.iter().any(|entry| entry.name == name && entry.is_written())
     }
 
     pub fn seed(&self) -> u64 {
@@ -118,6 +138,7 @@ impl Keys {
         if let Some(index) = found
             && self.entries[index].is_used
         {
+            self.entries[index].is_used_by_last = true;
             return Ok(index);
         }
         if self.room == 0 {
@@ -127,10 +148,17 @@ impl Keys {
         self.room -= 1;
         if found.is_none() {
             let key = Key::new(None, self.environment);
-            self.entries.push(Entry { name: name.clone(), key, source: Source::Unknown, is_used: false });
+            self.entries.push(Entry {
+                name: name.clone(),
+                key,
+                source: Source::Unknown,
+                is_used: false,
+                is_used_by_last: false,
+            });
         }
         let index = found.unwrap_or(self.entries.len() - 1);
         self.entries[index].is_used = true;
+        self.entries[index].is_used_by_last = true;
         Ok(index)
     }
 

@@ -10,7 +10,7 @@ use crate::failpoints::{self, PlantedBug};
 use crate::message::client::RequestError;
 
 /// The keys that a connection watches.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Watched {
     /// The version of each key; `None` before its first read.
     versions: BTreeMap<Bytes, Option<u64>>,

@@ -3,6 +3,7 @@
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from cartwheel_client.testing import LocalCluster
 
 from wire import eventually, port_of
@@ -30,6 +31,57 @@ def test_contended_transactions_all_commit_and_no_reader_sees_a_part_of_one(conn
     with ThreadPoolExecutor(6) as threads:
         list(threads.map(transfer, range(6)))
     assert connect()(["MGET", *accounts, "bank:n"]) == [b"0", b"0", b"0", b"120"]
+
+
+def at_once(clients, commands_of):
+    """The last reply of each client, after all have sent their commands."""
+    sent = [commands_of(number) for number in range(len(clients))]
+    for client, commands in zip(clients, sent, strict=True):
+        client.send(commands)
+    return [[client.read() for _ in commands][-1] for client, commands in zip(clients, sent, strict=True)]
+
+
+@pytest.mark.parametrize("kind", ["multi", "script", "derived"])
+def test_150_connections_on_one_hot_key_get_no_error(connect, kind):
+    def count(number):
+        own = f"{hot}:{number}"
+        if kind == "multi":
+            return clients[number].pipeline("MULTI", ["INCR", own], ["INCR", hot], "EXEC")[-1]
+        return clients[number](["EVAL", script, 2, hot, own])
+
+    hot, clients = f"hot:{kind}", [connect(number % 3 + 1) for number in range(150)]
+    other = "KEYS[1] .. n" if kind == "derived" else "KEYS[2]"
+    script = f"local n = redis.call('incr', KEYS[1]) return {{redis.call('incr', {other}), n}}"
+    replies = [count(number) for number in range(3)]
+    with ThreadPoolExecutor(150) as threads:
+        for own in threads.map(lambda number: [count(number) for _ in range(10)], range(150)):
+            replies += own
+    assert [reply for reply in replies if not isinstance(reply, list)] == []
+    assert sorted(total for _, total in replies) == list(range(1, 1504))
+
+
+@pytest.mark.parametrize(
+    ("fault", "error"),
+    [
+        ("string.rep('x', 2^27)", "64 MiB"),
+        ("for i = 1, 100 do redis.call('set', i, 1) end", "CROSSSLOT"),
+        ("redis.call('set', ('k'):rep(70000), 1)", "70000"),
+    ],
+)
+def test_a_transaction_fails_alone_among_those_that_share_its_commit(connect, fault, error):
+    key, clients = f"shared:{error}", [connect() for _ in range(12)]
+    script = f"redis.call('incr', KEYS[1]) if ARGV[1] == '6' then {fault} end return math.random(2^40)"
+    clients[0](["SCRIPT", "LOAD", script])
+    replies = at_once(clients, lambda number: ["MULTI", ["EVAL", script, 1, key, number], "EXEC"])
+    assert error in replies.pop(6)
+    assert len({random for [random] in replies}) == 11 and clients[0](["GET", key]) == b"11"
+
+
+def test_of_the_queued_transactions_that_watch_and_write_a_key_only_one_commits(connect):
+    clients = [connect() for _ in range(30)]
+    at_once(clients, lambda number: [f"WATCH seat:{number // 10}"])
+    replies = at_once(clients, lambda number: ["MULTI", "INCR seats", f"INCR seat:{number // 10}", "EXEC"])
+    assert sorted(reply for reply in replies if reply != "*-1") == [[1, 1], [2, 1], [3, 1]]
 
 
 def test_exec_notices_a_change_of_any_watched_key(connect):

@@ -58,6 +58,16 @@ def test_a_script_has_the_roles_of_its_caller(strict_node, dial, tls):
     assert b"user=ada" not in stranger("CLIENT LIST") and stranger("CLIENT KILL USER ada") == 0
 
 
+def test_a_reader_does_not_write_by_the_commit_of_another_user(strict_node, dial, tls):
+    users = ["default", "default", "ada"] * 3
+    clients = [dial(port_of(strict_node), tls) for _ in users]
+    for client, user in zip(clients, users, strict=True):
+        assert client(f"AUTH {user} {PASSWORD}") == "OK"
+    for client in clients:
+        client.send(["MSET queued:a 1 queued:b 1"])
+    assert [client.read().split()[0] for client in clients] == ["OK", "OK", "NOPERM"] * 3
+
+
 def test_users_take_turns_with_their_long_scripts(strict_node, dial, tls):
     modest, *greedy = (dial(port_of(strict_node), tls) for _ in range(13))
     script = ["EVAL", "for _ = 1, ARGV[1] do end return 1", 0]
