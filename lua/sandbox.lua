@@ -73,7 +73,30 @@ function globals.unpack(...)
   return unpack(...)
 end
 
-local strings = picked(string, "byte char find format gsub len lower match rep reverse sub upper")
+local strings = picked(string, "byte find gsub len lower match rep reverse sub upper")
+
+-- These functions convert any number of strings to numbers within one instruction, and all may be one long string.
+local char, format, max, min, check_lengths = string.char, string.format, math.max, math.min, native.check_lengths
+
+function strings.char(...)
+  check_lengths(...)
+  return char(...)
+end
+
+function strings.format(...)
+  check_lengths(...)
+  return format(...)
+end
+
+function native.max(...)
+  check_lengths(...)
+  return max(...)
+end
+
+function native.min(...)
+  check_lengths(...)
+  return min(...)
+end
 
 -- A bad argument is reported under the name of this variable.
 local gmatch = native.check_strings

@@ -14,11 +14,18 @@ const SUBSTITUTIONS_MAX: usize = 8;
 
 pub fn add(lua: &Lua, native: &Table) -> Result<()> {
     native.raw_set("check_strings", function(lua, |arguments| Ok((arguments.string(0)?, arguments.string(1)?)))?)?;
+    native.raw_set("check_lengths", function(lua, check_lengths)?)?;
     native.raw_set("find", function(lua, find)?)?;
     native.raw_set("match", function(lua, first_match)?)?;
     native.raw_set("next_match", function(lua, next_match)?)?;
     native.raw_set("gsub", function(lua, gsub)?)?;
     native.raw_set("rep", function(lua, rep)?)
+}
+
+/// Fails if the strings among the arguments are longer together than the script's memory.
+fn check_lengths(arguments: Arguments<'_>) -> Result<()> {
+    let strings = arguments.values.iter().filter_map(Value::as_string);
+    check_len(arguments.lua, strings.map(|text| text.as_bytes().len()).sum())
 }
 
 fn rep(arguments: Arguments<'_>) -> Result<LuaString> {

@@ -68,6 +68,8 @@ fn no_script_catches_the_limit_on_memory_also_outside_the_heap() {
         format!("{text} text = text:gsub('^.*', '%0%0%0%0')"),
         format!("{text} cjson.encode({{text, text, text, text}})"),
         format!("{text} redis.pcall('echo', text, text, text, text)"),
+        format!("{text} pcall(math.max, text, text, text, text)"),
+        format!("{text} string.format('', text, text, text, text)"),
     ] {
         assert_eq!(run(&body, ScriptLimits::ASIDE), Ok(Reply::Nil), "{body}");
         for text in guarded(&body) {
