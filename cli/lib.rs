@@ -71,7 +71,8 @@ pub fn run_with(words: impl IntoIterator<Item = OsString>, extensions: Vec<Exten
     if words.first().is_some_and(|program| program == guarded::GUARDIAN) {
         return guarded::run_guardian(words);
     }
-    if words.first().is_some_and(|program| program == ScriptWorker::PROGRAM) {
+    // The node starts this program again as its script worker, and `words` may be the caller's own.
+    if std::env::args_os().next().is_some_and(|program| program == ScriptWorker::PROGRAM) {
         let clock: Arc<dyn Clock> = Arc::new(MonotonicClock::new());
         return if ScriptWorker::serve(&clock).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
