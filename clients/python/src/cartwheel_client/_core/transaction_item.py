@@ -132,8 +132,7 @@ def update_all(
             if not isinstance(error.failure, ConditionFailed):
                 raise
             # Without a reservation, the time of a commit is mostly its wait for other updates.
-            if is_reserved:
-                ended = time.monotonic()
+            ended = time.monotonic() if is_reserved else ended
             last_try_ms = int(1000 * (ended - began))
             yield from rounds.pause(error)
             has_lost_a_race = True
