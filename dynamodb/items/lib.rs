@@ -1,0 +1,46 @@
+//! DynamoDB's items, numbers and expressions, and the write of an item as a pure function.
+//!
+//! Expressions are compiled to postfix order, so neither their evaluation nor their decoding recurses.
+
+mod capacity;
+mod condition;
+mod condition_parser;
+mod encoding;
+mod invalid;
+mod json;
+mod key;
+mod key_condition;
+pub mod legacy;
+mod number;
+mod outcome;
+mod parser;
+mod path;
+mod projection;
+mod reserved;
+mod scope;
+#[cfg(test)]
+mod tests;
+mod update;
+mod update_parser;
+mod value;
+mod write;
+
+pub use capacity::{CapacityDetail, WriteUnits};
+pub use condition::Condition;
+pub use encoding::{Wording, decode_item, encode_item, read_item, read_value, write_item, write_text};
+pub use invalid::{Fault, Invalid, echo};
+pub use json::{Document, Json, MAX_PARSED_BYTES};
+pub use key::{
+    KEY_MISMATCH, check_index_keys, check_item, check_key, check_primary_key, check_size, has_key, is_key_attribute,
+    is_projected, key_type_name, segment_hash, segment_range,
+};
+pub use key_condition::{KeyConditions, SortCondition};
+pub use number::Number;
+pub use outcome::WriteOutcome;
+pub use parser::MAX_EXPRESSION_BYTES;
+pub use path::{Constants, Path};
+pub use projection::{Projection, Selector};
+pub use scope::Scope;
+pub use update::Update;
+pub use value::{Item, MAX_ITEM_BYTES, Value, item_size};
+pub use write::{Action, Effect, ItemWrite, ReturnValues, Returns};
