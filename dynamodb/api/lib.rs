@@ -1,0 +1,33 @@
+//! The requests and replies of the DynamoDB API, over a [`Store`].
+//!
+//! A request is checked in full before the store changes anything. The messages are DynamoDB's, with their
+//! misspellings, since programs match them.
+
+mod batches;
+mod capacity;
+mod constraints;
+mod create_table;
+mod description;
+mod error;
+mod expressions;
+mod key_definitions;
+#[cfg(any(test, feature = "memory"))]
+pub mod memory;
+mod operations;
+mod page;
+mod page_request;
+mod reply;
+mod settings;
+mod single_items;
+mod store;
+mod table_names;
+mod tables;
+mod tags;
+#[cfg(test)]
+mod tests;
+mod transactions;
+mod update_table;
+
+pub use error::{Error, ErrorName};
+pub use operations::{OPERATIONS, Operation, run};
+pub use store::{Access, ClientToken, Range, Read, Store, StoredItem, Table, TableSize, Tags, Transacted, Wants};

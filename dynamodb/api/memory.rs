@@ -1,0 +1,247 @@
+//! A store in memory, for tests and fuzzing. Items, writes and outcomes pass through their encodings, as in a cluster.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use cartwheel_items::{
+    Effect, Item, ItemWrite, WriteOutcome, decode_item, encode_item, has_key, item_size, segment_hash, segment_range,
+};
+use cartwheel_wire::table::{KeySchema, TableSchema};
+
+use crate::error::{Error, ErrorName};
+use crate::store::{Access, ClientToken, Range, Read, Store, StoredItem, Table, TableSize, Tags, Transacted, Wants};
+
+/// The segment hash, and the bytes of each key attribute.
+type Position = (u32, Vec<Vec<u8>>);
+/// The writes of a transaction, each with the id of its table.
+type Writes = Vec<(u32, Vec<u8>)>;
+
+struct Stored {
+    table: Table,
+    items: BTreeMap<Position, Item>,
+    tags: Tags,
+}
+
+/// Nothing in it expires.
+#[derive(Default)]
+pub struct MemoryStore {
+    tables: RefCell<BTreeMap<String, Stored>>,
+    tokens: RefCell<BTreeMap<String, Writes>>,
+    last_id: Cell<u32>,
+    /// The errors of the next gets and writes of items, from the last to the first.
+    pub failures: RefCell<Vec<ErrorName>>,
+}
+
+fn position(item: &Item, key: &KeySchema) -> Position {
+    let parts = key.attributes().filter_map(|attribute| Some(item.get(&attribute.name)?.key_bytes()?.into_owned()));
+    (item.get(&key.partition.name).map_or(0, segment_hash), parts.collect())
+}
+
+fn broken(what: &str) -> Error {
+    Error::new(ErrorName::InternalServerError, format!("Broken {what}"))
+}
+
+fn is_in_range(item: &Item, key: &KeySchema, range: Range) -> bool {
+    match range {
+        _ if !has_key(item, key) => false,
+        Range::Scan { segment, segments } => segment_range(segment, segments).contains(&position(item, key).0),
+        Range::Query { partition, sort, .. } => {
+            item[&key.partition.name] == *partition
+                && sort.zip(key.sort.as_ref()).is_none_or(|(sort, attribute)| sort.holds(&item[&attribute.name]))
+        }
+    }
+}
+
+impl MemoryStore {
+    /// [`crate::run`] without a runtime, since this store never waits.
+    pub fn run(&self, operation: &str, body: &[u8]) -> Result<Vec<u8>, Error> {
+        match pin!(crate::operations::run(self, operation, body)).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => result,
+            Poll::Pending => Err(broken("store")),
+        }
+    }
+
+    pub fn end_backfills(&self) {
+        for stored in self.tables.borrow_mut().values_mut() {
+            for index in &mut Arc::make_mut(&mut stored.table.schema).indexes {
+                index.is_backfilling = false;
+            }
+        }
+    }
+
+    fn with<T>(&self, table: &Table, action: impl FnOnce(&mut Stored) -> T) -> Result<T, Error> {
+        self.tables.borrow_mut().get_mut(&table.name).map(action).ok_or_else(|| broken("table"))
+    }
+
+    fn next_id(&self) -> u32 {
+        self.last_id.update(|id| id + 1);
+        self.last_id.get()
+    }
+
+    fn numbered(&self, mut schema: TableSchema) -> Arc<TableSchema> {
+        for index in schema.indexes.iter_mut().filter(|index| index.number == 0) {
+            index.number = self.next_id();
+        }
+        Arc::new(schema)
+    }
+
+    fn item(&self, table: &Table, key: &Item) -> Result<Option<Item>, Error> {
+        if let Some(name) = self.failures.borrow_mut().pop() {
+            return Err(Error::new(name, "A planned failure"));
+        }
+        if !has_key(key, &table.schema.key) {
+            return Err(broken("key"));
+        }
+        self.with(table, |stored| stored.items.get(&position(key, &table.schema.key)).cloned())
+    }
+
+    fn prepare(&self, table: &Table, write: &ItemWrite) -> Result<(Effect, WriteOutcome), Error> {
+        let write = ItemWrite::decode(&write.encode()).ok_or_else(|| broken("write"))?;
+        let old = self.item(table, write.key())?;
+        let (effect, outcome) = write.apply(if write.needs_old_item() { old.as_ref() } else { None }, &table.schema);
+        Ok((effect, WriteOutcome::decode(&outcome.encode()).ok_or_else(|| broken("outcome"))?))
+    }
+
+    fn commit(&self, table: &Table, write: &ItemWrite, effect: Effect) -> Result<(), Error> {
+        let key = position(write.key(), &table.schema.key);
+        match effect {
+            Effect::Keep => Ok(()),
+            Effect::Delete => self.with(table, |stored| _ = stored.items.remove(&key)),
+            Effect::Store(item) => {
+                let item = decode_item(&encode_item(&item)).map_err(|_| broken("item"))?;
+                self.with(table, |stored| _ = stored.items.insert(key, item))
+            }
+        }
+    }
+}
+
+impl Store for MemoryStore {
+    fn now_ms(&self) -> u64 {
+        0
+    }
+
+    fn reserve(&self, _: usize) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn region(&self) -> &str {
+        "us-east-1"
+    }
+
+    async fn table(&self, name: &str, _: Access) -> Result<Option<Table>, Error> {
+        Ok(self.tables.borrow().get(name).map(|stored| stored.table.clone()))
+    }
+
+    async fn table_names(&self) -> Result<Vec<String>, Error> {
+        Ok(self.tables.borrow().keys().cloned().collect())
+    }
+
+    async fn create_table(&self, name: &str, schema: TableSchema) -> Result<Option<Table>, Error> {
+        let mut tables = self.tables.borrow_mut();
+        if tables.contains_key(name) {
+            return Ok(None);
+        }
+        let table = Table { name: name.to_owned(), id: self.next_id(), schema: self.numbered(schema) };
+        tables.insert(name.to_owned(), Stored { table: table.clone(), items: BTreeMap::new(), tags: Tags::new() });
+        Ok(Some(table))
+    }
+
+    async fn update_table(
+        &self,
+        table: &Table,
+        change: impl Fn(&TableSchema) -> Result<TableSchema, Error>,
+    ) -> Result<Table, Error> {
+        self.with(table, |stored| {
+            stored.table.schema = self.numbered(change(&stored.table.schema)?);
+            Ok(stored.table.clone())
+        })?
+    }
+
+    async fn delete_table(&self, table: &Table) -> Result<(), Error> {
+        self.tables.borrow_mut().remove(&table.name);
+        Ok(())
+    }
+
+    async fn size(&self, table: &Table) -> TableSize {
+        let measure = |stored: &mut Stored| TableSize {
+            items: stored.items.len() as u64,
+            bytes: stored.items.values().map(item_size).sum::<usize>() as u64,
+        };
+        self.with(table, measure).unwrap_or_default()
+    }
+
+    async fn tags(&self, table: &Table) -> Result<Tags, Error> {
+        self.with(table, |stored| stored.tags.clone())
+    }
+
+    async fn change_tags(&self, table: &Table, change: impl Fn(&mut Tags) -> Result<(), Error>) -> Result<(), Error> {
+        let mut tags = self.tags(table).await?;
+        change(&mut tags)?;
+        self.with(table, |stored| stored.tags = tags)
+    }
+
+    async fn get(&self, keys: &[(&Table, &Item)]) -> Vec<Result<StoredItem, Error>> {
+        keys.iter()
+            .map(|(table, key)| Ok(StoredItem(self.item(table, key)?.as_ref().map(cartwheel_items::encode_item))))
+            .collect()
+    }
+
+    async fn get_snapshot(&self, keys: &[(&Table, &Item)]) -> Result<Vec<StoredItem>, Error> {
+        self.get(keys).await.into_iter().collect()
+    }
+
+    async fn read(&self, read: Read<'_>, mut take: impl FnMut(Item) -> Wants) -> Result<(), Error> {
+        let primary = &read.table.schema.key;
+        let key = read.index.map_or(primary, |index| &index.key);
+        let order = |item: &Item| (position(item, key), position(item, primary));
+        let is_reversed = matches!(read.range, Range::Query { is_reversed: true, .. });
+        self.with(read.table, |stored| {
+            let mut items = Vec::from_iter(stored.items.values().filter(|item| is_in_range(item, key, read.range)));
+            items.sort_by_cached_key(|item| order(item));
+            if is_reversed {
+                items.reverse();
+            }
+            if let Some(after) = read.after.map(order) {
+                items.retain(|item| if is_reversed { order(item) < after } else { order(item) > after });
+            }
+            for item in items {
+                if take(item.clone()) == Wants::NoMore {
+                    break;
+                }
+            }
+        })
+    }
+
+    async fn write(&self, writes: &[(&Table, ItemWrite)]) -> Vec<Result<WriteOutcome, Error>> {
+        let apply = |(table, write): &(&Table, ItemWrite)| {
+            let (effect, outcome) = self.prepare(table, write)?;
+            self.commit(table, write, effect)?;
+            Ok(outcome)
+        };
+        writes.iter().map(apply).collect()
+    }
+
+    async fn transact(&self, writes: &[(&Table, ItemWrite)], token: ClientToken<'_>) -> Result<Transacted, Error> {
+        let request: Writes = writes.iter().map(|(table, write)| (table.id, write.encode())).collect();
+        if let Some(token) = token
+            && let Some(earlier) = self.tokens.borrow().get(token)
+        {
+            return Ok(if *earlier == request { Transacted::Replayed } else { Transacted::TokenReused });
+        }
+        let prepared = writes.iter().map(|(table, write)| self.prepare(table, write));
+        let (effects, outcomes): (Vec<_>, Vec<_>) = prepared.collect::<Result<_, _>>()?;
+        if !outcomes.iter().all(WriteOutcome::is_done) {
+            return Ok(Transacted::Cancelled(outcomes));
+        }
+        for ((table, write), effect) in writes.iter().zip(effects) {
+            self.commit(table, write, effect)?;
+        }
+        if let Some(token) = token {
+            self.tokens.borrow_mut().insert(token.to_owned(), request);
+        }
+        Ok(Transacted::Committed(outcomes))
+    }
+}

@@ -1,0 +1,137 @@
+//! What the operations need of a cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cartwheel_items::{Item, ItemWrite, SortCondition, Value, WriteOutcome, decode_item};
+use cartwheel_wire::table::{Index, TableSchema};
+
+use crate::Error;
+
+#[derive(Clone, Debug)]
+pub struct Table {
+    pub name: String,
+    /// Differs from the id of each earlier table with this name.
+    pub id: u32,
+    pub schema: Arc<TableSchema>,
+}
+
+/// The role on a table that an operation needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    Read,
+    Write,
+    Admin,
+}
+
+pub type Tags = BTreeMap<String, String>;
+
+/// An encoded item, if there is one. Decoded, it may take fifty times the memory, so a batch decodes one at a time.
+#[derive(Debug)]
+pub struct StoredItem(pub Option<Vec<u8>>);
+
+impl StoredItem {
+    pub fn decode(self) -> Result<Option<Item>, Error> {
+        Ok(self.0.as_deref().map(decode_item).transpose()?)
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TableSize {
+    pub items: u64,
+    pub bytes: u64,
+}
+
+/// A range of the items of a table, or of the items that have the key attributes of an index.
+#[derive(Clone, Copy, Debug)]
+pub struct Read<'a> {
+    pub table: &'a Table,
+    pub index: Option<&'a Index>,
+    pub range: Range<'a>,
+    /// The key attributes, of the table and of the index, of the item after which the read begins.
+    pub after: Option<&'a Item>,
+    /// The most items that the caller will take.
+    pub limit: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Range<'a> {
+    Query { partition: &'a Value, sort: Option<&'a SortCondition>, is_reversed: bool },
+    Scan { segment: u32, segments: u32 },
+}
+
+/// Whether a read goes on after an item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wants {
+    More,
+    NoMore,
+}
+
+/// The `ClientRequestToken` of a transaction.
+pub type ClientToken<'a> = Option<&'a str>;
+
+#[derive(Debug)]
+pub enum Transacted {
+    /// The outcome of each write.
+    Committed(Vec<WriteOutcome>),
+    /// An earlier request with the same token has committed.
+    Replayed,
+    /// The outcome that each write would have had; at least one has failed.
+    Cancelled(Vec<WriteOutcome>),
+    /// Another transaction has had the same token.
+    TokenReused,
+}
+
+/// The tables of a cluster, as the sender of one request may use them. All keys and items fit their table's schema.
+#[expect(async_fn_in_trait, reason = "a request stays on the thread of its connection")]
+pub trait Store {
+    /// In milliseconds since 1970.
+    fn now_ms(&self) -> u64;
+
+    /// The region of the request's signature, for ARNs.
+    fn region(&self) -> &str;
+
+    /// Counts memory for the caller until the end of the request, or fails if its share has no room.
+    fn reserve(&self, bytes: usize) -> Result<(), Error>;
+
+    /// Fails if the caller lacks the access, whether or not the table exists.
+    async fn table(&self, name: &str, access: Access) -> Result<Option<Table>, Error>;
+
+    /// In byte order.
+    async fn table_names(&self) -> Result<Vec<String>, Error>;
+
+    /// `None` if the name is taken. The store numbers the indexes.
+    async fn create_table(&self, name: &str, schema: TableSchema) -> Result<Option<Table>, Error>;
+
+    /// Replaces the schema by what `change` makes of the newest one. The store numbers each index whose number is zero,
+    /// and ends the backfills.
+    async fn update_table(
+        &self,
+        table: &Table,
+        change: impl Fn(&TableSchema) -> Result<TableSchema, Error>,
+    ) -> Result<Table, Error>;
+
+    async fn delete_table(&self, table: &Table) -> Result<(), Error>;
+
+    /// An estimate.
+    async fn size(&self, table: &Table) -> TableSize;
+
+    async fn tags(&self, table: &Table) -> Result<Tags, Error>;
+
+    async fn change_tags(&self, table: &Table, change: impl Fn(&mut Tags) -> Result<(), Error>) -> Result<(), Error>;
+
+    /// Reads items by their keys, each by itself.
+    async fn get(&self, keys: &[(&Table, &Item)]) -> Vec<Result<StoredItem, Error>>;
+
+    /// Reads items as they all were at one instant.
+    async fn get_snapshot(&self, keys: &[(&Table, &Item)]) -> Result<Vec<StoredItem>, Error>;
+
+    /// Passes the whole items of a range to `take` in order, until it wants no more or the range ends.
+    async fn read(&self, read: Read<'_>, take: impl FnMut(Item) -> Wants) -> Result<(), Error>;
+
+    /// Applies writes to distinct items, each by itself.
+    async fn write(&self, writes: &[(&Table, ItemWrite)]) -> Vec<Result<WriteOutcome, Error>>;
+
+    /// Applies writes to distinct items, all or none.
+    async fn transact(&self, writes: &[(&Table, ItemWrite)], token: ClientToken<'_>) -> Result<Transacted, Error>;
+}
