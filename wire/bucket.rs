@@ -1,5 +1,7 @@
 //! The policy of a bucket.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::key::BucketId;
@@ -7,6 +9,7 @@ use crate::keyspace::Keyspace;
 use crate::limits;
 use crate::message::client::{QuorumOptions, RequestError};
 use crate::quorum::{Quorum, QuorumKind, majority};
+use crate::table::TableSchema;
 use crate::version::ConflictRule;
 
 /// The policy of one bucket. Its keyspace, conflict rule, durability, type, order and partitioning never change.
@@ -77,6 +80,9 @@ pub struct Bucket {
     /// How the Redis port runs a write to several keys. Any but the default needs cluster version 2.
     #[serde(default, skip_serializing_if = "is_default")] // Only in maps.
     pub redis_atomicity: RedisAtomicity,
+    /// The schema, if the bucket is a table of the DynamoDB API. Needs cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")] // Only in maps.
+    pub table: Option<Arc<TableSchema>>,
 }
 
 fn is_default(atomicity: &RedisAtomicity) -> bool {
@@ -187,6 +193,7 @@ impl Bucket {
             redis_database: None,
             partitioned: false,
             redis_atomicity: RedisAtomicity::Transaction,
+            table: None,
         }
     }
 
@@ -209,6 +216,11 @@ impl Bucket {
 
     pub fn holds_transactions(&self) -> bool {
         self.name.starts_with(TRANSACTIONS_PREFIX)
+    }
+
+    /// Whether the nodes create and delete this bucket together with the buckets that need it.
+    pub fn is_derived(&self) -> bool {
+        self.holds_transactions() || self.serves_tables()
     }
 
     /// The keyspace whose replication the bucket follows.
@@ -276,8 +288,12 @@ impl Bucket {
             return Ok(());
         }
         // Loaded scripts must not expire, and no client may select their bucket.
-        if self.name != SCRIPTS_BUCKET || !self.is_linearizable() || self.ttl_ms > 0 || self.redis_database.is_some() {
+        let is_internal = self.name == SCRIPTS_BUCKET || self.serves_tables();
+        if !is_internal || !self.is_linearizable() || self.ttl_ms > 0 || self.redis_database.is_some() {
             self.check_name()?;
+        }
+        if let Some(needs) = self.fault_as_table() {
+            return Err(BucketError::Table { needs });
         }
         let most = u8::try_from(members).unwrap_or(limits::N_MAX).clamp(limits::N_DEFAULT, limits::N_MAX);
         if self.n == 0 || self.n > most {
@@ -360,7 +376,7 @@ impl Bucket {
 
     fn check_name(&self) -> Result<(), BucketError> {
         // HTTP clients remove the segments `.` and `..` from a URL.
-        if !is_plain_name(&self.name) || matches!(&*self.name, "." | "..") {
+        if !is_bucket_name(&self.name) || matches!(&*self.name, "." | "..") {
             let name = self.name.clone();
             return Err(BucketError::Name { name });
         }
@@ -416,8 +432,13 @@ impl Bucket {
     }
 }
 
-/// Whether a text is a valid name of a bucket or a user: 1 to 64 letters, digits, '-', '_' or '.'.
+/// Whether a text is a valid name of a user: 1 to 64 letters, digits, '-', '_' or '.'.
 pub fn is_plain_name(name: &str) -> bool {
+    name.len() <= limits::PLAIN_NAME_LEN_MAX && is_bucket_name(name)
+}
+
+/// Whether a text has 1 to 255 letters, digits, '-', '_' or '.'.
+pub fn is_bucket_name(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     (1..=limits::BUCKET_NAME_LEN_MAX).contains(&name.len()) && name.bytes().all(plain)
 }
@@ -432,7 +453,7 @@ fn check_range(name: &'static str, value: u32, limit: u32) -> Result<(), BucketE
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
     /// The name is empty, too long, `.` or `..`, or has invalid characters.
-    #[error("invalid bucket name {name:?}: use 1 to 64 letters, digits, '-', '_' or '.', and not \".\" or \"..\"")]
+    #[error("invalid bucket name {name:?}: use 1 to 255 letters, digits, '-', '_' or '.', and not \".\" or \"..\"")]
     Name { name: String },
     /// The replication factor is zero, or too large for the cluster.
     #[error("n = {n} is outside 1 to {most}: the number of members, or 3 if there are fewer")]
@@ -463,6 +484,8 @@ pub enum BucketError {
     DatabaseWithSiblings,
     #[error("a Redis database can't be partitioned, since Redis keys have no partition key: use another bucket")]
     PartitionedDatabase,
+    #[error("the bucket of a DynamoDB table always has {needs}")]
+    Table { needs: &'static str },
     /// A limit of the bucket is over the largest allowed value.
     #[error("{name} = {value} is outside 1 to {limit}")]
     Limit { name: &'static str, value: u32, limit: u32 },

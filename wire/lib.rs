@@ -21,5 +21,7 @@ pub mod message;
 pub mod node;
 pub mod quorum;
 pub mod store;
+pub mod table;
+pub mod table_buckets;
 pub mod time;
 pub mod version;

@@ -33,8 +33,11 @@ pub const RECORD_LEN_CEILING: usize = (N_MAX as usize + 1) * RECORD_LEN_MAX;
 /// the same limit for user metadata.
 pub const ATTRIBUTES_LEN_MAX: usize = 2 * 1024;
 
-/// The longest bucket name.
-pub const BUCKET_NAME_LEN_MAX: usize = 64;
+/// The longest bucket name: that of a DynamoDB table.
+pub const BUCKET_NAME_LEN_MAX: usize = 255;
+
+/// The longest name of a user or a backup, and of a bucket in cluster version 1.
+pub const PLAIN_NAME_LEN_MAX: usize = 64;
 
 /// The most owners a key may have.
 pub const N_MAX: u8 = 15;
@@ -296,8 +299,11 @@ pub const UNKNOWN_BUCKET_BYTES_MAX: usize = SESSION_BYTES_MAX;
 /// The bytes charged for each request for an unknown bucket, in addition to the request's key and value.
 pub const UNKNOWN_BUCKET_REQUEST_LEN: usize = 1024;
 
-/// The most buckets of a cluster: every node keeps them all in memory.
-pub const BUCKETS_MAX: usize = 1024;
+/// The most buckets of a cluster, without those that the nodes derive from them: every node keeps them all in memory.
+pub const BUCKETS_MAX: usize = 3072;
+
+/// The most buckets in cluster version 1.
+pub const BUCKETS_MAX_OF_VERSION_1: usize = 1024;
 
 /// The most ids of deleted buckets that the metadata keeps, at five bytes each. A node that is down during more deletions
 /// than this has to start with an empty directory.
@@ -315,6 +321,9 @@ pub const USERS_MAX: usize = 256;
 
 /// The most buckets on which one user has a role.
 pub const GRANTS_MAX: usize = 64;
+
+/// The most access keys of a user: enough to rotate those of two deployments at once.
+pub const ACCESS_KEYS_MAX: usize = 4;
 
 /// The shortest password in bytes (NIST SP 800-63B, section 5.1.1.2).
 pub const PASSWORD_LEN_MIN: usize = 8;

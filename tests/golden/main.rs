@@ -4,6 +4,7 @@
 mod evolution;
 mod examples;
 mod hex_file;
+mod items;
 mod messages;
 mod protocol;
 mod stored;

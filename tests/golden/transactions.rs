@@ -15,7 +15,7 @@ use cartwheel::message::transaction::{
 };
 use cartwheel::message::{Kind, decode, encode};
 use cartwheel::node::{NodeId, OperationId, ShardId};
-use cartwheel::register::{Ballot, Change, Operation, Proposal, Proposed, Round, Stage, TransactionChange};
+use cartwheel::register::{Ballot, Change, ItemReply, Operation, Proposal, Proposed, Round, Stage, TransactionChange};
 use cartwheel::replica::{Action, Command, Effect, Replica, ReplicaReply};
 use cartwheel::store::{Durability, SliceId, StoredKey};
 use cartwheel::time::WallTime;
@@ -103,7 +103,7 @@ fn transaction_records_keep_their_form() {
     file.check();
 }
 
-fn encoded<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -> Bytes {
+pub fn encoded<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -> Bytes {
     let bytes = encode(value);
     assert_eq!(decode::<T>(Kind(0), &bytes).as_ref(), Ok(value));
     bytes
@@ -147,9 +147,10 @@ fn record_steps() -> [(&'static str, RecordStep); 5] {
     ]
 }
 
-fn replies() -> [(&'static str, StepReply); 7] {
+fn replies() -> [(&'static str, StepReply); 8] {
     let value = Some(Sibling { value: "5".into(), attributes: None, expires_ms: None });
     let pending = TransactionRecord { attempt: ATTEMPT, digest: DIGEST, decision: None };
+    let prepared = StepReply::Prepared { intent: 9, result: RESULT, value: None };
     [
         ("prepared", StepReply::Prepared { intent: 9, result: RESULT, value }),
         ("a conflict", StepReply::Conflict),
@@ -158,6 +159,7 @@ fn replies() -> [(&'static str, StepReply); 7] {
         ("resolved", StepReply::Resolved),
         ("a pending record", StepReply::Record(Some(pending), 5)),
         ("no record", StepReply::Record(None, 0)),
+        ("of an item of a table", StepReply::OfItem(Box::new(prepared), encode(&ItemReply::default()))),
     ]
 }
 
@@ -189,12 +191,16 @@ impl Entropy for Constant {
     }
 }
 
-/// The record that a new replica proposes for one batch of changes.
 fn written_by(changes: Vec<Change>) -> Bytes {
+    proposed(changes.into_iter().map(|change| Operation { change, ..Operation::get() }).collect())
+}
+
+/// The record that a new replica proposes for one batch of operations.
+pub fn proposed(operations: Vec<Operation>) -> Bytes {
     let stamp = Stamp::next(NOW, Stamp::ZERO);
     let proposal = Proposal {
         round: ROUND,
-        operations: changes.into_iter().map(|change| Operation { change, stamp, ..Operation::get() }).collect(),
+        operations: operations.into_iter().map(|operation| Operation { stamp, ..operation }).collect(),
         pulled: Some(Bytes::new()),
         must_write: false,
         time: NOW,
@@ -203,6 +209,7 @@ fn written_by(changes: Vec<Change>) -> Bytes {
         attempt_age_ms: 60_000,
         dedup_window_ms: 0,
         shortage: None,
+        table: None,
     };
     let store = MemoryStore::new(MemoryMode::Immediate);
     let mut replica = Replica::new(ShardId(0), ContextSecret::new([7; 16]), 0, &mut Constant);

@@ -21,6 +21,7 @@ pub fn of_put(mut given: RequestId, put: &Put) -> RequestId {
         }
         Operation::Add(elements) => parts.extend(elements.iter().map(|element| &element[..])),
         Operation::MergeIncrements(bytes) | Operation::TransactionStep(bytes) => parts.push(bytes),
+        Operation::WriteItem { write, .. } => parts.push(write),
         Operation::Commands { calls, version } => {
             given = with_condition(given, version.map(Condition::Version).as_ref());
             parts.push(calls);

@@ -19,6 +19,7 @@ pub fn examples() -> Vec<Example> {
             name: "shop".to_owned(),
             password: Some(PasswordHash("$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned())),
             grants: vec![Grant { bucket: "default".to_owned(), role: Role::Write }],
+            access_keys: Vec::new(),
         }]
     };
     let exported = ExportedMetadata {

@@ -9,7 +9,7 @@ use cartwheel::message::hello::VersionRange;
 use cartwheel::node::NodeId;
 use cartwheel::version::{ContextError, SecretDigest};
 
-use super::{Example, ONLY_VERSION_1, data_types, error, query, transaction};
+use super::{Example, ONLY_VERSION_1, data_types, error, query, table, transaction};
 
 pub fn examples() -> Vec<Example> {
     let mut examples: Vec<Example> = [
@@ -23,6 +23,7 @@ pub fn examples() -> Vec<Example> {
         data_types::errors(),
         query::errors(),
         transaction::errors(),
+        table::errors(),
     ]
     .into_iter()
     .flatten()
@@ -215,6 +216,7 @@ mod tests {
             data_types::errors(),
             query::errors(),
             transaction::errors(),
+            table::errors(),
         ];
         let (labels, mut errors): (Vec<_>, Vec<_>) = groups.into_iter().flatten().unzip();
         for (label, error) in labels.iter().zip(&errors) {

@@ -256,7 +256,7 @@ fn planned() -> PlannedLayout {
     }
 }
 
-fn epoch() -> Epoch {
+pub fn epoch() -> Epoch {
     let member =
         LayoutMember { node: NodeId(1), client: "10.0.0.1:7400".to_owned(), bridge: "10.0.0.1:7401".to_owned() };
     Epoch {

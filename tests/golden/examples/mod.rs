@@ -19,6 +19,7 @@ mod register;
 mod replica;
 mod slices;
 mod status;
+pub mod table;
 mod tombstone;
 mod transaction;
 mod tree;
@@ -88,6 +89,7 @@ pub fn all() -> Vec<Example> {
     all.extend(slices::examples());
     all.extend(query::examples());
     all.extend(transaction::examples());
+    all.extend(table::examples());
     all.sort_by_key(|example| example.kind);
     all.extend(errors::examples());
     all

@@ -101,7 +101,7 @@ fn member() -> MemberDescription {
     }
 }
 
-fn status() -> StatusDescription {
+pub fn status() -> StatusDescription {
     StatusDescription {
         node: NodeId(1),
         store: StoreId(0x1122_3344_5566_7788),
@@ -134,6 +134,7 @@ fn status() -> StatusDescription {
         tls: Some(TlsStatus { accepts_plaintext: false, has_expired: false, has_bad_files: true, lacks_host: false }),
         transactions: TransactionCounters::default(),
         redis: Default::default(),
+        lagging_indexes: Vec::new(),
     }
 }
 

@@ -45,6 +45,7 @@ fn transactions() -> Vec<Example> {
     vec![
         request("every action and condition", Transact { items: items(), request: id }),
         reply::<Transact>("committed", Transacted { items: results }),
+        request("an item of a table", Transact { items: vec![of_a_table()], request: id }),
         reply::<BucketList>("a bucket of transaction records", vec![BucketDescription { bucket: records }]),
     ]
 }
@@ -60,6 +61,10 @@ fn items() -> Vec<TransactItem> {
         item("carts", "alice", Some(ItemCondition::Value("milk".into())), ItemAction::Delete),
         item("users", "alice", Some(ItemCondition::Exists), ItemAction::Check),
     ]
+}
+
+fn of_a_table() -> TransactItem {
+    item("orders", "alice/7", None, ItemAction::WriteItem { write: "an encoded write".into(), is_check: true })
 }
 
 fn item(bucket: &str, key: &'static str, condition: Option<ItemCondition>, action: ItemAction) -> TransactItem {
@@ -99,7 +104,7 @@ fn of_nodes() -> Vec<Example> {
 #[test]
 fn every_action_condition_and_failure_of_an_item_has_an_example() {
     use super::variants::assert_all_shown;
-    assert_all_shown(&Vec::from_iter(items().into_iter().map(|item| item.action)));
+    assert_all_shown(&Vec::from_iter(items().into_iter().chain([of_a_table()]).map(|item| item.action)));
     assert_all_shown(&Vec::from_iter(items().into_iter().filter_map(|item| item.condition)));
     assert_all_shown(&failures());
 }

@@ -13,6 +13,7 @@ pub fn examples() -> Vec<Example> {
         has_password: false,
         grants: vec![grant("*", Role::Admin)],
         has_old_password: false,
+        access_keys: Vec::new(),
     }];
     vec![
         request("without fields", UserList {}),

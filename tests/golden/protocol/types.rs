@@ -14,6 +14,9 @@ use cartwheel::layout::{EpochRecord, Growth, GrowthOutcome, MemberEvent, View};
 use cartwheel::listing::CursorError;
 use cartwheel::membership::MemberState;
 use cartwheel::message::client::{
+    AccessKey, BucketQuorums, KeyspaceDescription, KeyspaceOwners, LaggingIndexes, ReplicationChange,
+};
+use cartwheel::message::client::{
     BackupEnd, BucketUsage, ExportedMetadata, ExportedUser, HotKey, HotKeys, HotKeysDescription, MemberStatus,
     MetadataExport, RecordMerge, RestoreBegin, RestoreEnd, Survey, TlsStatus,
 };
@@ -33,13 +36,13 @@ use cartwheel::message::client::{
     BucketKey, GetSnapshot, GotSnapshot, ItemAction, ItemCondition, ItemFailure, ItemResult, LargeCollection,
     PlannedUpdate, Queried, QueriedItem, Query, RedisStatus, Transact, TransactItem, Transacted,
 };
-use cartwheel::message::client::{BucketQuorums, KeyspaceDescription, KeyspaceOwners, ReplicationChange};
 use cartwheel::message::client::{
     ClusterUpgrade, Event, EventKind, Expiry, Operation, Ping, Pong, Store, Watch, Watched, WatchedKeys,
 };
 use cartwheel::message::hello::{Hello, PeerKind, RebuildState, VersionRange, Welcome};
 use cartwheel::message::{Kind, TABLE};
 use cartwheel::store::{DiskUsage, StoreAge};
+use cartwheel::table::{Index, IndexProjection, KeyAttribute, KeySchema, KeyType, TableSchema, TimeToLive};
 use cartwheel::version::{Attributes, ConflictRule, ContextError, Dot, Issued};
 
 use super::document::Document;
@@ -152,6 +155,7 @@ fn others() -> Vec<(&'static str, Shape)> {
     shapes.extend(shapes![Query, Queried, QueriedItem]);
     shapes.extend(shapes![Transact, TransactItem, Transacted, ItemResult, GetSnapshot, BucketKey, GotSnapshot]);
     shapes.extend(shapes![PlannedUpdate, RedisStatus, LargeCollection]);
+    shapes.extend(shapes![TableSchema, KeySchema, KeyAttribute, Index, TimeToLive, LaggingIndexes, AccessKey]);
     shapes.extend(shapes![BucketQuorums, KeyspaceDescription, KeyspaceOwners, KeyspaceReplication, ReplicationChange]);
     shapes.push(("Outcomes<T>", shape_of::<Outcomes<Got>>()));
     shapes
@@ -227,6 +231,8 @@ fn enums() -> Vec<(&'static str, Shape, VariantShape)> {
         ItemAction,
         ItemFailure,
         RedisAtomicity,
+        KeyType,
+        IndexProjection,
         ValueType
     ];
     shapes.push(("RequestError", shape_of::<ErrorDetail>(), shape_of_variant::<ErrorDetail>));

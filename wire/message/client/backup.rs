@@ -30,6 +30,9 @@ pub struct ExportedUser {
     /// `None` if the user logs in with a client certificate.
     pub password: Option<PasswordHash>,
     pub grants: Vec<Grant>,
+    /// The ids of the user's access keys, whose secrets derive from the cluster secret.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub access_keys: Vec<String>,
 }
 
 /// Creates the buckets and users of a backup, in one metadata revision. Until the end of the restore, the cluster refuses

@@ -1,10 +1,13 @@
 //! Bucket messages of clients.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::{Bucket, RedisAtomicity};
 use crate::key::BucketId;
 use crate::quorum::QuorumKind;
+use crate::table::TableSchema;
 
 /// Creates a bucket; every member has to be up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +43,7 @@ pub struct BucketChange {
     pub request: u64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum BucketEdit {
     Update(BucketUpdate),
@@ -50,6 +53,8 @@ pub enum BucketEdit {
     /// Puts all later versions of a linearizable bucket above those that any bucket or cluster has given so far, if the
     /// clocks are right. Other buckets have no versions, and stay as they are.
     RaiseVersions,
+    /// Replaces the schema of a table by its next revision. Fails with `ConditionFailed` if another change came first.
+    Schema(Arc<TableSchema>),
 }
 
 /// The new values of the fields of [`Bucket`] that may change; `None` keeps a field.

@@ -143,6 +143,9 @@ pub enum Operation {
     Commands { calls: Bytes, version: Option<u64> },
     /// An encoded step of a transaction, as its coordinator sends it to a register. Needs the role `admin`.
     TransactionStep(Bytes),
+    /// An encoded write of an item of a DynamoDB table. `is_retry` says that an earlier attempt, whose stamp is unknown,
+    /// may have been applied.
+    WriteItem { write: Bytes, is_retry: bool },
 }
 
 /// A value, and the values that it replaces.
@@ -172,6 +175,7 @@ impl Operation {
             }
             Self::Add(elements) => elements.iter().map(Bytes::len).sum(),
             Self::Increment(_) | Self::IncrementWithin { .. } => 0,
+            Self::WriteItem { write, .. } => write.len(),
             Self::MergeIncrements(bytes) | Self::Commands { calls: bytes, .. } | Self::TransactionStep(bytes) => {
                 bytes.len()
             }
@@ -243,7 +247,7 @@ pub struct PutDone {
     /// In a linearizable bucket, the new version, which is above all earlier versions of the key.
     #[serde(default)]
     pub version: Option<u64>,
-    /// The encoded replies to [`Operation::Commands`] or [`Operation::TransactionStep`].
+    /// The encoded replies to [`Operation::Commands`], [`Operation::TransactionStep`] or [`Operation::WriteItem`].
     #[serde(default)]
     pub replies: Option<Bytes>,
 }

@@ -80,6 +80,7 @@ impl RequestError {
             Self::BucketExists { .. } => kind == BucketCreate::KIND,
             Self::BadBucket { .. } => matches!(kind, BucketCreate::KIND | BucketChange::KIND),
             Self::NotPartitioned { .. } => kind == Query::KIND,
+            Self::NotAnItem { .. } => kind == Put::KIND,
             Self::TransactionFailed { .. } | Self::TransactionAborted { .. } | Self::RequestIdReused => {
                 kind == Transact::KIND
             }

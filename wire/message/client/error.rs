@@ -396,6 +396,9 @@ pub enum RequestError {
     /// The user has sent a transaction with this request id and other items within the last ten minutes.
     #[error("the request id belongs to another transaction of the last ten minutes: give each transaction its own id")]
     RequestIdReused,
+    /// A write does not fit the DynamoDB table that the bucket is, or is an item's write to a bucket that is no table.
+    #[error("the write is no valid item of a DynamoDB table {name:?}: {cause}")]
+    NotAnItem { name: String, cause: String },
     /// An error of a newer node, whose details this version can't decode.
     #[error("{message}")]
     Other { kind: ErrorKind, message: String },

@@ -51,7 +51,9 @@ impl RequestError {
             | Self::CallLost { .. } => ErrorKind::OutcomeUnknown,
             Self::UnknownKind { .. } | Self::Malformed { .. } | Self::BadFrame { .. } => ErrorKind::FixRequest,
             Self::KeyLength { .. } | Self::ValueTooLarge { .. } | Self::BatchTooLong { .. } => ErrorKind::FixRequest,
-            Self::BadContext(_) | Self::BadCursor(_) | Self::StaleCursor { .. } => ErrorKind::FixRequest,
+            Self::NotAnItem { .. } | Self::BadContext(_) | Self::BadCursor(_) | Self::StaleCursor { .. } => {
+                ErrorKind::FixRequest
+            }
             Self::NotOrdered { .. } | Self::NotPartitioned { .. } | Self::NoFeed { .. } => ErrorKind::FixRequest,
             Self::BadTransaction { .. } | Self::RequestIdReused | Self::NotLinearizable { .. } => ErrorKind::FixRequest,
             Self::HelloExpected

@@ -45,9 +45,9 @@ pub use query::{Queried, QueriedItem, Query};
 pub use repair::{PeerRepair, Repair, RepairDescription, RepairNow, SliceProof};
 pub use repair::{Tombstone, TombstoneDescription, TombstoneWait};
 pub use status::{
-    ClockStatus, ExtensionState, ExtensionStatus, LargeCollection, Locate, Located, MemberDescription, MemberStatus,
-    PeerStatus, RebuildStatus, RedisStatus, Ring, RingDescription, ShardStatus, Status, StatusDescription, Survey,
-    TlsStatus,
+    ClockStatus, ExtensionState, ExtensionStatus, LaggingIndexes, LargeCollection, Locate, Located, MemberDescription,
+    MemberStatus, PeerStatus, RebuildStatus, RedisStatus, Ring, RingDescription, ShardStatus, Status,
+    StatusDescription, Survey, TlsStatus,
 };
 pub use status::{Counters, CountersDescription, KeyspaceOwners, Ping, Pong};
 pub use status::{Hints, HintsDescription, HintsForOwner};
@@ -57,6 +57,6 @@ pub use transaction::{
 };
 pub use usage::{BucketUsage, HotKey, HotKeys, HotKeysDescription};
 pub use users::{
-    ALL_BUCKETS, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit, UserList,
+    ALL_BUCKETS, AccessKey, Grant, Login, Password, PasswordHash, Role, UserChange, UserDescription, UserEdit, UserList,
 };
 pub use watch::{Event, EventKind, Watch, Watched, WatchedKeys};

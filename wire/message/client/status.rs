@@ -81,6 +81,24 @@ pub struct StatusDescription {
     /// Left out if the Redis port has nothing to report.
     #[serde(default, skip_serializing_if = "crate::counters::is_zero")] // Only in maps.
     pub redis: RedisStatus,
+    /// Up to 16 DynamoDB tables whose indexer is this node, and has been behind for 30 seconds or more.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub lagging_indexes: Vec<LaggingIndexes>,
+}
+
+/// The global indexes of a table, which may lack items while their indexer is behind.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LaggingIndexes {
+    pub table: String,
+    /// Empty if only the expiries of a new time to live are behind.
+    pub indexes: Vec<String>,
+    /// The time for which the indexer has not caught up with the table's change feed.
+    pub lag_ms: u64,
+    /// Whether the indexer reads the whole table for a new index or time to live.
+    pub is_backfilling: bool,
+    /// The error of the indexer's last step, if that has failed.
+    pub error: Option<String>,
 }
 
 /// What the Redis port of a node has met that may break an application.

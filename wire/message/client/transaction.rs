@@ -59,6 +59,18 @@ pub enum ItemAction {
         delta: i64,
         bound: Option<i64>,
     },
+    /// An encoded write of an item of a DynamoDB table. With `is_check`, only the write's condition counts.
+    WriteItem {
+        write: Bytes,
+        is_check: bool,
+    },
+}
+
+impl ItemAction {
+    /// Whether the action changes nothing, and so needs only the role `read`.
+    pub fn is_check(&self) -> bool {
+        matches!(self, Self::Check | Self::WriteItem { is_check: true, .. })
+    }
 }
 
 impl TransactItem {
@@ -67,6 +79,9 @@ impl TransactItem {
         let mut bytes = self.key.len();
         if let Some(ItemCondition::Value(value)) = &self.condition {
             bytes += value.len();
+        }
+        if let ItemAction::WriteItem { write, .. } = &self.action {
+            bytes += write.len();
         }
         if let ItemAction::Store { value, attributes } = &self.action {
             bytes += value.len() + attributes.as_deref().map_or(0, Attributes::len);

@@ -115,6 +115,23 @@ pub enum UserEdit {
         bucket: String,
     },
     Delete,
+    /// Adds an access key for the DynamoDB API, with an id of 20 random capital letters and digits. The reply has the
+    /// key's secret. Needs cluster version 2.
+    AddAccessKey {
+        id: String,
+    },
+    DeleteAccessKey {
+        id: String,
+    },
+}
+
+/// A credential for the signatures of the DynamoDB API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct AccessKey {
+    pub id: String,
+    /// Only in the reply to the change that adds the key.
+    pub secret: Option<Password>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,4 +143,6 @@ pub struct UserDescription {
     /// Whether the previous password is valid too.
     pub has_old_password: bool,
     pub grants: Vec<Grant>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub access_keys: Vec<AccessKey>,
 }

@@ -1,0 +1,147 @@
+//! The schema of a DynamoDB table, which the policy of the table's bucket holds (docs/DYNAMODB.md).
+
+use serde::{Deserialize, Serialize};
+
+/// The cluster version that has added tables.
+pub const TABLES_SINCE: u16 = 2;
+
+/// DynamoDB's 20 global and 5 local indexes.
+const INDEXES_MAX: usize = 25;
+
+/// The longest encoded schema. Every node keeps all schemas in its metadata.
+const SCHEMA_LEN_MAX: usize = 64 * 1024;
+
+/// The number of an index is its position, plus this much for each revision before its creation.
+const NUMBERS_PER_REVISION: u32 = 32;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TableSchema {
+    /// The primary key, which never changes.
+    pub key: KeySchema,
+    pub indexes: Vec<Index>,
+    pub ttl: Option<TimeToLive>,
+    /// In milliseconds since 1970.
+    pub created_ms: u64,
+    /// The number of changes of the schema. A change names the revision that it replaces.
+    pub revision: u32,
+    /// Whether the deletion and the truncation of the bucket are refused.
+    pub is_protected: bool,
+    /// A JSON object with the settings that `DescribeTable` reports and that have no effect, such as the billing mode.
+    pub settings: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeySchema {
+    pub partition: KeyAttribute,
+    pub sort: Option<KeyAttribute>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeyAttribute {
+    pub name: String,
+    pub key_type: KeyType,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum KeyType {
+    String,
+    Number,
+    Binary,
+}
+
+/// A secondary index.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Index {
+    pub name: String,
+    pub key: KeySchema,
+    pub projection: IndexProjection,
+    pub is_global: bool,
+    /// Begins the keys of the index's entries. No other index of the table has had this number.
+    pub number: u32,
+    /// Whether older items may still lack their entries, so that the index can't be read.
+    pub is_backfilling: bool,
+}
+
+/// The attributes that an index returns beside the keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum IndexProjection {
+    All,
+    KeysOnly,
+    Include(Vec<String>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TimeToLive {
+    /// The attribute that has an item's expiry, in seconds since 1970.
+    pub attribute: String,
+    /// Whether older items may still lack their expiries.
+    pub is_backfilling: bool,
+}
+
+impl KeySchema {
+    /// The partition key, and then the sort key if there is one.
+    pub fn attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+        [&self.partition].into_iter().chain(&self.sort)
+    }
+}
+
+impl TableSchema {
+    pub fn index(&self, name: &str) -> Option<&Index> {
+        self.indexes.iter().find(|index| index.name == name)
+    }
+
+    pub fn global_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.indexes.iter().filter(|index| index.is_global)
+    }
+
+    pub fn has_global_indexes(&self) -> bool {
+        self.global_indexes().next().is_some()
+    }
+
+    pub fn is_backfilling(&self) -> bool {
+        self.indexes.iter().any(|index| index.is_backfilling) || self.ttl.as_ref().is_some_and(|ttl| ttl.is_backfilling)
+    }
+
+    /// Whether the indexer follows the table's change feed.
+    pub fn needs_feed(&self) -> bool {
+        self.has_global_indexes() || self.is_backfilling()
+    }
+
+    /// Numbers the indexes that this revision adds, whose numbers are zero.
+    pub fn number_new_indexes(&mut self) {
+        let first = self.revision.saturating_mul(NUMBERS_PER_REVISION);
+        for (index, position) in self.indexes.iter_mut().zip(1..) {
+            if index.number == 0 {
+                index.number = first.saturating_add(position);
+            }
+        }
+    }
+
+    /// The first rule that the schema breaks, if any.
+    pub(crate) fn fault(&self) -> Option<&'static str> {
+        if self.indexes.len() > INDEXES_MAX || crate::message::encode(self).len() > SCHEMA_LEN_MAX {
+            return Some("at most 25 indexes, and a schema of at most 64 KiB");
+        }
+        for (position, index) in self.indexes.iter().enumerate() {
+            let is_repeated = self.indexes[..position].iter().any(|other| other.number == index.number);
+            if is_repeated || index.number == 0 || revision_of_index(index.number) > self.revision {
+                return Some("distinct index numbers from its revisions");
+            }
+        }
+        None
+    }
+}
+
+/// The revision of a schema that has added the index with this number.
+pub fn revision_of_index(number: u32) -> u32 {
+    number / NUMBERS_PER_REVISION
+}

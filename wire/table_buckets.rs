@@ -1,0 +1,95 @@
+//! The buckets of DynamoDB tables: one for a table's items, one for its index entries, and one that all tables share.
+
+use std::sync::Arc;
+
+use crate::bucket::Bucket;
+use crate::limits::{KEY_LEN_CEILING, N_DEFAULT, VALUE_LEN_CEILING};
+use crate::table::TableSchema;
+use crate::time::WallTime;
+use crate::version::ConflictRule;
+
+/// The name of the bucket with the tags of all tables, and the cursors of their indexers.
+pub const TABLES_BUCKET: &str = "@tables";
+
+const INDEXES_PREFIX: &str = "@indexes.";
+
+/// The retention of a feed that only the indexer has asked for. Tombstone GC waits this long, and an indexer that lags
+/// by more reads the whole table again.
+const FEED_RETENTION_MS: u64 = 3600 * 1000;
+
+impl Bucket {
+    pub fn of_table(name: String, schema: TableSchema) -> Self {
+        Self::of_sorted_registers(name, N_DEFAULT).with_schema(Arc::new(schema))
+    }
+
+    /// The bucket for the entries of a table's global indexes, in the table's keyspace.
+    pub fn of_indexes(table: &Self) -> Self {
+        Self { keyspace: table.keyspace, ..Self::of_sorted_registers(table.indexes_name(), table.n) }
+    }
+
+    /// The bucket [`TABLES_BUCKET`].
+    pub fn of_all_tables() -> Self {
+        let name = TABLES_BUCKET.to_owned();
+        Self { name, conflict: ConflictRule::Linearizable, ..Self::default_bucket(N_DEFAULT) }.resolved()
+    }
+
+    fn of_sorted_registers(name: String, n: u8) -> Self {
+        Self {
+            name,
+            conflict: ConflictRule::Linearizable,
+            ordered: true,
+            partitioned: true,
+            key_len_max: KEY_LEN_CEILING,
+            value_len_max: VALUE_LEN_CEILING,
+            ..Self::default_bucket(n)
+        }
+        .resolved()
+    }
+
+    /// This policy with a schema, and with a change feed if the schema needs one.
+    #[must_use]
+    pub fn with_schema(mut self, schema: Arc<TableSchema>) -> Self {
+        if schema.needs_feed() && !self.has_feed() {
+            self.feed_retention_ms = FEED_RETENTION_MS;
+        }
+        Self { table: Some(schema), ..self }
+    }
+
+    /// The name of this table's bucket of index entries. It has the id, so no entry outlives a truncation.
+    pub fn indexes_name(&self) -> String {
+        format!("{INDEXES_PREFIX}{:.32}.{:08x}", self.name, self.id.0)
+    }
+
+    pub fn holds_indexes(&self) -> bool {
+        self.name.starts_with(INDEXES_PREFIX)
+    }
+
+    /// Whether the nodes create this bucket for the sake of tables.
+    pub fn serves_tables(&self) -> bool {
+        self.holds_indexes() || self.name == TABLES_BUCKET
+    }
+
+    /// The time by which a reader of stored records judges their expiries. No item of a table has expired by it: only
+    /// the item's proposer can tell whether the table's time to live still applies.
+    pub fn time_of_expiry(&self, now: WallTime) -> WallTime {
+        if self.table.is_some() { WallTime(1) } else { now }
+    }
+
+    /// What the policy of a table lacks, if anything.
+    pub(crate) fn fault_as_table(&self) -> Option<&'static str> {
+        let schema = self.table.as_ref()?;
+        if !(self.is_linearizable() && self.ordered && self.partitioned) || self.name.starts_with('@') {
+            return Some("a plain name, and linearizable, ordered and partitioned keys");
+        }
+        if self.key_len_max != KEY_LEN_CEILING || self.value_len_max != VALUE_LEN_CEILING {
+            return Some("the largest key_len_max and value_len_max, since DynamoDB's limits apply");
+        }
+        if self.ttl_ms > 0 {
+            return Some("its time to live in an attribute: use UpdateTimeToLive");
+        }
+        if schema.needs_feed() && !self.has_feed() {
+            return Some("a change feed while it has a global index or a backfill");
+        }
+        schema.fault()
+    }
+}
