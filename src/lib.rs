@@ -37,4 +37,6 @@ pub mod usage;
 pub mod util;
 pub mod version;
 
-pub use cartwheel_wire::{counters, entropy, failpoints, fixed_settings, key, keyspace, limits, node, time};
+pub use cartwheel_wire::{
+    counters, entropy, failpoints, fixed_settings, key, keyspace, limits, node, table, table_buckets, time,
+};

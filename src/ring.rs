@@ -35,6 +35,8 @@ pub struct Ring {
     /// When this node learned of each bucket that may have replaced a deleted or truncated bucket of the same name.
     emptied: BTreeMap<BucketId, Moment>,
     feeds: Arc<[BucketId]>,
+    /// One bucket for each combination of keyspace and quorums: thousands of tables share one.
+    quorum_policies: Vec<Arc<Bucket>>,
     databases: BTreeMap<u8, Arc<Bucket>>,
     /// The deltas of the last metadata revisions, without a gap, the newest last.
     deltas: Vec<MetadataDelta>,
@@ -65,20 +67,23 @@ impl Ring {
             names: BTreeMap::new(),
             emptied: BTreeMap::new(),
             feeds: Arc::default(),
+            quorum_policies: Vec::new(),
             databases: BTreeMap::new(),
             deltas: Vec::new(),
         };
-        buckets.into_iter().for_each(|bucket| ring.insert(bucket));
+        for bucket in buckets {
+            ring.add(bucket);
+        }
+        ring.summarize_buckets();
         ring
     }
 
     /// A copy of the ring with another layout and only that layout's buckets, since the lineages may differ.
     #[must_use]
     pub fn with_layout(&self, layout: Layout) -> Self {
-        let before = &self.layout.state().epoch.metadata.buckets;
+        let before = BTreeSet::from_iter(self.layout.state().epoch.metadata.buckets.iter().map(|bucket| bucket.id));
         let deleted = &layout.state().epoch.metadata.deleted;
-        let is_kept =
-            |own: &&Arc<Bucket>| before.iter().all(|bucket| bucket.id != own.id) && !deleted.contains(&own.id);
+        let is_kept = |own: &&Arc<Bucket>| !before.contains(&own.id) && !deleted.contains(&own.id);
         let kept: Vec<_> = self.buckets().filter(is_kept).map(|bucket| self.set_policy(bucket).clone()).collect();
         let buckets = layout.state().epoch.metadata.buckets.clone();
         let mut ring = Self::new(Arc::new(layout), kept.into_iter().chain(buckets));
@@ -145,7 +150,29 @@ impl Ring {
     }
 
     /// Adds a bucket, which takes the replication factor of its keyspace.
-    pub fn insert(&mut self, mut bucket: Bucket) {
+    pub fn insert(&mut self, bucket: Bucket) {
+        self.add(bucket);
+        self.summarize_buckets();
+    }
+
+    fn summarize_buckets(&mut self) {
+        let mut feeds = Vec::from_iter(self.buckets().filter(|bucket| bucket.has_feed()).map(|bucket| bucket.id));
+        feeds.sort();
+        self.feeds = feeds.into();
+        let quorums = |bucket: &Bucket| {
+            let set = self.set_policy(bucket);
+            (set.keyspace(), set.n, set.r, set.w)
+        };
+        let mut policies: Vec<Arc<Bucket>> = Vec::new();
+        for bucket in self.buckets() {
+            if policies.iter().all(|known| quorums(known) != quorums(bucket)) {
+                policies.push(Arc::clone(bucket));
+            }
+        }
+        self.quorum_policies = policies;
+    }
+
+    fn add(&mut self, mut bucket: Bucket) {
         let (n, joint_n) = self.layout.read_and_joint_n(bucket.keyspace());
         if (n, joint_n) == (bucket.n, bucket.n) {
             self.set_policies.remove(&bucket.id);
@@ -153,10 +180,6 @@ impl Ring {
             self.set_policies.insert(bucket.id, bucket.clone());
             bucket = bucket.with_n(n);
         }
-        let mut feeds: Vec<_> = self.feeds.iter().copied().filter(|id| *id != bucket.id).collect();
-        feeds.extend(bucket.has_feed().then_some(bucket.id));
-        feeds.sort();
-        self.feeds = feeds.into();
         self.names.insert(bucket.id, bucket.name.clone());
         let bucket = Arc::new(bucket);
         if let Some(number) = bucket.redis_database {
@@ -282,7 +305,7 @@ impl Ring {
 
     /// The keyspaces that have buckets.
     pub fn keyspaces(&self) -> BTreeSet<Keyspace> {
-        self.buckets().map(|bucket| bucket.keyspace()).collect()
+        self.quorum_policies.iter().map(|bucket| bucket.keyspace()).collect()
     }
 
     /// The owners and fallbacks of a slice.
@@ -321,7 +344,8 @@ impl Ring {
 
     fn least(&self, slice: SliceId, owners: &[NodeId], n: u8, of: impl Fn(&Bucket) -> QuorumKind) -> usize {
         let level = |bucket: &Bucket| if bucket.n == n { of(bucket) } else { of(&self.policy_with_n(bucket, n)) };
-        let least = self.buckets_in(slice.keyspace).map(|bucket| self.layout.least(level(bucket), owners)).min();
+        let policies = self.quorum_policies.iter().filter(|bucket| bucket.keyspace() == slice.keyspace);
+        let least = policies.map(|bucket| self.layout.least(level(bucket), owners)).min();
         usize::from(least.unwrap_or(1).max(1))
     }
 

@@ -1,11 +1,11 @@
 //! Changes of users.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PasswordHash, User, Users, node_of};
-use crate::bucket::is_plain_name;
+use crate::bucket::{is_bucket_name, is_plain_name};
 use crate::layout::Epoch;
-use crate::limits::{GRANTS_MAX, PASSWORD_LEN_MAX, PASSWORD_LEN_MIN, USERS_MAX};
+use crate::limits::{ACCESS_KEYS_MAX, GRANTS_MAX, PASSWORD_LEN_MAX, PASSWORD_LEN_MIN, USERS_MAX};
 use crate::message::client::{ALL_BUCKETS, ExportedUser, Grant, Password, RequestError, Role, UserChange, UserEdit};
 
 /// The most memory in KiB, passes and lanes of an imported hash: about three times those of a node's own hashes.
@@ -48,6 +48,10 @@ impl Users {
             (UserEdit::Grant(grant), _) => check_grant(grant).map(|()| None),
             (UserEdit::Revoke { bucket }, Some(user)) => check_revocation(name, user, bucket).map(|()| None),
             (UserEdit::Delete | UserEdit::DropOldPassword, _) => Ok(None),
+            (UserEdit::DeleteAccessKey { id }, Some(user)) if !user.access_keys.contains(id) => {
+                Err(bad(format!("{name} has no such access key, but [{}]", user.access_keys.join(", "))))
+            }
+            (UserEdit::AddAccessKey { .. } | UserEdit::DeleteAccessKey { .. }, _) => Ok(None),
         }
     }
 
@@ -57,6 +61,7 @@ impl Users {
             name: name.clone(),
             password: user.password.clone(),
             grants: user.grants(),
+            access_keys: user.access_keys.clone(),
         };
         self.0.iter().map(export).collect()
     }
@@ -64,11 +69,11 @@ impl Users {
     /// Adds the users of a backup in the metadata revision `since`. A user who exists keeps password and roles, so that
     /// a restore can't lock out its operator.
     pub fn import(&mut self, users: &[ExportedUser], since: u32) -> Result<(), RequestError> {
-        for ExportedUser { name, password, grants } in users {
+        for ExportedUser { name, password, grants, access_keys } in users {
             let change = UserEdit::Add { password: None, grants: grants.clone() };
             self.check(&UserChange { name: name.clone(), change, request: 0 })?;
             password.iter().try_for_each(|hash| check_hash(name, hash))?;
-            let user = User::new(password.clone(), since, roles(grants));
+            let user = User { access_keys: access_keys.clone(), ..User::new(password.clone(), since, roles(grants)) };
             self.0.entry(name.clone()).or_insert(user);
         }
         self.check_limits()
@@ -96,6 +101,22 @@ impl Users {
         if !self.0.values().any(|user| user.has(Role::Admin, ALL_BUCKETS)) {
             return Err(bad("no admin would be left: first grant another user the role admin on all buckets"));
         }
+        self.check_access_keys()
+    }
+
+    fn check_access_keys(&self) -> Result<(), RequestError> {
+        let mut ids = BTreeSet::new();
+        for user in self.0.values() {
+            if user.access_keys.len() > ACCESS_KEYS_MAX {
+                return Err(bad(format!("a user has at most {ACCESS_KEYS_MAX} access keys: first delete one")));
+            }
+            for id in &user.access_keys {
+                let is_plain = id.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit());
+                if id.len() != 20 || !is_plain || !ids.insert(id) {
+                    return Err(bad("the id of an access key has 20 capital letters and digits, and only one user"));
+                }
+            }
+        }
         Ok(())
     }
 }
@@ -122,7 +143,12 @@ impl HashedChange {
             (UserEdit::Delete, _) => drop(users.remove(name)),
             (_, None) => return Err(missing(name)),
             (UserEdit::Password(_) | UserEdit::AddPassword(_), Some(user)) if user.password == self.hash => {}
-            (UserEdit::Password(_), Some(user)) => *user = User::new(self.hash.clone(), since, user.roles.clone()),
+            (UserEdit::Password(_), Some(user)) => {
+                *user = User { password: self.hash.clone(), since, old_password: None, ..user.clone() };
+            }
+            (UserEdit::AddAccessKey { id }, Some(user)) if user.access_keys.contains(id) => {}
+            (UserEdit::AddAccessKey { id }, Some(user)) => user.access_keys.push(id.clone()),
+            (UserEdit::DeleteAccessKey { id }, Some(user)) => user.access_keys.retain(|key| key != id),
             (UserEdit::AddPassword(_), Some(User { password: None, .. })) => {
                 return Err(bad(format!("{name} logs in with a certificate, and has no password to keep")));
             }
@@ -179,7 +205,7 @@ fn check_grant(Grant { bucket, role }: &Grant) -> Result<(), RequestError> {
     if *role == Role::Backup && bucket != ALL_BUCKETS {
         return Err(bad("a backup holds all buckets: grant the role backup without a bucket"));
     }
-    if bucket == ALL_BUCKETS || is_plain_name(bucket) {
+    if bucket == ALL_BUCKETS || is_bucket_name(bucket) {
         Ok(())
     } else {
         Err(bad("a role is granted on the name of one bucket, or on * for all buckets"))

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::limits::{BUCKET_NAME_LEN_MAX, USERS_MAX};
+use crate::limits::{PLAIN_NAME_LEN_MAX, USERS_MAX};
 use crate::message::client::{
     BucketChange, BucketCreate, BucketEdit, JobsChange, LayoutCommit, LayoutStage, List, Locate, MemberChange,
     RequestError, RestoreBegin, Scan, Tombstone, UserChange,
@@ -70,7 +70,7 @@ pub fn audited(kind: Kind, body: &[u8]) -> Option<Audited> {
 fn shown_restore(body: &[u8]) -> Option<String> {
     let RestoreBegin { backup, buckets, users, .. } = decode(RestoreBegin::KIND, body).ok()?;
     let cut = |text: &str, len| String::from_iter(text.chars().take(len));
-    let users = Vec::from_iter(users.iter().take(USERS_MAX).map(|user| cut(&user.name, BUCKET_NAME_LEN_MAX)));
+    let users = Vec::from_iter(users.iter().take(USERS_MAX).map(|user| cut(&user.name, PLAIN_NAME_LEN_MAX)));
     Some(json!({ "backup": cut(&backup, AUDITED_LEN_MAX), "buckets": buckets.len(), "users": users }).to_string())
 }
 
@@ -83,6 +83,8 @@ fn shown_user_change(body: &[u8]) -> Option<String> {
         | UserEdit::AddPassword(password) => password.0 = "***".to_owned(),
         UserEdit::Add { password: None, .. }
         | UserEdit::DropOldPassword
+        | UserEdit::AddAccessKey { .. }
+        | UserEdit::DeleteAccessKey { .. }
         | UserEdit::Grant(_)
         | UserEdit::Revoke { .. }
         | UserEdit::Delete => {}

@@ -85,7 +85,12 @@ fn the_audit_log_has_no_password_and_one_line_for_a_command() {
 fn a_restore_refuses_password_hashes_with_excessive_argon2_costs() {
     let is_imported = |parameters: &str| {
         let password = Some(PasswordHash(format!("$argon2id$v=19${parameters}$c2FsdA$aGFzaA")));
-        let user = crate::message::client::ExportedUser { name: "ada".to_owned(), password, grants: Vec::new() };
+        let user = crate::message::client::ExportedUser {
+            name: "ada".to_owned(),
+            password,
+            grants: Vec::new(),
+            access_keys: Vec::new(),
+        };
         Users::default().import(&[user], 1).is_ok()
     };
     assert!(is_imported("m=19456,t=2,p=1"));

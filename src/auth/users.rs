@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::BUCKET_NAME_LEN_MAX;
-use crate::message::client::{ALL_BUCKETS, Grant, PasswordHash, RequestError, Role, UserDescription};
+use crate::message::client::{ALL_BUCKETS, AccessKey, Grant, PasswordHash, RequestError, Role, UserDescription};
 use crate::message::{Kind, Permission};
 use crate::node::NodeId;
 
@@ -21,11 +21,14 @@ pub struct User {
     pub old_password: Option<(PasswordHash, u32)>,
     /// Roles by the name of the bucket, or by `*`.
     pub roles: BTreeMap<String, Role>,
+    /// The ids of the user's access keys. Needs cluster version 2.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] // Only in maps.
+    pub access_keys: Vec<String>,
 }
 
 impl User {
     pub(super) fn new(password: Option<PasswordHash>, since: u32, roles: BTreeMap<String, Role>) -> Self {
-        Self { password, since, old_password: None, roles }
+        Self { password, since, old_password: None, roles, access_keys: Vec::new() }
     }
 
     /// The valid passwords, newest first, each with the `since` of its logins.
@@ -72,8 +75,14 @@ impl Users {
             has_password: user.password.is_some(),
             has_old_password: user.old_password.is_some(),
             grants: user.grants(),
+            access_keys: user.access_keys.iter().map(|id| AccessKey { id: id.clone(), secret: None }).collect(),
         };
         self.0.iter().map(describe).collect()
+    }
+
+    /// The name and the user who have an access key.
+    pub fn with_access_key(&self, id: &str) -> Option<(&String, &User)> {
+        self.0.iter().find(|(_, user)| user.access_keys.iter().any(|key| key == id))
     }
 
     /// The node or user that a verified certificate with this common name logs in.

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use super::tables::{check_edit_for_tables, with_next_schema};
 use crate::bucket::{Bucket, RedisAtomicity, SCRIPTS_BUCKET};
 use crate::entropy::Entropy;
 use crate::failpoints::{self, PlantedBug};
 use crate::key::BucketId;
 use crate::layout::{Epoch, FeedState, Metadata};
-use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, COMMAND_IDS_MAX, DELETED_BUCKETS_MAX};
+use crate::limits::{BUCKET_NAME_LEN_MAX, BUCKETS_MAX, BUCKETS_MAX_OF_VERSION_1, COMMAND_IDS_MAX, PLAIN_NAME_LEN_MAX};
 use crate::message::client::{BucketEdit, JobsChange, Query, RequestError, Transact};
 use crate::node::NodeId;
 use crate::redis::Script;
 use crate::ring::Ring;
+use crate::table::TABLES_SINCE;
 use crate::time::WallTime;
 use crate::version::FeedTime;
 
@@ -81,14 +83,16 @@ impl Ring {
         }
         let epoch = &self.layout.state().epoch;
         let bad = |cause| RequestError::BadBucket { cause };
-        if bucket.holds_transactions() {
-            return Err(bad("the nodes create the buckets @transactions.N by themselves".to_owned()));
+        if bucket.is_derived() {
+            return Err(bad(format!(
+                "the nodes create {:.64} by themselves, with the buckets that need it",
+                bucket.name
+            )));
         }
         let checked = bucket.check(epoch.members.len());
         checked.map_err(|error| bad(error.to_string()))?;
-        if self.limited_buckets() >= BUCKETS_MAX {
-            return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
-        }
+        self.check_room_for_a_bucket()?;
+        epoch.metadata.check_room_for_schema(None, &bucket)?;
         self.check_database(&bucket)?;
         self.require_version_of(&bucket)?;
         let keyspace = self.keyspace_for(&bucket)?;
@@ -98,9 +102,19 @@ impl Ring {
         bucket.id = self.fresh_id(&bucket, entropy);
         let next = epoch.revised(|metadata| {
             metadata.renumber(None, bucket.redis_database);
+            metadata.follow_table(None, Some(&bucket));
             metadata.buckets.push(bucket);
         });
         Ok(NewBucket::Next(Box::new(next)))
+    }
+
+    /// The buckets that come and go with other buckets don't count.
+    pub(super) fn check_room_for_a_bucket(&self) -> Result<(), RequestError> {
+        let limit = if self.active_version() >= TABLES_SINCE { BUCKETS_MAX } else { BUCKETS_MAX_OF_VERSION_1 };
+        if self.buckets().filter(|bucket| !bucket.is_derived()).count() >= limit {
+            return Err(RequestError::BadBucket { cause: format!("limit of {limit} buckets reached") });
+        }
+        Ok(())
     }
 
     /// Refuses a new bucket with more replicas than the preference lists of a large cluster have nodes.
@@ -163,11 +177,13 @@ impl Ring {
                 "the nodes keep their transaction records in {name}, and delete it with the last linearizable bucket"
             )));
         }
+        check_edit_for_tables(bucket, &change)?;
         // New levels count the replicas that the bucket has now. Any other edit keeps the levels as they were set.
         let sets_levels = matches!(&change, BucketEdit::Update(update) if update.sets_levels());
         let bucket = if sets_levels { bucket } else { self.set_policy(bucket) };
         let next = match change {
             BucketEdit::Update(update) => Some(update.applied_to(bucket)),
+            BucketEdit::Schema(schema) => Some(with_next_schema(bucket, schema)?),
             BucketEdit::Truncate => Some(Bucket { id: self.fresh_id(bucket, entropy), ..bucket.clone() }),
             BucketEdit::Delete if name == "default" => {
                 return Err(bad("every cluster has the bucket `default`: truncate it instead".to_owned()));
@@ -191,6 +207,7 @@ impl Ring {
                 return Ok(None);
             }
             next.check(epoch.members.len().max(next.n.into())).map_err(|error| bad(error.to_string()))?;
+            epoch.metadata.check_room_for_schema(Some(bucket), next)?;
             self.check_database(next)?;
             self.require_version_of(next)?;
             if sets_levels {
@@ -203,18 +220,24 @@ impl Ring {
             if next.as_ref().is_none_or(|next| next.id != id)
                 && !failpoints::is_planted(PlantedBug::DropDeletedBucketIds)
             {
-                metadata.deleted.drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
-                metadata.deleted.push(id);
+                metadata.note_deleted(id);
             }
             revise_feed(metadata, bucket, next.as_ref(), now, entropy);
             if next.is_none() {
                 metadata.users.revoke_all(name);
             }
+            metadata.follow_table(Some(bucket), next.as_ref());
             metadata.buckets.extend(next);
         })))
     }
 
     pub(super) fn require_version_of(&self, bucket: &Bucket) -> Result<(), RequestError> {
+        if bucket.table.is_some() {
+            self.require_version(TABLES_SINCE, "a DynamoDB table")?;
+        }
+        if bucket.name.len() > PLAIN_NAME_LEN_MAX {
+            self.require_version(TABLES_SINCE, "a bucket name of over 64 characters")?;
+        }
         if bucket.partitioned {
             self.require_version(Query::SINCE, "a partitioned bucket")?;
         }

@@ -16,6 +16,7 @@ mod removal;
 mod replication;
 mod restore;
 mod stage;
+mod tables;
 mod transaction_buckets;
 mod upgrade;
 mod voter;

@@ -6,9 +6,10 @@ use crate::bucket::{Bucket, is_plain_name};
 use crate::gc::closable_before;
 use crate::keyspace::{Keyspace, Replication};
 use crate::layout::{Epoch, KeyspaceLayout, Metadata};
-use crate::limits::{BUCKETS_MAX, DELETED_BUCKETS_MAX, N_MAX};
+use crate::limits::{DELETED_BUCKETS_MAX, N_MAX};
 use crate::message::client::{ExportedMetadata, RequestError, RestoreBegin, Transact};
 use crate::ring::Ring;
+use crate::table::TABLES_SINCE;
 use crate::time::WallTime;
 use crate::version::Generation;
 
@@ -69,7 +70,7 @@ impl Ring {
             self.check_list_length(bucket)?;
             // Every cluster has the bucket `default`, which the original may have updated or truncated. An empty
             // cluster with a linearizable bucket has a bucket of transaction records, too.
-            let is_built_in = bucket.name == "default" || bucket.holds_transactions();
+            let is_built_in = bucket.name == "default" || bucket.is_derived();
             if let Some(own) =
                 ring.bucket(&bucket.name).ok().filter(|own| is_built_in && ***own != bucket.with_n(own.n))
             {
@@ -91,6 +92,9 @@ impl Ring {
             }
         }
         self.add_omitted(begin, &mut next)?;
+        if begin.users.iter().any(|user| !user.access_keys.is_empty()) {
+            self.require_version(TABLES_SINCE, "an access key")?;
+        }
         next.users.import(&begin.users, next.revision.saturating_add(1))?;
 
         if next == epoch.metadata && keyspaces == epoch.keyspaces {
@@ -137,6 +141,7 @@ impl Ring {
         let epoch = &self.layout.state().epoch;
         let end = |metadata: &mut Metadata| {
             (metadata.restoring, metadata.was_restored) = (None, true);
+            metadata.follow_restored_tables();
         };
         (epoch.metadata.restoring.as_deref() == Some(backup)).then(|| epoch.revised(end))
     }
@@ -156,8 +161,8 @@ impl Ring {
         }
         // The new cluster may have fewer members than n, as a cluster that has shrunk may.
         bucket.check(N_MAX.into()).map_err(|error| bad(error.to_string()))?;
-        if !bucket.holds_transactions() && self.limited_buckets() >= BUCKETS_MAX {
-            return Err(bad(format!("limit of {BUCKETS_MAX} buckets reached")));
+        if !bucket.is_derived() {
+            self.check_room_for_a_bucket()?;
         }
         Ok(true)
     }
@@ -188,6 +193,7 @@ mod tests {
             name: name.to_owned(),
             password: Some(PasswordHash("$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned())),
             grants: Vec::new(),
+            access_keys: Vec::new(),
         };
         RestoreBegin {
             backup: backup.to_owned(),

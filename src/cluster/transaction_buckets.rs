@@ -7,7 +7,6 @@ use crate::bucket::Bucket;
 use crate::entropy::Entropy;
 use crate::keyspace::Keyspace;
 use crate::layout::Epoch;
-use crate::limits::DELETED_BUCKETS_MAX;
 use crate::message::client::Transact;
 use crate::ring::Ring;
 use crate::transaction::Plan;
@@ -34,8 +33,7 @@ impl Ring {
             let may_have_intents = |other: &Keyspace| Plan::record_rank(*other) <= Plan::record_rank(keyspace);
             if !keyspaces.iter().any(may_have_intents) {
                 metadata.buckets.retain(|bucket| bucket.id != id);
-                metadata.deleted.drain(..(metadata.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
-                metadata.deleted.push(id);
+                metadata.note_deleted(id);
             }
         }
         for keyspace in keyspaces {
@@ -47,10 +45,5 @@ impl Ring {
             }
         }
         next
-    }
-
-    /// The number of buckets that count against [`BUCKETS_MAX`](crate::limits::BUCKETS_MAX).
-    pub(super) fn limited_buckets(&self) -> usize {
-        self.buckets().filter(|bucket| !bucket.holds_transactions()).count()
     }
 }

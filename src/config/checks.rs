@@ -110,11 +110,13 @@ fn check_specified(config: &Config) -> Result<(), ConfigError> {
 fn check_loopback(config: &Config) -> Result<(), ConfigError> {
     let http = config.http_address().unwrap_or_default();
     let redis = config.redis_address().unwrap_or_default();
+    let dynamodb = config.dynamodb_address().unwrap_or_default();
     let listened = [
         ("listen.client".to_owned(), config.client_address()),
         ("listen.bridge".to_owned(), config.bridge_address()),
         ("listen.http".to_owned(), &*http),
         ("listen.redis".to_owned(), &*redis),
+        ("listen.dynamodb".to_owned(), &*dynamodb),
     ];
     for (key, address) in public_addresses(config).chain(listened) {
         if !address.is_empty() && !is_loopback(address) {

@@ -120,6 +120,11 @@ impl Config {
         self.further_address(&self.listen.redis, 3)
     }
 
+    /// The address to listen on for the DynamoDB API, like [`Self::http_address`] with four ports above.
+    pub fn dynamodb_address(&self) -> Option<String> {
+        self.further_address(&self.listen.dynamodb, 4)
+    }
+
     fn further_address(&self, setting: &str, ports_above: u16) -> Option<String> {
         match setting {
             "off" => None,

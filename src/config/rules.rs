@@ -66,7 +66,7 @@ pub enum Rule {
 }
 
 /// The rule of every setting, in the order of `default.toml`.
-pub(super) const RULES: [(&str, Rule); 55] = [
+pub(super) const RULES: [(&str, Rule); 56] = [
     ("node.id", Rule::Between(1, i64::MAX)),
     ("node.client", Rule::AddressOrEmpty),
     ("node.bridge", Rule::AddressOrEmpty),
@@ -86,6 +86,7 @@ pub(super) const RULES: [(&str, Rule); 55] = [
     ("listen.http", Rule::AddressOrOff),
     ("listen.http_hosts", Rule::Text(TEXT_LEN_MAX)),
     ("listen.redis", Rule::AddressOrOff),
+    ("listen.dynamodb", Rule::AddressOrOff),
     ("listen.insecure", Rule::Flag),
     ("listen.drain_ms", Rule::Between(0, TIME_MS_MAX)),
     ("redis.multi_key_writes", Rule::Flag),

@@ -107,6 +107,8 @@ pub struct ListenSection {
     pub http_hosts: String,
     /// The listen address for the Redis protocol; see [`Config::redis_address`].
     pub redis: String,
+    /// The listen address for the DynamoDB API; see [`Config::dynamodb_address`].
+    pub dynamodb: String,
     /// Whether addresses other than loopback are allowed without TLS.
     pub insecure: bool,
     /// How long a stopping node is unready and still serves.

@@ -93,7 +93,10 @@ impl Change {
                 check_type(bucket, ValueType::Counter, "increment")?;
                 change.update = Some(Update::Increment(*delta));
             }
-            Operation::IncrementWithin { .. } | Operation::Commands { .. } | Operation::TransactionStep(_) => {
+            Operation::IncrementWithin { .. }
+            | Operation::Commands { .. }
+            | Operation::TransactionStep(_)
+            | Operation::WriteItem { .. } => {
                 return Err(RequestError::NotLinearizable { name: bucket.name.clone() });
             }
             Operation::MergeIncrements(increments) => {

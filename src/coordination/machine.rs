@@ -30,6 +30,7 @@ use crate::message::register::AcceptorReply;
 use crate::message::{Kind, Message};
 use crate::node::{NodeId, OperationId, ShardId};
 use crate::redis::Interpreter;
+use crate::register::ItemRules;
 use crate::replica::{RecordReply, ReplicaError, ReplicaReply};
 use crate::ring::Ring;
 use crate::store::StoredKey;
@@ -61,6 +62,8 @@ pub struct Coordinator<C> {
     pub(super) awaits_seed: bool,
     /// Without an interpreter, the proposer declines every Redis script.
     pub interpreter: Option<Arc<dyn Interpreter>>,
+    /// Without these rules, the proposer refuses every request to a table.
+    pub item_rules: Option<Arc<dyn ItemRules>>,
 }
 
 impl<C> Coordinator<C> {
@@ -90,6 +93,7 @@ impl<C> Coordinator<C> {
             counters: CoordinatorCounters::default(),
             awaits_seed: false,
             interpreter: None,
+            item_rules: None,
         }
     }
 

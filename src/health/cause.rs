@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::failure::Sickness;
-use crate::message::client::{ClockStatus, LargeCollection};
+use crate::message::client::{ClockStatus, LaggingIndexes, LargeCollection};
 use crate::node::NodeId;
 use crate::store::{DiskPressure, DiskUsage};
 
@@ -91,6 +91,8 @@ pub enum Cause {
     RefusedCommands { node: NodeId, commands: Vec<String> },
     /// A notice: a Redis collection is near its limit.
     LargeCollection(LargeCollection),
+    /// The indexer of a DynamoDB table is behind. A backfill that makes progress is only a notice.
+    LaggingIndexes(LaggingIndexes),
 }
 
 impl Cause {
@@ -160,6 +162,7 @@ impl Cause {
             Self::LargeCollection(LargeCollection { database, key, bytes, limit }) => {
                 format!("the key {key:?} of the Redis database {database} has {bytes} of at most {limit} bytes")
             }
+            Self::LaggingIndexes(lagging) => lag_message(lagging),
             Self::Blocked { node } => format!("a shard of {node} is blocked"),
             Self::ExtensionFailed { node, extension, cause } => {
                 format!("extension {extension} of {node} has failed: {cause}")
@@ -223,6 +226,7 @@ impl Cause {
                 "Each was unknown, or over a limit or unsupported as sent. Check the application: some libraries hide errors."
             }
             Self::LargeCollection(_) => "Trim or split the collection: at its limit, writes that add to it fail.",
+            Self::LaggingIndexes(_) => "Fix the error if there is one, or wait: the indexes may lack some items.",
             Self::Blocked { .. } => "Check the node's disk and log, and restart the node.",
             Self::ExtensionFailed { .. } => "Read the node's log: an ended extension restarts only with its node.",
         }
@@ -247,6 +251,16 @@ fn disk_message(node: NodeId, disk: &DiskUsage) -> String {
 fn by_node(values: &BTreeMap<String, Vec<NodeId>>) -> String {
     let values = values.iter().map(|(value, nodes)| format!("{value} on {}", listed(nodes)));
     Vec::from_iter(values).join("; ")
+}
+
+fn lag_message(LaggingIndexes { table, indexes, lag_ms, is_backfilling, error }: &LaggingIndexes) -> String {
+    let subject = if indexes.is_empty() { "time to live".to_owned() } else { format!("index {}", indexes.join(", ")) };
+    let state = if *is_backfilling { "has been backfilling" } else { "has lagged" };
+    let message = format!("the {subject} of the table {table} {state} for {} s", lag_ms / 1000);
+    match error {
+        Some(error) => format!("{message}: {error}"),
+        None => message,
+    }
 }
 
 fn refusals_message(node: NodeId, commands: &[String]) -> String {

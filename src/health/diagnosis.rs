@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::cause::Cause;
 use super::observations::{Observations, confirmed_sickness, unreachable_from};
 use crate::membership::MemberState;
-use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, StatusDescription};
+use crate::message::client::{ClusterMember, ExtensionState, ExtensionStatus, LaggingIndexes, StatusDescription};
 use crate::store::DiskPressure;
 
 /// A shard that is silent for this long counts as blocked. Shards report every few ms, but may stall for seconds.
@@ -46,11 +46,20 @@ pub(super) fn notices(seen: &Observations<'_>) -> Vec<Cause> {
     notices.extend(open.map(|status| Cause::AcceptsPlaintext { node: status.node }));
     notices.extend(missing_extensions(seen));
     notices.extend(of_redis_ports(seen));
+    for lagging in seen.statuses.iter().flat_map(|status| &status.lagging_indexes) {
+        if is_expected(lagging) {
+            notices.push(Cause::LaggingIndexes(lagging.clone()));
+        }
+    }
     let (partitions, members) = (seen.ring.partitions, u32::try_from(seen.ring.members.len()).unwrap_or(u32::MAX));
     if crate::layout::has_outgrown(members, partitions) {
         notices.push(Cause::FewPartitions { partitions, members });
     }
     notices
+}
+
+fn is_expected(lagging: &LaggingIndexes) -> bool {
+    lagging.is_backfilling && lagging.error.is_none()
 }
 
 fn of_redis_ports(seen: &Observations<'_>) -> Vec<Cause> {
@@ -114,6 +123,11 @@ fn of_running(seen: &Observations<'_>, status: &StatusDescription) -> Vec<Cause>
     }
     if status.shards.iter().any(|shard| shard.reported_ms >= BLOCKED_MS) {
         causes.push(Cause::Blocked { node });
+    }
+    for lagging in &status.lagging_indexes {
+        if !is_expected(lagging) {
+            causes.push(Cause::LaggingIndexes(lagging.clone()));
+        }
     }
     if status.transactions.stuck > 0 {
         causes.push(Cause::StuckTransactions { node, transactions: status.transactions.stuck });

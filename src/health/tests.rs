@@ -154,6 +154,7 @@ fn status(node: u64) -> StatusDescription {
         sickness: None,
         transactions: Default::default(),
         redis: Default::default(),
+        lagging_indexes: Vec::new(),
     }
 }
 

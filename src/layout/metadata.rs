@@ -8,6 +8,7 @@ use crate::auth::Users;
 use crate::background::JobSettings;
 use crate::bucket::Bucket;
 use crate::key::BucketId;
+use crate::limits::DELETED_BUCKETS_MAX;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
@@ -52,6 +53,11 @@ pub struct FeedState {
 }
 
 impl Metadata {
+    pub(crate) fn note_deleted(&mut self, bucket: BucketId) {
+        self.deleted.drain(..(self.deleted.len() + 1).saturating_sub(DELETED_BUCKETS_MAX));
+        self.deleted.push(bucket);
+    }
+
     pub fn feed(&self, bucket: BucketId) -> FeedState {
         self.feeds.iter().find(|(id, _)| *id == bucket).map(|(_, feed)| *feed).unwrap_or_default()
     }

@@ -124,6 +124,8 @@ pub enum StepReply {
     /// The transaction record after the step, and its version.
     Record(Option<TransactionRecord>, u64),
     Reserved,
+    /// The reply to the prepare of an item of a table, with its encoded `ItemReply`.
+    OfItem(Box<Self>, Bytes),
 }
 
 /// Asks a coordinator whether it is making progress with an attempt.

@@ -7,6 +7,7 @@ use bytes::{Buf, Bytes};
 use super::ballot::{Ballot, Round};
 use super::dedup::DedupEntries;
 use super::intent::{IntendedWrite, Intent};
+use super::item::TableRules;
 use super::operation::{Applied, Change, Operation, Outcome, TransactionChange, Verdict};
 use crate::failpoints::{self, PlantedBug};
 use crate::limits::{TRANSACTION_OUTCOME_KEPT, TRANSACTION_PATIENCE};
@@ -34,10 +35,13 @@ pub struct Proposal {
     pub skew_ms: u64,
     /// The age from which an attempt is refused, and so needs no dedup entry.
     pub attempt_age_ms: u64,
-    /// The time for which a busy key keeps up to 64 dedup entries, for writes that move or are hedged.
+    /// The time for which a busy key keeps up to 64 dedup entries, for writes that move or are hedged. For an item
+    /// of a table, the time within which an SDK may retry.
     pub dedup_window_ms: u64,
     /// The lack of space for which the operations that need space are refused.
     pub shortage: Option<Shortage>,
+    /// For an item of a table.
+    pub table: Option<Box<TableRules>>,
 }
 
 /// The replica's reply to a [`Proposal`]. No client may see an outcome before a quorum has votes for its ballot.
@@ -170,11 +174,23 @@ impl Register {
         }
         // Another proposer has granted the lease by its own clock, and a lease must never end early.
         let skew_ms = if Ballot(self.version).round() == proposal.round { 0 } else { proposal.skew_ms };
-        if self.expires_ms().is_some_and(|expires_ms| expires_ms.saturating_add(skew_ms) < proposal.time.0) {
-            self.value = None;
-            self.version = 0;
-            self.is_changed = true;
+        let is_due = |expires_ms: u64| expires_ms.saturating_add(skew_ms) < proposal.time.0;
+        if !self.expires_ms().is_some_and(is_due) {
+            return;
         }
+        self.is_changed = true;
+        // The table's time to live may have been disabled since the write, or moved to another attribute.
+        if let Some(table) = &proposal.table
+            && let Some(item) = &mut self.value
+            && !failpoints::is_planted(PlantedBug::ExpireWithoutATimeToLive)
+        {
+            item.expires_ms = table.items.expiry(&table.schema, &item.value, proposal.time);
+            if !item.expires_ms.is_some_and(is_due) {
+                return;
+            }
+        }
+        self.value = None;
+        self.version = 0;
     }
 
     fn attempt(&mut self, operation: &Operation, ballot: Ballot, proposal: &Proposal) -> Result<Outcome, RequestError> {
@@ -276,6 +292,11 @@ impl Register {
                     && *returns_value
                 {
                     value.clone_from(&self.value);
+                }
+                // A repeated prepare needs the outcome too, and finds the same value under its intent.
+                if matches!(change, Change::Item(_)) && reply != StepReply::Conflict {
+                    let applied = prepared.apply(&mut self.value.clone(), self.version, proposal.lease_start);
+                    reply = StepReply::OfItem(Box::new(reply), applied.replies.unwrap_or_default());
                 }
                 reply
             }
@@ -434,8 +455,12 @@ pub(crate) fn apply(
     if register.round.is_some_and(|round| round != proposal.round) {
         register.entries.expect_repeats(proposal.time);
     }
-    let oldest = WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms));
-    register.entries.evict(entries, proposal.time, oldest, proposal.dedup_window_ms);
+    if proposal.table.is_some() {
+        register.entries.evict_of_item(entries, proposal.time, proposal.dedup_window_ms);
+    } else {
+        let oldest = WallTime(proposal.time.0.saturating_sub(proposal.attempt_age_ms));
+        register.entries.evict(entries, proposal.time, oldest, proposal.dedup_window_ms);
+    }
     outcomes
 }
 
@@ -478,6 +503,7 @@ mod tests {
             attempt_age_ms: 60_000,
             dedup_window_ms: 0,
             shortage: None,
+            table: None,
         }
     }
 

@@ -1,14 +1,17 @@
 //! Dedup entries: the outcomes of a register's last writes, for their retries (CONSENSUS.md, "Retries").
 //!
 //! ```text
-//!   evicted stamp u64 | repeat stamp u64 | length u16 | Redis replies of the last entry
+//!   evicted stamp u64 | repeat stamp u64 | length u16 | Redis replies of the last entry, or item outcomes
 //!     | (request id u64 | stamp u64 | version u64 | verdict u8 | number i64) …
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};
 
-use super::operation::{Operation, Verdict};
+use super::item::ItemReply;
+use super::item_outcomes;
+use super::operation::{Change, Operation, Verdict};
 use crate::failpoints::{self, PlantedBug};
+use crate::message::encode;
 use crate::time::WallTime;
 use crate::version::Stamp;
 
@@ -20,6 +23,9 @@ const ENTRIES_MAX: usize = 1024;
 
 /// The most entries that are kept because they are recent: 2 kB.
 const RECENT_ENTRIES_MAX: usize = 64;
+
+/// The same for an item of a table: 8 kB. An SDK's retry has no stamp, so any recent eviction refuses it.
+const RECENT_ITEM_ENTRIES_MAX: usize = 256;
 
 /// A hot key keeps the entries of this many batches, since their replies may all be in flight when the proposer fails.
 const BATCHES_KEPT: usize = 4;
@@ -84,6 +90,11 @@ impl DedupEntries {
         if verdict == Verdict::Replies && failpoints::is_planted(PlantedBug::RunRepeatedCommands) {
             return None;
         }
+        if matches!(operation.change, Change::Item(_)) {
+            let outcome = if verdict == Verdict::Ok { Some(&[][..]) } else { item_outcomes::find(&self.replies, id) };
+            let reply = outcome.map(|outcome| encode(&ItemReply { outcome: outcome.to_vec().into(), entries: None }));
+            return Some((verdict, version, reply));
+        }
         let has_replies = !self.replies.is_empty() && self.entries.last()?[..8] == id;
         Some((verdict, version, has_replies.then(|| self.replies.clone().into())))
             .filter(|_| !failpoints::is_planted(PlantedBug::IgnoreDedupEntries))
@@ -94,7 +105,7 @@ impl DedupEntries {
         let may_follow_a_repeat =
             operation.stamp <= self.repeated && !failpoints::is_planted(PlantedBug::IgnoreRepeatStamp);
         (operation.is_repeat || may_follow_a_repeat)
-            && operation.stamp <= self.evicted
+            && operation.earliest_stamp() <= self.evicted
             && !failpoints::is_planted(PlantedBug::IgnoreEvictedStamp)
     }
 
@@ -125,9 +136,12 @@ impl DedupEntries {
         self.repeated = self.repeated.max(operation.stamp);
     }
 
-    pub(super) fn add(&mut self, operation: &Operation, verdict: Verdict, version: u64, replies: Option<&Bytes>) {
-        self.replies =
-            replies.filter(|replies| replies.len() <= REPLIES_LEN_MAX).map(|own| own.to_vec()).unwrap_or_default();
+    pub(super) fn add(&mut self, operation: &Operation, mut verdict: Verdict, version: u64, replies: Option<&Bytes>) {
+        match replies {
+            Some(reply) if matches!(operation.change, Change::Item(_)) => verdict = self.keep_outcome(operation, reply),
+            Some(replies) if replies.len() <= REPLIES_LEN_MAX => self.replies = replies.to_vec(),
+            _ => self.replies.clear(),
+        }
         let (tag, number) = match verdict {
             Verdict::Changed(total) => (0, total),
             Verdict::Unchanged => (1, 0),
@@ -149,21 +163,53 @@ impl DedupEntries {
         self.entries.push(entry);
     }
 
+    /// Keeps the outcome of an item's write, and returns the verdict for its entry.
+    fn keep_outcome(&mut self, operation: &Operation, reply: &[u8]) -> Verdict {
+        if let Some(ItemReply { outcome, .. }) = ItemReply::decode(reply) {
+            if outcome.is_empty() {
+                return Verdict::Ok;
+            }
+            item_outcomes::push(&mut self.replies, short_id(operation), &outcome, REPLIES_LEN_MAX);
+        }
+        Verdict::Replies
+    }
+
+    /// Like [`Self::evict`], for an item of a table, whose retries come within `window_ms`.
+    pub(super) fn evict_of_item(&mut self, before: usize, now: WallTime, window_ms: u64) {
+        let count = self.excess(before, now, WallTime(now.0.saturating_sub(window_ms)), RECENT_ITEM_ENTRIES_MAX);
+        for entry in &self.entries[..count] {
+            item_outcomes::evict(&mut self.replies, &entry[..8]);
+        }
+        self.evict_first(count);
+    }
+
     /// Evicts entries after a batch that has found `before` entries. No attempt stamped before `oldest` is accepted, and the
     /// entries of the last `window_ms` stay if there is room.
     pub(super) fn evict(&mut self, before: usize, now: WallTime, oldest: WallTime, window_ms: u64) {
-        let stamp = |entry: &[u8; ENTRY_LEN]| Stamp((&entry[8..]).get_u64());
         let last = &self.entries[self.len().saturating_sub(RECENT_ENTRIES_MAX)..];
         let recent = last.iter().skip_while(|entry| now.0.abs_diff(stamp(entry).time().0) >= window_ms).count();
+        self.evict_first(self.excess(before, now, oldest, recent));
+    }
+
+    /// The number of entries to evict if `recent` entries should stay.
+    fn excess(&self, before: usize, now: WallTime, oldest: WallTime, recent: usize) -> usize {
         let is_failing_over = now.0.abs_diff(self.repeated.time().0) < FAILOVER_MS;
         // The list shrinks slowly, since large and small batches alternate.
         let wanted = (BATCHES_KEPT * (self.len() - before)).max(before * 7 / 8).max(recent);
         let kept = if is_failing_over { ENTRIES_MAX } else { wanted.clamp(ENTRIES_MIN, ENTRIES_MAX) };
         let aged = self.entries[..before].iter().take_while(|entry| stamp(entry).time() < oldest).count();
-        for entry in self.entries.drain(..self.entries.len().saturating_sub(kept).max(aged)) {
+        self.entries.len().saturating_sub(kept).max(aged)
+    }
+
+    fn evict_first(&mut self, count: usize) {
+        for entry in self.entries.drain(..count) {
             self.evicted = self.evicted.max(stamp(&entry));
         }
     }
+}
+
+fn stamp(entry: &[u8; ENTRY_LEN]) -> Stamp {
+    Stamp((&entry[8..]).get_u64())
 }
 
 /// Half of the bits are enough, since ids are compared only within one key.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use std::sync::Arc;
 
+use super::item::{ItemApplied, ItemChange, ItemEffect, ItemUse};
 use crate::failpoints::{self, PlantedBug};
 use crate::message::client::{Expiry, RequestError, Sibling, Transact};
 use crate::message::transaction::{AttemptId, IntentOwner, OnConflict, RecordStep};
@@ -47,6 +48,8 @@ pub enum Change {
     /// Redis commands.
     Commands(Arc<Commands>),
     Transaction(Arc<TransactionChange>),
+    /// The write of an item of a table. Its outcome has an encoded `ItemReply`.
+    Item(Arc<ItemChange>),
 }
 
 /// A step of a transaction (TRANSACTIONS.md). Its outcome has an encoded `StepReply`.
@@ -132,6 +135,17 @@ impl Operation {
         self.change != Change::Nothing
     }
 
+    /// A stamp that no attempt of this write precedes.
+    pub(super) fn earliest_stamp(&self) -> Stamp {
+        if let Change::Item(change) = &self.change
+            && let ItemUse::Retry(since) = change.usage
+            && !failpoints::is_planted(PlantedBug::RunAForgottenRetry)
+        {
+            return Stamp::next(since, Stamp::ZERO);
+        }
+        self.stamp
+    }
+
     pub fn resolves_intent(&self) -> bool {
         matches!(&self.change, Change::Transaction(step) if matches!(**step, TransactionChange::Resolve { .. }))
     }
@@ -153,6 +167,8 @@ impl Operation {
         match &self.change {
             Change::Commands(commands) => commands.calls.iter().all(|call| call.effect() != Effect::Update),
             Change::Store { .. } => true,
+            // An item's expiry is an absolute time, and so starts no lease.
+            Change::Item(_) => true,
             Change::Nothing | Change::Delete | Change::Increment { .. } | Change::Transaction(_) => false,
         }
     }
@@ -183,7 +199,7 @@ impl Operation {
             return true;
         }
         match &self.change {
-            Change::Nothing | Change::Delete | Change::Transaction(_) => false,
+            Change::Nothing | Change::Delete | Change::Transaction(_) | Change::Item(_) => false,
             Change::Store { expiry, .. } => *expiry != Expiry::Never,
             Change::Increment { expiry, .. } => value.is_none() && *expiry != Expiry::Never,
             Change::Commands(commands) => {
@@ -201,6 +217,7 @@ impl Operation {
         let verdict = match &self.change {
             _ if !self.guard.holds(current.as_ref(), version) => Verdict::ConditionFailed,
             Change::Commands(commands) => return run(current, commands, now),
+            Change::Item(change) => return write_item(current, change, self.stamp.time()),
             // The register runs the steps of transactions itself.
             Change::Nothing | Change::Transaction(_) => Verdict::Unchanged,
             Change::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
@@ -257,6 +274,26 @@ fn run(current: &mut Option<Sibling>, commands: &Commands, now: WallTime) -> App
     }
     *current = next;
     Applied { verdict, has_changed, replies, len_near_limit }
+}
+
+fn write_item(current: &mut Option<Sibling>, change: &ItemChange, now: WallTime) -> Applied {
+    let ItemApplied { effect, reply } = change.table.items.apply(change, current.as_ref(), now);
+    let verdict = match effect {
+        ItemEffect::Fail => Verdict::ConditionFailed,
+        _ if change.usage == ItemUse::Check => Verdict::Unchanged,
+        ItemEffect::Keep => Verdict::Unchanged,
+        ItemEffect::Delete => current.take().map_or(Verdict::Unchanged, |_| Verdict::Changed(0)),
+        ItemEffect::Store(value) => {
+            *current = Some(value);
+            Verdict::Changed(0)
+        }
+    };
+    Applied {
+        verdict,
+        has_changed: verdict == Verdict::Changed(0),
+        replies: Some(encode(&reply)),
+        len_near_limit: None,
+    }
 }
 
 impl Guard {

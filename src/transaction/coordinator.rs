@@ -5,6 +5,8 @@
 //! wait for each other (Havender, "Avoiding deadlock in multitasking systems", 1968), and none starves, since all keys
 //! count as contended after the third conflict.
 
+use bytes::Bytes;
+
 use super::plan::Plan;
 use super::resolution::{KeyStep, Resolution};
 use crate::failpoints::{self, PlantedBug};
@@ -33,6 +35,8 @@ pub struct Transaction {
     /// The version of the pending transaction record.
     begun: u64,
     keys: Vec<KeyState>,
+    /// What the prepares of this attempt have said of the items of tables, by the index of the item.
+    item_replies: Vec<(usize, Bytes)>,
     /// The steps that discard the intents of the previous attempt.
     discards: Vec<KeyStep>,
     phase: Phase,
@@ -79,6 +83,7 @@ impl Transaction {
         let is_early = failpoints::is_planted(PlantedBug::PrepareBeforeBegin);
         Self {
             keys: vec![KeyState::Untouched; plan.items.len()],
+            item_replies: Vec::new(),
             is_contended: vec![false; plan.items.len()],
             plan,
             owner: IntentOwner { record, attempt },
@@ -223,14 +228,18 @@ impl Transaction {
         let mut failed = Vec::new();
         let mut refusal = None;
         let mut conflicts = Vec::new();
-        for (index, reply) in self.next_items().into_iter().zip(replies) {
+        for (index, mut reply) in self.next_items().into_iter().zip(replies) {
+            if let Ok(StepReply::OfItem(inner, item_reply)) = reply {
+                self.item_replies.push((index, item_reply));
+                reply = Ok(*inner);
+            }
             match reply {
                 Ok(StepReply::Prepared { intent, result, value }) => {
                     self.keys[index] = KeyState::Prepared { intent, result, value };
                 }
                 Ok(StepReply::Conflict) => conflicts.push(index),
                 Ok(StepReply::Failed(failure)) => failed.push((index as u32, failure)),
-                Ok(StepReply::Resolved | StepReply::Record(..) | StepReply::Reserved) => {
+                Ok(StepReply::Resolved | StepReply::Record(..) | StepReply::Reserved | StepReply::OfItem(..)) => {
                     refusal = Some(unexpected_reply())
                 }
                 Err(error) => {
@@ -285,6 +294,7 @@ impl Transaction {
     fn restart(&mut self) {
         self.discards = self.discard_steps();
         self.keys.fill(KeyState::Untouched);
+        self.item_replies.clear();
         self.owner.attempt.number = self.owner.attempt.number.wrapping_add(1);
         self.restarts += 1;
         self.phase = Phase::Beginning;
@@ -292,6 +302,9 @@ impl Transaction {
 
     /// Replies with the decision of this attempt, or of an earlier attempt of the same request.
     fn decided(&mut self, decision: Decision, is_own: bool) -> Option<Reply> {
+        if !is_own {
+            self.item_replies.clear();
+        }
         match decision {
             Decision::Failed { item, failure } => {
                 let has_discarded = matches!(self.phase, Phase::Deciding(Decision::Failed { .. }));
@@ -328,6 +341,12 @@ impl Transaction {
     fn end(&mut self, cleanup: Cleanup, reply: Reply) -> Option<Reply> {
         self.phase = Phase::Ended(cleanup);
         Some(reply)
+    }
+
+    /// The encoded `ItemReply` of each prepared item of a table, with the item's index. Empty if an earlier attempt of the
+    /// request has decided.
+    pub fn take_item_replies(&mut self) -> Vec<(usize, Bytes)> {
+        std::mem::take(&mut self.item_replies)
     }
 
     /// The work that is left after the reply.

@@ -174,6 +174,9 @@ impl Context {
 /// text has an impossible key length, so no digest can equal the signature of a context.
 const PURPOSE: &[u8] = b"digest of the secret";
 
+/// The same for the secrets of access keys.
+const ACCESS_KEY_PURPOSE: &[u8] = b"secret of an access key";
+
 impl ContextSecret {
     /// The digest of this secret in a cluster.
     pub fn digest(&self, cluster: ClusterId) -> SecretDigest {
@@ -181,6 +184,16 @@ impl ContextSecret {
         hasher.write(PURPOSE);
         hasher.write(&cluster.0.to_be_bytes());
         SecretDigest(hasher.finish128().as_bytes())
+    }
+
+    /// The secret of a user's access key: 128 bits in hexadecimal. A signature's check needs the secret itself, so nodes
+    /// derive it, and neither the metadata nor a backup has it.
+    pub fn of_access_key(&self, user: &str, id: &str) -> String {
+        let mut hasher = SipHasher24::new_with_key(&self.signing);
+        for part in [ACCESS_KEY_PURPOSE, id.as_bytes(), b":", user.as_bytes()] {
+            hasher.write(part);
+        }
+        format!("{:032x}", u128::from_be_bytes(hasher.finish128().as_bytes()))
     }
 }
 

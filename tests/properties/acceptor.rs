@@ -44,6 +44,7 @@ fn propose(world: &mut World) -> Option<Bytes> {
         attempt_age_ms: 1,
         dedup_window_ms: 0,
         shortage: None,
+        table: None,
     };
     let ReplicaReply::Proposed(proposed) = world.execute(&key(), Action::Propose(STAGE, Box::new(proposal))).remove(0)
     else {

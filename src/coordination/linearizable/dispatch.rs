@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::request::{Request, operation_of};
 use super::routing::Route;
 use super::state::{Linearizable, Task};
+use super::table::{Table, retry_window_ms, rules_of};
 use crate::coordination::explaining;
 use crate::coordination::machine::Coordinator;
 use crate::coordination::plan::options;
@@ -154,7 +155,10 @@ impl<C> Proposer<'_, C> {
             return Err(RequestError::NotServing { node: self.machine.node, cause: AWAITS_SEED.to_owned() });
         }
         let Request { message, target, .. } = request;
-        let operation = operation_of(message, target, &self.machine.secret, self.machine.interpreter.as_ref())?;
+        let table = if target.bucket.table.is_some() { Some(self.table(target)?) } else { None };
+        let interpreter = self.machine.interpreter.as_ref();
+        let operation = operation_of(message, target, &self.machine.secret, interpreter, table.as_ref())?;
+        let is_repeat = is_repeat || operation.is_repeat;
         let quorum = target.quorum(&options(message))?;
         if !operation.is_write() {
             request.operation = operation;
@@ -196,6 +200,15 @@ impl<C> Proposer<'_, C> {
         request.deadline = request.deadline.min(self.now.after(time_left));
         request.operation = Operation { stamp, is_repeat, ..operation };
         Ok(())
+    }
+
+    fn table<'t>(&self, target: &'t Target) -> Result<Table<'t>, RequestError> {
+        let Some(rules) = rules_of(&target.bucket, self.machine.item_rules.as_ref()) else {
+            let cause = "its program lacks the rules of DynamoDB tables".to_owned();
+            return Err(RequestError::NotServing { node: self.machine.node, cause });
+        };
+        let retry_window_ms = retry_window_ms(self.machine.options.attempt_age_max);
+        Ok(Table { rules, target, now: self.cluster_time(), retry_window_ms })
     }
 
     /// Proposes a request if this node is its key's proposer, and otherwise forwards it to the proposer. The request

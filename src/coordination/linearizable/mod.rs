@@ -32,6 +32,7 @@ mod proposer;
 mod request;
 mod routing;
 mod state;
+mod table;
 
 pub(crate) use request::check_item;
 pub(super) use state::Linearizable;

@@ -27,6 +27,7 @@ use super::dispatch::Proposer;
 use super::poll::{Decision, Poll};
 use super::request::Request;
 use super::state::{Batch, OwnRound, Phase, Purpose, Unfit, WonRound};
+use super::table::{retry_window_ms, rules_of};
 use crate::coordination::explaining;
 use crate::failpoints::{self, PlantedBug};
 use crate::failure::{Rank, Ranking, Sickness};
@@ -222,7 +223,7 @@ impl<C> Proposer<'_, C> {
             time = clock.time(self.now);
             lease_start = clock.lease_start(self.now, batch.quorum_time, self.offset_max());
         }
-        let proposal = Proposal {
+        let mut proposal = Proposal {
             round: batch.round,
             operations: batch.requests.iter().map(|request| request.operation.clone()).collect(),
             pulled: batch.pulled.clone(),
@@ -234,7 +235,15 @@ impl<C> Proposer<'_, C> {
             attempt_age_ms: self.machine.options.attempt_age_max.as_millis() as u64,
             dedup_window_ms: if self.machine.ring.active_version() >= Ranking::SINCE { DEDUP_WINDOW_MS } else { 0 },
             shortage: self.shortage(&target, &voters),
+            table: None,
         };
+        if target.bucket.table.is_some() {
+            // The target of a busy key passes from batch to batch, and so may have an old schema.
+            let bucket = self.machine.ring.bucket_of(target.bucket.id).unwrap_or(&target.bucket);
+            proposal.table = rules_of(bucket, self.machine.item_rules.as_ref()).map(Box::new);
+            // With the skew, an entry that is evicted for its age refuses no retry.
+            proposal.dedup_window_ms = retry_window_ms(self.machine.options.attempt_age_max) + proposal.skew_ms;
+        }
         let action = Action::Propose(voters.stage, Box::new(proposal));
         self.start_poll(Poll::new(target, voters, None, self.now), Purpose::Batch(batch), action);
     }

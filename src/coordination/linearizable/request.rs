@@ -8,6 +8,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 use super::poll::Poll;
+use super::table::{Table, not_a_table};
 use crate::bucket::Bucket;
 use crate::coordination::client_write::{check_store, check_value, wrong_type};
 use crate::coordination::request::KeyRequest;
@@ -19,7 +20,7 @@ use crate::message::transaction::{AddressedStep, Step};
 use crate::message::{Kind, Message, decode, encode};
 use crate::node::NodeId;
 use crate::redis::{Call, Commands, Environment, Flag, Interpreter, Reply};
-use crate::register::{Change, Guard, Operation, Outcome, TransactionChange, Verdict};
+use crate::register::{Change, Guard, ItemUse, Operation, Outcome, TransactionChange, Verdict};
 use crate::ring::Target;
 use crate::time::Moment;
 use crate::version::{Context, ContextSecret, Stamp};
@@ -71,6 +72,9 @@ impl<C> Request<C> {
     ) -> Result<ClientReply, RequestError> {
         let Outcome { verdict, version, value, replies, len_near_limit } = outcome;
         let encoded_reply = |version, replies| encoded_reply(version, replies, len_near_limit);
+        if matches!(self.operation.change, Change::Item(_)) && verdict != Verdict::Blocked {
+            return Ok(encoded_reply(version, replies.ok_or(RequestError::RetryTooLate)?));
+        }
         match verdict {
             Verdict::Unchanged if matches!(self.message, KeyRequest::Get(Get { part: Some(Part::Ballot), .. })) => {
                 let (values, context) = (Vec::from_iter(value), poll.chosen_ballot().0.to_be_bytes().to_vec().into());
@@ -168,6 +172,7 @@ pub(super) fn operation_of(
     target: &Target,
     secret: &ContextSecret,
     interpreter: Option<&Arc<dyn Interpreter>>,
+    table: Option<&Table<'_>>,
 ) -> Result<Operation, RequestError> {
     let bucket = &target.bucket;
     match message {
@@ -179,14 +184,24 @@ pub(super) fn operation_of(
             Ok(Operation { stamp, ..Operation::get() })
         }
         KeyRequest::Get(_) => Ok(Operation::get()),
-        KeyRequest::Put(Put { operation: client::Operation::TransactionStep(step), .. }) => step_of(step, bucket),
+        KeyRequest::Put(Put { operation: client::Operation::TransactionStep(step), .. }) => {
+            step_of(step, bucket, table)
+        }
+        KeyRequest::Put(Put { operation: client::Operation::WriteItem { write, is_retry }, request, .. }) => {
+            let table = table.ok_or_else(|| not_a_table(bucket))?;
+            let change = table.write(write.clone(), if *is_retry { table.retry() } else { ItemUse::Write })?;
+            Ok(Operation { change, request: *request, is_repeat: *is_retry, ..Operation::get() })
+        }
         _ if bucket.holds_transactions() => Err(written_only_by_nodes(bucket)),
         KeyRequest::Delete(delete) => {
             let guard = guard_of(message, &delete.context, target, secret)?;
             Ok(Operation { change: Change::Delete, guard, request: delete.request, ..Operation::get() })
         }
         KeyRequest::Put(put) => {
-            let change = change_of(put, bucket, interpreter)?;
+            let mut change = change_of(put, bucket, interpreter)?;
+            if let Some(table) = table {
+                table.admit(&mut change)?;
+            }
             let guard = match &put.operation {
                 client::Operation::Store(store) => guard_of(message, &store.context, target, secret)?,
                 client::Operation::Commands { version: Some(version), .. } => Guard::Version(*version),
@@ -198,7 +213,7 @@ pub(super) fn operation_of(
     }
 }
 
-fn step_of(encoded: &[u8], bucket: &Bucket) -> Result<Operation, RequestError> {
+fn step_of(encoded: &[u8], bucket: &Bucket, table: Option<&Table<'_>>) -> Result<Operation, RequestError> {
     let AddressedStep { bucket: id, step } = decode(Put::KIND, encoded).map_err(RequestError::malformed)?;
     // The sender or this node has not heard of a truncation yet.
     if id != bucket.id {
@@ -211,12 +226,19 @@ fn step_of(encoded: &[u8], bucket: &Bucket) -> Result<Operation, RequestError> {
         Step::Prepare(prepare) => {
             check_item(prepare.condition.as_ref(), &prepare.action, bucket)?;
             let expiry = Expiry::or_ttl(prepare.expiry, bucket.ttl_ms);
-            let change = match prepare.action {
+            let mut change = match prepare.action {
                 ItemAction::Check => Change::Nothing,
                 ItemAction::Store { value, attributes } => Change::Store { value, attributes, expiry },
                 ItemAction::Delete => Change::Delete,
                 ItemAction::Increment { delta, bound } => Change::Increment { delta, bound, expiry },
+                ItemAction::WriteItem { write, is_check } => {
+                    let table = table.ok_or_else(|| not_a_table(bucket))?;
+                    table.write(write, if is_check { ItemUse::Check } else { ItemUse::Write })?
+                }
             };
+            if let Some(table) = table {
+                table.admit(&mut change)?;
+            }
             let guard = match prepare.condition {
                 None => Guard::Always,
                 Some(ItemCondition::Exists) => Guard::Exists,
@@ -313,5 +335,6 @@ fn change_of(put: &Put, bucket: &Bucket, interpreter: Option<&Arc<dyn Interprete
         client::Operation::Add(_) => Err(wrong_type(bucket, "add")),
         client::Operation::MergeIncrements(_) => Err(wrong_type(bucket, "merge increments")),
         client::Operation::TransactionStep(_) => Err(written_only_by_nodes(bucket)),
+        client::Operation::WriteItem { .. } => Err(not_a_table(bucket)),
     }
 }
